@@ -15,8 +15,10 @@ use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIn
 use kvorum_wire::internal::v1;
 use kvorum_wire::limits::Limited;
 use kvorum_wire::plain;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
@@ -25,8 +27,9 @@ use v1::peer_server::PeerServer;
 
 use super::grpc::builder;
 use crate::codec;
-use crate::net::accept::{Accepted, ConnectionInfo, for_grpc};
+use crate::net::accept::{Accepted, ConnectionInfo};
 use crate::net::arrival::{Arrivals, StallWatch};
+use crate::net::meter::Meter;
 use crate::net::outbox::ResponseStream;
 use crate::net::remote::Remote;
 use crate::net::transit::Transit;
@@ -45,25 +48,39 @@ use crate::runtime::shard_loop;
 use crate::runtime::usage::Port;
 use guard::Guard;
 
-/// Serves the peer connections of one shard thread, until it is aborted.
-pub(crate) async fn serve(
+/// Serves the data connections of one shard thread, until it is aborted.
+pub(crate) async fn serve_lanes(
+    mut connections: mpsc::Receiver<Accepted>,
+    stalls: Arc<StallWatch>,
+    peer_service: Arc<PeerService>,
+) {
+    let meter = shard_loop::with(|shard| shard.meter(Port::Peer));
+    while let Some(accepted) = connections.recv().await {
+        let lanes = Arc::clone(&peer_service);
+        accepted.metered(&meter).spawn(&stalls, move |socket, remote, backlog| {
+            let open = move |metadata: &_, frames: plain::Incoming<_, _>| {
+                lanes.open_lane(remote, metadata, Arrivals::plain(frames.limited(), backlog))
+            };
+            plain::serve_stream(socket, plain::LANE, MAX_DATA_MESSAGE, open)
+        });
+    }
+}
+
+/// Serves the gRPC connections, which carry gossip and consensus. This must not run on a shard
+/// thread: while that is busy, all peers would seem silent.
+pub(crate) async fn serve_grpc(
     connections: mpsc::Receiver<Accepted>,
     stalls: Arc<StallWatch>,
     peer_service: Arc<PeerService>,
+    shards: Vec<Handle>,
+    meter: Arc<Meter>,
     wrong_port: WrongPort,
 ) {
-    let lanes = Arc::clone(&peer_service);
-    let meter = shard_loop::with(|shard| shard.meter(Port::Peer));
-    let peers = for_grpc(connections, stalls, meter, move |socket, remote, backlog| {
-        let lanes = Arc::clone(&lanes);
-        let open = move |metadata: &_, frames: plain::Incoming<_, _>| {
-            lanes.open_lane(remote, metadata, Arrivals::plain(frames.limited(), backlog))
-        };
-        plain::serve_stream(socket, plain::LANE, MAX_DATA_MESSAGE, open)
-    });
+    let peers = ReceiverStream::new(connections)
+        .map(move |accepted| std::io::Result::Ok(accepted.metered(&meter).into_grpc(&stalls)));
     let monitor = PeerMonitorServer::from_arc(Arc::clone(&peer_service))
         .max_decoding_message_size(monitor::MAX_REQUEST_BYTES);
-    let peer_service = PeerServer::from_arc(peer_service)
+    let peer_service = PeerServer::new(GrpcPeer { service: peer_service, shards })
         .max_decoding_message_size(MAX_MESSAGE)
         .max_encoding_message_size(MAX_MESSAGE);
     let peer_routes = Routes::new(peer_service).add_service(monitor).into_axum_router();
@@ -71,7 +88,7 @@ pub(crate) async fn serve(
     let _ = builder().add_routes(peer_routes.into()).serve_with_incoming(peers).await;
 }
 
-/// The `Peer` and `PeerMonitor` services.
+/// What all connections of the peer port share.
 pub(crate) struct PeerService {
     /// The peer protocol versions that this node supports.
     pub(crate) protocols: RangeInclusive<u32>,
@@ -119,8 +136,14 @@ fn caller(metadata: &MetadataMap, protocols: &Protocols) -> Result<Caller, Statu
     Ok(Caller { from: PeerShard { node: NodeId(node), shard: ShardIndex(shard) }, cluster })
 }
 
+/// The `Peer` service.
+struct GrpcPeer {
+    service: Arc<PeerService>,
+    shards: Vec<Handle>,
+}
+
 #[tonic::async_trait]
-impl v1::peer_server::Peer for PeerService {
+impl v1::peer_server::Peer for GrpcPeer {
     type ControlStream = ResponseStream<v1::Nothing>;
     type LaneStream = ResponseStream<v1::Nothing>;
 
@@ -128,13 +151,15 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<v1::ControlFrames>>,
     ) -> Result<Response<Self::ControlStream>, Status> {
-        caller(request.metadata(), &self.protocols())?;
-        let guard = self.guard(ConnectionInfo::of(&request).remote.clone());
+        let service = &self.service;
+        caller(request.metadata(), &service.protocols())?;
+        let guard = service.guard(ConnectionInfo::of(&request).remote.clone());
         let watcher = guard.admit_control().map_err(|rejection| {
-            self.traffic.reject(rejection, "a control connection", &guard.address(), None);
+            service.traffic.reject(rejection, "a control connection", &guard.address(), None);
             Status::failed_precondition(rejection.to_string())
         })?;
-        let (control, traffic) = (self.control.clone(), Arc::clone(&self.traffic));
+        let control = service.control.clone();
+        let traffic = Arc::clone(&service.traffic);
         let delivered = tokio_stream::once(request.into_inner()).then(move |incoming| {
             let _lives_with_the_stream = &watcher;
             deliver_control(incoming, control.clone(), guard.clone(), Arc::clone(&traffic))
@@ -142,18 +167,33 @@ impl v1::peer_server::Peer for PeerService {
         let failure = delivered.filter_map(|ended| ended.err().map(Err));
         let mut response: Response<Self::ControlStream> = Response::new(Box::pin(failure));
         let process =
-            self.process.to_string().parse().expect("hexadecimal digits are valid metadata");
+            service.process.to_string().parse().expect("hexadecimal digits are valid metadata");
         response.metadata_mut().insert(PROCESS, process);
         Ok(response)
     }
 
+    /// The fallback for a data connection. A shard thread polls its frames.
     async fn lane(
         &self,
         request: Request<Streaming<v1::Frames>>,
     ) -> Result<Response<Self::LaneStream>, Status> {
         let ConnectionInfo { remote, backlog, .. } = ConnectionInfo::of(&request).clone();
         let (metadata, _, incoming) = request.into_parts();
-        self.open_lane(remote, &metadata, Arrivals::grpc(incoming, backlog))
+        let service = Arc::clone(&self.service);
+        let from = caller(&metadata, &service.protocols())?.from;
+        let shard = &self.shards[usize::from(from.shard.0) % self.shards.len()];
+        let opened = shard.spawn(async move {
+            service.open_lane(remote, &metadata, Arrivals::grpc(incoming, backlog))
+        });
+        let opened = opened.await.map_err(|_| Status::unavailable("this node is stopping"))?;
+        let mut lane = opened?.into_inner();
+        let (end, ended) = mpsc::channel(1);
+        shard.spawn(async move {
+            if let Some(failure) = lane.next().await {
+                let _ = end.send(failure).await;
+            }
+        });
+        Ok(Response::new(Box::pin(ReceiverStream::new(ended))))
     }
 }
 

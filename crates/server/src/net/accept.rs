@@ -54,6 +54,21 @@ pub(crate) struct Accepted {
     pub(crate) local: Option<SocketAddr>,
 }
 
+/// The threads that serve a port's connections.
+pub(crate) struct Threads {
+    /// For raw TCP streams and Redis.
+    pub(crate) plain: Vec<mpsc::Sender<Accepted>>,
+    pub(crate) grpc: Vec<mpsc::Sender<Accepted>>,
+}
+
+impl FromIterator<mpsc::Sender<Accepted>> for Threads {
+    /// Threads that serve both kinds.
+    fn from_iter<I: IntoIterator<Item = mpsc::Sender<Accepted>>>(threads: I) -> Self {
+        let plain = Vec::from_iter(threads);
+        Self { grpc: plain.clone(), plain }
+    }
+}
+
 /// Limits on the number and age of connections.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
@@ -78,13 +93,13 @@ impl Limits {
     }
 }
 
-/// Accepts connections and distributes them round-robin to the shard threads, rejecting those over
+/// Accepts connections and distributes them round-robin to their threads, rejecting those over
 /// the limits. The same limit applies separately to connections that have yet to send a preface.
 /// There, a new one evicts the oldest, so that idle connections cannot lock others out.
 pub(crate) async fn accept(
     (listeners, opener): (Vec<TcpListener>, Opener),
     speaks: Speaks,
-    threads: Vec<mpsc::Sender<Accepted>>,
+    threads: Threads,
     limits: Limits,
     rejections: Arc<Rejections>,
     stalls: Arc<StallWatch>,
@@ -106,7 +121,7 @@ pub(crate) async fn accept(
 struct Port {
     opener: Opener,
     speaks: Speaks,
-    threads: Vec<mpsc::Sender<Accepted>>,
+    threads: Threads,
     /// A client opens one connection of each kind. With a shared counter, all the busy ones would
     /// land on the same threads.
     turns: [AtomicUsize; 2],
@@ -209,8 +224,10 @@ impl Port {
         if let Some(mut unauthenticated) = self.evictable() {
             unauthenticated.close_beyond(self.limits.unauthenticated);
         }
-        let turn = &self.turns[usize::from(accepted.preface == Some(PREFACE))];
-        let thread = &self.threads[turn.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
+        let is_grpc = accepted.preface == Some(PREFACE);
+        let threads = if is_grpc { &self.threads.grpc } else { &self.threads.plain };
+        let turn = self.turns[usize::from(is_grpc)].fetch_add(1, Ordering::Relaxed);
+        let thread = &threads[turn % threads.len()];
         // Sending fails only when the node is stopping.
         let _ = thread.send(accepted).await;
     }

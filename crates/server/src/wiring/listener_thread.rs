@@ -1,4 +1,5 @@
-//! The thread that accepts connections and serves HTTP, so that neither can delay gossip.
+//! The thread that accepts connections, serves HTTP and reads the peers' control messages. It does
+//! no work for requests, and never waits for a disk.
 
 use std::sync::Arc;
 use std::thread::JoinHandle as ThreadHandle;
@@ -6,19 +7,21 @@ use std::time::Instant;
 
 use kvorum_wire::plain;
 use tokio::net::TcpListener;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::ports::Ports;
 use super::server::ServerError;
-use super::shard_thread::{ShardThread, runtime};
+use super::shard_thread::{ACCEPT_QUEUE, ShardThread, runtime};
 use crate::frontend::http::{self, console::Console, metrics::Sources};
+use crate::frontend::peer::{self, PeerService};
 use crate::frontend::redis::server::{MAX_CONNECTIONS, Server};
 use crate::host::descriptors::{self, Bounds};
-use crate::net::accept::{Acceptor, Limits, Speaks, accept};
+use crate::net::accept::{Acceptor, Limits, Speaks, Threads, accept};
 use crate::net::arrival::StallWatch;
 use crate::net::handshake::{HandshakeThread, Opener};
 use crate::net::wrong_port::WrongPort;
+use crate::runtime::usage::Port;
 
 const MAX_CLIENT_CONNECTIONS: usize = 4096;
 const MAX_PEERS: usize = 1024;
@@ -29,6 +32,13 @@ pub(crate) struct Acceptors {
     pub(crate) peers: Arc<dyn Acceptor>,
     pub(crate) http: Arc<dyn Acceptor>,
     pub(crate) redis: Arc<dyn Acceptor>,
+}
+
+/// What the thread serves by itself.
+pub(crate) struct Frontends {
+    pub(crate) sources: Sources,
+    pub(crate) console: Console,
+    pub(crate) peer_service: Arc<PeerService>,
 }
 
 pub(crate) struct ListenerThread {
@@ -45,7 +55,7 @@ impl ListenerThread {
         acceptors: Acceptors,
         opened: Instant,
         shards: &[ShardThread],
-        (sources, console): (Sources, Console),
+        Frontends { sources, console, peer_service }: Frontends,
         stopped: watch::Receiver<bool>,
         wrong_port: WrongPort,
     ) -> Result<Self, ServerError> {
@@ -81,7 +91,17 @@ impl ListenerThread {
         // A peer has two connections per shard, one for gossip, and one more while it reconnects.
         let connections = MAX_PEERS * (2 * shards.len() + 2);
         let limits = Limits::new(connections, descriptors.peers);
-        let queues = shards.iter().map(|shard| shard.peers.clone()).collect();
+        let (here, grpc_peers) = mpsc::channel(ACCEPT_QUEUE);
+        tokio::spawn(peer::serve_grpc(
+            grpc_peers,
+            Arc::clone(&stalls),
+            peer_service,
+            shards.iter().map(|shard| shard.handle.clone()).collect(),
+            sources.usage.recorder(0).meter(Port::Peer),
+            wrong_port.clone(),
+        ));
+        let lanes = shards.iter().map(|shard| shard.peers.clone()).collect();
+        let queues = Threads { plain: lanes, grpc: vec![here] };
         let speaks = Speaks::Grpc(plain::LANE);
         let peers = accept(peers, speaks, queues, limits, peer_rejections, Arc::clone(&stalls));
         let mut tasks = vec![tokio::spawn(clients), tokio::spawn(peers)];

@@ -60,7 +60,7 @@ use crate::wiring::audit;
 use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
 use crate::wiring::client_tls;
 use crate::wiring::identity::random;
-use crate::wiring::listener_thread::{Acceptors, ListenerThread};
+use crate::wiring::listener_thread::{Acceptors, Frontends, ListenerThread};
 use crate::wiring::monitor_thread::{MonitorThread, reachable_address};
 use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
@@ -273,11 +273,11 @@ impl Running {
             traffic: Arc::clone(&traffic),
             monitor,
         };
+        let peer_service = Arc::new(peers);
         let services = Services {
             node: Arc::clone(&node),
             redis: redis_server.clone(),
-            peers: Arc::new(peers),
-            wrong_port: wrong_port.clone(),
+            peers: Arc::clone(&peer_service),
             all_drained: Arc::new(Barrier::new(config.shards)),
         };
         let announcer = Arc::clone(&services.node).keep_announcing_clients();
@@ -385,7 +385,7 @@ impl Running {
             acceptors,
             ports_opened,
             &threads,
-            (sources, console),
+            Frontends { sources, console, peer_service },
             stopped,
             wrong_port,
         )?;

@@ -15,15 +15,14 @@ use crate::frontend::peer::{self, PeerService};
 use crate::frontend::redis::{self, server::Server};
 use crate::net::accept::Accepted;
 use crate::net::arrival::StallWatch;
-use crate::net::wrong_port::WrongPort;
 use crate::runtime::shard_loop::{self, ShardLoop, Shared};
 
 /// How long a stopping node waits for in-flight requests, across all threads.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long it then waits for the reads that its Merkle trees need in order to be saved.
 const LOADS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The queue length for connections handed to a shard thread.
-const ACCEPT_QUEUE: usize = 64;
+/// The queue length for connections handed to a thread.
+pub(super) const ACCEPT_QUEUE: usize = 64;
 
 /// Poll sockets after this many tasks. A loaded shard always has ready tasks, each of which can
 /// take a millisecond, and new requests that must be rejected should not wait for many of them.
@@ -50,7 +49,6 @@ pub(crate) struct Services {
     pub(crate) peers: Arc<PeerService>,
     /// `None` without a Redis port.
     pub(crate) redis: Option<Server>,
-    pub(crate) wrong_port: WrongPort,
     /// Each thread waits here after it has responded to all its clients.
     pub(crate) all_drained: Arc<Barrier>,
 }
@@ -111,7 +109,7 @@ type Connections = mpsc::Receiver<Accepted>;
 /// Serves the connections of one shard thread until the node stops and has drained.
 async fn run_services(index: ShardIndex, services: Services, connections: [Connections; 3]) {
     let [clients, peers, redis_clients] = connections;
-    let Services { node, peers: peer_service, redis, wrong_port, all_drained } = services;
+    let Services { node, peers: peer_service, redis, all_drained } = services;
     let stalls = StallWatch::start();
     let mut stopped = node.stopped.clone();
     let process = peer_service.process;
@@ -120,7 +118,7 @@ async fn run_services(index: ShardIndex, services: Services, connections: [Conne
         let server = Arc::new(server.on_shard(index.0.into()));
         tokio::spawn(redis::listener::serve(redis_clients, Arc::clone(&stalls), server))
     });
-    let peers_task = tokio::spawn(peer::serve(peers, stalls, peer_service, wrong_port));
+    let peers_task = tokio::spawn(peer::serve_lanes(peers, stalls, peer_service));
     let _ = stopped.wait_for(|stopped| *stopped).await;
     let drained = async {
         while shard_loop::with(|shard_loop| shard_loop.sessions.in_flight()) > 0 {

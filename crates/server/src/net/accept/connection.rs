@@ -60,6 +60,11 @@ pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
 }
 
 impl Accepted {
+    /// For a thread that gets only HTTP/2 connections.
+    pub(crate) fn into_grpc(self, stalls: &Arc<StallWatch>) -> Connection {
+        Connection::open(self, stalls)
+    }
+
     /// Counts the connection and its traffic.
     pub(crate) fn metered(mut self, meter: &Arc<Meter>) -> Self {
         self.opened.socket = meter.attach(self.opened.socket);

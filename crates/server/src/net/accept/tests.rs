@@ -38,7 +38,7 @@ async fn listening_for(
     tokio::spawn(accept(
         (vec![listener], Opener::new(Arc::new(acceptor), thread)),
         speaks,
-        vec![send],
+        [send].into_iter().collect(),
         limits,
         Arc::clone(&rejections),
         StallWatch::start(),
