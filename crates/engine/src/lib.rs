@@ -137,6 +137,12 @@ pub trait Engine: Send + Sync {
     /// The read fails, or the data is corrupt.
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError>;
 
+    /// For how long the log has been waiting for the operating system, in its current write or
+    /// sync. Non-blocking. `None` if it is not waiting.
+    fn log_wait(&self) -> Option<std::time::Duration> {
+        None
+    }
+
     /// The sequence number of the last visible change, or `None` if the engine has none. It counts
     /// the changes of all shards, unlike [`LogSeq`]. Non-blocking, and still valid after closing.
     fn sequence(&self) -> Option<u64> {

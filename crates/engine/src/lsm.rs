@@ -304,6 +304,10 @@ impl Engine for LsmEngine {
         super::fill_page(rows, limit_bytes)
     }
 
+    fn log_wait(&self) -> Option<std::time::Duration> {
+        self.db.log_wait()
+    }
+
     fn sequence(&self) -> Option<u64> {
         Some(self.db.sequence())
     }

@@ -52,6 +52,8 @@ struct Queue {
 #[derive(Default)]
 struct QueueState {
     batches: Vec<Batch>,
+    /// When the log thread began to write its current group.
+    writing_since: Option<Instant>,
     closing: bool,
     failure: Option<StoreError>,
 }
@@ -131,7 +133,10 @@ fn write_batches(
     completions: &dyn Completions,
 ) {
     while let Some(batches) = queue.take() {
-        if let Err(error) = write_group(db, durability, &batches) {
+        queue.state().writing_since = Some(Instant::now());
+        let written = write_group(db, durability, &batches);
+        queue.state().writing_since = None;
+        if let Err(error) = written {
             if let ::sled::Error::Io(source) = &error
                 && let Some(errno) = source.raw_os_error()
             {
@@ -164,6 +169,10 @@ fn write_group(db: &::sled::Db, durability: Durability, batches: &[Batch]) -> ::
 }
 
 impl Engine for SledEngine {
+    fn log_wait(&self) -> Option<Duration> {
+        self.queue.state().writing_since.map(|since| since.elapsed())
+    }
+
     fn try_get(&self, _key: &StoredKey) -> TryGet {
         // sled does not expose whether a page is in memory.
         TryGet::WouldBlock

@@ -332,6 +332,13 @@ impl Db {
         self.engine().snapshots.visible()
     }
 
+    /// Returns for how long the current write or sync of the write-ahead log has been running. That
+    /// reveals a stalled disk, and does not block. `None` if there is none, or no threads run.
+    #[must_use]
+    pub fn log_wait(&self) -> Option<std::time::Duration> {
+        lock(&self.engine().log_call).map(|since| since.elapsed())
+    }
+
     /// Reads one page of a key range as of now, optionally only the keys written
     /// [since a sequence number](crate#scanning-changes).
     ///

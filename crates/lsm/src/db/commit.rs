@@ -90,6 +90,14 @@ impl Commit for Engine {
 }
 
 impl Engine {
+    /// Makes a call to the log's file, which [`Db::log_wait`](crate::Db::log_wait) times.
+    fn call_log<T>(&self, call: impl FnOnce() -> T) -> T {
+        *lock(&self.log_call) = self.time();
+        let result = call();
+        *lock(&self.log_call) = None;
+        result
+    }
+
     fn commit_group(&self, log: &mut Log, group: &[Request]) -> Result<Sequence> {
         let bytes = group.iter().map(|request| request.batch.bytes()).sum::<usize>();
         let operations = group.iter().map(|request| request.batch.len() as u64).sum();
@@ -97,7 +105,8 @@ impl Engine {
         self.wait_for_capacity(log, bytes)?;
         let taken = self.time();
         let before = log.writer.last_sequence();
-        let last = log.writer.append(before + 1, group.iter().map(|request| &request.batch))?;
+        let batches = group.iter().map(|request| &request.batch);
+        let last = self.call_log(|| log.writer.append(before + 1, batches))?;
         let written = self.time();
         let is_synced = group.iter().any(|request| request.durability == Durability::Always);
         if is_synced {
@@ -167,7 +176,7 @@ impl Engine {
     }
 
     fn sync_locked(&self, log: &mut Log) -> Result<()> {
-        let synced = log.writer.sync()?;
+        let synced = self.call_log(|| log.writer.sync())?;
         self.watermark.advance(|watermark| watermark.synced = synced)?;
         self.counters.log_syncs.add(1);
         Ok(())
@@ -262,7 +271,7 @@ impl Engine {
             recycle: spare.as_deref(),
             preallocate: Self::segment_preallocation(&self.options),
         };
-        log.writer.rotate(&*self.disk, segment)?;
+        self.call_log(|| log.writer.rotate(&*self.disk, segment))?;
         lock(&self.logs).push(number);
         Ok(())
     }

@@ -45,6 +45,8 @@ pub(crate) struct Engine {
     pub(crate) on_group: Option<OnGroup>,
     /// Timings of the last group commit, until they are passed to `on_group`.
     pub(crate) group_times: Mutex<Option<GroupTimes>>,
+    /// When the current call to the log's file began. Only the holder of `log` sets it.
+    pub(crate) log_call: Mutex<Option<Instant>>,
     pub(crate) manifest: Mutex<Manifest>,
     pub(crate) watermark: WatermarkFile,
     pub(crate) views: Views,

@@ -99,6 +99,7 @@ impl Engine {
             log: Log::new(writer, memtable).into(),
             on_group,
             group_times: Default::default(),
+            log_call: Default::default(),
             manifest: manifest.into(),
             watermark,
             views: Views::new(view.clone()),

@@ -111,7 +111,10 @@ impl ControlLoop {
                     Received::Operator(event) => self.answer(event, &mut control, &mut effects),
                 },
                 () = self.clock.sleep_until(control.next_timeout()) => {
-                    control.observe_disk(self.clock.now(), self.disk.waiting_since());
+                    let now = self.clock.now();
+                    let waited = self.engine.log_wait();
+                    let log_call = waited.map(|waited| now.elapsed.saturating_sub(waited));
+                    control.observe_disk(now, self.disk.waiting_since(log_call));
                     control.handle_timeout(self.clock.now(), &mut effects);
                 }
                 _ = store_size.tick() => {

@@ -49,7 +49,6 @@ impl Queue {
 pub(crate) struct DiskPool {
     reads: Arc<Queue>,
     deletes: Arc<Queue>,
-    clock: Clock,
     pub(crate) progress: Arc<DiskProgress>,
 }
 
@@ -59,12 +58,8 @@ impl DiskPool {
         clock: Clock,
         threads: usize,
     ) -> std::io::Result<Self> {
-        let pool = Self {
-            reads: Arc::default(),
-            deletes: Arc::default(),
-            clock,
-            progress: Arc::default(),
-        };
+        let pool =
+            Self { reads: Arc::default(), deletes: Arc::default(), progress: Arc::default() };
         let queues = std::iter::repeat_n(&pool.reads, threads).chain([&pool.deletes]);
         for (number, queue) in queues.enumerate() {
             let (engine, queue) = (Arc::clone(engine), Arc::clone(queue));
@@ -77,9 +72,6 @@ impl DiskPool {
     }
 
     pub(crate) fn submit(&self, job: Job) {
-        if matches!(job.work, Work::Get(_) | Work::SnapshotGet(_)) {
-            self.progress.reads.start(self.clock.elapsed());
-        }
         let queue = match job.work {
             Work::Get(_) | Work::SnapshotGet(_) | Work::Scan(..) | Work::ScanSince(_) => {
                 &self.reads
@@ -130,6 +122,9 @@ fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgre
         };
         let Job { op, work, until, to } = job;
         to.transit.wait();
+        if matches!(work, Work::Get(_) | Work::SnapshotGet(_)) {
+            progress.reads.start(clock.elapsed());
+        }
         let input = match work {
             Work::Get(_) | Work::SnapshotGet(_) if until <= clock.now().elapsed => {
                 ShardInput::Loaded { op, result: Err(StoreError::TooLate) }

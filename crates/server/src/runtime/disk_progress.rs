@@ -1,12 +1,15 @@
 //! Records since when work has waited for the disk without progress. The control thread reads this
 //! without the help of the threads that wait, and the control plane decides what is a stall.
+//!
+//! Only the threads that call the disk record anything. Time in a queue, or until a busy shard has
+//! seen the result, says nothing about the disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskProgress {
-    /// The shards that have appends which are not durable yet.
+    /// Only its progress: the engine knows how long it has been waiting.
     pub(crate) log: Backlog,
     /// Point reads. A scan may take long on a good disk, so it only counts as progress.
     pub(crate) reads: Backlog,
@@ -15,10 +18,11 @@ pub(crate) struct DiskProgress {
 }
 
 impl DiskProgress {
-    pub(crate) fn waiting_since(&self) -> Option<Duration> {
+    /// `log_call` is the start of the write or sync that the engine's log is waiting for.
+    pub(crate) fn waiting_since(&self, log_call: Option<Duration>) -> Option<Duration> {
         // A save may queue behind much unsynced data, so it counts only while the log stands still.
         let saves = self.saves.waiting_since().map(|since| since.max(self.log.advanced_at()));
-        [self.log.waiting_since(), self.reads.waiting_since(), saves].into_iter().flatten().min()
+        [log_call, self.reads.waiting_since(), saves].into_iter().flatten().min()
     }
 }
 
@@ -64,16 +68,17 @@ mod tests {
     fn the_wait_restarts_with_progress_but_not_with_more_work() {
         let at = Duration::from_secs;
         let disk = DiskProgress::default();
-        disk.log.start(at(1));
-        disk.log.start(at(2));
+        disk.reads.start(at(1));
+        disk.reads.start(at(2));
         disk.saves.start(at(2));
-        disk.reads.advance(at(3));
-        assert_eq!(disk.waiting_since(), Some(at(1)));
-        for second in [4, 5] {
-            disk.log.finish(at(second));
-            assert_eq!(disk.waiting_since(), Some(at(second)));
-        }
+        assert_eq!(disk.waiting_since(Some(at(3))), Some(at(1)));
+        disk.reads.finish(at(4));
+        disk.log.advance(at(5));
+        assert_eq!(disk.waiting_since(Some(at(3))), Some(at(3)));
+        assert_eq!(disk.waiting_since(None), Some(at(4)));
+        disk.reads.finish(at(6));
+        assert_eq!(disk.waiting_since(None), Some(at(5)));
         disk.saves.finish(at(6));
-        assert_eq!(disk.waiting_since(), None);
+        assert_eq!(disk.waiting_since(None), None);
     }
 }

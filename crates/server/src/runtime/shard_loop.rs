@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    DEFAULT_PAIR_BYTES, LogSeq, NodeId, Now, PeerShard, Record, RequestPhase, Shard, ShardEffect,
-    ShardIndex, ShardInput, StoredKey, View,
+    DEFAULT_PAIR_BYTES, LogSeq, NodeId, Now, PeerShard, RequestPhase, Shard, ShardEffect,
+    ShardIndex, ShardInput, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
@@ -299,8 +299,10 @@ impl ShardLoop {
                         self.inputs.push_back(ShardInput::Unsent { to: to.node, op });
                     }
                 }
-                ShardEffect::Append { seq, key, record, .. } => self.append(seq, key, Some(record)),
-                ShardEffect::Erase { seq, key, .. } => self.append(seq, key, None),
+                ShardEffect::Append { seq, key, record, .. } => {
+                    self.next_batch.push(seq, key, Some(record));
+                }
+                ShardEffect::Erase { seq, key, .. } => self.next_batch.push(seq, key, None),
                 ShardEffect::Load { op, key, until, .. } => {
                     // Only a disk thread may wait for room.
                     let has_room = !self.mailbox().transit.is_full();
@@ -359,13 +361,6 @@ impl ShardLoop {
         self.effects = effects;
     }
 
-    fn append(&mut self, seq: LogSeq, key: StoredKey, record: Option<Record>) {
-        if self.next_batch.is_idle() {
-            self.shared.disks.progress.log.start(self.shared.clock.elapsed());
-        }
-        self.next_batch.push(seq, key, record);
-    }
-
     fn use_disk(&self, op: kvorum_node::Op, work: Work, until: Duration) {
         let to = Arc::clone(self.mailbox());
         self.shared.disks.submit(Job { op, work, until, to });
@@ -399,14 +394,8 @@ impl ShardLoop {
     }
 
     fn durable(&mut self, seq: LogSeq) {
-        let was_idle = self.next_batch.is_idle();
         self.next_batch.durable(seq);
-        let log = &self.shared.disks.progress.log;
-        if self.next_batch.is_idle() && !was_idle {
-            log.finish(self.shared.clock.elapsed());
-        } else {
-            log.advance(self.shared.clock.elapsed());
-        }
+        self.shared.disks.progress.log.advance(self.shared.clock.elapsed());
         self.inputs.push_back(ShardInput::Durable(seq));
     }
 

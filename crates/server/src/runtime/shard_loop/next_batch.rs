@@ -41,11 +41,6 @@ impl NextBatch {
         self.changes.push((key, record));
     }
 
-    /// Whether all appends are durable.
-    pub(super) fn is_idle(&self) -> bool {
-        self.changes.is_empty() && self.in_flight.is_none()
-    }
-
     /// The time until the batch is due, or `None` while it is empty.
     pub(super) fn wait(&self, now: Instant) -> Option<Duration> {
         let delay = self.in_flight.map_or(Duration::ZERO, |_| MAX_DELAY);
