@@ -54,6 +54,17 @@ pub(crate) fn id_of_page(register: &[u8]) -> Option<u128> {
     register[1..].first_chunk().copied().map(u128::from_be_bytes)
 }
 
+/// The other registers in the aligned run of `count` pages that includes this one.
+pub(crate) fn pages_around(register: &[u8], count: u32) -> Vec<Bytes> {
+    let Some((id, number)) = id_of_page(register).zip(register.last_chunk()) else {
+        return Vec::new();
+    };
+    let number = u32::from_be_bytes(*number);
+    let first = number - number % count.max(1);
+    let others = (first..first.saturating_add(count)).filter(|other| *other != number);
+    others.map(|other| page_key(id, other)).collect()
+}
+
 pub(crate) fn unowned_key(id: u128) -> Bytes {
     Kind::Unowned.key(&id.to_be_bytes())
 }

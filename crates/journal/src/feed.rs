@@ -106,9 +106,7 @@ impl Changes {
                     change.row.is_some()
                         && pages.as_ref().is_some_and(|prefix| key.starts_with(prefix))
                 } else {
-                    Kind::Row.holds(&change.key)
-                        && keys.contains(key)
-                        && !(change.is_expiry && change.row.is_some())
+                    change.is_event() && keys.contains(key)
                 };
                 bytes +=
                     weight(&change.key, change.row.as_ref().filter(|_| is_wanted && !keys_only));

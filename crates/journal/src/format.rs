@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::Extent;
+use crate::{Cursor, Extent};
 
 /// A register holds something that no journal has written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -164,6 +164,13 @@ pub(crate) struct Change {
     pub(crate) has_more: bool,
 }
 
+impl Change {
+    /// Whether the watchers of its key see it.
+    pub(crate) fn is_event(&self) -> bool {
+        Kind::Row.holds(&self.key) && !(self.is_expiry && self.row.is_some())
+    }
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Receipt {
     #[prost(fixed64, tag = "1")]
@@ -203,6 +210,9 @@ pub(crate) struct State {
     /// The number of extents that no row owns.
     #[prost(uint64, tag = "7")]
     pub(crate) unowned: u64,
+    /// No row has changed after this place. Leaders of earlier versions leave it out.
+    #[prost(message, optional, tag = "8")]
+    pub(crate) quiet_from: Option<Cursor>,
 }
 
 /// The end of a commit.

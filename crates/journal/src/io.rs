@@ -14,6 +14,9 @@ pub struct Config {
     pub slots: u32,
     /// The size of an entry, and roughly the limit of a batch, a page and a step of a flush.
     pub entry_bytes: usize,
+    /// If larger: the size of the entries of a large commit, and of the steps that flush it. Each
+    /// takes a round trip.
+    pub bulk_bytes: usize,
     /// What one transaction may load, and what it may write: at most an eighth of all slots.
     pub transaction_bytes: usize,
     /// The most rows in one [`Io::Get`].
@@ -31,6 +34,7 @@ impl Default for Config {
         Self {
             slots: 1 << 20,
             entry_bytes: 256 << 10,
+            bulk_bytes: 0,
             transaction_bytes: 16 << 20,
             load_keys: 256,
             flush_interval: Duration::from_secs(1),
@@ -41,6 +45,11 @@ impl Default for Config {
 }
 
 impl Config {
+    /// The limit of an entry, and roughly that of a step of a flush.
+    pub(crate) fn write_bytes(&self) -> usize {
+        self.entry_bytes.max(self.bulk_bytes)
+    }
+
     pub(crate) fn omits(&self, rule: Mutant) -> bool {
         self.mutant == Some(rule)
     }
@@ -60,7 +69,10 @@ pub struct Conditions {
     pub min_version: u64,
     /// Whether each expired key becomes a [`Notice`].
     pub announces_expiry: bool,
-    /// A flush starts at a quarter of the unflushed bytes, and transactions wait at the limit.
+    /// Whether a journal with a [backlog](crate::Journal::has_expiry_backlog) may work on it.
+    /// Journals that share a thread should take turns.
+    pub may_sweep_backlog: bool,
+    /// A flush starts at a quarter of the unflushed bytes, and writes wait at the limit.
     pub limits: Usage,
 }
 
@@ -76,6 +88,7 @@ impl Conditions {
             expired_ms: Some(unix_ms),
             min_version: 0,
             announces_expiry: false,
+            may_sweep_backlog: true,
             limits,
         }
     }
@@ -97,6 +110,22 @@ pub struct Usage {
 pub trait Cache: core::fmt::Debug + Send + Sync + core::panic::RefUnwindSafe {
     /// What an [`Io::Get`] would find, if that is known without waiting.
     fn get(&self, register: &[u8]) -> Option<Option<Bytes>>;
+}
+
+/// What the requests of a journal are waiting for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Wait {
+    /// The entries of earlier leaders are being replayed.
+    Recovery,
+    /// A quorum has yet to accept an entry, or to confirm the term.
+    Quorum,
+    /// Rows or pages are being read.
+    Load,
+    /// A flush has to make room for more writes.
+    Flush,
+    /// A transaction is being evaluated.
+    Evaluation,
 }
 
 /// Identifies an [`Io`] of one journal.
@@ -134,6 +163,8 @@ pub enum Io {
         /// Whether later reads must see this write and all earlier ones. That matters to a caller
         /// that reads its own replica, which need not be in the quorum.
         must_be_readable: bool,
+        /// Whether it is a new entry, and not part of a flush or a recovery.
+        is_entry: bool,
     },
     /// Have a quorum confirm, from now on, that it has promised no later term.
     Confirm,

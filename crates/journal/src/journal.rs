@@ -4,7 +4,8 @@ mod announce;
 mod batch;
 mod evaluate;
 mod flush;
-mod history;
+mod load;
+mod past;
 mod recovery;
 mod sweep;
 
@@ -20,12 +21,12 @@ use crate::receipts::Receipts;
 use crate::table::{Scan, Table, insert_found};
 use crate::{
     Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range, Reply,
-    Request, Row, Ticket, Transaction, Usage, Watch,
+    Request, Row, Ticket, Transaction, Usage, Wait, Watch,
 };
 use announce::Announcer;
 use batch::Batch;
 use flush::Flush;
-use history::Watcher;
+use past::Watcher;
 use sweep::Sweep;
 
 /// The most pages that are being read, or wait for a batch.
@@ -53,6 +54,8 @@ pub struct Journal<C> {
     dirty: Table,
     flushing: Arc<Table>,
     queue: VecDeque<Job<C>>,
+    /// Writes that wait for a flush to make room. Reads overtake them.
+    deferred: VecDeque<Job<C>>,
     /// Jobs whose range waits for its turn.
     ranges: VecDeque<(Job<C>, Range)>,
     batch: Batch<C>,
@@ -85,7 +88,9 @@ enum Pending<C> {
     Load(Vec<Bytes>),
     Entry,
     Confirm,
-    Flush,
+    /// The rows or the deletes of a flush.
+    FlushStep,
+    FlushHead,
     Page(Job<C>),
     /// A page for the queued job with this ticket, for which the batch waits.
     PageOfQueued,
@@ -115,6 +120,8 @@ struct Job<C> {
     limit_bytes: Option<usize>,
     /// That of `scan`, if the evaluator has asked for it.
     ticket: Option<Ticket>,
+    /// How often it has waited for a page of an extent.
+    page_loads: u32,
 }
 
 #[derive(Debug, Default)]
@@ -138,6 +145,7 @@ impl<C> Job<C> {
             expired_ms: None,
             limit_bytes: None,
             ticket: None,
+            page_loads: 0,
         }
     }
 }
@@ -179,6 +187,7 @@ impl<C> Journal<C> {
             dirty: Table::default(),
             flushing: Arc::default(),
             queue: VecDeque::new(),
+            deferred: VecDeque::new(),
             ranges: VecDeque::new(),
             batch: Batch::default(),
             flush: Flush::default(),
@@ -230,6 +239,7 @@ impl<C> Journal<C> {
     pub fn withdraw(&mut self, matches: impl Fn(&C) -> bool) -> bool {
         let before = self.outstanding();
         self.queue.retain(|job| !job.call.as_ref().is_some_and(&matches));
+        self.deferred.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.ranges.retain(|(job, _)| !job.call.as_ref().is_some_and(&matches));
         self.pending.retain(|_, pending| !pending.call().is_some_and(&matches));
         self.watchers.retain(|watcher| !matches(&watcher.call));
@@ -257,7 +267,7 @@ impl<C> Journal<C> {
             }
             Some(Pending::Entry) => self.on_entry(),
             Some(Pending::Confirm) => self.end_batch(),
-            Some(Pending::Flush) => self.flush.is_ready = true,
+            Some(Pending::FlushStep | Pending::FlushHead) => self.flush.is_ready = true,
             Some(Pending::Page(mut job)) => {
                 let result = job.scan.as_mut().map_or(Ok(()), |scan| scan.fill(found));
                 self.queue.push_back(job);
@@ -319,6 +329,7 @@ impl<C> Journal<C> {
         let waiting = self
             .queue
             .into_iter()
+            .chain(self.deferred)
             .chain(self.ranges.into_iter().map(|(job, _)| job))
             .filter_map(|job| job.call)
             .chain(self.pending.into_values().filter_map(Pending::into_call))
@@ -345,6 +356,29 @@ impl<C> Journal<C> {
         self.flush.is_running().then_some(self.flush.started_at)
     }
 
+    /// What holds up its requests, for the error of one that has timed out.
+    #[must_use]
+    pub fn waits_for(&self) -> Wait {
+        let is_pending = |test: fn(&Pending<C>) -> bool| self.pending.values().any(test);
+        if self.stage == Stage::Recovering {
+            Wait::Recovery
+        } else if !self.deferred.is_empty() || self.batch.awaits_slots() {
+            Wait::Flush
+        } else if is_pending(|pending| matches!(pending, Pending::Entry | Pending::Confirm)) {
+            Wait::Quorum
+        } else if self.batch.is_waiting || is_pending(|pending| pending.call().is_some()) {
+            Wait::Load
+        } else {
+            Wait::Evaluation
+        }
+    }
+
+    /// Whether more rows have expired, or more pages are garbage, than its last sweep has removed.
+    #[must_use]
+    pub fn has_expiry_backlog(&self) -> bool {
+        self.sweep.is_behind && self.state.expiring + self.state.unowned > 0
+    }
+
     /// Whether it has no requests, and nothing left to flush, trim or expire.
     #[must_use]
     pub fn is_idle(&self) -> bool {
@@ -355,6 +389,7 @@ impl<C> Journal<C> {
 
     fn outstanding(&self) -> usize {
         self.queue.len()
+            + self.deferred.len()
             + self.ranges.len()
             + self.pending.len()
             + self.watchers.len()
@@ -378,7 +413,7 @@ impl<C> Journal<C> {
             return;
         }
         let reading = self.pending.values().filter(|pending| matches!(pending, Pending::Page(_)));
-        let read = self.queue.iter().filter(|job| job.scan.is_some());
+        let read = self.queue.iter().chain(&self.deferred).filter(|job| job.scan.is_some());
         for _ in reading.count() + read.count()..MAX_PAGES {
             let Some((job, range)) = self.ranges.pop_front() else { return };
             self.start_scan(job, Scan::new(range.kind(), range));
@@ -391,13 +426,18 @@ impl<C> Journal<C> {
     }
 
     fn write(&mut self, records: Vec<(Bytes, Option<Bytes>)>, pending: Pending<C>) {
-        let must_be_readable =
-            !matches!(pending, Pending::Entry) && !self.config.omits(Mutant::EvictBeforeLocal);
+        // A flush waits for the leader's own disk only once: the head covers the rows before it.
+        let must_be_readable = match pending {
+            Pending::Entry => false,
+            Pending::FlushStep => self.config.omits(Mutant::StepsAwaitOwnDisk),
+            _ => !self.config.omits(Mutant::EvictBeforeLocal),
+        };
         self.start(
             Io::Write {
                 records,
                 version: self.state.version.max(self.conditions.min_version),
                 must_be_readable,
+                is_entry: matches!(pending, Pending::Entry),
             },
             pending,
         );

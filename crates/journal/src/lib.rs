@@ -17,7 +17,7 @@ mod transaction;
 pub use extent::Extent;
 pub use feed::{Changes, Cursor, Event, Watch};
 pub use format::{Corrupt, Notice, Row};
-pub use io::{Cache, Conditions, Config, Effect, Found, Io, Ticket, Usage};
+pub use io::{Cache, Conditions, Config, Effect, Found, Io, Ticket, Usage, Wait};
 pub use journal::Journal;
 pub use mutant::Mutant;
 pub use range::{Page, PageRow, Range};

@@ -1,6 +1,6 @@
 //! Rules that a test can switch off, to prove that it notices.
 
-/// A rule that is switched off. The last four are for the caller to break.
+/// A rule that is switched off. Some are for the caller to break.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -75,6 +75,8 @@ pub enum Mutant {
     NoReserve,
     /// The caller opens a journal only for a request.
     NoElectionUnasked,
+    /// Each step of a flush is small and waits for the leader's disk, and reads wait for room.
+    StepsAwaitOwnDisk,
 }
 
 impl Mutant {
@@ -115,5 +117,6 @@ impl Mutant {
         Self::ReadBeforeCatchUp,
         Self::NoReserve,
         Self::NoElectionUnasked,
+        Self::StepsAwaitOwnDisk,
     ];
 }

@@ -23,6 +23,8 @@ pub(crate) enum Need {
     Rows(Vec<Bytes>),
     Page(Box<Range>),
     Caller,
+    /// It writes, and a flush has to make room for that.
+    Room,
 }
 
 impl Miss {

@@ -374,7 +374,10 @@ impl Body {
         let is_bulk = matches!(self, Scan { .. } | Compare { .. } | Fetch { .. })
             || matches!(self, ScanReply { .. } | CompareReply { .. } | FetchReply { .. })
             || matches!(self, Self::Targets { .. } | Self::TargetsReply { .. })
-            || matches!(self, Self::Broadcast { packed } if packed.len() > 1 << 20);
+            || matches!(self, Self::Broadcast { packed } if packed.len() > 1 << 20)
+            // Probes must not queue behind the parts of a large commit.
+            || matches!(self, Self::StrongKey { request: KeyRequest::Journal(request), .. }
+                if request.weight() > 1 << 20);
         if is_bulk || self.is_large_procedure() { Lane::Bulk } else { Lane::Requests }
     }
 

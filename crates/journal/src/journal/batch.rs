@@ -5,15 +5,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::evaluate::Evaluator;
-use super::{Job, Journal, Pending, Stage};
+use super::{Job, Journal, Pending, Ready, Stage};
 use crate::format::{Change, Commit, Entry, Kind, encode, entry_key};
 use crate::log::Logged;
-use crate::table::{Rows, Scan, Table};
-use crate::transaction::{Need, lookup};
-use crate::{Config, Effect, Io, Mutant, Range, Reply};
-
-/// A batch with results waits for no more loads than this.
-const MAX_LOADS: usize = 4;
+use crate::table::{Rows, Table};
+use crate::transaction::Need;
+use crate::{Cursor, Effect, Io, Mutant, Reply};
 
 #[derive(Debug)]
 pub(super) struct Batch<C> {
@@ -22,10 +19,10 @@ pub(super) struct Batch<C> {
     /// Committed rows that it reads. They stay valid, because nothing is committed meanwhile.
     pub(super) loaded: Rows,
     pub(super) loaded_bytes: usize,
-    loads: usize,
+    pub(super) loads: usize,
     pub(super) number: u64,
     /// Whether it has finished a job.
-    has_jobs: bool,
+    pub(super) has_jobs: bool,
     pub(super) written: Table,
     pub(super) commit: Commit,
     /// What its transactions have read and written.
@@ -92,9 +89,15 @@ impl<C> Journal<C> {
                 }
                 self.seal();
             } else if self.batch.bytes == 0
-                && self.tail.unflushed_bytes > self.conditions.limits.unflushed_bytes
+                && self.config.omits(Mutant::StepsAwaitOwnDisk)
+                && self.lacks_room()
             {
                 return;
+            } else if self.batch.bytes == 0 && !self.deferred.is_empty() && !self.lacks_room() {
+                // They overtake the first job, which may have read something already.
+                self.next_turn();
+                self.deferred.append(&mut self.queue);
+                core::mem::swap(&mut self.queue, &mut self.deferred);
             } else if self.batch.bytes < self.config.entry_bytes
                 && let Some(job) = self.queue.pop_front()
             {
@@ -105,6 +108,11 @@ impl<C> Journal<C> {
                     }
                     Some((job, Need::Rows(_))) => self.load(job),
                     Some((job, Need::Page(range))) => self.load_page(job, *range),
+                    Some((job, Need::Room)) => {
+                        self.next_turn();
+                        let job = Job { ready: Ready::default(), expired_ms: None, ..job };
+                        self.deferred.push_back(job);
+                    }
                     Some((job, Need::Caller)) => {
                         self.queue.push_front(job);
                         if !self.batch.has_jobs {
@@ -121,42 +129,13 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Loads the rows of a job, which none may overtake, and those of the jobs behind it.
-    fn load(&mut self, job: Job<C>) {
-        let Batch { has_jobs, loaded_bytes, loads, .. } = self.batch;
-        let ready = job.ready.keys;
-        let is_full = loaded_bytes >= self.config.entry_bytes;
-        self.queue.push_front(job);
-        if has_jobs && (loads >= MAX_LOADS || is_full) {
-            return self.close_batch();
-        }
-        let jobs = if is_full { 1 } else { self.config.load_keys };
-        let declared = self.queue.iter().take(jobs).flat_map(|job| &job.keys).skip(ready);
-        let missing = declared.filter(|key| lookup(self.layers(), key).is_none());
-        let keys: BTreeSet<_> = missing.take(self.config.load_keys).cloned().collect();
-        let get = Io::Get(keys.iter().cloned().collect());
-        self.start(get, Pending::Load(keys.into_iter().collect()));
-        self.batch.is_waiting = true;
-        self.batch.loads += 1;
+    /// Whether writes have to wait for a flush, which frees memory and the registers of entries.
+    pub(super) fn lacks_room(&self) -> bool {
+        self.tail.unflushed_bytes > self.conditions.limits.unflushed_bytes
+            || self.position >= self.head.deleted + u64::from(self.config.slots)
     }
 
-    fn load_page(&mut self, job: Job<C>, range: Range) {
-        if self.batch.has_jobs && self.batch.loads >= MAX_LOADS {
-            self.queue.push_front(job);
-            return self.close_batch();
-        }
-        self.batch.loads += 1;
-        let scan = Scan::new(range.kind(), range);
-        self.start(Io::Scan(scan.registers([&self.flushing, &self.dirty])), Pending::PageOfQueued);
-        self.queue.push_front(Job {
-            scan: Some(Box::new(scan)),
-            ticket: Some(self.last_ticket),
-            ..job
-        });
-        self.batch.is_waiting = true;
-    }
-
-    fn close_batch(&mut self) {
+    pub(super) fn close_batch(&mut self) {
         if self.config.omits(Mutant::ReplyEarly) {
             self.send_replies();
         }
@@ -174,6 +153,11 @@ impl<C> Journal<C> {
         self.drop_overwritten_pages();
         self.state.unix_ms = self.conditions.unix_ms;
         self.state.announcements += u64::from(!self.batch.commit.notices.is_empty());
+        let last_event = self.batch.commit.changes.iter().rposition(Change::is_event);
+        if last_event.is_some() || self.state.quiet_from.is_none() {
+            let offset = last_event.map_or(0, |index| index as u32 + 1);
+            self.state.quiet_from = Some(Cursor::new(self.position + 1, offset));
+        }
         self.batch.commit.state = self.state;
         self.batch.encoded = Some(encode(&self.batch.commit));
     }
@@ -191,7 +175,8 @@ impl<C> Journal<C> {
 
     /// Writes the next entry, if there is room for the rest and for a successor's opening entry.
     fn propose(&mut self) {
-        let Config { slots, entry_bytes, .. } = self.config;
+        let slots = self.config.slots;
+        let entry_bytes = self.config.write_bytes();
         let Some(encoded) = &self.batch.encoded else { return };
         let rest = encoded.slice(self.batch.committed_parts * entry_bytes..);
         let parts = rest.len().div_ceil(entry_bytes) as u64;
@@ -222,8 +207,10 @@ impl<C> Journal<C> {
         self.batch.is_waiting = false;
         self.batch.committed_parts += 1;
         let parts = self.batch.committed_parts;
-        let Some(encoded) =
-            self.batch.encoded.take_if(|encoded| encoded.len() <= parts * self.config.entry_bytes)
+        let Some(encoded) = self
+            .batch
+            .encoded
+            .take_if(|encoded| encoded.len() <= parts * self.config.write_bytes())
         else {
             return self.propose();
         };

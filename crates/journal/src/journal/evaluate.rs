@@ -42,6 +42,10 @@ impl<C> Journal<C> {
             };
             return self.answer(job, reply);
         }
+        // Sweeps and attempts usually write. Other jobs are evaluated to find that out.
+        if self.lacks_room() && (job.call.is_none() || job.attempt.is_some()) {
+            return Some((job, Need::Room));
+        }
         if job.call.is_none() {
             return self.run_sweep(job).map(|job| (job, Need::Rows(Vec::new())));
         }
@@ -112,7 +116,7 @@ impl<C> Journal<C> {
         }
     }
 
-    fn limit_bytes(&self, job: &Job<C>) -> usize {
+    pub(super) fn limit_bytes(&self, job: &Job<C>) -> usize {
         job.limit_bytes.unwrap_or(self.config.transaction_bytes)
     }
 
@@ -189,6 +193,9 @@ impl<C> Journal<C> {
         let Transaction { output, read_bytes, messages, cached, .. } = transaction;
         self.keep_loaded(cached);
         let changes = changes?;
+        if has_written && self.lacks_room() {
+            return Err(Miss(Need::Room));
+        }
         let result_bytes = messages
             .iter()
             .map(|message| weight(message, None))
@@ -247,13 +254,18 @@ impl<C> Journal<C> {
             let kept_ms = change.old_due_ms.filter(|_| !change.is_expiry).unwrap_or(u64::MAX);
             row.due_ms = row.expires_at_ms.map(|at_ms| at_ms.max(earliest_ms).min(kept_ms));
             self.sweep.due_ms = self.sweep.due_ms.min(row.due_ms.unwrap_or(u64::MAX));
-
+            if !change.is_expiry && row.due_ms != change.old_due_ms {
+                self.sweep.added_items += 1;
+            }
             state.version = state.version.max(row.version);
         } else {
             change.version = state.version;
         }
         let is_replaced =
             Kind::Page.holds(&change.key) && self.batch.written.rows.contains_key(&change.key);
+        if Kind::Page.holds(&change.key) && change.row.is_some() && !is_replaced {
+            self.sweep.added_pages += 1;
+        }
         self.batch.bytes += weight(&change.key, change.row.as_ref())
             / if is_replaced { REWRITE_DIVISOR } else { 1 };
         self.batch.written.apply(&change);

@@ -15,6 +15,8 @@ use crate::{Effect, Mutant, Reply};
 const TRIM_STEPS: u64 = 16;
 const MAX_MARKS: usize = 64;
 const ENTRIES_PER_STEP: usize = 3;
+/// Bounds the time for which a step occupies the leader's thread.
+const MAX_STEP_ROWS: usize = 4096;
 
 type Records = Vec<(Bytes, Option<Bytes>)>;
 
@@ -25,6 +27,7 @@ pub(super) struct Flush<C> {
     pub(super) is_ready: bool,
     /// The head that it commits.
     head: Head,
+    step_bytes: usize,
     pub(super) started_at: Duration,
     /// The entries up to here are deleted, or being deleted by this flush.
     pub(super) deleted: u64,
@@ -48,6 +51,7 @@ impl<C> Default for Flush<C> {
             step: None,
             is_ready: false,
             head: Head::default(),
+            step_bytes: 0,
             started_at: Duration::ZERO,
             deleted: 0,
             waiting: Vec::new(),
@@ -71,6 +75,7 @@ impl<C> Journal<C> {
         let is_due = self.conditions.now >= self.flush.started_at + self.config.flush_interval
             || self.tail.unflushed_bytes > self.conditions.limits.unflushed_bytes / 4
             || self.batch.awaits_slots()
+            || self.lacks_room()
             || !self.flush.waiting.is_empty();
         if self.flush.is_running() || !is_due {
             return;
@@ -87,6 +92,7 @@ impl<C> Journal<C> {
             self.write_blindly(self.head_record());
         }
         self.flushing = Arc::new(core::mem::take(&mut self.dirty));
+        self.flush.step_bytes = self.step_bytes();
         self.flush.step = Some(Step::Rows(Bytes::new()));
         self.continue_flush();
     }
@@ -136,10 +142,7 @@ impl<C> Journal<C> {
                     records = self.rows_from(start);
                     Some(match records.last() {
                         Some((last, _)) => Step::Rows(successor(last)),
-                        None => {
-                            self.evict();
-                            Step::WriteHead
-                        }
+                        None => Step::WriteHead,
                     })
                 }
                 Step::WriteHead
@@ -158,6 +161,8 @@ impl<C> Journal<C> {
                     Some(Step::AdoptHead)
                 }
                 Step::AdoptHead => {
+                    // The head's write has made the rows readable.
+                    self.evict();
                     self.head = core::mem::take(&mut self.flush.head);
                     self.tail.set_flushed(self.head.flushed.position);
                     Some(Step::Deletes)
@@ -174,17 +179,20 @@ impl<C> Journal<C> {
                 }
             };
         }
-        if !records.is_empty() {
-            self.write(records, Pending::Flush);
+        if matches!(self.flush.step, Some(Step::AdoptHead)) {
+            self.write(records, Pending::FlushHead);
+        } else if !records.is_empty() {
+            self.write(records, Pending::FlushStep);
         }
     }
 
     /// Every changed row is written: only a higher ballot defeats an earlier leader's write.
     fn rows_from(&self, start: Bytes) -> Records {
         let mut records = Records::new();
-        let limit_bytes = self.step_bytes();
+        let is_urgent = self.lacks_room() && !self.config.omits(Mutant::StepsAwaitOwnDisk);
+        let limit_bytes = if is_urgent { self.config.write_bytes() } else { self.flush.step_bytes };
         let mut bytes = 0;
-        for (key, row) in self.flushing.rows.range(start..) {
+        for (key, row) in self.flushing.rows.range(start..).take(MAX_STEP_ROWS) {
             records.push((key.clone(), row.as_ref().map(encode)));
             bytes += weight(key, row.as_ref());
             if bytes >= limit_bytes {
@@ -196,11 +204,11 @@ impl<C> Journal<C> {
 
     /// Commits wait behind a step, so it is only large enough to outpace them.
     fn step_bytes(&self) -> usize {
-        let from = self.head.flushed;
-        let to = self.flush.head.flushed;
-        let mean_entry = (to.bytes - from.bytes) / (to.position - from.position).max(1);
-        (ENTRIES_PER_STEP * mean_entry as usize)
-            .clamp(self.config.entry_bytes / 32, self.config.entry_bytes)
+        let rows = self.flushing.rows.iter();
+        let bytes: usize = rows.map(|(key, row)| weight(key, row.as_ref())).sum();
+        let entries = self.flush.head.flushed.position - self.head.flushed.position;
+        (ENTRIES_PER_STEP * bytes / entries.max(1) as usize)
+            .clamp(self.config.entry_bytes / 32, self.config.write_bytes())
     }
 
     /// Drops the flushed rows, except for the scans that began before they were readable.
@@ -213,7 +221,8 @@ impl<C> Journal<C> {
             Pending::Page(job) | Pending::Search(job, ..) => Some(job),
             _ => None,
         });
-        for scan in aside.chain(&mut self.queue).filter_map(|job| job.scan.as_mut()) {
+        let jobs = aside.chain(&mut self.queue).chain(&mut self.deferred);
+        for scan in jobs.filter_map(|job| job.scan.as_mut()) {
             if !self.config.omits(Mutant::EvictDuringScan) {
                 scan.evicted.push(Arc::clone(&table));
             }

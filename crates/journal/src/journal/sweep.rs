@@ -1,24 +1,27 @@
 //! Deletes expired rows and unowned pages, which the expiry index lists.
 //!
-//! Expiry is a write, so that a successor with a slower clock cannot undo it.
+//! Expiry is a write, so that a successor with a slower clock cannot undo it. Commands wait for a
+//! sweep, so each is small, and a backlog takes many.
 
 use core::time::Duration;
 
 use bytes::Bytes;
 
 use super::evaluate::disown;
-use super::{Job, Journal};
+use super::{Job, Journal, Pending};
 use crate::extent::page_key;
 use crate::format::{Change, Kind, due_item, due_time};
 use crate::range::successor;
-use crate::table::{Scan, weight};
+use crate::table::Scan;
 use crate::transaction::lookup;
 use crate::{Extent, Notice, Page, Range, Row};
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
-/// How many loads a sweep covers once it has fallen behind.
-const CATCH_UP_LOADS: u32 = 16;
-/// The pages of an extent that a sweep frees even if its batch is full.
+/// The most loads that a sweep covers, to keep up with transactions.
+const MAX_LOADS: usize = 16;
+/// Freeing this many pages costs about as much as expiring a row.
+const PAGES_PER_ROW: usize = 4;
+/// The pages of an extent that a sweep frees even if it has used up its share.
 const MIN_FREED: usize = 4;
 
 #[derive(Debug, Default)]
@@ -27,24 +30,58 @@ pub(super) struct Sweep {
     pub(super) start: Bytes,
     /// No item is due earlier.
     pub(super) due_ms: u64,
+    /// When the next one is due; [`Duration::MAX`] while one is running.
     not_before: Duration,
+    /// Whether the last one has left due items or pages.
+    pub(super) is_behind: bool,
+    /// What transactions have written since the last one began.
+    pub(super) added_items: usize,
+    pub(super) added_pages: usize,
+    /// How many more pages the current one may free.
+    pages_left: usize,
 }
 
 impl<C> Journal<C> {
     pub(super) fn start_sweep(&mut self) {
-        if self.state.expiring + self.state.unowned > 0
-            && Some(self.sweep.due_ms) <= self.conditions.expired_ms
-            && self.sweep.not_before <= self.conditions.now
-        {
-            let loads = if self.sweep.not_before.is_zero() { CATCH_UP_LOADS } else { 1 };
-            self.sweep.not_before = Duration::MAX;
-            let range = Range {
-                start: self.sweep.start.clone(),
-                limit: Some(loads * self.config.load_keys as u32),
-                ..Range::default()
-            };
-            self.start_scan(Job::new(None), Scan::new(Kind::Due, range));
+        let Some(expired_ms) = self.conditions.expired_ms else { return };
+        if expired_ms < self.state.swept_ms {
+            self.rewind_sweep(expired_ms);
         }
+        let sweep = &mut self.sweep;
+        if self.state.expiring + self.state.unowned == 0 {
+            sweep.is_behind = false;
+            return;
+        }
+        if sweep.due_ms > expired_ms || sweep.not_before > self.conditions.now {
+            return;
+        }
+        let mut rows = self.config.load_keys.div_ceil(4);
+        if sweep.is_behind {
+            // A backlog must shrink however fast transactions add to it, so they pay for that.
+            let owed = 2 * (sweep.added_items + sweep.added_pages / PAGES_PER_ROW);
+            if owed < rows && !self.conditions.may_sweep_backlog {
+                return;
+            }
+            rows = owed.clamp(rows, MAX_LOADS * self.config.load_keys);
+        }
+        sweep.added_items = 0;
+        sweep.added_pages = 0;
+        sweep.pages_left = PAGES_PER_ROW * rows;
+        sweep.not_before = Duration::MAX;
+        let start = sweep.start.clone();
+        let range = Range { start, limit: Some(rows as u32), ..Range::default() };
+        self.start_scan(Job::new(None), Scan::new(Kind::Due, range));
+    }
+
+    /// Follows clocks that were set back. New items would otherwise wait for the wrong time.
+    fn rewind_sweep(&mut self, now_ms: u64) {
+        self.state.swept_ms = now_ms;
+        self.sweep.start = due_item(now_ms, &[]);
+        // A sweep from the old position would skip the items that go before it from now on.
+        self.sweep.not_before = Duration::ZERO;
+        self.queue.retain(|job| job.call.is_some());
+        self.deferred.retain(|job| job.call.is_some());
+        self.pending.retain(|_, pending| !matches!(pending, Pending::Page(Job { call: None, .. })));
     }
 
     pub(super) fn run_sweep(&mut self, mut job: Job<C>) -> Option<Job<C>> {
@@ -59,18 +96,14 @@ impl<C> Journal<C> {
                 return Some(job);
             }
             // The next sweep starts at the same item, and finds the others.
-            self.sweep.not_before = Duration::ZERO;
+            self.sweep.is_behind = true;
             self.expire_loaded(job.keys);
             return None;
         }
         let next = later.first().map(|item| &item.key).or(resume_after.as_ref());
         self.sweep.due_ms = next.map_or(u64::MAX, |item| due_time(item));
         let unfinished = next.filter(|item| is_due(item));
-        self.sweep.not_before = if unfinished.is_some() {
-            Duration::ZERO
-        } else {
-            self.conditions.now + SWEEP_INTERVAL
-        };
+        self.sweep.is_behind = unfinished.is_some();
         if let Some(last) = unfinished.or(due.last().map(|item| &item.key)) {
             self.sweep.start = successor(last);
             self.state.swept_ms = due_time(last);
@@ -82,6 +115,7 @@ impl<C> Journal<C> {
         None
     }
 
+    /// Ends a sweep.
     fn expire_loaded(&mut self, keys: Vec<Bytes>) {
         let expired_ms = self.conditions.expired_ms;
         for key in keys {
@@ -93,6 +127,8 @@ impl<C> Journal<C> {
                 }
             }
         }
+        let pause = if self.sweep.is_behind { Duration::ZERO } else { SWEEP_INTERVAL };
+        self.sweep.not_before = self.conditions.now + pause;
     }
 
     pub(super) fn expire(&mut self, key: Bytes, row: Row) {
@@ -107,14 +143,14 @@ impl<C> Journal<C> {
         row.pages().into_iter().for_each(|extent| self.record(false, disown(extent)));
     }
 
-    /// Deletes as many of the last pages as fit in the batch, and returns the row for the others.
+    /// Deletes the last pages, as many as the sweep may, and returns the row for the others.
     fn free(&mut self, mut extent: Extent) -> Option<Row> {
-        let room = self.config.entry_bytes.saturating_sub(self.batch.bytes)
-            / weight(&page_key(0, 0), None);
-        for number in (0..extent.count).rev().take(room.max(MIN_FREED)) {
+        for number in (0..extent.count).rev().take(self.sweep.pages_left.max(MIN_FREED)) {
             self.record(true, Change { key: page_key(extent.id(), number), ..Change::default() });
             extent.count = number;
+            self.sweep.pages_left = self.sweep.pages_left.saturating_sub(1);
         }
+        self.sweep.is_behind |= extent.count > 0;
         (extent.count > 0).then(|| extent.into_garbage())
     }
 

@@ -144,14 +144,15 @@ impl Shard {
         if self.converter.next_timeout().is_some_and(|at| at <= now) {
             self.advance_conversion();
         }
-        if self.parts.leader.state().next_timeout().is_some_and(|at| at <= now) {
-            journals::tick(&mut self.parts.leader());
-        }
         if self.sender.next_timeout().is_some_and(|at| at <= now) {
             self.sender.advance(&mut self.parts.cx);
         }
         for op in self.parts.cx.take_woken() {
             dispatch!(self, op, on_timeout());
+        }
+        // Last, so that a command whose time is up has seen what its journal was waiting for.
+        if self.parts.leader.state().next_timeout().is_some_and(|at| at <= now) {
+            journals::tick(&mut self.parts.leader());
         }
     }
 

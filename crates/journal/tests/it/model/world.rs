@@ -94,6 +94,7 @@ impl World {
         let mut config = Config::default();
         config.entry_bytes = random.pick(&[120, 300, 2000]);
         config.slots = if config.entry_bytes < 300 { 16 } else { random.pick(&[10, 40]) };
+        config.bulk_bytes = if seed % 4 == 3 { 2 * config.entry_bytes } else { 0 };
         config.load_keys = random.pick(&[1, 2]);
         config.flush_interval = Duration::from_millis(random.pick(&[5, 40, 200]));
         config.retention = Duration::from_millis(random.pick(&[0, 60, 500]));

@@ -6,11 +6,14 @@ mod cache;
 mod call;
 mod evaluate;
 mod quorum;
+mod timeouts;
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kvorum_journal::{Conditions, Config, Effect, Found, Io, Journal, Mutant, Ticket, Usage};
+use kvorum_journal::{
+    Conditions, Config, Effect, Found, Io, Journal, Mutant, Reply, Ticket, Usage,
+};
 use kvorum_merkle::Tree;
 use kvorum_register::Term;
 use kvorum_ring::{PartitionId, Placement};
@@ -28,6 +31,7 @@ use announce::Announce;
 use call::Call;
 use evaluate::Evaluator;
 use quorum::Quorum;
+pub(super) use timeouts::timed_out;
 
 const TICK: Duration = Duration::from_millis(100);
 /// How often a shard looks for journals without a leader, and how many it then opens.
@@ -43,6 +47,8 @@ const MAX_MEMORY_BYTES: usize = 64 << 20;
 /// A `tag` keyspace has many journals, whose tombstones add up while a replica is down.
 const SINGLE_SLOTS: u32 = 1 << 18;
 const TAG_SLOTS: u32 = 1 << 15;
+/// What a large commit, and its flush, send in one round trip.
+const BULK_BYTES: usize = 2 << 20;
 
 /// A partition and a storage id.
 type Name = (PartitionId, KeyspaceId);
@@ -56,6 +62,8 @@ pub(super) struct Journals {
     scheduled: BTreeSet<Name>,
     /// Those whose last evaluation has not finished.
     unfinished: BTreeSet<Name>,
+    /// Those with a backlog of expired rows. The first one works on it, until the next tick.
+    sweepers: VecDeque<Name>,
     openings: u64,
     stats: JournalStats,
     next_tick: Option<Duration>,
@@ -66,6 +74,8 @@ pub(super) struct Journals {
 struct Led {
     journal: Journal<Call>,
     handle: Handle,
+    /// Its keyspace and placement, which the catalog forgets with the storage id.
+    owner: Option<(KeyspaceId, Placement)>,
     /// What it counts in the shard's total.
     usage: Usage,
     used_at: Duration,
@@ -160,9 +170,12 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
         *next_tick = Some(next_tick.map_or(soon, |at| at.min(soon)));
         *openings += 1;
         idle.remove(&name);
+        let catalog = &env.cx.view().catalog;
+        let keyspace = catalog.by_storage_id(name.1).map(|keyspace| keyspace.id);
         Box::new(Led {
             journal: Journal::new(config(env.cx, name.1)),
             handle: Handle { name, term, opening: *openings },
+            owner: keyspace.map(|id| (id, catalog.placement_of_storage(name.1))),
             usage: Usage::default(),
             used_at: Duration::ZERO,
             has_started: false,
@@ -177,6 +190,7 @@ fn config(cx: &Context, storage_id: KeyspaceId) -> Config {
     }
     let catalog = &cx.view().catalog;
     let mut config = Config::default();
+    config.bulk_bytes = BULK_BYTES;
     config.slots = if catalog.placement_of_storage(storage_id) == Placement::Tag {
         TAG_SLOTS
     } else {
@@ -194,7 +208,16 @@ fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
     let Some(led) = env.state.journals.open.remove(&name) else { return };
     account(&mut env.state.journals.stats.usage, led.usage, Usage::default());
     env.state.journals.unfinished.remove(&name);
+    env.state.journals.sweepers.retain(|other| *other != name);
+    let successor = successor_after_truncation(env, &led);
     for (call, reply) in led.journal.close() {
+        if let Some(successor) = successor
+            && (reply == Reply::InDoubt || call.is_truncated)
+        {
+            call::submit_truncated(&mut open(env, successor, led.handle.term).journal, call);
+            schedule(env, successor);
+            continue;
+        }
         let op = call.job.op;
         let result = match (call.finish(env.cx, name.1, reply, led.replicas), failure) {
             (JobResult::NotRun, Some(failure)) => JobResult::Declined(failure.clone()),
@@ -202,6 +225,21 @@ fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
         };
         env.notify(op, ChildResult::Job(result));
     }
+}
+
+/// The journal that replaces a truncated one, if this node leads it in the same term.
+fn successor_after_truncation(env: &Env<'_>, led: &Led) -> Option<Name> {
+    let (keyspace, placement) = led.owner?;
+    let Handle { name: (partition, storage_id), term, .. } = led.handle;
+    let catalog = &env.cx.view().catalog;
+    let successor = catalog.storage_id(keyspace)?;
+    if !catalog.is_retired(storage_id)
+        || catalog.placement(keyspace) != placement
+        || env.store.register(partition)?.term() != Some(term)
+    {
+        return None;
+    }
+    Some((partition, successor))
 }
 
 fn fail(env: &mut Env<'_>, name: Name, why: &dyn core::fmt::Display) {
@@ -259,9 +297,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.min_version =
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
     conditions.limits = limits(env, usage, evaluator.has_space);
-
+    conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
-    let Journals { open, stats, unfinished, .. } = &mut env.state.journals;
+    let Journals { open, stats, unfinished, sweepers, .. } = &mut env.state.journals;
     let Some(led) = open.get_mut(&name) else { return };
     let has_caught_up =
         env.store.register(partition).is_some_and(|register| register.is_up_to_date(None));
@@ -284,6 +322,13 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         },
         &mut effects,
     );
+    if !led.journal.has_expiry_backlog() {
+        sweepers.retain(|other| *other != name);
+    } else if !sweepers.contains(&name) {
+        sweepers.push_back(name);
+    }
+    let next_sweeper =
+        sweepers.front().copied().filter(|next| conditions.may_sweep_backlog && *next != name);
     led.usage = led.journal.usage();
     account(&mut stats.usage, usage, led.usage);
     let is_first = !core::mem::replace(&mut led.has_started, true);
@@ -296,7 +341,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
             Effect::Io(ticket, io) => {
                 let stats = &mut env.state.journals.stats;
                 match &io {
-                    Io::Write { must_be_readable: false, .. } => stats.entries += 1,
+                    Io::Write { is_entry: true, .. } => stats.entries += 1,
                     Io::Write { records, .. } => stats.flushed_records += records.len() as u64,
                     _ => {}
                 }
@@ -308,6 +353,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
             ),
             other => unreachable!("unknown journal effect {other:?}"),
         }
+    }
+    if let Some(next) = next_sweeper {
+        schedule(env, next);
     }
 }
 
@@ -341,6 +389,9 @@ pub(super) fn on_new_leader(env: &mut Env<'_>, partition: PartitionId) {
 pub(crate) fn tick(env: &mut Env<'_>) {
     let now = env.cx.now().elapsed;
     let mut longest_flush = Duration::ZERO;
+    if !env.state.journals.sweepers.is_empty() {
+        env.state.journals.sweepers.rotate_left(1);
+    }
     for name in env.state.journals.open.keys().copied().collect::<Vec<_>>() {
         advance(env, name);
         let Some(led) = env.state.journals.open.get(&name) else { continue };

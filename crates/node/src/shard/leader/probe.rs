@@ -83,11 +83,19 @@ pub(crate) struct Probe {
     /// The campaign that succeeds unless the node is a working leader.
     campaign: Option<Term>,
     sent_at: Duration,
+    has_restarted: bool,
 }
 
 impl Probe {
     pub(super) fn new(node: NodeId, partition: PartitionId, campaign: Option<Term>) -> Self {
-        Self { op: Op::UNNAMED, node, partition, campaign, sent_at: Duration::ZERO }
+        Self {
+            op: Op::UNNAMED,
+            node,
+            partition,
+            campaign,
+            sent_at: Duration::ZERO,
+            has_restarted: false,
+        }
     }
 
     fn deadline(&self, cx: &Context) -> Duration {
@@ -156,6 +164,10 @@ impl InFlight<Leader> for Probe {
         let until = self.deadline(env.cx);
         if env.cx.now().elapsed < until {
             env.cx.wake_at(until, self.op);
+        } else if env.cx.now().elapsed > until + PROBE_TIMEOUT && !self.has_restarted {
+            // This shard was too busy to notice the timeout, so the response may be unread too.
+            self.has_restarted = true;
+            env.cx.restart();
         } else {
             self.on_silence(env);
         }

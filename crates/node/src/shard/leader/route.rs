@@ -13,6 +13,7 @@ use super::conditions::{is_bypassed, obstacle_to_deposing};
 use super::election::{
     Destination, campaign, destination, has_quorum_up, obstacle_to_leading, stop_waiting, take_back,
 };
+use super::journals::timed_out;
 use super::probe::{PROBE_AFTER, is_suspected, probe, probe_suspects};
 use super::retries::anchor;
 use super::round::{Job, JobResult, Unresolved, enqueue, withdraw};
@@ -51,6 +52,8 @@ pub(crate) struct Route {
     declined: Vec<NodeId>,
     reason: Option<RequestError>,
     rounds: u8,
+    /// From this time on, the node that it was forwarded to may have run out of time.
+    forward_expires_at: Duration,
     /// Why a replica has last rejected the command's proposal.
     rejection: Option<String>,
     /// Whether an earlier attempt of this operation may take effect.
@@ -85,6 +88,7 @@ impl Route {
             declined: Vec::new(),
             reason: None,
             rounds: 0,
+            forward_expires_at: Duration::MAX,
             rejection: None,
             may_be_applied: false,
             anchors_left: if needs_anchor { MAX_ANCHORS } else { 0 },
@@ -243,6 +247,10 @@ impl Route {
     }
 
     fn decline(&mut self, cx: &mut Context, node: NodeId, reason: RequestError) {
+        // No other node could run it in time, and its error would hide the reason.
+        if self.waits_for(node) && cx.now().elapsed >= self.forward_expires_at {
+            return self.fail(cx, reason);
+        }
         self.declined.push(node);
         self.reason = Some(reason);
         cx.restart();
@@ -342,6 +350,8 @@ impl InFlight<Leader> for Route {
             }
             Some(Destination::Node(node)) if hops < MAX_HOPS => {
                 let timeout = shorten_timeout(deadline.saturating_sub(env.cx.now().elapsed));
+                // The receiver shortens it again, and so may a relay.
+                self.forward_expires_at = env.cx.now().elapsed + (timeout - timeout / 8);
                 let command =
                     KeyCommand { key: self.call.key.clone(), command, attempt, hops: hops + 1 };
                 let request =
@@ -371,6 +381,11 @@ impl InFlight<Leader> for Route {
     }
 
     fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
+        if let (ChildResult::Job(JobResult::NotRun), Stage::Queued(key)) = (&result, &self.stage)
+            && env.cx.now().elapsed >= self.call.deadline
+        {
+            return self.fail(env.cx, timed_out(env, key));
+        }
         if let ChildResult::Job(JobResult::NotRun | JobResult::Unresolved(_) | JobResult::InDoubt) =
             result
         {
@@ -452,18 +467,16 @@ impl InFlight<Leader> for Route {
                 }
                 self.wake(env.cx, Duration::MAX);
             }
-            Stage::Queued(key) if withdraw(env, key, self.op) => {
-                let why =
-                    "timed out behind earlier operations on that key, which wait for a quorum";
-                self.fail(
-                    env.cx,
-                    RequestError::new(FailureKind::Rejected, format!("{why}. Try again")),
-                );
+            Stage::Queued(key) => {
+                let failure = timed_out(env, key);
+                if withdraw(env, key, self.op) {
+                    self.fail(env.cx, failure);
+                } else if let Some(why) = &self.rejection {
+                    self.give_up(env.cx, &format!("too few replicas accepted ({why})"));
+                } else {
+                    self.give_up(env.cx, "too few replicas responded in time");
+                }
             }
-            Stage::Queued(_) => match &self.rejection {
-                Some(why) => self.give_up(env.cx, &format!("too few replicas accepted ({why})")),
-                None => self.give_up(env.cx, "too few replicas responded in time"),
-            },
             &Stage::Forwarded(node) if is_late => {
                 env.cx.report_failed(node);
                 let name = env.cx.view().name_of(node);

@@ -30,6 +30,8 @@ pub(super) struct Call {
     pub(super) result: JobResult,
     /// The lock only makes it `Sync` and unwind safe, as a shard is.
     pub(super) procedure: Option<Mutex<Box<dyn Procedure>>>,
+    /// See [`submit_truncated`].
+    pub(super) is_truncated: bool,
 }
 
 /// What a retry needs of an outcome, besides the version.
@@ -84,7 +86,7 @@ pub(super) fn submit(
     interpreter: Option<&dyn Interpreter>,
 ) {
     let result = JobResult::Done(Ok(Outcome::unchanged(Status::Applied, None)));
-    let mut request = Request::new(Call { job, key, result, procedure: None });
+    let mut request = Request::new(Call { job, key, result, procedure: None, is_truncated: false });
     let Call { job, key, procedure, .. } = &mut request.call;
     match (job.command.action(), job.command.transaction()) {
         (Some(Action::Watch(watch)), _) => {
@@ -123,6 +125,16 @@ pub(super) fn submit(
     journal.submit(request);
 }
 
+/// Takes a command whose entry was in flight when its keyspace was truncated. It is not evaluated,
+/// and only waits for the new journal to confirm the term.
+///
+/// That proves that no later leader has shown the old entry to anyone, and that a quorum has the
+/// truncation, so none ever will. The command has then not run, and its sender can repeat it.
+pub(super) fn submit_truncated(journal: &mut Journal<Call>, call: Call) {
+    let result = JobResult::NotRun;
+    journal.submit(Request::new(Call { result, procedure: None, is_truncated: true, ..call }));
+}
+
 impl Call {
     pub(super) fn finish(
         self,
@@ -134,6 +146,7 @@ impl Call {
         let result = match (reply, self.result) {
             (Reply::Done, JobResult::Done(result)) => result,
             (Reply::Done, other) => return other,
+            _ if self.is_truncated => return JobResult::InDoubt,
             (Reply::Repeated { version, .. }, _)
                 if version <= highest_unacknowledged(cx, storage_id).to_bits() =>
             {

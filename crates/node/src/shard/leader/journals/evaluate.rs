@@ -92,6 +92,9 @@ impl<'a> Evaluator<'a> {
         call: &mut Call,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<(), Miss> {
+        if call.is_truncated {
+            return Ok(());
+        }
         let result = self.evaluate(call, rows);
         call.result = match result {
             _ if rows.has_expiry() && !self.is_clock_confirmed => {

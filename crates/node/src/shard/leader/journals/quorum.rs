@@ -27,6 +27,8 @@ use crate::{Body, NodeId, Op, Record, Rows, StoreError, StoredKey};
 /// The interval between repeats of an unanswered request doubles within these bounds.
 const MIN_RESEND: Duration = Duration::from_millis(200);
 const MAX_RESEND: Duration = Duration::from_secs(2);
+/// A large write gets the time to cross a link of 8 Mbit/s, which a repeat would only congest.
+const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
 #[derive(Debug)]
 pub(super) struct Quorum {
@@ -143,7 +145,9 @@ impl Quorum {
             );
         }
         let now = env.cx.now().elapsed;
-        self.resend_at = now + self.resend_after + allowance(env.cx, partition);
+        let bytes: usize = self.proposed.iter().map(|(_, record)| record.as_bytes().len()).sum();
+        let transfer = TIME_PER_BYTE * bytes as u32;
+        self.resend_at = now + self.resend_after + transfer + allowance(env.cx, partition);
         env.cx.wake_at(now + PROBE_AFTER, self.op);
     }
 

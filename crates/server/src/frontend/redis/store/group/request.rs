@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::strong::Invocation;
@@ -28,6 +29,8 @@ use crate::frontend::redis::store::{lock, random, workers};
 
 /// Stands for the group of a call that declares no key.
 pub(super) const ANY_KEY: Bytes = Bytes::from_static(b"-");
+/// What a large call gets on top of the usual timeout, to reach its leader and the replicas.
+const TIME_PER_MIB: Duration = Duration::from_millis(500);
 
 pub(super) fn cross_slot() -> Fault {
     Error::fixed(
@@ -180,8 +183,9 @@ async fn send(
         writes.then(|| Attempt { id: random(), retried_after_ms: None, first_asked: None });
     let operation = ClientOperation::procedure(call.key.clone(), invocation, attempt);
     let right = if writes { Right::Write } else { Right::Read };
+    let timeout = retry.timeout() + TIME_PER_MIB * (bytes >> 20) as u32;
     let mut request =
-        ApiRequest::procedure(db.database.keyspace().to_owned(), retry.timeout(), operation, right);
+        ApiRequest::procedure(db.database.keyspace().to_owned(), timeout, operation, right);
     request.bytes = Some(bytes);
     request.commands = charged;
     let answer = db.link.send(RequestKind::Transact, bytes, usize::MAX, request).await?;

@@ -33,6 +33,14 @@ impl<C> Journal<C> {
         let waited =
             self.conditions.now.saturating_sub(*watcher.since.get_or_insert(self.conditions.now));
         if let Some(mut from) = watcher.watch.from.filter(|from| from.position <= end) {
+            let trimmed = self.head.trimmed;
+            // The trimmed entries after such a cursor had no events, so it misses nothing.
+            if watcher.watch.pages.is_none()
+                && trimmed.state.quiet_from.is_some_and(|quiet_from| quiet_from <= from)
+            {
+                from = from.max(Cursor::new(trimmed.position + 1, 0));
+                watcher.watch.from = Some(from);
+            }
             if from.position <= self.head.trimmed.position
                 && self.config.omits(Mutant::FeedSkipsGap)
             {

@@ -1,0 +1,25 @@
+//! Says what a command has waited for on its leader, when its time is up.
+
+use kvorum_journal::Wait;
+
+use super::Env;
+use crate::{FailureKind, RequestError, StoredKey};
+
+/// The error for a queued command that has had no effect.
+pub(in crate::shard::leader) fn timed_out(env: &Env<'_>, key: &StoredKey) -> RequestError {
+    let led = env.state.journals.open.get(&(key.partition(), key.keyspace()));
+    let name = env.cx.my_name();
+    let waited_for = match led.map(|led| led.journal.waits_for()) {
+        None => "behind earlier operations on that key, which wait for a quorum".to_owned(),
+        Some(Wait::Recovery) => format!("while {name}, the new leader, was replaying the journal"),
+        Some(Wait::Quorum) => {
+            format!("on {name} behind earlier commands, which wait for a majority of the replicas")
+        }
+        Some(Wait::Load) => format!("while {name} was reading this or an earlier command's values"),
+        Some(Wait::Flush) => {
+            format!("while {name} was flushing earlier writes; check the replicas' disks")
+        }
+        Some(_) => format!("while {name} was running this or an earlier slow command"),
+    };
+    RequestError::new(FailureKind::Rejected, format!("timed out {waited_for}. Try again"))
+}
