@@ -12,6 +12,7 @@
 use bytes::Bytes;
 use prost::Message;
 
+use crate::history::Progress;
 use crate::{Cursor, Extent};
 
 /// A register holds something that no journal has written.
@@ -213,6 +214,8 @@ pub(crate) struct State {
     /// No row has changed after this place. Leaders of earlier versions leave it out.
     #[prost(message, optional, tag = "8")]
     pub(crate) quiet_from: Option<Cursor>,
+    #[prost(fixed64, optional, tag = "9")]
+    pub(crate) adoption: Option<u64>,
 }
 
 /// The end of a commit.
@@ -225,6 +228,12 @@ pub(crate) struct Mark {
     pub(crate) bytes: u64,
     #[prost(message, required, tag = "3")]
     pub(crate) state: State,
+}
+
+impl Mark {
+    pub(crate) fn progress(&self) -> Progress {
+        Progress { position: self.position, keys: self.state.keys }
+    }
 }
 
 /// Each position is at most the one above it.

@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::history::Progress;
 use crate::{Mutant, Notice, Range, Reply};
 
 /// The settings of a journal. Only `slots` must be the same for all of its leaders.
@@ -25,6 +26,8 @@ pub struct Config {
     pub flush_interval: Duration,
     /// For how long entries are kept, for feeds and retries.
     pub retention: Duration,
+    /// Whether it asks for an [`Io::Link`] before its first write.
+    pub adds_link: bool,
     #[doc(hidden)]
     pub mutant: Option<Mutant>,
 }
@@ -39,6 +42,7 @@ impl Default for Config {
             load_keys: 256,
             flush_interval: Duration::from_secs(1),
             retention: Duration::from_secs(300),
+            adds_link: false,
             mutant: None,
         }
     }
@@ -165,6 +169,14 @@ pub enum Io {
         must_be_readable: bool,
         /// Whether it is a new entry, and not part of a flush or a recovery.
         is_entry: bool,
+        /// What the replicas' [stamps](crate::history::Stamp::admit_write) must cover first.
+        progress: Progress,
+    },
+    /// Have a quorum accept a chain that ends with this leader's [link](crate::history::Link).
+    #[non_exhaustive]
+    Link {
+        /// The position of the last entry that was found.
+        start: u64,
     },
     /// Have a quorum confirm, from now on, that it has promised no later term.
     Confirm,

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::format::{Head, Kind, Mark, State};
+use crate::history::Progress;
 use crate::log::{Logged, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::table::{Scan, Table, insert_found};
@@ -46,6 +47,8 @@ pub struct Journal<C> {
     /// The last committed entry. It is beyond `applied` within a commit of several parts.
     position: u64,
     applied: Mark,
+    /// Rises with each flush, so that replicas need not store their stamps with each entry.
+    progress: Progress,
     /// The state after the transactions that have been evaluated.
     state: State,
     tail: Tail,
@@ -84,6 +87,7 @@ enum Stage {
 enum Pending<C> {
     Head,
     Replay(Reader),
+    Link(Reader),
     Recommit,
     Load(Vec<Bytes>),
     Entry,
@@ -181,6 +185,7 @@ impl<C> Journal<C> {
             head: Head::default(),
             position: 0,
             applied: Mark::default(),
+            progress: Progress::default(),
             state: State::default(),
             tail: Tail::default(),
             receipts: Receipts::default(),
@@ -257,7 +262,8 @@ impl<C> Journal<C> {
             None => {}
             Some(Pending::Head) => self.on_head(found)?,
             Some(Pending::Replay(reader)) => self.on_replay(reader, found)?,
-            Some(Pending::Recommit) => self.stage = Stage::Recovered,
+            Some(Pending::Link(reader)) => self.end_replay(reader),
+            Some(Pending::Recommit) => self.on_recovered(),
             Some(Pending::Load(keys)) => {
                 self.batch.is_waiting = false;
                 let last = found.resume_after.as_deref();
@@ -379,10 +385,17 @@ impl<C> Journal<C> {
         self.sweep.is_behind && self.state.expiring + self.state.unowned > 0
     }
 
+    /// The committed [`Transaction::adoption`].
+    #[must_use]
+    pub fn adoption(&self) -> Option<u64> {
+        self.applied.state.adoption
+    }
+
     /// Whether it has no requests, and nothing left to flush, trim or expire.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.outstanding() == 0
+            && self.adoption().is_none()
             && self.head.deleted == self.applied.position
             && self.state.expiring + self.state.unowned == 0
     }
@@ -437,6 +450,7 @@ impl<C> Journal<C> {
                 records,
                 version: self.state.version.max(self.conditions.min_version),
                 must_be_readable,
+                progress: self.progress,
                 is_entry: matches!(pending, Pending::Entry),
             },
             pending,

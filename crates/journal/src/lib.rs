@@ -4,6 +4,7 @@
 mod extent;
 mod feed;
 mod format;
+pub mod history;
 mod io;
 mod journal;
 mod log;
@@ -11,6 +12,7 @@ mod mutant;
 mod range;
 mod receipts;
 mod request;
+mod salvage;
 mod table;
 mod transaction;
 
@@ -22,4 +24,5 @@ pub use journal::Journal;
 pub use mutant::Mutant;
 pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};
+pub use salvage::{Salvage, Salvaged};
 pub use transaction::{Counts, Miss, Transaction};

@@ -56,11 +56,15 @@ impl Reader {
     }
 
     pub(crate) fn scan(&self, config: &Config) -> Io {
-        Io::Scan(Range {
+        Io::Scan(self.range(config))
+    }
+
+    pub(crate) fn range(&self, config: &Config) -> Range {
+        Range {
             end: Some(successor(&entry_key(self.next, config.slots))),
             reverse: true,
             ..Range::default().registers(Kind::Entry)
-        })
+        }
     }
 
     /// The commits that a scan completes; `None` if the next entry is absent.

@@ -77,10 +77,29 @@ pub enum Mutant {
     NoElectionUnasked,
     /// Each step of a flush is small and waits for the leader's disk, and reads wait for room.
     StepsAwaitOwnDisk,
+    /// All copies agree.
+    MergeHistories,
+    /// A copy fits a chain that lacks its written link.
+    AnyLink,
+    /// A copy fits a chain whose later links start below its position.
+    AnyStart,
+    /// A copy fits a chain with unknown links below its floor.
+    AnyFloor,
+    /// Writes report only the flushed position, and not the one that their leader started from.
+    StartNotReported,
 }
 
 impl Mutant {
-    /// All mutants.
+    /// The mutants that show only after a rollback.
+    pub const OF_HISTORIES: &[Self] = &[
+        Self::MergeHistories,
+        Self::AnyLink,
+        Self::AnyStart,
+        Self::AnyFloor,
+        Self::StartNotReported,
+    ];
+
+    /// The mutants that show without a rollback or a slow disk.
     pub const ALL: &[Self] = &[
         Self::ReplyEarly,
         Self::OverwriteEntry,
@@ -117,6 +136,5 @@ impl Mutant {
         Self::ReadBeforeCatchUp,
         Self::NoReserve,
         Self::NoElectionUnasked,
-        Self::StepsAwaitOwnDisk,
     ];
 }

@@ -67,6 +67,7 @@ pub struct Transaction<'a> {
     pub(crate) has_expiry: bool,
     pub(crate) messages: Vec<Bytes>,
     pub(crate) writes: Rows,
+    pub(crate) adoption: Option<u64>,
     pub(crate) output: Option<Bytes>,
     pub(crate) read_bytes: usize,
 }
@@ -175,6 +176,18 @@ impl Transaction<'_> {
         self.messages.push(message);
     }
 
+    /// The id of the copy whose values are being brought back, in several transactions. The journal
+    /// only stores it, and the evaluator should refuse other requests meanwhile.
+    #[must_use]
+    pub fn adoption(&self) -> Option<u64> {
+        self.adoption
+    }
+
+    /// Begins or ends an [adoption](Self::adoption). That counts as a write.
+    pub fn set_adoption(&mut self, id: Option<u64>) {
+        self.adoption = id;
+    }
+
     /// Sets what later attempts get instead of running.
     pub fn set_output(&mut self, output: Bytes) {
         self.output = Some(output);
@@ -188,6 +201,7 @@ impl Transaction<'_> {
     /// Discards the writes and the output. Unless an output is set again, a retry can still run.
     pub fn roll_back(&mut self) {
         self.writes.clear();
+        self.adoption = self.state.adoption;
         self.messages.clear();
         self.output = None;
     }

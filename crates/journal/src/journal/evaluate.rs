@@ -180,17 +180,20 @@ impl<C> Journal<C> {
             turn: self.turn,
             messages: Vec::new(),
             writes: Rows::new(),
+            adoption: self.state.adoption,
             output: None,
             read_bytes,
         };
         let result =
             evaluate(job.call.as_mut().expect("only a sweep has no call"), &mut transaction);
-        let has_written = !transaction.writes.is_empty() || !transaction.messages.is_empty();
+        let has_written = !transaction.writes.is_empty()
+            || !transaction.messages.is_empty()
+            || transaction.adoption != self.state.adoption;
         let (result, changes) = match result {
             Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
             result => (result, changes(&mut transaction, &self.config)),
         };
-        let Transaction { output, read_bytes, messages, cached, .. } = transaction;
+        let Transaction { output, read_bytes, messages, cached, adoption, .. } = transaction;
         self.keep_loaded(cached);
         let changes = changes?;
         if has_written && self.lacks_room() {
@@ -216,6 +219,7 @@ impl<C> Journal<C> {
             && !self.config.omits(Mutant::UnloggedRetry);
         if has_written || is_retry && output.is_some() {
             self.state.version = version;
+            self.state.adoption = adoption;
             if let Some(attempt) = job.attempt.filter(|_| result.is_ok()) {
                 let output = output.unwrap_or_default();
                 let receipt = Receipt {

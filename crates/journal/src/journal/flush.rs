@@ -92,6 +92,7 @@ impl<C> Journal<C> {
             self.write_blindly(self.head_record());
         }
         self.flushing = Arc::new(core::mem::take(&mut self.dirty));
+        self.progress = self.progress.max(self.flush.head.flushed.progress());
         self.flush.step_bytes = self.step_bytes();
         self.flush.step = Some(Step::Rows(Bytes::new()));
         self.continue_flush();

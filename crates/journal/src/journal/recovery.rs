@@ -7,12 +7,13 @@ use super::{Journal, Pending, Stage};
 use crate::format::{Head, Kind, Mark, decode, due_item, encode};
 use crate::log::{Reader, Tail};
 use crate::receipts::Receipts;
-use crate::{Corrupt, Found, Mutant};
+use crate::{Corrupt, Found, Io, Mutant};
 
 impl<C> Journal<C> {
     pub(super) fn on_head(&mut self, mut found: Found) -> Result<(), Corrupt> {
         self.head = decode(found.records.pop().unwrap_or_default().1)?;
         self.flush.deleted = self.head.deleted;
+        self.progress = self.head.flushed.progress();
         self.replay_from(self.head.replayed);
         Ok(())
     }
@@ -33,6 +34,8 @@ impl<C> Journal<C> {
             if self.applied.position < self.head.flushed.position {
                 // Flushed entries hold only receipts. A successor may have trimmed them.
                 self.replay_from(self.head.flushed);
+            } else if self.config.adds_link {
+                self.start(Io::Link { start: reader.next - 1 }, Pending::Link(reader));
             } else {
                 self.end_replay(reader);
             }
@@ -60,7 +63,7 @@ impl<C> Journal<C> {
         Ok(())
     }
 
-    fn end_replay(&mut self, reader: Reader) {
+    pub(super) fn end_replay(&mut self, reader: Reader) {
         self.position = reader.next - 1;
         self.state = self.applied.state;
         self.sweep.start = due_item(self.state.swept_ms, &[]);
@@ -77,9 +80,19 @@ impl<C> Journal<C> {
             self.position -= u64::from(self.config.omits(Mutant::OverwriteEntry));
         }
         if records.is_empty() {
-            self.stage = Stage::Recovered;
+            self.on_recovered();
         } else {
             self.write(records, Pending::Recommit);
+        }
+    }
+
+    pub(super) fn on_recovered(&mut self) {
+        self.stage = Stage::Recovered;
+        // After a rollback, only a minority may have the earlier entries. A successor that stops at
+        // that gap must notice it, or it would replace the entries of this leader.
+        if !self.config.omits(Mutant::StartNotReported) {
+            self.progress = self.applied.progress();
+            self.progress.position = self.position;
         }
     }
 }

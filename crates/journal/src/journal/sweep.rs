@@ -55,7 +55,7 @@ impl<C> Journal<C> {
         if sweep.due_ms > expired_ms || sweep.not_before > self.conditions.now {
             return;
         }
-        let mut rows = self.config.load_keys.div_ceil(4);
+        let mut rows = self.config.load_keys.div_ceil(8);
         if sweep.is_behind {
             // A backlog must shrink however fast transactions add to it, so they pay for that.
             let owed = 2 * (sweep.added_items + sweep.added_pages / PAGES_PER_ROW);

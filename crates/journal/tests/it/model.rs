@@ -5,6 +5,7 @@ mod client;
 mod oracle;
 mod pages;
 mod replicas;
+mod rollbacks;
 mod world;
 
 use kvorum_journal::Mutant;
@@ -79,13 +80,18 @@ mod acceptance {
     fn the_journal_passes_many_more_seeds() {
         super::passes(300..20_000);
     }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn histories_pass_many_more_seeds() {
+        super::rollbacks::passes(50..20_000);
+    }
 }
 
 #[test]
 fn every_broken_rule_is_caught() {
-    // Three concern a node's disks and its idle journals. The last needs thousands of seeds.
-    let unmodelled =
-        [Mutant::NoReserve, Mutant::StepsAwaitOwnDisk, Mutant::NoElectionUnasked, Mutant::KeepTurn];
+    // Two concern a node's disks and its idle journals. The third needs thousands of seeds.
+    let unmodelled = [Mutant::NoReserve, Mutant::NoElectionUnasked, Mutant::KeepTurn];
     let mutants = Mutant::ALL.iter().copied().filter(|mutant| !unmodelled.contains(mutant));
     let mut survivors = vec![
         Bug::RenewAnchor,
@@ -97,7 +103,7 @@ fn every_broken_rule_is_caught() {
     survivors.extend(mutants.map(Bug::Journal));
     survivors.retain(|&bug| {
         // Few seeds expose this one.
-        let first = if bug == Bug::Journal(Mutant::UnloggedRetry) { 2070 } else { 0 };
+        let first = if bug == Bug::Journal(Mutant::UnloggedRetry) { 2799 } else { 0 };
         (first..first + 3000).all(|seed| {
             let verdict = World::new(seed, Some(bug)).run();
             verdict.inspect_err(|violation| println!("{bug:?}, seed {seed}: {violation}")).is_ok()

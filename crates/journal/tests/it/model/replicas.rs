@@ -17,7 +17,7 @@ pub(super) type Ballot = (usize, usize);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replica {
-    promised: usize,
+    pub(super) promised: usize,
     pub(super) records: Arc<BTreeMap<Bytes, (Ballot, Option<Bytes>)>>,
 }
 

@@ -1,0 +1,181 @@
+//! A journal on a single set of registers, whose I/O the tests count or hold back.
+
+mod background;
+mod salvage;
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kvorum_journal::{
+    Conditions, Config, Effect, Extent, Found, Io, Journal, Miss, Range, Reply, Request, Row,
+    Transaction,
+};
+
+const PAGES: u32 = 2000;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Call {
+    Nothing,
+    Get(u32),
+    Delete(u32),
+    /// Writes this many keys from 0 on, with values of this size.
+    Put(u32, usize),
+    /// Writes this many keys from 0 on, which expire at this time.
+    PutExpiring(u32, u64),
+    /// Writes the key `paged`, with [`PAGES`] pages.
+    PutPages,
+    /// Reads those one by one.
+    GetPages,
+}
+
+struct Stored {
+    journal: Journal<Call>,
+    conditions: Conditions,
+    registers: BTreeMap<Bytes, Bytes>,
+    /// Whether the writes that wait for the leader's own disk are held back.
+    is_disk_hung: bool,
+    waiting: Vec<Effect<Call>>,
+    /// The completed I/O of the last run.
+    done: Vec<Io>,
+    /// The number of keys before the last transaction.
+    keys: u64,
+}
+
+impl Stored {
+    fn new(config: Config) -> Self {
+        let mut stored = Self {
+            journal: Journal::new(config),
+            conditions: Conditions::new(Duration::ZERO, 0),
+            registers: BTreeMap::new(),
+            is_disk_hung: false,
+            waiting: Vec::new(),
+            done: Vec::new(),
+            keys: 0,
+        };
+        stored.call(Call::Nothing);
+        stored
+    }
+
+    fn call(&mut self, call: Call) -> Vec<(Call, Reply)> {
+        self.journal.submit(Request::new(call));
+        self.run()
+    }
+
+    fn flush(&mut self) {
+        self.journal.flush(Call::Nothing);
+        assert_eq!(self.run(), [(Call::Nothing, Reply::Done)]);
+    }
+
+    fn count_keys(&mut self) -> u64 {
+        self.call(Call::Nothing);
+        self.keys
+    }
+
+    /// Lets a second pass, after which the wall clock has this value.
+    fn tick(&mut self, unix_ms: u64) {
+        self.conditions.now += Duration::from_secs(1);
+        self.conditions.unix_ms = unix_ms;
+        self.conditions.expired_ms = Some(unix_ms);
+        self.run();
+    }
+
+    /// Performs all effects, and returns the replies.
+    fn run(&mut self) -> Vec<(Call, Reply)> {
+        self.done.clear();
+        let mut replies = Vec::new();
+        loop {
+            let evaluate = |call: &mut Call, rows: &mut Transaction<'_>| {
+                self.keys = rows.counts().keys;
+                evaluate(*call, rows)
+            };
+            self.journal.advance(self.conditions, evaluate, &mut self.waiting);
+            let is_ready = |effect: &Effect<Call>| match effect {
+                Effect::Io(_, io) => !(self.is_disk_hung && awaits_own_disk(io)),
+                _ => true,
+            };
+            let Some(next) = self.waiting.iter().position(is_ready) else { return replies };
+            match self.waiting.remove(next) {
+                Effect::Io(ticket, io) => {
+                    let found = self.perform(io.clone());
+                    self.journal.complete(ticket, found).expect("the registers are intact");
+                    self.done.push(io);
+                }
+                Effect::Reply(call, reply) => replies.push((call, reply)),
+                other => unreachable!("{other:?}"),
+            }
+        }
+    }
+
+    fn perform(&mut self, io: Io) -> Found {
+        let mut found = Found::default();
+        match io {
+            Io::Get(keys) => {
+                let stored = |key: Bytes| Some(key.clone()).zip(self.registers.get(&key).cloned());
+                found.records = keys.into_iter().filter_map(stored).collect();
+            }
+            Io::Scan(range) => found = self.scan(&range),
+            Io::Write { records, .. } => {
+                for (key, value) in records {
+                    self.registers.remove(&key);
+                    self.registers.extend(Some(key).zip(value));
+                }
+            }
+            _ => {}
+        }
+        found
+    }
+
+    fn scan(&self, range: &Range) -> Found {
+        let later = self.registers.range(range.start.clone()..);
+        let mut within: Vec<_> = later.take_while(|(key, _)| range.contains(key)).collect();
+        if range.reverse {
+            within.reverse();
+        }
+        let mut within = within.into_iter();
+        let mut found = Found::default();
+        for (key, value) in within.by_ref().take(range.limit.unwrap_or(100) as usize) {
+            found.records.push((key.clone(), value.clone()));
+        }
+        found.resume_after = within.next().and(found.records.last()).map(|(key, _)| key.clone());
+        found
+    }
+}
+
+fn awaits_own_disk(io: &Io) -> bool {
+    matches!(io, Io::Write { must_be_readable: true, .. })
+}
+
+fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
+    match call {
+        Call::Nothing => {}
+        Call::Get(key) => assert!(rows.get(&key.to_be_bytes())?.is_some()),
+        Call::Delete(key) => rows.delete(key.to_be_bytes()),
+        Call::Put(count, bytes) => {
+            for key in 0..count {
+                rows.put(key.to_be_bytes(), Row::new(vec![1; bytes]));
+            }
+        }
+        Call::PutExpiring(count, at_ms) => {
+            let mut row = Row::default();
+            row.expires_at_ms = Some(at_ms);
+            for key in 0..count {
+                rows.put(key.to_be_bytes(), row.clone());
+            }
+        }
+        Call::PutPages => {
+            for number in 0..PAGES {
+                rows.put_page(1, number, number.to_string().into());
+            }
+            let mut root = Row::default();
+            root.extent = Some(Extent::new(1, PAGES));
+            rows.put("paged", root);
+        }
+        Call::GetPages => {
+            for number in 0..PAGES {
+                assert_eq!(rows.get_page(1, number)?, Some(number.to_string().into()));
+            }
+        }
+    }
+    Ok(())
+}
