@@ -11,8 +11,16 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 
 /// The cases that would make the internal `Frame` larger than 128 bytes.
-const BOXED_FRAMES: &[&str] =
-    &["write", "fetch", "fetch_reply", "compare_reply", "forward", "command", "outcome"];
+const BOXED_FRAMES: &[&str] = &[
+    "write",
+    "fetch",
+    "fetch_reply",
+    "scan_reply",
+    "compare_reply",
+    "forward",
+    "command",
+    "outcome",
+];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = ["kv", "admin", "security", "monitor", "backup", "peer"];

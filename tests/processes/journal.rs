@@ -4,6 +4,8 @@
 #[cfg(feature = "slow")]
 mod acceptance;
 mod commands;
+#[cfg(feature = "slow")]
+mod histories;
 mod transactions;
 mod watch;
 

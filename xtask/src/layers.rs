@@ -115,7 +115,10 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     // Dump files, bulk operations on a cluster, backups, and the autoscaling policy.
     ("kvorum-dump", &["kvorum-redis", "kvorum-textfile"]),
-    ("kvorum-bulk", &["kvorum-client", "kvorum-dump", "kvorum-redis", "kvorum-tls"]),
+    (
+        "kvorum-bulk",
+        &["kvorum-client", "kvorum-dump", "kvorum-journal", "kvorum-redis", "kvorum-tls"],
+    ),
     (
         "kvorum-backup",
         &["kvorum-bulk", "kvorum-client", "kvorum-dump", "kvorum-ring", "kvorum-tls"],

@@ -27,6 +27,7 @@ use crate::KVCTL;
 use crate::backup::args::{BackupCommand, RestoreArgs};
 use crate::cert::CertCommand;
 use crate::cluster::autoscale::AutoscaleArgs;
+use crate::cluster::history::HistoryCommand;
 use crate::cluster::keyspace::KeyspaceCommand;
 use crate::cluster::layout::LayoutCommand;
 use crate::cluster::metadata::ClusterCommand;
@@ -554,6 +555,18 @@ a node did not respond, and with 5 if one failed or is too old for this command.
         #[arg(value_name = "NODE")]
         nodes: Vec<String>,
     },
+    /// Deal with copies of journals that a rollback or a lost majority has left
+    #[command(subcommand)]
+    #[command(after_help = "Examples:
+  kvctl history list
+  kvctl history export 5f0c9a7be1d24c68 --file old.jsonl
+  kvctl history drop 5f0c9a7be1d24c68
+
+A strong keyspace with placement single or tag starts a second history if a
+majority of its replicas loses writes. Nodes never merge two histories: they set
+the outvoted copy aside. These commands need the right admin, and connect to
+every node.")]
+    History(HistoryCommand),
     /// Print a shell completion script
     #[command(after_help = "Examples:
   kvctl completions bash > /etc/bash_completion.d/kvctl

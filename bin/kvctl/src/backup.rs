@@ -4,7 +4,7 @@
 pub(crate) mod args;
 mod create;
 mod describe;
-mod export;
+pub(crate) mod export;
 mod failure;
 mod list;
 mod progress;

@@ -4,6 +4,7 @@
 pub(crate) mod autoscale;
 pub(crate) mod centres;
 pub(crate) mod compact;
+pub(crate) mod history;
 pub(crate) mod keyspace;
 pub(crate) mod layout;
 pub(crate) mod metadata;

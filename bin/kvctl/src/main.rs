@@ -97,6 +97,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Why { key } => inspect::why::run(&target, key).await,
         Command::Hints => inspect::hints::run(&target).await,
         Command::Repair(repair) => cluster::repair::run(&target, repair).await,
+        Command::History(command) => cluster::history::run(&target, command).await,
         Command::Compact { nodes } => cluster::compact::run(&target, &nodes).await,
         Command::Verify => inspect::verify::run(&target).await,
         Command::Backup { .. }

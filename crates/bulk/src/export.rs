@@ -1,5 +1,6 @@
 //! Scans a keyspace page by page into a dump, with checkpoints from which it can resume.
 
+pub(crate) mod copies;
 mod error;
 pub(crate) mod roots;
 mod sink;

@@ -13,6 +13,7 @@ mod stop;
 mod totals;
 mod window;
 
+pub use export::copies::{CopyError, CopySummary, export_copies};
 pub use export::roots::flatten_next;
 pub use export::{Destination, DumpWriter, Export, ExportError, ExportSummary, to_record};
 pub use import::redis::{

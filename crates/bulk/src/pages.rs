@@ -59,15 +59,27 @@ impl PageFile {
     /// # Errors
     /// If its type is unknown. A missing or corrupt page gives an error as the last item.
     pub fn into_records(
-        mut self,
+        self,
         key: Bytes,
         root: &Root,
         expiry: Expiry,
     ) -> io::Result<impl Iterator<Item = io::Result<Record>> + use<>> {
-        let tag = root.value_type.tag();
+        let extent = Extent::new(root.id, root.count);
+        self.assemble(key, root.value_type.tag(), root.bytes.clone(), extent, expiry)
+    }
+
+    /// The same for the parts of a root.
+    pub(crate) fn assemble(
+        mut self,
+        key: Bytes,
+        tag: u8,
+        root: Bytes,
+        extent: Extent,
+        expiry: Expiry,
+    ) -> io::Result<impl Iterator<Item = io::Result<Record>> + use<>> {
         let kind = Kind::from_tag(tag).ok_or_else(|| io::Error::other("its type is unknown"))?;
-        let mut entry = Entry::new(kind, root.bytes.clone(), None);
-        entry.extent = Some(Extent::new(root.id, root.count));
+        let mut entry = Entry::new(kind, root, None);
+        entry.extent = Some(extent);
         let is_whole = paged::flat_bytes(&entry) <= WHOLE_BYTES;
         let mut remaining = Some(Chunks::new(&entry));
         let mut next = move || -> io::Result<Option<Bytes>> {

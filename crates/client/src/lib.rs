@@ -38,6 +38,7 @@ pub use admin::members::Unanswered;
 pub use admin::members::state::MemberState;
 pub use admin::outline::Outline;
 pub use admin::redis::{RedisIncompatibility, RedisStatus};
+pub use admin::repair::history::{CopyPage, CopyRegister, JournalCopies, JournalCopy};
 pub use admin::repair::{Agreement, NodeRepair, RepairOptions, Repairs, SyncSummary};
 pub use admin::security::status::{InsecureClient, NodeSecurity, SecurityPolicy, SecurityStatus};
 pub use admin::security::users::{

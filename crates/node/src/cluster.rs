@@ -20,6 +20,7 @@ use kvorum_ring::{PartitionId, Partitions, Placement, Replication};
 
 pub use voters::{Candidate, Voter};
 
+use crate::strong::history::HISTORY_PROTOCOL;
 use crate::{
     Catalog, CatalogChange, CatalogError, ClusterId, DirectoryId, Keyspace, KeyspaceChange, Layout,
     LayoutChange, LayoutError, LayoutMember, NodeId, RowVersion, Secret,
@@ -182,7 +183,13 @@ impl Cluster {
     /// The next version, which uses another version of the peer protocol.
     #[must_use]
     pub fn with_protocol(&self, protocol: u32) -> Self {
-        Self { protocol, ..self.next() }
+        let next = Self { protocol, ..self.next() };
+        let has_journals = self.catalog.storage_ids().any(|id| self.catalog.has_journals(id));
+        if has_journals && self.protocol < HISTORY_PROTOCOL && protocol >= HISTORY_PROTOCOL {
+            // No term, checkpoint or stream may go on without stamps once others use them.
+            return next.with_new_replica_set_versions();
+        }
+        next
     }
 
     /// Applies a keyspace change. Returns the next version, or the current one if the change is a
@@ -261,6 +268,14 @@ impl Cluster {
         let since = RowVersion(next.version.number);
         let layout = next.layout.map(|layout| Arc::new(layout.with_lost(id.node, since)));
         Self { layout, ..next }
+    }
+
+    /// The next version, in which `node` must stream these partitions again.
+    pub(crate) fn with_lost_partitions(&self, node: NodeId, partitions: &[PartitionId]) -> Self {
+        let next = self.next();
+        let since = RowVersion(next.version.number);
+        let layout = next.layout.map(|layout| layout.with_lost_partitions(node, partitions, since));
+        Self { layout: layout.map(Arc::new), ..next }
     }
 
     /// The next version, which records that `node` has resynced these partitions; `None` if that

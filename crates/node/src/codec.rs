@@ -162,11 +162,18 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             limit_rows: order.map(|order| order.limit_rows),
             reverse: order.is_some_and(|order| order.reverse),
         }),
-        Body::ScanReply { rows, more, digest, .. } => Wire::ScanReply(v1::ScanReply {
+        Body::ScanReply { rows, more, digest, .. } => Wire::ScanReply(Box::new(v1::ScanReply {
             rows: rows_to_wire(rows),
             more,
             digest: digest_to_wire(digest),
-        }),
+            standing: bytes::Bytes::new(),
+        })),
+        Body::Stamped { standing, page, .. } => {
+            let mut frame = encode(*page, shard, row);
+            let field = standing_in(&mut frame).expect("only pages are stamped");
+            *field = prost::Message::encode_to_vec(&standing).into();
+            return frame;
+        }
         Body::Compare { partition, questions, .. } => Wire::Compare(v1::Compare {
             partition: partition.0.into(),
             questions: questions.iter().map(repair::question_to_wire).collect(),
@@ -199,6 +206,7 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
                 up_to: up_to.map(|key| key.as_bytes().clone()),
                 digest: digest_to_wire(Some(digest)),
                 sum,
+                standing: bytes::Bytes::new(),
             }))
         }
         Body::Forward { request, .. } => forward::request_to_wire(*request),
@@ -228,8 +236,20 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
     v1::Frame { op, row: row.0, shard: shard.0.into(), timeout_ms: None, message: Some(message) }
 }
 
-fn decode(frame: v1::Frame) -> Result<Body, BadFrame> {
+fn standing_in(frame: &mut v1::Frame) -> Option<&mut bytes::Bytes> {
+    match &mut frame.message {
+        Some(Wire::ScanReply(reply)) => Some(&mut reply.standing),
+        Some(Wire::FetchReply(reply)) => Some(&mut reply.standing),
+        _ => None,
+    }
+}
+
+fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
     let op = Op::from_bits(frame.op);
+    if let Some(field) = standing_in(&mut frame).filter(|field| !field.is_empty()) {
+        let standing = strong::nested(core::mem::take(field))?;
+        return Ok(Body::Stamped { op, standing, page: Box::new(decode(frame)?) });
+    }
     let shard = shard_of(&frame)?;
     Ok(match required(frame.message, "message of a kind that this version supports")? {
         Wire::Write(write) => Body::Write {

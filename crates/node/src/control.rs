@@ -39,6 +39,7 @@ use core::time::Duration;
 use kvorum_gossip::{Evidence, Input, Setup};
 use kvorum_ring::Placement;
 
+use crate::strong::history::{HistoryReport, JournalCopy};
 use crate::{
     Address, ControlBody, ControlMessage, ConversionReport, Divergence, GcReport, KeyspaceChange,
     NodeId, Now, Secret, VerifyReport,
@@ -266,6 +267,15 @@ impl Control {
     /// Takes a [`ShardEffect::ConversionReport`](crate::ShardEffect::ConversionReport).
     pub fn handle_conversion_report(&mut self, report: ConversionReport) {
         self.members.announce_conversion(&report.of, self.reports.converted(report));
+    }
+
+    /// Takes a [`ShardEffect::HistoryReport`](crate::ShardEffect::HistoryReport). Returns the
+    /// copies of all shards, for the caller to show.
+    pub fn handle_history_report(&mut self, report: HistoryReport) -> Vec<JournalCopy> {
+        self.identity.data_loss_mut().set_emptied(report.shard, report.resyncs);
+        let copies = self.reports.set_copies(report.shard, report.copies);
+        self.members.announce_histories(&copies);
+        copies
     }
 
     /// Gossips this node's usage, from which every node's status names a partition that is far

@@ -86,7 +86,7 @@ pub use shard::{
     Agreement, ClientRef, ConversionReport, DISK_LOW, DiskSpace, Divergence, HINTS_KEYSPACE,
     HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant,
     RepairProgress, Report, ScanPage, ScanSince, Shard, ShardConfig, ShardEffect, ShardInput,
-    ShardOptions, StoreError, TraceEvent, TraceStep, VerifyReport,
+    ShardOptions, Situation, Situations, StoreError, TraceEvent, TraceStep, VerifyReport,
 };
 
 /// A node's network address, as `host:port`.

@@ -2,6 +2,7 @@
 
 pub(crate) mod batch;
 mod control;
+pub(crate) mod history;
 pub(crate) mod repair;
 pub(crate) mod strong;
 
@@ -264,6 +265,8 @@ pub(crate) enum Body {
     StrongKey { op: Op, key: StoredKey, request: KeyRequest },
     /// The response to one of those two.
     StrongReply { op: Op, reply: Reply },
+    /// A `ScanReply` or a `FetchReply` with registers of a journal, and their history.
+    Stamped { op: Op, standing: Box<history::Standing>, page: Box<Body> },
     /// A step of a garbage collection checkpoint. No operation awaits a response.
     Checkpoint { partition: PartitionId, message: kvorum_checkpoint::Message },
     /// Numbered items for a node's first shard. No operation awaits the response.
@@ -344,6 +347,7 @@ macro_rules! response {
             | Body::FetchReply { op: $op, .. }
             | Body::ForwardReply { op: $op, .. }
             | Body::StrongReply { op: $op, .. }
+            | Body::Stamped { op: $op, .. }
             | Body::BatchReply { op: $op, .. }
             | Body::BroadcastReply { op: $op, .. }
             | Body::Refused { op: $op, .. }
@@ -374,6 +378,7 @@ impl Body {
         let is_bulk = matches!(self, Scan { .. } | Compare { .. } | Fetch { .. })
             || matches!(self, ScanReply { .. } | CompareReply { .. } | FetchReply { .. })
             || matches!(self, Self::Targets { .. } | Self::TargetsReply { .. })
+            || matches!(self, Self::Stamped { .. })
             || matches!(self, Self::Broadcast { packed } if packed.len() > 1 << 20)
             // Probes must not queue behind the parts of a large commit.
             || matches!(self, Self::StrongKey { request: KeyRequest::Journal(request), .. }
@@ -529,6 +534,12 @@ impl Body {
             }
             Self::HintsReply { hints, .. } => {
                 hints.iter().map(|hint| 16 + hint.versions.len() * size_of::<Outline>()).sum()
+            }
+            Self::Stamped { standing, page, .. } => {
+                prost::Message::encoded_len(standing) + page.weight()
+            }
+            Self::StrongReply { reply: Reply::Standings(standings), .. } => {
+                prost::Message::encoded_len(standings)
             }
             Self::Targets { cursors, .. } => size_of_val(&cursors[..]),
             Self::TargetsReply { targets, .. } => {

@@ -11,6 +11,7 @@ mod coordinator;
 mod dispatch;
 mod gc;
 mod hints;
+mod histories;
 mod io;
 mod leader;
 mod operation;
@@ -37,8 +38,8 @@ pub(crate) use io::Progress;
 pub use io::{
     Agreement, ClientRef, ConversionReport, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue,
     Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant, RepairProgress,
-    Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, ShardOptions, StoreError,
-    VerifyReport,
+    Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, ShardOptions, Situation,
+    Situations, StoreError, VerifyReport,
 };
 pub use store::disk_space::DISK_LOW;
 
@@ -142,6 +143,7 @@ impl Shard {
         let all = all.chain(self.repair.next_timeout()).chain(self.collector.next_timeout());
         let all =
             all.chain(self.parts.leader.state().next_timeout()).chain(self.sender.next_timeout());
+        let all = all.chain(self.parts.histories.state().next_timeout(&self.parts.store));
         all.chain(self.next_parked_deadline()).chain(self.converter.next_timeout()).min()
     }
 
@@ -188,6 +190,13 @@ impl Shard {
     #[doc(hidden)]
     pub fn mutate_repair(&mut self, mutant: RepairMutant) {
         self.parts.cx.mutants().repair = Some(mutant);
+    }
+
+    /// The rare situations that it has been in. Only for simulations.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn situations(&self) -> Situations {
+        self.parts.cx.situations
     }
 
     /// The journals that this shard leads.

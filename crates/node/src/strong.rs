@@ -8,6 +8,7 @@
 pub(crate) mod anchor;
 mod call;
 pub(crate) mod command;
+pub mod history;
 pub(crate) mod journal;
 pub(crate) mod paged;
 mod procedure;

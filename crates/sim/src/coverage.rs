@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_node::{
-    ClientOperation, ClientRequest, Layout, Op, ShardEffect, ShardInput, StoredKey, View,
+    ClientOperation, ClientRequest, Layout, Op, ShardEffect, ShardInput, Situations, StoredKey,
+    View,
 };
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -90,9 +91,19 @@ pub struct Coverage {
     pub wrong_clocks: u64,
     /// 1 if a rolling upgrade switched the cluster to the newest peer protocol during the faults.
     pub protocol_switches: u64,
-    /// In the scenarios `hung-disk` and `wide-area`, the time from the start of the fault to the
-    /// deadline of the last update that failed at an intact node.
+    /// In the scenarios `hung-disk`, `slow-leader-disk` and `wide-area`, the time from the start of
+    /// the fault to the deadline of the last update that failed at an intact node.
     pub outage_ms: u64,
+    /// Reports of a journal's copy as disputed or set aside.
+    pub history_alarms: u64,
+    /// Copies that were set aside at the end of a run with rollbacks.
+    pub abandoned_copies: u64,
+    /// Those of them whose values were brought back.
+    pub adopted_copies: u64,
+    /// How often an operator had to choose a history.
+    pub histories_chosen: u64,
+    /// For how long agreed truncations waited for a quorum of replicas.
+    pub truncation_wait_ms: u64,
     /// Batches of which the receiver rejected some requests on arrival, but not all.
     pub batches_partly_rejected: u64,
     /// Batches of several requests whose sender and receiver disagreed on a replica set.
@@ -121,6 +132,9 @@ pub struct Coverage {
     pub reverse_pages_resumed: u64,
     /// Live records that a conversion put below the floor of their new replica.
     pub copies_below_floor: u64,
+    /// What only the shards themselves can tell.
+    #[doc(hidden)]
+    pub situations: Situations,
 }
 
 /// The state that one process needs to recognise those situations.

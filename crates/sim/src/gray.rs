@@ -64,12 +64,13 @@ pub(crate) struct GraySchedule {
 }
 
 impl GraySchedule {
-    /// Draws the faults between `from` and `until`.
+    /// Draws the faults between `from` and `until`. `leader` is the first partition's.
     pub(crate) fn new(
         config: &SimConfig,
         strong: Option<StrongConfig>,
         from: Duration,
         until: Duration,
+        leader: HostIndex,
     ) -> Self {
         let mut random = Random::stream(config.seed, Purpose::GrayFault);
         let mut schedule = Self::default();
@@ -81,6 +82,10 @@ impl GraySchedule {
             |fault| schedule.troubles.push(GrayTrouble { id: FIRST_ID, at, until, fault });
         match scenario {
             Some(StrongScenario::HungDisk) => add_lasting(hung_disk(HUNG_HOST, &mut random)),
+            Some(StrongScenario::SlowLeaderDisk) => {
+                let latency = random.millis(50, 400);
+                add_lasting(GrayFault::VerySlowDisk { host: leader, latency });
+            }
             Some(StrongScenario::WideArea) => add_lasting(wide_area(&mut random)),
             Some(StrongScenario::WrongClocks) => kinds = vec![(Kind::WrongClock, 1)],
             Some(StrongScenario::Delays) => {

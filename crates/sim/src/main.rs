@@ -168,7 +168,7 @@ struct Options {
     #[arg(
         long,
         value_name = "BUG",
-        value_parser = |text: &str| parse_mutant(text, kvorum_journal::Mutant::ALL),
+        value_parser = |text: &str| parse_mutant(text, &journal_mutants()),
         conflicts_with_all = ["mode", "consistency"]
     )]
     journal_sabotage: Option<kvorum_journal::Mutant>,
@@ -462,6 +462,11 @@ fn print_garbage(coverage: &Coverage) {
         coverage.writes_in_closed_period,
         coverage.crashes_in_checkpoints
     ));
+}
+
+fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
+    use kvorum_journal::Mutant;
+    [Mutant::ALL, Mutant::OF_HISTORIES, &[Mutant::StepsAwaitOwnDisk]].concat()
 }
 
 fn print_outage(outage_ms: u64) {

@@ -17,6 +17,7 @@ use std::sync::{Arc, mpsc};
 use bytes::Bytes;
 use kvorum_gossip as gossip;
 use kvorum_node::control::{ClusterChange, Founding, Load, Proposal};
+use kvorum_node::strong::history::JournalCopy;
 use kvorum_node::{
     ActorId, Address, ClientOperation, ClientRef, ClientRequest, ClusterVersion, Consistency,
     Control, ControlConfig, ControlEffect, ControlInput, DirectoryId, GcReport, Limits, MemberMeta,
@@ -112,6 +113,8 @@ pub(crate) struct Process {
     /// The current turn's newest report, and its range delete. They leave when the turn ends.
     gc_report: Option<GcReport>,
     range_delete: Option<RangeDelete>,
+    /// Those that are disputed, or set aside.
+    pub(crate) journal_copies: Vec<JournalCopy>,
     /// The wall clock at the start of the process, as last verified against its peers.
     verified_epoch_ms: Option<i64>,
 }
@@ -236,6 +239,7 @@ impl Process {
             heard,
             gc_report: None,
             range_delete: None,
+            journal_copies: Vec::new(),
             verified_epoch_ms: None,
         };
         for shard in 0..process.shards.len() {
@@ -551,6 +555,7 @@ impl Process {
     /// checks the shard's limits, and sets its timer.
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
         self.observer.end_turn();
+        env.coverage.situations.extend(self.shards[shard].situations());
         self.submit_gc_effects(shard, env);
         self.check_heard(env);
         if self.worker.take_busy() {
@@ -638,6 +643,7 @@ fn new_shard(
     options.evaluator = Some(crate::strong::calls::evaluate);
     options.interpreter = Some(worker.clone());
     options.version_cache_bytes = env.version_cache_bytes;
+    options.histories = true;
     options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);
     options.range_deletes &= env.gc.is_some();
     options.openings.clone_from(&disk.store.openings);

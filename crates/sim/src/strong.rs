@@ -86,6 +86,12 @@ pub enum StrongScenario {
     WrongClocks,
     /// Operators convert the keyspace between all placements. `any` does not choose this.
     Conversions,
+    /// A majority of a journal's replicas is restored from snapshots, or lost and added again.
+    /// Later writes must stay. `any` does not choose this.
+    Rollbacks,
+    /// The only fault is that the disk of a journal's leader is slow, but not stalled. Updates must
+    /// succeed. `any` does not choose this.
+    SlowLeaderDisk,
 }
 
 /// How the clients of a run behave.
@@ -159,13 +165,19 @@ impl Simulation {
             scenario,
             StrongScenario::Delays
                 | StrongScenario::HungDisk
+                | StrongScenario::SlowLeaderDisk
                 | StrongScenario::WideArea
                 | StrongScenario::WrongClocks
         );
         self.config = scenario.configure(self.config);
         let mut simulation = self.with_strong();
         simulation.strong.get_or_insert_default().scenario = Some(scenario);
-        if scenario == StrongScenario::Conversions { simulation.with_journal() } else { simulation }
+        match scenario {
+            StrongScenario::Conversions
+            | StrongScenario::Rollbacks
+            | StrongScenario::SlowLeaderDisk => simulation.with_journal(),
+            _ => simulation,
+        }
     }
 
     fn with_drawn_scenario(self) -> Self {
@@ -262,6 +274,23 @@ impl StrongScenario {
                     ticks: 40_000,
                     ..at_least_three(drawn)
                 }
+            }
+            Self::Rollbacks => SimConfig {
+                // With six nodes, the voters survive the loss of all replicas.
+                nodes: if drawn.seed.is_multiple_of(3) { 6 } else { 3 },
+                racks: 1,
+                centres: 1,
+                replication: 3,
+                partitions: 1,
+                repairs: true,
+                syncs_late: false,
+                ..Self::WideArea.configure(drawn)
+            },
+            Self::SlowLeaderDisk => {
+                // A flush has many rows, and a few hundred commits fill the memory for them.
+                let limits = Limits { operation_bytes: 1 << 20, ..Limits::default() };
+                let config = Self::WideArea.configure(drawn);
+                SimConfig { limits, partitions: 1, keys: 100, ticks: 15_000, ..config }
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),

@@ -11,6 +11,7 @@ mod mistakes;
 mod operator;
 mod placement;
 mod purge;
+mod rollback;
 mod script;
 mod settle;
 mod strong;
@@ -49,6 +50,7 @@ use crate::simulation::{Outcome, PEER_PROTOCOLS, Simulation};
 use crate::strong::StrongScenario;
 use crate::strong::bank::Bank;
 use crate::strong::clients::StrongClients;
+use crate::strong::violation::StrongViolation;
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
 use gc::GcFaults;
@@ -212,22 +214,12 @@ impl World {
             self.create_keyspace();
             self.truncate_keyspace();
         }
-        if self.simulation.has_cursors() {
-            self.check_cursors();
-        }
-        match (strong.and_then(|strong| strong.script), self.simulation.placement) {
-            (Some(script), _) => self.run_script(script),
-            (None, Some(scenario)) => self.run_placement_scenario(scenario),
-            (None, None) => self.run_fault_phase(),
-        }
-        let calm = self.heal();
-        self.collect_engine_reports();
-        let replicas = self.replicas();
-        self.check_agreement();
-        let strong_violations = self.check_strong();
-        let Environment { watch, stats, .. } = &mut self.env;
-        check_run(&self.config, &self.clients, watch, calm, stats, &mut self.violations);
-        check_repetition(&self.config, &self.clients, watch, stats, &mut self.violations);
+        let (replicas, strong_violations) = if self.is_in(StrongScenario::Rollbacks) {
+            self.run_rollbacks();
+            (self.replicas(), self.check_strong())
+        } else {
+            self.run_and_check()
+        };
         let report = Report {
             config: self.config,
             stats: self.env.stats,
@@ -250,6 +242,28 @@ impl World {
             gc_schedule: self.gc_faults.schedule,
             ..Outcome::new(self.simulation, report, gc_violations, strong_violations)
         }
+    }
+
+    /// Runs the faults and heals them. Returns the replicas of each key, and the violations of a
+    /// strong keyspace.
+    fn run_and_check(&mut self) -> (BTreeMap<Arc<str>, Vec<HostIndex>>, Vec<StrongViolation>) {
+        if self.simulation.has_cursors() {
+            self.check_cursors();
+        }
+        match (self.env.strong.and_then(|strong| strong.script), self.simulation.placement) {
+            (Some(script), _) => self.run_script(script),
+            (None, Some(scenario)) => self.run_placement_scenario(scenario),
+            (None, None) => self.run_fault_phase(),
+        }
+        let calm = self.heal();
+        self.collect_engine_reports();
+        let replicas = self.replicas();
+        self.check_agreement();
+        let strong_violations = self.check_strong();
+        let Environment { watch, stats, .. } = &mut self.env;
+        check_run(&self.config, &self.clients, watch, calm, stats, &mut self.violations);
+        check_repetition(&self.config, &self.clients, watch, stats, &mut self.violations);
+        (replicas, strong_violations)
     }
 
     /// The replicas of each key according to a ready node, or an empty map if there is none.

@@ -81,7 +81,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 pub const RELEASE: &str = "0.2.0";
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=14;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=15;
 
 #[cfg(test)]
 mod tests {

@@ -61,6 +61,30 @@ fn a_node_whose_log_hangs_is_named_and_writes_go_on() {
     cluster.wait_until_healthy();
 }
 
+/// It runs alone, because a node without any CPU time is rightly suspected.
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn shards_that_are_busy_for_10_s_make_no_suspect_and_no_stalled_disk() {
+        let mut cluster = Cluster::start(3, &["--partitions", "8"]);
+        create_sessions(&cluster);
+        let logged: Vec<_> = cluster.nodes.iter().map(|node| node.log().len()).collect();
+        let process = cluster.node_mut("n3").process().id();
+        let Some(busy) = PausedThreads::named(process, "kvorum-shard") else {
+            return skip_without_privilege("pause a thread with ptrace");
+        };
+        std::thread::sleep(Duration::from_secs(10));
+        drop(busy);
+        on_keys(&cluster, "n3", "sessions", &["put", "second"]);
+        for (node, before) in cluster.nodes.iter().zip(logged) {
+            let log = &node.log()[before..];
+            assert!(!log.contains("suspected") && !log.contains("stalled"), "{}: {log}", node.name);
+        }
+    }
+}
+
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn writes_succeed_over_slow_links() {

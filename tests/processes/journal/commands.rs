@@ -160,3 +160,20 @@ fn a_full_disk_leaves_reads_and_deletes_working_even_for_a_new_leader() {
         cluster.kvctl("n1", &["-k", "bank", "put", "new", "value"]).status.success().then_some(())
     });
 }
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_timeout_behind_a_slow_script_says_so() {
+    use crate::redis::harness::{Raw, Value, start};
+
+    let cluster = start(1, &[]);
+    let mut db = Raw::connect(&cluster.node("n1").redis);
+    assert_eq!(db.run("SET key value"), Value::ok());
+    wait_for("a get times out while the script runs", || {
+        db.send(&["EVAL", "redis.call('GET', KEYS[1]) while true do end", "1", "key"]);
+        let output = cluster.kvctl("n1", &["-k", "db0", "get", "key", "--timeout", "500ms"]);
+        db.read();
+        String::from_utf8(output.stderr).unwrap().find("an earlier slow command")
+    });
+}

@@ -65,6 +65,20 @@ fn kvctl_prints_puts_deletes_and_expiry_and_resumes_within_a_transaction() {
 }
 
 #[test]
+fn kvctl_prints_a_cursor_without_an_event() {
+    let cluster = MIXED.get();
+    create(&cluster, "quiet", "single");
+    let mut kvctl = binary("kvctl");
+    kvctl.args(["-e", &cluster.node("n1").client, "-k", "quiet", "-o", "json"]);
+    kvctl.args(["watch", "--cursors"]);
+    let first = next_line(&Process::start("kvctl watch", kvctl));
+    assert_eq!(first["type"], "cursor");
+    run(&cluster, "-k quiet put later 1");
+    let from = first["cursor"].as_str().unwrap();
+    assert!(run(&cluster, &format!("-k quiet watch --from {from} --limit 1")).contains("later"));
+}
+
+#[test]
 fn a_watch_continues_a_range_until_a_truncation() {
     let cluster = MIXED.get();
     for placement in PLACEMENTS {

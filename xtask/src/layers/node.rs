@@ -12,7 +12,7 @@ use super::imports::{self, Import};
 /// `shard.rs`, and so `Shard`, counts as part of `TOP`.
 const LAYERS: &[&[&str]] = &[
     &[TOP],
-    &["hints", "repair", "gc", "conversion"],
+    &["hints", "repair", "gc", "conversion", "histories"],
     &["coordinator", "leader"],
     &["replica", "broadcast"],
     &["operation"],

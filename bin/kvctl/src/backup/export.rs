@@ -72,7 +72,7 @@ pub(super) async fn run(args: ExportArgs, keyspace: &str, json: bool) -> Result<
 }
 
 /// Rejects a directory, and a name whose extension promises another format.
-fn check_file(path: &Path) -> Result<(), Failure> {
+pub(crate) fn check_file(path: &Path) -> Result<(), Failure> {
     let why = if path.is_dir() {
         "it is a directory; specify a file"
     } else if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("tsv"))

@@ -146,5 +146,8 @@ impl From<NodeCommand> for NodeChange {
 pub(crate) async fn run(target: &Target, command: NodeCommand, waits: bool) -> Result<(), Failure> {
     let action = command.action();
     let options = command.options();
+    if let NodeCommand::Leave { names, .. } = &command {
+        super::history::warn_of_copies(target, names).await;
+    }
     layout::change(target, command.into(), options, &action, waits).await
 }

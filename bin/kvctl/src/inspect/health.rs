@@ -2,12 +2,16 @@
 
 use kvorum_cli::{Exit, Failure};
 
+use crate::KVCTL;
 use crate::output::{print, print_json};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let report = target.client.admin().health().await;
     let report = report.map_err(|error| Failure::of("check the cluster's health", &error))?;
+    for warning in &report.warnings {
+        KVCTL.complain(&format!("warning: {warning}"));
+    }
     if target.wants_json() {
         print_json(&report)?;
     } else if report.is_healthy() {

@@ -13,6 +13,8 @@ use crate::{Admin, Client, Error};
 pub struct Health {
     /// Empty if the cluster is healthy.
     pub problems: Vec<Problem>,
+    /// What needs an operator's attention, although the cluster works.
+    pub warnings: Vec<String>,
     /// The number of members that are up.
     pub nodes_up: u32,
     /// The number of partitions; 0 before there is a layout.
@@ -43,6 +45,8 @@ pub struct HealthReport {
     pub problems: Vec<String>,
     /// The same problems with their categories; empty if the node predates `ShowHealth`.
     pub details: Vec<Problem>,
+    /// What needs an operator's attention, although the cluster works.
+    pub warnings: Vec<String>,
     /// The number of nodes that are up, or of all members if the node predates `ShowHealth`.
     pub nodes: usize,
     /// The number of partitions; 0 before there is a layout.
@@ -88,6 +92,7 @@ impl Admin<'_> {
             return Ok(HealthReport {
                 problems: health.problems.iter().map(|problem| problem.message.clone()).collect(),
                 details: health.problems,
+                warnings: health.warnings,
                 nodes: health.nodes_up as usize,
                 partitions: health.partitions,
                 is_rebalancing: health.moves > 0,
@@ -99,6 +104,7 @@ impl Admin<'_> {
         Ok(HealthReport {
             problems: legacy::problems(&status, ring.as_ref()),
             details: Vec::new(),
+            warnings: Vec::new(),
             nodes: status.members.len(),
             partitions: status.partitions,
             is_rebalancing: status.phase == "moving",
@@ -116,6 +122,7 @@ impl From<v1::ShowHealthResponse> for Health {
         };
         Self {
             problems: response.problems.into_iter().map(problem).collect(),
+            warnings: response.warnings,
             nodes_up: response.nodes_up,
             partitions: response.partitions,
             moves: response.moves,

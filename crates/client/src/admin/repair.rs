@@ -1,6 +1,8 @@
 //! The state of anti-entropy repair. Only a member knows its own progress, so every member is
 //! queried.
 
+pub(crate) mod history;
+
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -66,6 +66,7 @@ shape!(HealthReport, |it| {
     problems: it.problems,
     details: it.details,
     seen_by: it.answered_by,
+    warnings: it.warnings,
 });
 
 shape!(Problem, |it| { kind: it.kind, node: it.node, message: it.message });

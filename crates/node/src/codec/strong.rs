@@ -7,6 +7,7 @@ use prost::Message;
 
 use super::{BadFrame, required};
 use crate::Record;
+use crate::message::history::WriteStamp;
 use crate::message::strong::{Access, JournalRequest, KeyRequest, Leadership, Reply, Vote};
 
 pub(super) fn leadership_to_wire(request: Leadership) -> v1::leadership::Request {
@@ -17,6 +18,8 @@ pub(super) fn leadership_to_wire(request: Leadership) -> v1::leadership::Request
         Leadership::LeaderIsAlive(term) => Wire::LeaderIsAlive(encoded(|out| term.encode(out))),
         Leadership::Collect => Wire::Collect(v1::Nothing {}),
         Leadership::Probe => Wire::Probe(v1::Nothing {}),
+        Leadership::Standings { is_alarm } => Wire::Standings(is_alarm),
+        Leadership::TakeOver => Wire::TakeOver(v1::Nothing {}),
     }
 }
 
@@ -33,6 +36,8 @@ pub(super) fn leadership_from_wire(
         Wire::LeaderIsAlive(term) => Leadership::LeaderIsAlive(term_from_wire(&term)?),
         Wire::Collect(_) => Leadership::Collect,
         Wire::Probe(_) => Leadership::Probe,
+        Wire::Standings(is_alarm) => Leadership::Standings { is_alarm },
+        Wire::TakeOver(_) => Leadership::TakeOver,
     })
 }
 
@@ -42,28 +47,30 @@ pub(super) fn key_request_to_wire(request: KeyRequest) -> v1::strong_key::Reques
         KeyRequest::Prepare(term) => Wire::Prepare(encoded(|out| term.encode(out))),
         KeyRequest::Confirm(term) => Wire::Confirm(encoded(|out| term.encode(out))),
         KeyRequest::Vote => Wire::Vote(v1::Nothing {}),
-        KeyRequest::Journal(request) => {
-            let empty = v1::JournalAccess {
-                term: encoded(|out| request.term.encode(out)),
-                ..Default::default()
-            };
-            Wire::Journal(
-                match request.access {
-                    Access::Get(get) => v1::JournalAccess { get, ..empty },
-                    Access::Scan(range) => {
-                        v1::JournalAccess { scan: Some(range.encode_to_vec().into()), ..empty }
-                    }
-                    Access::Accept { rows, uses_reserve } => v1::JournalAccess {
-                        accept: super::rows_to_wire(rows),
-                        uses_reserve,
-                        ..empty
-                    },
-                }
-                .into(),
-            )
-        }
+        KeyRequest::Journal(request) => Wire::Journal(journal_access_to_wire(*request).into()),
         KeyRequest::Accept(record) => Wire::Accept(record.as_bytes().clone()),
     }
+}
+
+fn journal_access_to_wire(JournalRequest { term, access }: JournalRequest) -> v1::JournalAccess {
+    let mut wire =
+        v1::JournalAccess { term: encoded(|out| term.encode(out)), ..Default::default() };
+    match access {
+        Access::Get(keys) => wire.get = keys,
+        Access::Scan(range) => wire.scan = Some(range.encode_to_vec().into()),
+        Access::Accept { rows, stamp, uses_reserve } => {
+            wire.accept = super::rows_to_wire(rows);
+            wire.uses_reserve = uses_reserve;
+            match stamp {
+                Some(WriteStamp::Whole(whole)) => wire.stamp = Some(whole.encode_to_vec().into()),
+                Some(WriteStamp::Short(short)) => {
+                    wire.short_stamp = Some(short.encode_to_vec().into());
+                }
+                None => {}
+            }
+        }
+    }
+    wire
 }
 
 pub(super) fn key_request_from_wire(
@@ -75,11 +82,18 @@ pub(super) fn key_request_from_wire(
         Wire::Confirm(term) => KeyRequest::Confirm(term_from_wire(&term)?),
         Wire::Vote(_) => KeyRequest::Vote,
         Wire::Journal(wire) => {
+            let wire = *wire;
+            let stamp = match (wire.stamp, wire.short_stamp) {
+                (Some(whole), _) => Some(WriteStamp::Whole(nested(whole)?)),
+                (None, Some(short)) => Some(WriteStamp::Short(nested(short)?)),
+                (None, None) => None,
+            };
             let access = match wire.scan {
                 Some(range) => Access::Scan(nested(range)?),
-                None if wire.accept.is_empty() => Access::Get(wire.get),
+                None if wire.accept.is_empty() && stamp.is_none() => Access::Get(wire.get),
                 None => Access::Accept {
                     rows: super::rows_from_wire(wire.accept)?,
+                    stamp,
                     uses_reserve: wire.uses_reserve,
                 },
             };
@@ -97,6 +111,7 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::StrongReply {
     let reply = match reply {
         Reply::Standing { is_working_leader } => Wire::IsWorkingLeader(is_working_leader),
         Reply::Record(Some(record)) => Wire::Record(record.as_bytes().clone()),
+        Reply::Standings(standings) => Wire::Standings(standings.encode_to_vec().into()),
         Reply::Record(None) => Wire::NoRecord(v1::Nothing {}),
         Reply::Vote(Vote::For(ballot)) => Wire::Vote(encoded(|out| ballot.encode(out))),
         Reply::Vote(Vote::Abstain) => Wire::Abstain(v1::Nothing {}),
@@ -110,6 +125,7 @@ pub(super) fn reply_from_wire(reply: v1::StrongReply) -> Result<Reply, BadFrame>
     Ok(match required(reply.reply, "reply")? {
         Wire::IsWorkingLeader(is_working_leader) => Reply::Standing { is_working_leader },
         Wire::Record(record) => Reply::Record(Some(strong_record(record)?)),
+        Wire::Standings(standings) => Reply::Standings(nested(standings)?),
         Wire::NoRecord(_) => Reply::Record(None),
         Wire::Vote(ballot) => Reply::Vote(Vote::For(ballot_from_wire(&ballot)?)),
         Wire::Abstain(_) => Reply::Vote(Vote::Abstain),

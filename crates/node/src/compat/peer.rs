@@ -33,6 +33,8 @@ pub(crate) fn encode(body: Body) -> Body {
                 Leadership::LeaderIsAlive(term) => wrap(2, |out| term.encode(out)),
                 Leadership::Collect => wrap(3, |_| {}),
                 Leadership::Probe => wrap(4, |_| {}),
+                // These are never sent to older peers, which would reject this.
+                Leadership::Standings { .. } | Leadership::TakeOver => wrap(u8::MAX, |_| {}),
             };
             let key = StoredKey::new(HINTS_KEYSPACE, partition, LEADERSHIP_KEY);
             Body::repeated_write(op, key, record)
@@ -53,6 +55,7 @@ pub(crate) fn encode(body: Body) -> Body {
                 Reply::Vote(Vote::For(ballot)) => wrap(2, |out| ballot.encode(out)),
                 Reply::Vote(Vote::Abstain) => wrap(3, |_| {}),
                 Reply::Refused(term) => wrap(4, |out| term.encode(out)),
+                Reply::Standings(_) => wrap(u8::MAX, |_| {}),
                 Reply::Record(record) => return Body::ReadReply { op, record },
             };
             Body::ReadReply { op, record: Some(record) }

@@ -312,8 +312,9 @@ impl Adapter {
             ShardEffect::ReadSequence { .. }
             | ShardEffect::ScanSince { .. }
             | ShardEffect::ConversionReport(_)
+            | ShardEffect::HistoryReport(_)
             | ShardEffect::VerifyReport(_) => {
-                unreachable!("`ShardOptions::openings` and placements need `Shard::step`")
+                unreachable!("placements and later `ShardOptions` need `Shard::step`")
             }
         ))
     }

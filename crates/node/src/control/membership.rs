@@ -7,6 +7,7 @@ mod conversion;
 pub(super) mod disk;
 pub(super) mod events;
 pub(super) mod gc;
+mod histories;
 mod labels;
 mod links;
 pub(super) mod meta;

@@ -13,6 +13,7 @@ use super::context::{Context, REPEAT_INTERVAL, due};
 use super::membership::Membership;
 use super::{Figures, Note};
 use crate::shard::Progress;
+use crate::strong::history::JournalCopy;
 use crate::{
     Agreement, ConversionReport, HintQueue, NodeId, PullProgress, RepairProgress, Report,
     RowVersion, ShardIndex, StoreError,
@@ -97,6 +98,7 @@ pub(super) struct ShardReports {
     /// Replicas that missed a write for which no hint is kept, with the Unix time in milliseconds.
     dirty: BTreeMap<(NodeId, PartitionId), u64>,
     conversions: BTreeMap<ShardIndex, ConversionReport>,
+    copies: BTreeMap<ShardIndex, Vec<JournalCopy>>,
     last_drift_warning: Option<Duration>,
     hints_dropped: u64,
     clock_refusals: u64,
@@ -164,6 +166,16 @@ impl ShardReports {
             expired_ms: all.clone().map(|other| other.progress.expired_ms).fold(0, u64::max),
             bytes: all.map(|other| other.progress.bytes).sum(),
         }
+    }
+
+    /// Records a shard's copies of journals, and returns those of all shards.
+    pub(super) fn set_copies(
+        &mut self,
+        shard: ShardIndex,
+        copies: Vec<JournalCopy>,
+    ) -> Vec<JournalCopy> {
+        self.copies.insert(shard, copies);
+        self.copies.values().flatten().cloned().collect()
     }
 
     pub(super) fn store_failure(&self) -> Option<&StoreError> {

@@ -5,6 +5,7 @@ mod contact;
 pub(super) mod figures;
 mod gc;
 pub(super) mod health;
+mod histories;
 mod impact;
 mod skew;
 mod stalls;
@@ -404,6 +405,8 @@ impl Inspector<'_> {
             ));
         }
         warnings.extend(self.divergences().into_iter().map(|problem| problem.message));
+        warnings.extend(self.blocked_journals().into_iter().map(|problem| problem.message));
+        warnings.extend(self.abandoned_copies());
         warnings.extend(self.upgrade_warnings());
         warnings.extend(self.redis_placement_warning());
         warnings.extend(self.skew_warning(UsageUnit::Bytes));

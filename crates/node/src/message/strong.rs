@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kvorum_register::{self as register, Ballot, Term};
 
+use super::history::{Standings, WriteStamp};
 use crate::{Record, Rows, row_weight};
 
 /// A request about a whole partition.
@@ -18,6 +19,10 @@ pub(crate) enum Leadership {
     Collect,
     /// Asks for a [`Reply::Standing`].
     Probe,
+    /// Asks for [`Reply::Standings`]. An alarm makes the receiver compare its own copies too.
+    Standings { is_alarm: bool },
+    /// The leader is far behind the receiver, which should replace it.
+    TakeOver,
 }
 
 /// A request about one key.
@@ -49,9 +54,11 @@ pub(crate) enum Access {
     Get(Vec<Bytes>),
     /// The same.
     Scan(kvorum_journal::Range),
-    /// Proposals, with one acknowledgement for all.
+    /// Proposals, with one acknowledgement for all. A new link comes without any.
     Accept {
         rows: Rows,
+        /// `None` below peer protocol 15.
+        stamp: Option<WriteStamp>,
         /// Whether they count as deletes on a full disk, because the leader admits nothing else.
         uses_reserve: bool,
     },
@@ -75,6 +82,7 @@ pub(crate) enum Reply {
     Standing {
         is_working_leader: bool,
     },
+    Standings(Standings),
     Record(Option<Record>),
     Vote(Vote),
     /// The sender has promised this later term.

@@ -5,6 +5,7 @@ mod batches;
 pub(crate) mod clock;
 mod deadlines;
 pub(crate) mod errors;
+pub(crate) mod journals;
 mod keyspaces;
 pub(crate) mod peers;
 pub(crate) mod queue;
@@ -26,7 +27,7 @@ use crate::{
     Body, CURSOR_PROTOCOL, ClientRef, ClientResponse, ClockFault, GcMutant, KeyspaceId, Limits,
     NodeId, Now, Op, Openings, PeerMessage, PeerShard, Phases, PlacementMutant, Record,
     RepairMutant, Replica, Report, RequestError, RequestPhase, RowVersion, ShardEffect, ShardIndex,
-    ShardOptions, StoredKey, TraceEvent, View,
+    ShardOptions, Situations, StoredKey, TraceEvent, View,
 };
 use batches::Batches;
 use clock::Clock;
@@ -55,6 +56,7 @@ pub(crate) struct Context {
     phases: Phases,
     traces: Traces,
     mutants: Mutants,
+    pub(crate) situations: Situations,
     disposition: Disposition,
     tickets: Tickets,
     local: Queue<Local>,
@@ -153,6 +155,7 @@ impl Context {
             phases: Phases::default(),
             traces: Traces::default(),
             mutants: Mutants::default(),
+            situations: Situations::default(),
             disposition: Disposition::default(),
             tickets: Tickets::default(),
             local: Queue::default(),

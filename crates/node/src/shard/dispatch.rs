@@ -7,6 +7,7 @@ mod durability;
 pub(crate) mod peers;
 mod requests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::shard::context::queue::Ticket;
@@ -23,7 +24,8 @@ use crate::shard::leader::partitions::{adopt_strong_view, note_new_leader, open_
 use crate::shard::leader::probe::suspect;
 use crate::shard::operation::Task;
 use crate::shard::store::StoreEvent;
-use crate::shard::{conversion, leader, repair};
+use crate::shard::{conversion, histories, leader, repair};
+use crate::strong::history::HistoryChoice;
 use crate::{
     Catalog, ClientResponse, Lane, Now, Op, PeerMessage, PlacementMutant, RowVersion, Shard,
     ShardEffect, ShardInput, StoreError, View,
@@ -84,6 +86,7 @@ impl Shard {
             ShardInput::Started => {
                 self.is_started = true;
                 self.sender.adopt_view(cx);
+                histories::start(&mut self.parts.histories());
                 self.adopt_in_background();
             }
             ShardInput::Loading { op } => dispatch!(self, op, on_slow_read()),
@@ -126,6 +129,14 @@ impl Shard {
                 self.repair.on_rate_change(&mut self.parts.repair());
             }
             ShardInput::View(view) => self.adopt(&view),
+            ShardInput::History(choice) => {
+                histories::choose(&mut self.parts.histories(), choice);
+                if let HistoryChoice::Drop(id) = choice
+                    && let Some(name) = self.parts.leader.state().adopter_of(id)
+                {
+                    histories::end_adoption(&mut self.parts.histories(), name, id);
+                }
+            }
         }
     }
 
@@ -144,6 +155,10 @@ impl Shard {
         if self.converter.next_timeout().is_some_and(|at| at <= now) {
             self.advance_conversion();
         }
+        if self.parts.histories.state().next_timeout(&self.parts.store).is_some_and(|at| at <= now)
+        {
+            self.advance_histories();
+        }
         if self.sender.next_timeout().is_some_and(|at| at <= now) {
             self.sender.advance(&mut self.parts.cx);
         }
@@ -154,6 +169,16 @@ impl Shard {
         if self.parts.leader.state().next_timeout().is_some_and(|at| at <= now) {
             journals::tick(&mut self.parts.leader());
         }
+    }
+
+    fn advance_histories(&mut self) {
+        let mut loading = BTreeSet::new();
+        for op in self.ops.select(|_| true) {
+            if let Some(Pending::BaseLoad(load)) = self.ops.get(op) {
+                loading.insert((load.key.partition(), load.key.keyspace()));
+            }
+        }
+        histories::advance(&mut self.parts.histories(), &loading);
     }
 
     fn advance_conversion(&mut self) {
@@ -191,6 +216,8 @@ impl Shard {
                 Task::Spawn(operation) => self.spawn(Pending::Repair(operation)),
                 Task::Event(outcome) => self.repair.done(&mut parts.repair(), outcome),
             }
+        } else if let Some(Task::Spawn(operation)) = parts.histories.take_task(ticket) {
+            self.spawn(Pending::Histories(operation));
         } else {
             match parts.gc.take_task(ticket).expect("every ticket is in a queue") {
                 Task::Spawn(operation) => self.spawn(Pending::Gc(operation)),
@@ -265,7 +292,8 @@ impl Shard {
                 self.request(origin, *request);
             }
             Task::Event(CoordinatorEvent::Settle(mut page)) => {
-                page.fit(self.parts.cx.limits().operations.saturating_sub(self.operations()));
+                let room = self.parts.cx.limits().operations.saturating_sub(self.operations());
+                page.fit(&mut self.parts.cx, room);
                 self.spawn(Pending::Coordinator(page));
             }
         }
@@ -299,6 +327,7 @@ impl Shard {
         self.sender.adopt_view(&mut self.parts.cx);
         self.receiver.adopt_view(&self.parts.cx);
         adopt_strong_view(&mut self.parts.leader(), &before);
+        histories::adopt_view(&mut self.parts.histories(), &before);
         let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());
         if has_new_ids {
             self.leave_retired_ids(&before.catalog);

@@ -3,6 +3,7 @@
 mod mutant;
 mod progress;
 mod scan;
+mod situations;
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::broadcast::Audience;
+use crate::strong::history::{HistoryChoice, HistoryReport};
 use crate::strong::{Evaluator, Interpreter};
 use crate::{
     ActorId, ClientRequest, ClientResponse, FailureKind, GcReport, KeyRange, KeyspaceId, Lane,
@@ -26,6 +28,7 @@ pub use progress::{
 };
 pub(crate) use scan::oldest_tombstone;
 pub use scan::{ScanPage, ScanSince};
+pub use situations::{Situation, Situations};
 
 /// The internal keyspace that stores hints. The catalog never assigns this id.
 pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);
@@ -184,6 +187,8 @@ pub enum ShardInput {
     TransferRate(Option<u64>),
     /// A new view of the cluster.
     View(Arc<View>),
+    /// An operator has decided about copies of journals.
+    History(HistoryChoice),
 }
 
 /// An action that a shard asks the I/O layer to perform.
@@ -283,6 +288,8 @@ pub enum ShardEffect {
     VerifyReport(Box<VerifyReport>),
     /// Pass the progress of a conversion to the control plane.
     ConversionReport(ConversionReport),
+    /// Pass the state of the journals' copies to the control plane.
+    HistoryReport(HistoryReport),
 }
 
 // Larger values are moved by calls to `memcpy`.
@@ -496,6 +503,9 @@ pub struct ShardOptions {
     pub verify_interval: Duration,
     /// A stream saves its position after this many bytes: 64 MiB.
     pub resume_bytes: u64,
+    /// Keeps the [histories](crate::strong::history) of journals apart, and switches on
+    /// [`ShardEffect::HistoryReport`]. Off by default, and must be the same on all nodes.
+    pub histories: bool,
 }
 
 impl ShardOptions {
@@ -515,6 +525,7 @@ impl ShardOptions {
             verify_rate: 4 << 20,
             verify_interval: Duration::from_secs(7 * 24 * 3600),
             resume_bytes: 64 << 20,
+            histories: false,
         }
     }
 }

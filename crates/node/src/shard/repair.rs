@@ -119,8 +119,11 @@ pub(crate) enum Outcome {
     Wanted(NodeId, PartitionId),
     /// A peer has compared a partition with this node and found it identical.
     Agreed(NodeId, PartitionId),
-    /// Whether the checkpoint marks of a partition's sources were taken over.
-    MarksTaken(bool),
+    /// The checkpoint marks of a partition's sources were taken over. Holds those whose floor of
+    /// strong records is below the highest; `None` on failure.
+    MarksTaken(Option<Vec<NodeId>>),
+    /// Whether the sources' journals agree with this replica's, which now has their chains.
+    ChainsTaken(bool),
     /// A checkpoint, or a leader that catches up, needs a pull.
     Pull(PartitionId, Source),
     CursorsLoaded,
@@ -136,7 +139,9 @@ impl Outcome {
     /// The bytes that count against the rate limit; `None` if the step has failed.
     fn bytes(&self) -> Option<u64> {
         match self {
-            Self::MarksTaken(is_taken) => is_taken.then_some(0),
+            Self::MarksTaken(behind) => behind.as_ref().map(|_| 0),
+            // A dispute can last, and must not pause the repair of other partitions.
+            Self::ChainsTaken(_) => Some(0),
             Self::Swept(bytes) => *bytes,
             // As for one question. Otherwise rounds alone could use up a low rate.
             Self::Targets(targets) => targets.as_ref().map(|_| 16),

@@ -3,6 +3,7 @@
 pub(crate) mod acceptor;
 pub(crate) mod clocks;
 mod journal;
+pub(crate) mod standings;
 
 use core::convert::Infallible;
 use core::time::Duration;
@@ -17,6 +18,7 @@ use crate::shard::context::{Context, Requester};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::{InFlight, Layer, LayerEnv};
 use crate::shard::store::StoreEvent;
+use crate::shard::store::histories::stamps::send_page;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed};
 use crate::shard::store::versions::CachedVersion;
@@ -312,7 +314,9 @@ impl InFlight<Serving> for ReplicaScan {
                 }
                 let digest = self.is_streaming.then(|| Digest::of_rows(&rows));
                 let op = self.requester.op;
-                env.cx.send(self.requester.shard, Body::ScanReply { op, rows, more, digest });
+                let place = self.range.place().filter(|_| self.is_streaming);
+                let page = Body::ScanReply { op, rows, more, digest };
+                send_page(env.cx, env.store, self.requester, place, page);
             }
             Err(StoreError::TooLate) => {}
             Err(error) => return env.cx.fail_request(self.requester, &error),

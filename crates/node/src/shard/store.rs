@@ -10,6 +10,7 @@ mod changes;
 mod checkpoints;
 pub(crate) mod cursors;
 pub(crate) mod disk_space;
+pub(crate) mod histories;
 pub(crate) mod index;
 pub(crate) mod log;
 pub(crate) mod marks;
@@ -34,6 +35,7 @@ use crate::{
 };
 use changes::Changes;
 use cursors::Cursors;
+use histories::Histories;
 use log::{AfterDurable, Log};
 use marks::Partitions;
 use overlay::{Base, Missed, Overlay, Waiter};
@@ -53,6 +55,7 @@ pub(crate) struct Store {
     trees: Trees,
     changes: Changes,
     cursors: Cursors,
+    pub(crate) histories: Histories,
     partitions: Partitions,
     space: DiskSpace,
     range_deletes: RangeDeletes,
@@ -112,6 +115,7 @@ impl Store {
             trees: Trees::new(limits.repair_every.map_or(0, |_| limits.tree_bytes), shards),
             changes: Changes::default(),
             cursors: Cursors::default(),
+            histories: Histories::default(),
             partitions: Partitions::default(),
             space: DiskSpace::default(),
             range_deletes: RangeDeletes::default(),

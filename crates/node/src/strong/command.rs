@@ -191,6 +191,7 @@ impl Command {
     pub(crate) fn needs_space(&self) -> bool {
         self.update().is_some_and(Update::needs_space)
             || matches!(self.action(), Some(Action::Copy(_) | Action::Stage(_)))
+            || matches!(self.action(), Some(Action::Adopt(step)) if !step.is_last())
     }
 
     /// The size of what it carries.

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_journal::{Changes, Counts, Cursor, Page, Range, Row, Usage, Watch};
+use kvorum_journal::{Changes, Counts, Cursor, Page, PageRow, Range, Row, Usage, Watch};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -60,7 +60,7 @@ pub(crate) struct PartitionCommand {
     #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
     /// Without one, the command waits for a flush.
-    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7, 8, 9")]
     pub(crate) action: Option<Action>,
 }
 
@@ -80,6 +80,25 @@ pub(crate) enum Action {
     /// The pages for a later `Copy`.
     #[prost(message, tag = "8")]
     Stage(Staging),
+    #[prost(message, tag = "9")]
+    Adopt(Adoption),
+}
+
+/// A step in bringing an abandoned copy back. One without pages or rows is the last.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Adoption {
+    #[prost(fixed64, tag = "1")]
+    pub(crate) copy_id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) staging: Option<Staging>,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) rows: Vec<PageRow>,
+}
+
+impl Adoption {
+    pub(crate) fn is_last(&self) -> bool {
+        self.staging.is_none() && self.rows.is_empty()
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]

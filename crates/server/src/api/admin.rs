@@ -6,6 +6,7 @@ mod changes;
 mod compact;
 mod conversion;
 mod databases;
+mod history;
 mod inspect;
 mod layout;
 mod monitor;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvorum_node::control::MergedReports;
+use kvorum_node::strong::history::HistoryReport;
 use kvorum_node::{
     ControlBody, ControlInput, ControlMessage, ConversionReport, GcReport, Report, VerifyReport,
 };
@@ -29,6 +30,7 @@ pub(crate) enum Received {
     GcReport(GcReport),
     VerifyReport(Box<VerifyReport>),
     ConversionReport(ConversionReport),
+    HistoryReport(HistoryReport),
 }
 
 /// The sending ends of a [`ControlInbox`].
@@ -96,6 +98,7 @@ struct Slot {
     gc: Option<GcReport>,
     verify: Option<Box<VerifyReport>>,
     conversion: Option<ConversionReport>,
+    history: Option<HistoryReport>,
 }
 
 impl ReportSlots {
@@ -118,9 +121,17 @@ impl ReportSlots {
         self.fill(report.shard.0.into(), |slot| slot.conversion = Some(report));
     }
 
+    /// Replaces the shard's previous report on its journals' copies.
+    pub(crate) fn set_history(&self, shard: usize, report: HistoryReport) {
+        self.fill(shard, |slot| slot.history = Some(report));
+    }
+
     fn fill(&self, shard: usize, change: impl FnOnce(&mut Slot)) {
         let mut slot = self.slots[shard].lock().unwrap_or_else(PoisonError::into_inner);
-        if matches!(*slot, Slot { merged: None, gc: None, verify: None, conversion: None }) {
+        if matches!(
+            *slot,
+            Slot { merged: None, gc: None, verify: None, conversion: None, history: None }
+        ) {
             self.filled.notify_one();
         }
         change(&mut slot);
@@ -137,6 +148,7 @@ impl ReportSlots {
             collected.extend(slot.gc.take().map(Received::GcReport));
             collected.extend(slot.verify.take().map(Received::VerifyReport));
             collected.extend(slot.conversion.take().map(Received::ConversionReport));
+            collected.extend(slot.history.take().map(Received::HistoryReport));
         }
         collected
     }

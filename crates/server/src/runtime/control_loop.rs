@@ -108,6 +108,10 @@ impl ControlLoop {
                         }
                     }
                     Received::ConversionReport(report) => control.handle_conversion_report(report),
+                    Received::HistoryReport(report) => {
+                        let copies = control.handle_history_report(report).into();
+                        self.snapshot.send_modify(|snapshot| snapshot.journal_copies = copies);
+                    }
                     Received::Operator(event) => self.answer(event, &mut control, &mut effects),
                 },
                 () = self.clock.sleep_until(control.next_timeout()) => {
@@ -155,6 +159,14 @@ impl ControlLoop {
             }
             ControlEvent::PlanNodes { change, reply } => {
                 drop(reply.send(control.plan_layout(&change)));
+            }
+            ControlEvent::ChooseHistory(choice, reply) => {
+                self.post(|| ShardInput::History(choice));
+                let _ = reply.send(());
+            }
+            ControlEvent::Scan(scan, reply) => {
+                let engine = Arc::clone(&self.engine);
+                tokio::task::spawn_blocking(move || drop(reply.send(engine.scan_since(&scan))));
             }
             ControlEvent::Repair { change, reply } => {
                 self.change_repair(change.start, change.bytes_per_second);

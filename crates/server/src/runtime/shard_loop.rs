@@ -355,6 +355,9 @@ impl ShardLoop {
                     self.shared.reports.set_verify(self.index.0.into(), report);
                 }
                 ShardEffect::ConversionReport(report) => self.shared.reports.set_conversion(report),
+                ShardEffect::HistoryReport(report) => {
+                    self.shared.reports.set_history(self.index.0.into(), report);
+                }
                 _ => unreachable!("a shard has only the effects that its options enable"),
             }
         }

@@ -28,6 +28,7 @@ use std::sync::Mutex;
 
 use kvorum_node::control::{SavedState, UpgradeHold};
 use kvorum_node::strong::STRONG_PROTOCOL;
+use kvorum_node::strong::history::HISTORY_PROTOCOL;
 use kvorum_node::{
     BACKUP_PROTOCOL, CURSOR_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL,
 };
@@ -63,9 +64,12 @@ const VOLUME_ENTRIES: [&str; 9] = [
     "quota.group",
 ];
 
+/// Format 8 marks a directory whose cluster uses peer protocol 15. Earlier builds would write to
+/// journals without their stamps, and take a copy that is half set aside for a whole one.
+const FORMAT: u32 = 8;
 /// Format 7 marks a directory whose cluster uses peer protocol 14. Earlier builds would record no
 /// openings of the store, so its peers' cursors could skip writes.
-const FORMAT: u32 = 7;
+const CURSOR_FORMAT: u32 = 7;
 /// Format 6 marks a directory whose cluster uses peer protocol 13. Earlier builds would ignore its
 /// version floors, and issue lower versions.
 const BACKUP_FORMAT: u32 = 6;
@@ -377,7 +381,8 @@ impl DataDir {
         let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
         let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
         match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
-            CURSOR_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            HISTORY_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            CURSOR_PROTOCOL => self.raise_format(CURSOR_FORMAT).map_err(io::Error::other)?,
             BACKUP_PROTOCOL => self.raise_format(BACKUP_FORMAT).map_err(io::Error::other)?,
             STRONG_PROTOCOL.. => self.raise_format(STRONG_FORMAT).map_err(io::Error::other)?,
             SECURITY_PROTOCOL => self.raise_format(SECURITY_FORMAT).map_err(io::Error::other)?,

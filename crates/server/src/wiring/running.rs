@@ -560,6 +560,7 @@ fn shard_options(
     let options = |index: ShardIndex| {
         let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
         options.batches = true;
+        options.histories = true;
         options.version_cache_bytes = version_bytes / config.shards;
         options.evaluator = Some(crate::frontend::redis::evaluate);
         options.openings.clone_from(&store.openings);

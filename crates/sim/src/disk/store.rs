@@ -296,10 +296,10 @@ impl Store {
     }
 }
 
-/// Besides hints, the internal keyspace holds marks (3), cursors (5), openings (6) and the position
-/// of a conversion (7).
+/// Besides hints, the internal keyspace holds marks (3), cursors (5), openings (6), the position of
+/// a conversion (7), stamps (8) and abandoned copies (9).
 pub(crate) fn is_hint(key: &StoredKey) -> bool {
-    key.keyspace() == HINTS_KEYSPACE && !matches!(key.key()[..], [3 | 5..=7])
+    key.keyspace() == HINTS_KEYSPACE && !matches!(key.key()[..], [3 | 5..=7] | [8 | 9, ..])
 }
 
 fn bounds(range: &KeyRange) -> (Bound<&[u8]>, Bound<&[u8]>) {

@@ -172,6 +172,10 @@ fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
         }
         Wire::StrongKey(_) => Content::Write { minted: None, is_fallback: false },
         Wire::Relayed(_) => Content::Relayed,
+        Wire::Leadership(v1::Leadership {
+            request: Some(v1::leadership::Request::Standings(_)),
+            ..
+        }) => Content::Pull,
         Wire::Leadership(leadership) => Content::Leadership(match &leadership.request {
             Some(v1::leadership::Request::Register(bytes)) => {
                 register::Message::decode(&mut &bytes[..])

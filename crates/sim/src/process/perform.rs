@@ -175,6 +175,14 @@ impl Process {
                     self.control.handle_conversion_report(report);
                     self.set_timer(0, env);
                 }
+                ShardEffect::HistoryReport(report) => {
+                    self.journal_copies = self.control.handle_history_report(report);
+                    for copy in &self.journal_copies {
+                        env.trace.record(env.now, format_args!("n{} has {copy:?}", self.host));
+                        env.coverage.history_alarms += 1;
+                    }
+                    self.set_timer(0, env);
+                }
                 ShardEffect::Report(report) => self.report(report, env),
                 ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),

@@ -237,6 +237,11 @@ impl StrongClients {
         session
     }
 
+    /// The version that the last successful request has found in a key, or given to it.
+    pub(crate) fn last_version(&self, key: KeyIndex) -> Option<u64> {
+        self.workload.seen[key].as_ref().map(|seen| seen.version)
+    }
+
     pub(crate) fn partition_of(&self, key: &[u8]) -> PartitionId {
         self.placement.partition_of(self.partitions, key)
     }

@@ -68,6 +68,10 @@ impl Simulation {
         if matches!(strong.scenario, Some(StrongScenario::HungDisk | StrongScenario::WideArea)) {
             return Some(config);
         }
+        if strong.scenario == Some(StrongScenario::SlowLeaderDisk) {
+            config.entry_bytes = 8 << 10;
+            return Some(config);
+        }
         let row_bytes = self.config.max_entry_bytes();
         let scale = if self.has_churn() || self.config.slow_disks { 4 } else { random.below(4) };
         config.entry_bytes = (row_bytes / 4).max(192) << scale;

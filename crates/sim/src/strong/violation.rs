@@ -36,6 +36,8 @@ pub enum StrongViolationKind {
     WrongRows,
     /// A message came twice, out of order or uncommitted, or was lost without a signal.
     WrongMessages,
+    /// A write from after a rollback was undone, or a copy was disputed without any rollback.
+    WrongHistory,
 }
 
 impl StrongViolationKind {
@@ -51,6 +53,7 @@ impl StrongViolationKind {
             Self::NotSerializable => "transactions",
             Self::WrongRows => "rows",
             Self::WrongMessages => "messages",
+            Self::WrongHistory => "histories",
         }
     }
 }
@@ -62,6 +65,7 @@ impl fmt::Display for StrongViolation {
             StrongViolationKind::NotSerializable
                 | StrongViolationKind::WrongRows
                 | StrongViolationKind::WrongMessages
+                | StrongViolationKind::WrongHistory
         ) {
             return write!(f, "{}: {}", self.kind.name(), self.account);
         }

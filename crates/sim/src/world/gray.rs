@@ -21,6 +21,9 @@ struct Bounds {
 
 const HUNG_DISK: Bounds =
     Bounds { settling: Duration::from_secs(3), timeout: Duration::from_secs(1) };
+/// An election and the recovery of a journal wait for the leader's disk a few times.
+const SLOW_LEADER_DISK: Bounds =
+    Bounds { settling: Duration::from_secs(3), timeout: Duration::from_secs(2) };
 /// Gossip needs several rounds to measure every link. An update may wait for a forward, an
 /// election, a read and two proposals.
 const WIDE_AREA: Bounds =
@@ -37,7 +40,9 @@ struct Probe {
 
 impl World {
     pub(super) fn schedule_gray_faults(&mut self, until: Duration) {
-        let schedule = GraySchedule::new(&self.config, self.env.strong, self.env.now, until);
+        let leader = self.first_replicas().first().copied().unwrap_or(0);
+        let schedule =
+            GraySchedule::new(&self.config, self.env.strong, self.env.now, until, leader);
         self.schedule.extend(&schedule.general);
         self.env.watch.unverifiable_lead = schedule.max_clock_lead();
         self.env.coverage.wrong_clocks += u64::from(schedule.has_wrong_clock());
@@ -61,6 +66,7 @@ impl World {
         {
             Some(StrongScenario::HungDisk) => HUNG_DISK,
             Some(StrongScenario::WideArea) => WIDE_AREA,
+            Some(StrongScenario::SlowLeaderDisk) => SLOW_LEADER_DISK,
             _ => return,
         };
         let Some(&GrayTrouble { at, until, fault, .. }) = self.env.gray.troubles.first() else {

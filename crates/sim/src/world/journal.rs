@@ -81,7 +81,10 @@ impl World {
     }
 
     /// Waits until the replicas of each journal have the same rows, which pass a check.
-    fn await_rows(&mut self, check: impl Fn(&mut Self, PartitionId, &Rows) -> Result<(), String>) {
+    pub(super) fn await_rows(
+        &mut self,
+        check: impl Fn(&mut Self, PartitionId, &Rows) -> Result<(), String>,
+    ) {
         if self.strong_run().clients.placement == Placement::Key {
             return;
         }

@@ -94,7 +94,10 @@ impl World {
     /// Removes the excluded faults from the schedule, and starts the truncations. A fifth of the
     /// seeds have a few.
     pub(super) fn prepare_strong_faults(&mut self) {
-        if self.is_in(StrongScenario::HungDisk) || self.is_in(StrongScenario::WideArea) {
+        if self.is_in(StrongScenario::HungDisk)
+            || self.is_in(StrongScenario::WideArea)
+            || self.is_in(StrongScenario::SlowLeaderDisk)
+        {
             return;
         }
         self.schedule
@@ -156,6 +159,7 @@ impl World {
         if is_complete {
             *completed = Some(now);
         } else if now < *submitted + TRUNCATE_TIMEOUT {
+            self.env.coverage.truncation_wait_ms += u64::from(version.is_some());
             self.env.after(Duration::from_millis(1), Event::Truncating { host, ticket });
         }
     }
@@ -269,6 +273,10 @@ impl World {
             return Vec::new();
         };
         let mut history = clients.history;
+        if self.env.coverage.history_alarms > 0 && !self.is_in(StrongScenario::Rollbacks) {
+            let account = "a copy was disputed, although no majority has lost data".to_owned();
+            history.report(StrongViolationKind::WrongHistory, 0, account);
+        }
         for account in self.env.messages.violations.drain(..) {
             history.report(StrongViolationKind::WrongMessages, 0, account);
         }

@@ -219,13 +219,13 @@ impl World {
     }
 
     /// Kills a process and keeps it down until the fault ends.
-    fn take_down(&mut self, host: HostIndex, death: CrashKind) {
+    pub(super) fn take_down(&mut self, host: HostIndex, death: CrashKind) {
         self.env.hold_down(host, true);
         self.crash(host, death);
     }
 
     /// Releases one hold on a host, and starts it if that was the last.
-    fn release(&mut self, host: HostIndex) {
+    pub(super) fn release(&mut self, host: HostIndex) {
         if !self.env.hold_down(host, false) {
             self.start(host);
         }

@@ -2,6 +2,7 @@
 
 use core::ops::Range;
 
+use kvorum_node::Situation;
 use kvorum_sim::{
     Coverage, IoSabotage, Outcome, Report, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
 };
@@ -77,4 +78,12 @@ pub(crate) fn assert_io_detected(sabotage: IoSabotage, by: &[&str], config: fn(u
 
 pub(crate) fn inject(sabotage: Sabotage) -> impl Fn(SimConfig) -> SimConfig {
     move |config| SimConfig { sabotage: Some(sabotage), ..config }
+}
+
+/// Asserts that a pinned run is clean, and still reaches the situation of its bug. If a change of
+/// the schedules has moved that, the failure names a later seed that does.
+pub(crate) fn assert_reaches(situation: Situation, seed: u64, run: impl Fn(u64) -> Simulation) {
+    let reaches = |seed: &u64| clean_outcome(run(*seed)).coverage.situations.contains(situation);
+    let found = (seed..seed + 200).find(reaches);
+    assert_eq!(found, Some(seed), "the first seed from {seed} that reaches {situation:?}");
 }

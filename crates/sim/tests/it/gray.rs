@@ -1,10 +1,11 @@
 //! Gray faults and older protocols: the nodes tolerate them, and the random search finds each rule
 //! that this takes.
 
+use kvorum_node::Situation;
 use kvorum_node::strong::StrongMutant;
 use kvorum_sim::{Outcome, SimConfig, Simulation, StrongScenario};
 
-use crate::common::clean_outcome;
+use crate::common::{assert_reaches, clean_outcome};
 
 /// The number of seeds that a search tries, so that it survives a change of their paths.
 const SEEDS: u64 = 200;
@@ -51,8 +52,8 @@ fn a_lone_wrong_clock_expires_nothing() {
 /// A clock that was an hour ahead for some seconds postponed the delete by that hour.
 #[test]
 fn expired_values_are_deleted_once_a_wrong_clock_is_right_again() {
-    let outcome = clean_outcome(standard(2444).with_strong_scenario(StrongScenario::Any));
-    assert!(outcome.coverage.wrong_clocks > 0, "{:?}", outcome.coverage);
+    let run = |seed| standard(seed).with_strong_scenario(StrongScenario::WrongClocks);
+    assert_reaches(Situation::ExpiryByUnconfirmedClock, 2444, run);
 }
 
 #[test]

@@ -28,6 +28,30 @@ fn a_strong_keyspace_converts_under_faults() {
     assert!(runs.map(|run| clean_outcome(run).coverage.strong_conversions).sum::<u64>() > 0);
 }
 
+#[test]
+fn writes_after_a_rollback_stay() {
+    let runs = (0..16).map(|seed| standard(seed).with_strong_scenario(StrongScenario::Rollbacks));
+    let runs: Vec<_> = runs.map(|run| clean_outcome(run).coverage).collect();
+    assert!(runs.iter().any(|run| run.abandoned_copies > run.adopted_copies));
+    assert!(runs.iter().any(|run| run.adopted_copies > 0));
+    assert_eq!(runs[1].abandoned_copies, 1, "the replica that has lost a row is outvoted");
+}
+
+#[test]
+fn a_random_search_finds_merged_histories_and_a_flush_that_waits_for_one_disk() {
+    for (scenario, mutant, checker) in [
+        (StrongScenario::Rollbacks, Mutant::MergeHistories, "histories"),
+        (StrongScenario::SlowLeaderDisk, Mutant::StepsAwaitOwnDisk, "progress"),
+    ] {
+        let mut runs = (0..30).map(|seed| standard(seed).with_strong_scenario(scenario));
+        let exposing = runs.find(|run| {
+            let outcome = run.clone().with_journal_sabotage(mutant).run(None);
+            outcome.violation_kinds().any(|kind| kind == checker)
+        });
+        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Bug {
     Journal(Mutant),

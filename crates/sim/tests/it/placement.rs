@@ -1,9 +1,9 @@
 //! Ranges show the acknowledged writes, conversions keep them, and each rule is needed.
 
-use kvorum_node::{Mode, PlacementMutant};
+use kvorum_node::{Mode, PlacementMutant, Situation};
 use kvorum_sim::{Coverage, PlacementScenario, SimConfig, Simulation};
 
-use crate::common::clean_outcome;
+use crate::common::{assert_reaches, clean_outcome};
 
 /// The most seeds that a search tries.
 const SEEDS: u64 = 40;
@@ -103,14 +103,18 @@ fn a_merged_page_must_end_with_the_shortest() {
     assert_detected(PlacementMutant::RangeIgnoresReach, PlacementScenario::Ranges, "quorum");
 }
 
+fn causal_conversions(seed: u64) -> Simulation {
+    simulation(seed, Mode::Causal, PlacementScenario::Conversions)
+}
+
 #[test]
 fn a_sibling_that_only_the_peer_has_purged_is_no_divergence() {
     for seed in [7_800_008, 7_800_080] {
-        clean_outcome(simulation(seed, Mode::Causal, PlacementScenario::Conversions));
+        assert_reaches(Situation::PeerMayHavePurgedSibling, seed, causal_conversions);
     }
 }
 
 #[test]
 fn a_repeated_copy_does_not_bring_back_a_purged_sibling() {
-    clean_outcome(simulation(7_800_144, Mode::Causal, PlacementScenario::Conversions));
+    assert_reaches(Situation::CopyWithPurgedGarbage, 7_800_144, causal_conversions);
 }

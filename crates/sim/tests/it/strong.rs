@@ -2,10 +2,13 @@
 
 use core::ops::Range;
 
+use kvorum_node::Situation;
 use kvorum_sim::{
     Clocks, FaultRates, GcScenario, Mix, Outcome, Retries, Sabotage, Scenario, SimConfig,
     Simulation, Stats, StrongScenario,
 };
+
+use crate::common::assert_reaches;
 
 fn simulation(seed: u64) -> Simulation {
     Simulation::standard(SimConfig::from_seed(seed))
@@ -125,7 +128,7 @@ fn versions_stay_above_a_raised_version_floor() {
 #[test]
 fn a_truncation_waits_for_the_replicas() {
     for seed in [15, 20] {
-        assert!(run_clean(simulation(seed)).coverage.truncations > 0);
+        assert!(run_clean(simulation(seed)).coverage.truncation_wait_ms > 0, "seed {seed}");
     }
 }
 
@@ -133,32 +136,31 @@ fn a_truncation_waits_for_the_replicas() {
 /// after a truncation had removed the receipt.
 #[test]
 fn an_overtaken_first_attempt_does_not_cross_a_truncation() {
-    let outcome = run_clean(with(StrongScenario::Truncations)(1001));
-    assert!(outcome.coverage.truncations > 0 && outcome.report.stats.confirmed > 0);
+    assert_reaches(Situation::FirstAttemptMeetsTruncation, 1001, with(StrongScenario::Truncations));
 }
 
 /// A deposed leader proposed a version after a truncation that its successor had issued before it.
 #[test]
 fn versions_rise_across_a_truncation_at_a_deposed_leader() {
-    assert!(run_clean(with(StrongScenario::Calls)(287)).coverage.truncations > 0);
+    assert_reaches(Situation::LeaderLacksOldVersions, 287, with(StrongScenario::Calls));
 }
 
 /// Each replica took another for the leader, so none deleted an expired value.
 #[test]
 fn expired_values_are_purged_without_a_leader() {
-    assert!(run_clean(with(StrongScenario::Calls)(640)).coverage.versions_purged > 0);
+    assert_reaches(Situation::ExpiryWithoutLeading, 640, with(StrongScenario::Calls));
 }
 
 /// The leader's clock stepped back while its purge loaded an expired value, which it then forgot.
 #[test]
 fn expired_values_are_purged_after_a_clock_steps_back() {
-    assert!(run_clean(with(StrongScenario::WrongClocks)(15)).report.stats.clock_jumps > 0);
+    assert_reaches(Situation::PurgeNoLongerDue, 15, with(StrongScenario::WrongClocks));
 }
 
 /// A scan started more reads through the leader than the limit on operations had room for.
 #[test]
 fn a_scan_keeps_to_the_limit_on_operations() {
-    run_clean(with(StrongScenario::Any)(500_006));
+    assert_reaches(Situation::ScanLacksRoom, 500_006, with(StrongScenario::Any));
 }
 
 #[test]

@@ -337,6 +337,22 @@ impl Layout {
         self.with_drafts(|draft, removed| draft.mark_lost(node, removed, now))
     }
 
+    /// The same for some of its partitions.
+    pub(crate) fn with_lost_partitions(
+        &self,
+        node: NodeId,
+        partitions: &[PartitionId],
+        now: RowVersion,
+    ) -> Self {
+        let revised = self.revised(|parts| {
+            for partition in partitions {
+                parts.drafts[usize::from(partition.0)].mark_lost(node, &parts.removed, now);
+            }
+            Ok(())
+        });
+        revised.unwrap_or_else(|_| self.clone())
+    }
+
     /// Records that `node` has streamed these partitions from all other replicas, under the given
     /// versions. A replica set whose move completes as a result gets version `now`.
     #[must_use]

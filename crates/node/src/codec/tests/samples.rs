@@ -4,6 +4,7 @@ use core::num::NonZeroU8;
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_journal::history::{Link, Stamp};
 use kvorum_journal::{Cursor, Range, Watch};
 use kvorum_merkle::{Answer, Listing, Mine, Part, Question};
 use kvorum_quorum::Level;
@@ -12,6 +13,7 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::{Context, Dot, Timestamp};
 
 use crate::data::record::History;
+use crate::message::history::{Lack, ShortStamp, Standing, Standings, WriteStamp};
 use crate::message::strong::{Access, JournalRequest, KeyRequest, Leadership, Reply, Vote};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
@@ -286,12 +288,32 @@ pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
     let term = Term::new(draws.number(), draws.number(), draws.byte());
     let version = Timestamp::from_bits(draws.number());
     let record = Record::strong(Ballot::new(term, 1), &History::default(), version, None);
-    let mut all = Vec::new();
+    let mut stamp = Stamp::default();
+    assert!(stamp.add_link(Link::new([1, 2, 3, draws.number()].into(), draws.number(), 7)));
+    let short = ShortStamp { link_id: draws.number(), progress: stamp.progress() };
+    let stamps =
+        [None, Some(WriteStamp::Short(short)), Some(WriteStamp::Whole(Box::new(stamp.clone())))];
+    let standing = Standing {
+        storage_id: keyspace.0,
+        stamp: draws.pick(&[None, Some(stamp)]),
+        lacks: vec![Lack { peer: draws.number(), register: draws.bytes() }],
+    };
+    let rows = vec![(key.clone(), record)];
+    let page = Body::ScanReply { op, rows: rows.clone(), more: false, digest: None };
+    let mut all = vec![
+        Body::Stamped { op, standing: Box::new(standing.clone()), page: Box::new(page) },
+        Body::StrongReply { op, reply: Reply::Standings(Standings { journals: vec![standing] }) },
+    ];
+    let is_alarm = draws.pick(&[false, true]);
+    for request in [Leadership::Standings { is_alarm }, Leadership::TakeOver] {
+        all.push(Body::Leadership { op, partition: key.partition(), request });
+    }
     for access in [
         Access::Get(vec![draws.bytes()]),
         Access::Scan(Range::of_prefix(draws.bytes())),
         Access::Accept {
-            rows: vec![(key.clone(), record)],
+            rows,
+            stamp: draws.pick(&stamps),
             uses_reserve: draws.pick(&[false, true]),
         },
     ] {

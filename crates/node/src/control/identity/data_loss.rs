@@ -34,6 +34,7 @@ const COMMIT_INTERVAL_UNDER_LOAD: Duration = Duration::from_secs(5);
 const LOADED_OPS_PER_SECOND: u64 = 50;
 
 const RESYNC_INTERRUPTED: &str = "it was stopped before it had finished resyncing";
+const COPY_SET_ASIDE: &str = "it has set aside a copy of a journal; see `kvctl history list`";
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct DataLoss {
@@ -41,6 +42,8 @@ pub(in crate::control) struct DataLoss {
     unrecorded: Option<Arc<str>>,
     /// Each shard's progress, and the partitions that it has resynced.
     fills: BTreeMap<ShardIndex, (PullProgress, Vec<(PartitionId, RowVersion)>)>,
+    /// The partitions in which each shard has given up a journal's copy, under this version.
+    emptied: BTreeMap<ShardIndex, Vec<(PartitionId, RowVersion)>>,
     /// Since when resynced partitions have been waiting to be committed.
     waiting: Option<Duration>,
     /// When this node last had resynced partitions committed.
@@ -140,11 +143,26 @@ impl DataLoss {
         }
     }
 
+    pub(in crate::control) fn set_emptied(
+        &mut self,
+        shard: ShardIndex,
+        partitions: Vec<(PartitionId, RowVersion)>,
+    ) {
+        self.emptied.insert(shard, partitions);
+    }
+
+    /// Those that the cluster has yet to record.
+    fn emptied_in(&self, layout: &Layout) -> Vec<PartitionId> {
+        let all = self.emptied.values().flatten();
+        let current = all.filter(|(partition, row)| layout.row(*partition).since == *row);
+        current.map(|(partition, _)| *partition).collect()
+    }
+
     /// Whether this node should now propose to record a loss or resynced partitions.
     pub(in crate::control) fn wants_change(&mut self, topo: Topology<'_>) -> bool {
         let now = topo.now;
         let Some(layout) = topo.layout() else { return false };
-        if self.is_unrecorded() {
+        if self.is_unrecorded() || !self.emptied_in(layout).is_empty() {
             return true;
         }
         let filled = self.filled(topo, layout);
@@ -203,6 +221,10 @@ impl DataLoss {
         if self.is_unrecorded() {
             return current.layout.is_some().then(|| current.with_lost(self.loss(topo.members)));
         }
+        let emptied = self.emptied_in(current.layout.as_ref()?);
+        if !emptied.is_empty() {
+            return Some(current.with_lost_partitions(topo.me, &emptied));
+        }
         current.with_filled(topo.me, &self.filled(topo, current.layout.as_ref()?))
     }
 
@@ -229,7 +251,9 @@ impl DataLoss {
         }
         let is_missing_data = self.is_unrecorded() || layout.silent(members.me()).next().is_some();
         if is_missing_data && members.own().in_doubt.is_none() {
-            announce_recovery(RESYNC_INTERRUPTED, members, cx);
+            let has_emptied = self.emptied.values().any(|partitions| !partitions.is_empty());
+            let why = if has_emptied { COPY_SET_ASIDE } else { RESYNC_INTERRUPTED };
+            announce_recovery(why, members, cx);
         } else if !is_missing_data && members.own().in_doubt.is_some() {
             self.fills.clear();
             members.update(cx, |own| (own.in_doubt, own.pulled, own.to_pull) = (None, 0, 0));

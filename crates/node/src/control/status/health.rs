@@ -21,6 +21,8 @@ use crate::{Layout, NodeId};
 pub struct Health {
     /// Empty if the cluster is healthy.
     pub problems: Vec<Problem>,
+    /// What needs an operator's attention, although the cluster works.
+    pub warnings: Vec<String>,
     /// The number of members that are up.
     pub nodes_up: usize,
     /// The number of partitions; 0 before there is a layout.
@@ -77,6 +79,8 @@ pub enum ProblemKind {
     NoQuorum,
     /// Verification has found values that differ between replicas, and are too old to repair.
     Diverged,
+    /// A journal is split or torn, and rejects requests until an operator chooses a history.
+    JournalBlocked,
 }
 
 impl ProblemKind {
@@ -100,6 +104,7 @@ impl ProblemKind {
             Self::ClocksDisagree => "clocks_disagree",
             Self::NoQuorum => "no_quorum",
             Self::Diverged => "diverged",
+            Self::JournalBlocked => "journal_blocked",
         }
     }
 }
@@ -142,8 +147,10 @@ impl Inspector<'_> {
             problems.extend(self.unfinished_bootstrap());
         }
         problems.extend(self.divergences());
+        problems.extend(self.blocked_journals());
         Health {
             problems,
+            warnings: self.abandoned_copies(),
             nodes_up: self
                 .topo
                 .members

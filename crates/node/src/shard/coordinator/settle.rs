@@ -10,13 +10,13 @@ use kvorum_ring::PartitionId;
 use super::pages::PageLimits;
 use super::scan::fail;
 use super::{ChildResult, Coordinator, Env};
-use crate::shard::context::{Local, Origin};
+use crate::shard::context::{Context, Local, Origin};
 use crate::shard::io::oldest_tombstone;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::clocks::is_surely_live;
 use crate::{
-    ClientResponse, FailureKind, KeyspaceId, Op, Page, Record, Replicas, RequestError, StoredKey,
-    row_weight,
+    ClientResponse, FailureKind, KeyspaceId, Op, Page, Record, Replicas, RequestError, Situation,
+    StoredKey, row_weight,
 };
 
 /// A page ends after this many keys that need the leader.
@@ -72,8 +72,9 @@ impl SettlePage {
     }
 
     /// Ends the page early, so that it needs no more operations than the shard has `room` for.
-    pub(crate) fn fit(&mut self, room: usize) {
+    pub(crate) fn fit(&mut self, cx: &mut Context, room: usize) {
         if let Some(first_left) = self.unsettled.get(room.max(1)).cloned() {
+            cx.situations.insert(Situation::ScanLacksRoom);
             self.unsettled.retain(|key| *key < first_left);
             self.page.rows.retain(|(key, _)| *key < first_left);
             self.page.more = true;

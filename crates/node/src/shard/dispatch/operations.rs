@@ -7,6 +7,7 @@ use crate::shard::context::{Context, Disposition};
 use crate::shard::coordinator::Coordinator;
 use crate::shard::gc::Purging;
 use crate::shard::hints::Handoff;
+use crate::shard::histories::Keeper;
 use crate::shard::leader::Leader;
 use crate::shard::operation::{InFlight, LayerEnv, Part};
 use crate::shard::repair::Pace;
@@ -32,6 +33,7 @@ pub(crate) struct Parts {
     pub(crate) hints: Part<Handoff>,
     pub(crate) repair: Part<Pace>,
     pub(crate) gc: Part<Purging>,
+    pub(crate) histories: Part<Keeper>,
 }
 
 impl Parts {
@@ -45,6 +47,7 @@ impl Parts {
             hints: Part::default(),
             repair: Part::default(),
             gc: Part::default(),
+            histories: Part::default(),
         }
     }
 
@@ -68,6 +71,10 @@ impl Parts {
         self.repair.env(&mut self.cx, &mut self.store)
     }
 
+    pub(crate) fn histories(&mut self) -> LayerEnv<'_, Keeper> {
+        self.histories.env(&mut self.cx, &mut self.store)
+    }
+
     pub(crate) fn gc(&mut self) -> LayerEnv<'_, Purging> {
         self.gc.env(&mut self.cx, &mut self.store)
     }
@@ -82,6 +89,7 @@ pub(crate) enum Pending {
     Hints(Box<dyn InFlight<Handoff>>),
     Repair(Box<dyn InFlight<Pace>>),
     Gc(Box<dyn InFlight<Purging>>),
+    Histories(Box<dyn InFlight<Keeper>>),
     BaseLoad(BaseLoad),
 }
 
@@ -118,6 +126,7 @@ macro_rules! call {
             Pending::Hints(op) => op.$method($(&mut $parts.hints(),)? $($arg),*),
             Pending::Repair(op) => op.$method($(&mut $parts.repair(),)? $($arg),*),
             Pending::Gc(op) => op.$method($(&mut $parts.gc(),)? $($arg),*),
+            Pending::Histories(op) => op.$method($(&mut $parts.histories(),)? $($arg),*),
             Pending::BaseLoad(op) => $crate::shard::operation::InFlight::$method(
                 op, $(&mut $parts.replica(),)? $($arg),*
             ),

@@ -161,6 +161,11 @@ impl Shard {
             Body::StrongKey { key, request, .. } => {
                 on_key_request(env, requester, key, request, until);
             }
+            Body::Leadership { partition, request: Leadership::Standings { is_alarm }, .. } => {
+                if can_serve(env, requester, partition, Needs::Register) {
+                    replica::standings::answer(env, requester, partition, is_alarm);
+                }
+            }
             Body::Leadership { partition, request, .. } => {
                 let needs =
                     if request == Leadership::Probe { Needs::Register } else { Needs::Vote };

@@ -22,7 +22,8 @@ use crate::shard::store::index::Due;
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::{Change, Rules};
 use crate::{
-    KeyRange, KeyspaceId, Op, Record, RequestError, ScanPage, ScanSince, StoreError, StoredKey,
+    KeyRange, KeyspaceId, Op, Record, RequestError, ScanPage, ScanSince, Situation, StoreError,
+    StoredKey,
 };
 
 /// Maximum number of keys in one step. They share a sync of the log.
@@ -72,10 +73,18 @@ pub(crate) struct Purged {
 impl Purge {
     /// The next step. Listed keys come first, because they are cheaper.
     pub(super) fn next(env: &mut Env<'_>, may_scan: bool) -> Option<Self> {
-        let due = env.store.partitions().iter().filter(|(partition, state)| {
-            state.is_complete() && state.index().has_due(due_in(env.cx, env.store, *partition))
-        });
-        let due: Vec<PartitionId> = due.map(|(partition, _)| partition).collect();
+        let mut due = Vec::new();
+        let complete = env.store.partitions().iter().filter(|(_, state)| state.is_complete());
+        for (partition, state) in complete {
+            let limits = due_in(env.cx, env.store, partition);
+            if state.index().has_due(limits) {
+                due.push(partition);
+            } else if limits.expired_ms == 0
+                && state.index().has_due(Due { expired_ms: env.cx.unix_ms(), ..limits })
+            {
+                env.cx.situations.insert(Situation::ExpiryByUnconfirmedClock);
+            }
+        }
         let mut keys = Vec::new();
         for partition in &due {
             let due = due_in(env.cx, env.store, *partition);
@@ -198,6 +207,9 @@ pub(crate) fn postpone_purge(
     let (index, limit_bytes) = env.store.index_mut(partition)?;
     if !garbage.is_due(due) {
         // The clock may have stepped back since the key left the index.
+        if !kept.has_tombstone() && due.expired_ms > 0 {
+            env.cx.situations.insert(Situation::PurgeNoLongerDue);
+        }
         index.list(&key, garbage, limit_bytes);
         return None;
     }
@@ -206,6 +218,9 @@ pub(crate) fn postpone_purge(
     if kept.has_tombstone() || !would_lead(env, partition) {
         // This also brings about an election, if each replica takes another for the leader.
         request_strong_checkpoint(env, partition);
+        if !kept.has_tombstone() {
+            env.cx.situations.insert(Situation::ExpiryWithoutLeading);
+        }
         return None;
     }
     Some(Expired(key))

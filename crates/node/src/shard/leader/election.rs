@@ -16,6 +16,7 @@ use super::partitions::{call_register, on_leader_changed, request_strong_checkpo
 use super::probe::{Probe, responds};
 use crate::message::strong::{Leadership, Reply};
 use crate::shard::context::Requester;
+use crate::shard::context::journals::has_histories;
 use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::shard::store::registers::{group, places};
 use crate::{FailureKind, NodeId, Op, Replica, RequestError};
@@ -29,6 +30,7 @@ const RELAY_PERIOD: Duration = Duration::from_secs(1);
 const TAKE_BACK_AFTER: Duration = Duration::from_secs(30);
 /// How long it tries to.
 const TAKE_BACK_PERIOD: Duration = Duration::from_millis(500);
+const TAKE_OVER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A replica's timers and hints for elections.
 #[derive(Debug)]
@@ -42,6 +44,8 @@ pub(super) struct Election {
     pub(super) stable_since: Duration,
     /// Until when the campaign is meant to depose a working leader.
     takes_back_until: Duration,
+    /// When this replica may next replace a leader that lags, so that two do not take turns.
+    takes_over_at: Duration,
 }
 
 /// Where a command goes next.
@@ -62,6 +66,7 @@ impl Election {
             relay: None,
             stable_since: now,
             takes_back_until: Duration::ZERO,
+            takes_over_at: Duration::ZERO,
         }
     }
 
@@ -164,6 +169,7 @@ fn is_fit_to_lead(env: &Env<'_>, partition: PartitionId) -> bool {
         && obstacle_to_leading(env, true).is_none()
         && !is_bypassed(env, partition, env.cx.me().node)
         && is_clock_confirmed(env.cx, env.store, partition)
+        && !env.store.histories.foreign().any(|name| name.0 == partition)
 }
 
 /// Campaigns if it is time to. `waiter` is notified when the leader changes.
@@ -195,14 +201,48 @@ pub(super) fn take_back(env: &mut Env<'_>, partition: PartitionId) {
         env.cx.view().replicas(partition).find(|replica| replica.up && replica.is_complete());
     if preferred.is_some_and(|replica| replica.id == env.cx.me().node)
         && env.state.partitions.get(partition).is_some_and(|state| is_due(&state.election))
-        && is_fit_to_lead(env, partition)
     {
-        let period = TAKE_BACK_PERIOD + allowance(env.cx, partition);
-        let Some(state) = env.state.partitions.get_mut(partition) else { return };
-        state.election.stable_since = now;
-        state.election.takes_back_until = now.saturating_add(period);
-        campaign(env, partition, None);
+        depose_leader(env, partition);
     }
+}
+
+/// On a journal's leader: asks the replica that it is far behind to replace it. Until it has caught
+/// up, each of its reads takes a round trip.
+pub(super) fn hand_over_if_lagging(env: &mut Env<'_>, partition: PartitionId) {
+    let Some(register) = env.store.register(partition) else { return };
+    if register.term().is_some()
+        && !register.is_up_to_date(None)
+        && has_histories(env.cx)
+        && let Some(source) = env.store.cursors().far_behind(env.cx, partition)
+        && env.cx.view().is_up(source)
+    {
+        tell(env.cx, source, partition, Leadership::TakeOver);
+    }
+}
+
+fn take_over(env: &mut Env<'_>, partition: PartitionId) {
+    let now = env.cx.now().elapsed;
+    if let Some(state) = env.state.partitions.get_mut(partition)
+        && now >= state.election.takes_over_at
+    {
+        state.election.takes_over_at = now + TAKE_OVER_INTERVAL;
+        depose_leader(env, partition);
+    }
+}
+
+/// Campaigns against a working leader, unless this replica would be a poor one.
+fn depose_leader(env: &mut Env<'_>, partition: PartitionId) {
+    if !is_fit_to_lead(env, partition)
+        || env.store.cursors().far_behind(env.cx, partition).is_some()
+    {
+        return;
+    }
+    let now = env.cx.now().elapsed;
+    let period = TAKE_BACK_PERIOD + allowance(env.cx, partition);
+    let Some(state) = env.state.partitions.get_mut(partition) else { return };
+    state.election.stable_since = now;
+    state.election.takes_back_until = now.saturating_add(period);
+    campaign(env, partition, None);
 }
 
 /// Whether this node's requests for promises may be refused in favour of a working leader.
@@ -234,6 +274,8 @@ pub(crate) fn on_leadership(
             Some(Destination::Campaign) => campaign(env, partition, None),
             _ => request_strong_checkpoint(env, partition),
         },
+        Leadership::TakeOver => take_over(env, partition),
+        Leadership::Standings { .. } => unreachable!("the replica answers it"),
         Leadership::Probe => {
             let is_working_leader = is_working_leader(env, partition);
             env.cx.reply(requester, Reply::Standing { is_working_leader });

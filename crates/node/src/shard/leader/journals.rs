@@ -5,24 +5,26 @@ mod announce;
 mod cache;
 mod call;
 mod evaluate;
+mod link;
 mod quorum;
 mod timeouts;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kvorum_journal::{
-    Conditions, Config, Effect, Found, Io, Journal, Mutant, Reply, Ticket, Usage,
-};
+use kvorum_journal::{Conditions, Effect, Found, Io, Journal, Mutant, Reply, Ticket, Usage};
 use kvorum_merkle::Tree;
 use kvorum_register::Term;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Timestamp;
 
-use super::election::{Destination, campaign, destination, has_quorum_up, obstacle_to_leading};
+use super::election::{
+    Destination, campaign, destination, hand_over_if_lagging, has_quorum_up, obstacle_to_leading,
+};
 use super::round::{Job, JobResult};
 use super::{ChildResult, Env, Leader};
 use crate::shard::context::Context;
+use crate::shard::context::journals::{Name, config, mutant};
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::JournalStats;
@@ -30,6 +32,7 @@ use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey
 use announce::Announce;
 use call::Call;
 use evaluate::Evaluator;
+use link::Chain;
 use quorum::Quorum;
 pub(super) use timeouts::timed_out;
 
@@ -44,14 +47,6 @@ const RETAINED_BYTES: u64 = 256 << 20;
 const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
 /// The most memory for unflushed commits, and again for flushed ones.
 const MAX_MEMORY_BYTES: usize = 64 << 20;
-/// A `tag` keyspace has many journals, whose tombstones add up while a replica is down.
-const SINGLE_SLOTS: u32 = 1 << 18;
-const TAG_SLOTS: u32 = 1 << 15;
-/// What a large commit, and its flush, send in one round trip.
-const BULK_BYTES: usize = 2 << 20;
-
-/// A partition and a storage id.
-type Name = (PartitionId, KeyspaceId);
 
 #[derive(Debug, Default)]
 pub(super) struct Journals {
@@ -64,6 +59,8 @@ pub(super) struct Journals {
     unfinished: BTreeSet<Name>,
     /// Those with a backlog of expired rows. The first one works on it, until the next tick.
     sweepers: VecDeque<Name>,
+    /// The id of the last link that this process has added to each journal.
+    links: BTreeMap<Name, u64>,
     openings: u64,
     stats: JournalStats,
     next_tick: Option<Duration>,
@@ -76,6 +73,7 @@ struct Led {
     handle: Handle,
     /// Its keyspace and placement, which the catalog forgets with the storage id.
     owner: Option<(KeyspaceId, Placement)>,
+    chain: Chain,
     /// What it counts in the shard's total.
     usage: Usage,
     used_at: Duration,
@@ -103,6 +101,7 @@ impl Handle {
                 .is_some_and(|register| register.term() == Some(self.term))
             && env.cx.view().catalog.by_storage_id(self.name.1).is_some()
             && env.store.log().failure().is_none()
+            && env.store.histories.obstacle(env.cx, self.name).is_none()
     }
 }
 
@@ -115,6 +114,12 @@ impl Leader {
         !self.journals.scheduled.is_empty()
     }
 
+    /// The open journal that is adopting a copy.
+    pub(crate) fn adopter_of(&self, copy_id: u64) -> Option<Name> {
+        let mut open = self.journals.open.values();
+        open.find(|led| led.journal.adoption() == Some(copy_id)).map(|led| led.handle.name)
+    }
+
     pub(crate) fn journal_stats(&self) -> JournalStats {
         JournalStats { open: self.journals.open.len() as u64, ..self.journals.stats }
     }
@@ -123,7 +128,8 @@ impl Leader {
 /// Queues a command on the leader.
 pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) {
     let name = (key.partition(), key.keyspace());
-    if let Some(result) = call::refuse_anchor(env, name, &job) {
+    let torn = link::refuse_if_torn(env, name).map(Err);
+    if let Some(result) = torn.or_else(|| call::refuse_anchor(env, name, &job)) {
         return env.notify(job.op, ChildResult::Job(JobResult::Done(result)));
     }
     let now = env.cx.now().elapsed;
@@ -176,6 +182,7 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
             journal: Journal::new(config(env.cx, name.1)),
             handle: Handle { name, term, opening: *openings },
             owner: keyspace.map(|id| (id, catalog.placement_of_storage(name.1))),
+            chain: Chain::Unread,
             usage: Usage::default(),
             used_at: Duration::ZERO,
             has_started: false,
@@ -184,23 +191,8 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
     })
 }
 
-fn config(cx: &Context, storage_id: KeyspaceId) -> Config {
-    if let Some(config) = cx.journal_override() {
-        return config;
-    }
-    let catalog = &cx.view().catalog;
-    let mut config = Config::default();
-    config.bulk_bytes = BULK_BYTES;
-    config.slots = if catalog.placement_of_storage(storage_id) == Placement::Tag {
-        TAG_SLOTS
-    } else {
-        SINGLE_SLOTS
-    };
-    config
-}
-
 fn omits(cx: &Context, rule: Mutant) -> bool {
-    cx.journal_override().is_some_and(|config| config.mutant == Some(rule))
+    mutant(cx) == Some(rule)
 }
 
 /// Ends a journal, and hands its commands back. With a `failure`, this node cannot run them.
@@ -379,6 +371,7 @@ fn complete(
 pub(super) fn on_new_leader(env: &mut Env<'_>, partition: PartitionId) {
     let all = (partition, KeyspaceId(0))..=(partition, KeyspaceId(u32::MAX));
     env.state.journals.idle.extract_if(all.clone(), |_| true).for_each(drop);
+    env.store.histories.torn.retain(|name, _| name.0 != partition);
     let ended = env.state.journals.open.range(all).filter(|(_, led)| !led.handle.is_current(env));
     for name in ended.map(|(name, _)| *name).collect::<Vec<_>>() {
         close(env, name, None);
@@ -394,6 +387,7 @@ pub(crate) fn tick(env: &mut Env<'_>) {
     }
     for name in env.state.journals.open.keys().copied().collect::<Vec<_>>() {
         advance(env, name);
+        hand_over_if_lagging(env, name.0);
         let Some(led) = env.state.journals.open.get(&name) else { continue };
         longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
         if led.journal.is_idle() && now >= led.used_at + CLOSE_AFTER {
@@ -411,6 +405,7 @@ pub(crate) fn tick(env: &mut Env<'_>) {
     if has_any && now >= journals.next_survey && !omits(env.cx, Mutant::NoElectionUnasked) {
         journals.next_survey = now + SURVEY_INTERVAL;
         journals.idle.retain(|(_, id)| catalog.by_storage_id(*id).is_some());
+        journals.links.retain(|(_, id), _| catalog.by_storage_id(*id).is_some());
         survey(env);
     }
 }
@@ -441,7 +436,8 @@ fn survey(env: &mut Env<'_>) {
         });
         let names = stored
             .map(|(id, _)| (partition, *id))
-            .filter(|name| !led.contains_key(name) && !idle.contains(name));
+            .filter(|name| !led.contains_key(name) && !idle.contains(name))
+            .filter(|name| env.store.histories.obstacle(env.cx, *name).is_none());
         unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, term)));
     }
     for (name, term) in unled {

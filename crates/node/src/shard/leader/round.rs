@@ -31,8 +31,8 @@ use crate::shard::store::overlay::Waiter;
 use crate::strong::StrongMutant;
 use crate::strong::command::{Command, Outcome};
 use crate::{
-    Attempt, Body, FailureKind, KeyspaceId, Mode, NodeId, Op, Record, RequestError, StoreError,
-    StoredKey, TraceEvent, View, merge,
+    Attempt, Body, FailureKind, KeyspaceId, Mode, NodeId, Op, Record, RequestError, Situation,
+    StoreError, StoredKey, TraceEvent, View, merge,
 };
 
 /// The maximum number of commands that share a proposal.
@@ -245,6 +245,9 @@ impl Round {
         };
         let is_up_to_date = register.is_up_to_date(stored.as_ref().and_then(Record::ballot));
         if prepared.is_none() && !(is_up_to_date && knows_old_versions(env, &self.key)) {
+            if is_up_to_date {
+                env.cx.situations.insert(Situation::LeaderLacksOldVersions);
+            }
             let me = Places::EMPTY.with(self.term.place);
             return self.start_poll(env, Stage::Preparing(None), me);
         }

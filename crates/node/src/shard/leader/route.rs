@@ -29,7 +29,7 @@ use crate::strong::journal::Action;
 use crate::strong::update::Status;
 use crate::{
     Attempt, Body, ClientOperation, ClientRequest, FailureKind, KeyspaceId, NodeId, Op,
-    RequestError, StoredKey, TraceEvent,
+    RequestError, Situation, StoredKey, TraceEvent,
 };
 
 /// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
@@ -174,8 +174,11 @@ impl Route {
     fn on_truncated(&self, cx: &mut Context) {
         let is_retry = self.call.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
         if is_retry || self.is_in_doubt() {
-            self.give_up(cx, "the keyspace may have been truncated since the first attempt");
-        } else if let Origin::Client(_) = self.call.origin {
+            let why = "the keyspace may have been truncated since the first attempt";
+            return self.give_up(cx, why);
+        }
+        cx.situations.insert(Situation::FirstAttemptMeetsTruncation);
+        if let Origin::Client(_) = self.call.origin {
             self.call.finish(cx, Ok(Outcome::stale_anchor(version_before(cx.unix_ms()))));
         } else {
             let why = "the keyspace was truncated meanwhile. Try again";
@@ -326,12 +329,14 @@ impl InFlight<Leader> for Route {
         let (command, attempt) = self.command(env.cx);
         let needs_space = command.needs_space();
         // Only a journal's leader can serve its reads, so it does that even on a full disk.
-        let reads_journal = !needs_space
-            && command.update().is_none()
-            && env.cx.view().catalog.has_journals(storage_id);
+        let has_journal = env.cx.view().catalog.has_journals(storage_id);
+        let reads_journal = has_journal && !needs_space && command.update().is_none();
+        let of_history =
+            env.store.histories.obstacle(env.cx, (partition, storage_id)).filter(|_| has_journal);
         let obstacle = obstacle_to_leading(env, needs_space)
             .filter(|obstacle| !reads_journal || obstacle.cause != Some(crate::Cause::DiskFull))
             .or_else(|| obstacle_to_deposing(env, partition))
+            .or(of_history)
             .filter(|_| env.cx.holds(partition));
         let is_excluded = |node| {
             self.declined.contains(&node)

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use kvorum_ring::PartitionId;
 
 use super::exchange::Exchange;
-use super::pull::Reason;
+use super::pull::{Reason, TakeChains};
 use super::{Env, Outcome, RETRY_DELAY, Turn};
 use crate::shard::store::Source;
 
@@ -47,12 +47,20 @@ struct Job {
     session: Option<Exchange>,
     not_before: Duration,
     rechecks: u8,
+    has_chains: bool,
 }
 
 impl CheckpointPulls {
     pub(super) fn add(&mut self, partition: PartitionId, pull: Source) {
         let not_before = Duration::ZERO;
-        self.queue.push_back(Job { partition, pull, session: None, not_before, rechecks: 0 });
+        self.queue.push_back(Job {
+            partition,
+            pull,
+            session: None,
+            not_before,
+            rechecks: 0,
+            has_chains: false,
+        });
     }
 
     /// Starts the next step.
@@ -61,12 +69,19 @@ impl CheckpointPulls {
         self.queue.retain(|job| env.store.needs_pull(job.partition, &job.pull));
         while let Some(at) = self.queue.iter().position(|job| job.not_before <= now) {
             self.queue.rotate_left(at);
-            let Job { partition, pull, session, not_before, .. } = &mut self.queue[0];
+            let Job { partition, pull, session, not_before, has_chains, .. } = &mut self.queue[0];
             *session = session.take().or_else(|| session_for(env, pull, *partition));
             let Some(session) = session else {
                 *not_before = now.saturating_add(RETRY_DELAY);
                 continue;
             };
+            if let Source::Strong(from, _) = pull
+                && !*has_chains
+                && let Some(chains) = TakeChains::new(env.cx, *partition, vec![*from])
+            {
+                env.spawn(chains);
+                return Turn::Started;
+            }
             match session.advance(env) {
                 Some(Turn::Started) => return Turn::Started,
                 Some(Turn::Wait(until)) => *not_before = until,
@@ -81,11 +96,19 @@ impl CheckpointPulls {
 
     /// Handles the result of a step.
     pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
-        let Some(Job { session: Some(session), not_before, rechecks, .. }) = self.queue.front_mut()
+        let Some(Job { session: Some(session), not_before, rechecks, has_chains, .. }) =
+            self.queue.front_mut()
         else {
             return;
         };
         let now = env.cx.now().elapsed;
+        if let Outcome::ChainsTaken(are_taken) = outcome {
+            *has_chains = are_taken;
+            if !are_taken {
+                *not_before = now.saturating_add(RETRY_DELAY * 5);
+            }
+            return;
+        }
         if outcome.bytes().is_none() {
             // Give the other tasks a turn before the retry.
             *not_before = now.saturating_add(RETRY_DELAY * 5);

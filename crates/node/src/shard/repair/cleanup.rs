@@ -14,6 +14,7 @@ use kvorum_ring::PartitionId;
 use super::{Env, Outcome, Pace, Turn};
 use crate::shard::context::Context;
 use crate::shard::operation::InFlight;
+use crate::shard::store::histories::stamps;
 use crate::shard::store::log::AfterDurable;
 use crate::{
     KeyRange, KeyspaceId, Op, Page, Replica, RowVersion, ShardEffect, StoreError, row_weight,
@@ -101,6 +102,12 @@ impl Cleanup {
     pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
         let is_new = self.round.is_none();
         if is_new {
+            // A foreign copy of a journal is set aside first.
+            for (partition, _) in env.store.histories.foreign() {
+                if let Some((_, since)) = self.partitions.get_mut(&partition) {
+                    *since = env.cx.now().elapsed;
+                }
+            }
             let settled_at = |(partition, (_, since)): (&PartitionId, &(_, Duration))| {
                 others_have(env.cx, *partition).then(|| (*partition, since.saturating_add(SETTLED)))
             };
@@ -136,6 +143,7 @@ impl Cleanup {
         let Some(round) = self.round.take() else { return Turn::Wait(Duration::MAX) };
         if !round.is_left {
             self.partitions.retain(|partition, _| !round.partitions.contains(partition));
+            stamps::forget(env.cx, env.store, |_, name| round.partitions.contains(&name.0));
         }
         Turn::Wait(env.cx.now().elapsed.saturating_add(POLL_INTERVAL))
     }

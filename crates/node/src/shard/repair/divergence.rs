@@ -4,8 +4,9 @@
 use kvorum_ring::PartitionId;
 
 use super::Env;
+use crate::shard::context::Context;
 use crate::shard::store::rules::Rules;
-use crate::{Divergence, NodeId, Record, Rows, StoredKey};
+use crate::{Divergence, NodeId, Record, Rows, Situation, StoredKey};
 
 /// Accompanies one fetch from zero, whose source sends only the records that differ.
 #[derive(Debug)]
@@ -33,16 +34,21 @@ impl FloorCheck {
         }
     }
 
-    pub(super) fn finish(self, now: &Rules, sent: &Rows) -> Option<Divergence> {
+    pub(super) fn finish(self, cx: &mut Context, now: &Rules, sent: &Rows) -> Option<Divergence> {
         // A key may have been deleted and purged meanwhile.
         if now.marks != self.rules.marks || now.strong_floor != self.rules.strong_floor {
             return None;
         }
-        let mut keys = sent.iter().filter(|(key, record)| {
-            self.is_settled_value(record) && self.excused.binary_search(key).is_err()
-        });
-        let first = keys.next()?.0.detached();
-        Some(Divergence { peer: self.peer, keys: 1 + keys.count() as u64, first })
+        let mut keys = Vec::new();
+        for (key, record) in sent.iter().filter(|(_, record)| self.is_settled_value(record)) {
+            if self.excused.binary_search(key).is_err() {
+                keys.push(key);
+            } else if record.is_causal() {
+                cx.situations.insert(Situation::PeerMayHavePurgedSibling);
+            }
+        }
+        let first = keys.first()?.detached();
+        Some(Divergence { peer: self.peer, keys: keys.len() as u64, first })
     }
 
     fn is_settled_value(&self, record: &Record) -> bool {

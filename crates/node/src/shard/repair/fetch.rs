@@ -13,9 +13,11 @@ use super::divergence::FloorCheck;
 use super::session::Purpose;
 use super::{Env, Outcome, Pace};
 use crate::message::repair::Since;
+use crate::shard::context::journals::is_stamped;
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
+use crate::shard::store::histories::stamps::{self, Takes};
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::Change;
 use crate::{
@@ -47,6 +49,8 @@ pub(super) enum Selection {
 pub(crate) struct Fetch {
     op: Op,
     from: NodeId,
+    purpose: Purpose,
+    keyspace: KeyspaceId,
     partition: PartitionId,
     /// The replica set version when the fetch started.
     row: RowVersion,
@@ -90,6 +94,8 @@ pub(crate) struct Fetched {
     /// Whether the local tree now matches the peer's.
     pub(super) is_same: bool,
     pub(super) divergence: Option<Divergence>,
+    /// Whether the range was left out, because the peer has another history of that journal.
+    pub(super) is_skipped: bool,
 }
 
 impl Fetch {
@@ -119,6 +125,8 @@ impl Fetch {
         Self {
             op: Op::UNNAMED,
             from,
+            purpose,
+            keyspace,
             partition,
             row,
             change,
@@ -186,6 +194,25 @@ impl Fetch {
         sum.is_some() && tree.and_then(|tree| tree.sum(Part::WHOLE)) == sum
     }
 
+    /// Returns the page in a response, unless its records may belong to another history.
+    fn admit(&self, env: &mut Env<'_>, response: Body) -> Option<Body> {
+        let name = (self.partition, self.keyspace);
+        let (stamp, page) = match response {
+            Body::Stamped { standing, page, .. } => (standing.stamp, *page),
+            page => (None, page),
+        };
+        // A complete replica ignores the strong records of an incomplete one.
+        let is_ignored = env.cx.is_complete(self.partition, env.cx.me().node)
+            && !env.cx.is_complete(self.partition, self.from);
+        let takes = if is_ignored { Takes::Nothing } else { Takes::Registers };
+        if is_stamped(env.cx, name)
+            && !stamps::admit(env.cx, env.store, name, stamp.as_ref(), takes)
+        {
+            return None;
+        }
+        Some(page)
+    }
+
     /// Verifies and stores received entries. `next` is the resume key, and `sum` the root hash of
     /// the peer's tree.
     fn store(
@@ -210,7 +237,8 @@ impl Fetch {
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
         env.state.row_bytes = came / rows.len().max(1) as u64;
         let rules = env.store.rules(env.cx, self.partition);
-        let divergence = self.floor_check.take().and_then(|check| check.finish(&rules, &rows));
+        let divergence =
+            self.floor_check.take().and_then(|check| check.finish(env.cx, &rules, &rows));
         // Each replica deletes the data of a retired id in its own time.
         let divergence =
             divergence.filter(|found| !env.cx.view().catalog.is_retired(found.first.keyspace()));
@@ -227,7 +255,8 @@ impl Fetch {
                 && !env.cx.omits_gc(GcMutant::NoMirror)
         });
         let (bytes, count) = (*read + came, rows.len() + purged.len());
-        let fetched = Fetched { bytes, rows: rows.len() as u64, next, is_same: false, divergence };
+        let fetched =
+            Fetched { bytes, rows: rows.len() as u64, next, divergence, ..Fetched::default() };
         if count == 0 {
             let is_same = self.has_sum(env, sum);
             return self.end(env, Some(Fetched { is_same, ..fetched }));
@@ -314,6 +343,11 @@ impl InFlight<Pace> for Fetch {
         if env.cx.view().row_version(self.partition) != self.row || !env.cx.holds(self.partition) {
             return self.end(env, None);
         }
+        let Some(answer) = self.admit(env, answer) else {
+            // Anti-entropy goes on with the other keyspaces. All other pulls need this one too.
+            let skipped = Fetched { is_skipped: true, ..Fetched::default() };
+            return self.end(env, Some(skipped).filter(|_| self.purpose == Purpose::Routine));
+        };
         match answer {
             Body::ScanReply { rows, more, digest: Some(digest), .. } => {
                 let next = rows.last().map(|(key, _)| key.clone()).filter(|_| more);

@@ -5,6 +5,7 @@
 //! cursor to the target. Then it looks at the differences that remain (`audit`).
 
 mod audit;
+mod chains;
 mod progress;
 mod reason;
 
@@ -19,13 +20,16 @@ use super::fetch::{Fetch, Fetched, Selection};
 use super::session::Purpose;
 use super::targets::AskTargets;
 use super::{Env, Outcome, Turn};
+use crate::message::history::Lack;
 use crate::message::repair::{Since, Summary, Targets, TreeNeed};
 use crate::shard::context::Context;
+use crate::shard::context::journals::is_stamped;
 use crate::shard::store::cursors::Stream;
 use crate::strong::StrongMutant;
 use crate::{Divergence, KeyspaceId, NodeId, RepairMutant, RowVersion, StoredKey};
 use audit::Audit;
 
+pub(super) use chains::TakeChains;
 pub(super) use reason::Reason;
 
 /// The first and the longest delay while a pull waits for trees, a catalog or the peer's own pull.
@@ -33,6 +37,8 @@ const MIN_DELAY: Duration = Duration::from_millis(100);
 const MAX_DELAY: Duration = Duration::from_secs(3);
 /// The lasting differences that are remembered for each partition and peer.
 const MAX_LASTING: usize = 2048;
+/// A replica that has fetched this much of a journal, and needs more, should not lead it.
+const FAR_BEHIND_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct Pull {
@@ -95,6 +101,9 @@ struct Gap {
     after: Option<StoredKey>,
     /// Whether the last page had records.
     is_dense: bool,
+    /// The size of the records so far.
+    received_bytes: u64,
+    has_diverged: bool,
 }
 
 impl Gap {
@@ -259,6 +268,7 @@ impl Pull {
             if let Some(state) = env.store.cursors_mut().get_mut(partition) {
                 state.lasting.remove(&self.node);
             }
+            env.store.histories.forget_lacks(partition, self.node);
             self.stage = Stage::Fetch;
             return self.end_fetch(env);
         }
@@ -349,7 +359,31 @@ impl Pull {
         self.gaps.values_mut().for_each(|gap| gap.parts.sort_unstable());
     }
 
+    /// Notes what a page says about this replica's copy of a journal.
+    fn observe_journal(&mut self, env: &mut Env<'_>, fetched: &Fetched) {
+        let Some((keyspace, gap)) = self.gaps.iter_mut().next() else { return };
+        let name = (self.partition, *keyspace);
+        if !is_stamped(env.cx, name) {
+            return;
+        }
+        if let Some(divergence) = &fetched.divergence
+            && !core::mem::replace(&mut gap.has_diverged, true)
+        {
+            let lack = Lack { peer: self.node.0, register: divergence.first.key() };
+            env.store.histories.add_lack(name, lack);
+        }
+        gap.received_bytes += fetched.rows * env.state.row_bytes;
+        if gap.received_bytes >= FAR_BEHIND_BYTES
+            && let Some(state) = env.store.cursors_mut().get_mut(self.partition)
+        {
+            state.lag = fetched.next.as_ref().map(|_| (self.node, env.cx.now().elapsed));
+        }
+    }
+
     fn fetched(&mut self, env: &mut Env<'_>, fetched: Fetched) {
+        // The skipped records would stay behind the cursor.
+        self.moves_cursor &= !fetched.is_skipped;
+        self.observe_journal(env, &fetched);
         if let Some(more) = fetched.divergence {
             let keys = more.keys;
             self.found.divergence.get_or_insert(Divergence { keys: 0, ..more }).keys += keys;

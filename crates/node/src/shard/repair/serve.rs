@@ -12,6 +12,7 @@ use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::{Env, NO_REPLICA, Serving};
 use crate::shard::store::StoreEvent;
+use crate::shard::store::histories::stamps::send_page;
 use crate::{
     Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Op, Record, RepairMutant, Rows, ScanPage,
     ScanSince, StoreError, StoredKey, row_weight,
@@ -155,7 +156,8 @@ impl InFlight<Serving> for ReplicaFetch {
         let digest = Digest::of_rows(&rows);
         let tree = self.range.place().and_then(|place| env.store.trees().tree(place));
         let sum = tree.and_then(|tree| tree.sum(Part::WHOLE));
-        env.cx.send(self.requester.shard, Body::FetchReply { op, rows, up_to: last, digest, sum });
+        let page = Body::FetchReply { op, rows, up_to: last, digest, sum };
+        send_page(env.cx, env.store, self.requester, self.range.place(), page);
         env.cx.end();
     }
 }

@@ -4,6 +4,7 @@
 
 use core::time::Duration;
 
+use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 
 use super::{Env, Outcome, Pace};
@@ -24,6 +25,7 @@ pub(crate) struct SourceMarks {
     waiting: Vec<NodeId>,
     /// The merged marks of the others.
     found: Option<StoredMarks>,
+    floors: Vec<(NodeId, Ballot)>,
     deadline: Duration,
 }
 
@@ -35,7 +37,19 @@ impl SourceMarks {
         let waiting = sources.map(|it| it.up.then_some(it.id)).collect::<Option<_>>()?;
         let row = cx.view().row_version(partition);
         let deadline = cx.now().elapsed.saturating_add(TIMEOUT);
-        Some(Self { op: Op::UNNAMED, partition, row, waiting, found: None, deadline })
+        Some(Self {
+            op: Op::UNNAMED,
+            partition,
+            row,
+            waiting,
+            found: None,
+            floors: Vec::new(),
+            deadline,
+        })
+    }
+
+    pub(super) fn sources(&self) -> Vec<NodeId> {
+        self.waiting.clone()
     }
 
     fn ask(&self, env: &mut Env<'_>) {
@@ -57,19 +71,22 @@ impl SourceMarks {
         if env.cx.view().row_version(self.partition) != self.row
             || env.store.log().failure().is_some()
         {
-            return end(env, false);
+            return self.end(env, false);
         }
         env.store.take_marks(env.cx, self.partition, self.found);
         if !env.store.rules(env.cx, self.partition).has_floor() || env.store.all_is_durable(self.op)
         {
-            end(env, true);
+            self.end(env, true);
         }
     }
-}
 
-fn end(env: &mut Env<'_>, is_taken: bool) {
-    env.raise(Outcome::MarksTaken(is_taken));
-    env.cx.end();
+    fn end(&self, env: &mut Env<'_>, is_taken: bool) {
+        let highest = self.found.unwrap_or_default().strong.floor;
+        let behind = self.floors.iter().filter(|(_, floor)| *floor < highest);
+        let behind = behind.map(|(node, _)| *node).collect();
+        env.raise(Outcome::MarksTaken(if is_taken { Some(behind) } else { None }));
+        env.cx.end();
+    }
 }
 
 impl InFlight<Pace> for SourceMarks {
@@ -87,7 +104,7 @@ impl InFlight<Pace> for SourceMarks {
     }
 
     fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
-        let Ok(record) = found else { return end(env, false) };
+        let Ok(record) = found else { return self.end(env, false) };
         env.store.on_marks_loaded(env.cx, self.partition, record.as_ref());
         self.ask(env);
     }
@@ -104,24 +121,25 @@ impl InFlight<Pace> for SourceMarks {
             let found = self.found.get_or_insert_default();
             (found.marks, found.strong) =
                 (found.marks.merge(theirs.marks), found.strong.merge(theirs.strong));
+            self.floors.push((from, theirs.strong.floor));
             self.waiting.retain(|node| *node != from);
             self.finish_if_complete(env);
         }
     }
 
     fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, _: NoResponse) {
-        end(env, false);
+        self.end(env, false);
     }
 
     fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
-        end(env, result.is_ok());
+        self.end(env, result.is_ok());
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
         if env.cx.now().elapsed < self.deadline {
             env.cx.wake_at(self.deadline, self.op);
         } else if !self.waiting.is_empty() {
-            end(env, false);
+            self.end(env, false);
         }
     }
 }

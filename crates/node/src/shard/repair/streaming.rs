@@ -19,13 +19,13 @@ use kvorum_ring::PartitionId;
 
 use super::exchange::Exchange;
 use super::meter::Meter;
-use super::pull::Reason;
+use super::pull::{Reason, TakeChains};
 use super::source_marks::SourceMarks;
 use super::sweep::Sweep;
 use super::{Env, Outcome, RETRY_DELAY, Turn};
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
-use crate::{LogSeq, PullProgress, Replica, Report, RowVersion};
+use crate::{LogSeq, NodeId, PullProgress, Replica, Report, RowVersion};
 
 /// Polling interval while the last fetched entries become durable.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -49,8 +49,10 @@ pub(super) struct Streaming {
 struct PartitionSync {
     partition: PartitionId,
     row: RowVersion,
-    /// Whether the checkpoint marks of the sources have been taken over.
-    has_marks: bool,
+    /// When to ask for the chains of the sources' journals; `None` once they are taken.
+    chains_at: Option<Duration>,
+    /// Once the sources' checkpoint marks have been taken over: those with a lower floor.
+    behind: Option<Vec<NodeId>>,
     /// The remaining sessions, one per source; `None` until the partition is first processed.
     sessions: Option<VecDeque<Exchange>>,
 }
@@ -81,8 +83,13 @@ impl Streaming {
         for partition in known.chain(self.queue.iter().map(|it| it.partition)) {
             pending.remove(&partition);
         }
-        let sync =
-            |(partition, row)| PartitionSync { partition, row, has_marks: false, sessions: None };
+        let sync = |(partition, row)| PartitionSync {
+            partition,
+            row,
+            chains_at: Some(Duration::ZERO),
+            behind: None,
+            sessions: None,
+        };
         self.queue.extend(pending.into_iter().map(sync));
         self.reported_filled = self.reported_filled.min(self.filled.len());
         self.of = self.of.max(self.queue.len() + self.filled.len());
@@ -126,15 +133,22 @@ impl Streaming {
             self.queue.push_front(sync);
             return Some(Turn::Started);
         }
-        if env.store.keeps_marks(env.cx) && !sync.has_marks {
+        if env.store.keeps_marks(env.cx) && sync.behind.is_none() {
             let Some(marks) = SourceMarks::new(env.cx, partition) else {
                 return self.postpone(env.cx, sync);
             };
-            env.spawn(marks);
+            if sync.chains_at > Some(env.cx.now().elapsed) {
+                return self.postpone(env.cx, sync);
+            }
+            match sync.chains_at.and(TakeChains::new(env.cx, partition, marks.sources())) {
+                Some(chains) => env.spawn(chains),
+                None => env.spawn(marks),
+            }
             self.queue.push_front(sync);
             return Some(Turn::Started);
         }
-        let sessions = sync.sessions.get_or_insert_with(|| sessions(env, partition));
+        let behind = sync.behind.as_deref().unwrap_or_default();
+        let sessions = sync.sessions.get_or_insert_with(|| sessions(env, partition, behind));
         if sessions.is_empty() {
             self.postponed = 0;
             self.filled.push(Filled { partition, row, settles_at: env.store.log().appended() });
@@ -182,7 +196,11 @@ impl Streaming {
         let Some(sync) = self.queue.front_mut() else { return };
         let has_failed = outcome.bytes().is_none();
         match outcome {
-            Outcome::MarksTaken(is_taken) => sync.has_marks = is_taken,
+            Outcome::MarksTaken(behind) => sync.behind = behind,
+            Outcome::ChainsTaken(true) => sync.chains_at = None,
+            Outcome::ChainsTaken(false) => {
+                sync.chains_at = Some(env.cx.now().elapsed + RETRY_DELAY);
+            }
             Outcome::Swept(_) => {}
             outcome => {
                 if !has_failed {
@@ -216,12 +234,14 @@ impl Streaming {
 }
 
 /// One session over all keyspaces for each other replica of the partition.
-fn sessions(env: &Env<'_>, partition: PartitionId) -> VecDeque<Exchange> {
+fn sessions(env: &Env<'_>, partition: PartitionId, behind: &[NodeId]) -> VecDeque<Exchange> {
     let is_other = |replica: &Replica| replica.id != env.cx.me().node && !replica.removed;
     let others = env.cx.view().replicas(partition).filter(is_other);
     let rules = env.store.rules(env.cx, partition);
     let session = |source: Replica| {
-        let mirrors = rules.is_incomplete && rules.has_floor() && source.is_complete();
+        // A source with a lower floor may have been rolled back, and lack records below this one.
+        let is_whole = source.is_complete() && !behind.contains(&source.id);
+        let mirrors = rules.is_incomplete && rules.has_floor() && is_whole;
         let reason = if mirrors { Reason::Mirror } else { Reason::Stream };
         Exchange::new(env, source.id, partition, reason)
     };

@@ -9,9 +9,11 @@ use super::acceptor::Voter;
 use super::{Env, PAGE_BYTES, Serving};
 use crate::message::RangeOrder;
 use crate::message::batch::NONE_NEWER;
+use crate::message::history::WriteStamp;
 use crate::message::strong::{Access, JournalRequest, Reply};
 use crate::shard::context::Requester;
 use crate::shard::operation::InFlight;
+use crate::shard::store::histories::stamps::{self, Takes};
 use crate::shard::store::overlay::{Merged, Waiter};
 use crate::shard::store::rules::Change;
 use crate::{
@@ -85,16 +87,35 @@ impl JournalAccess {
                     scan.in_order(Some(order), env.cx.unix_ms()).effect(self.op, Duration::MAX),
                 );
             }
-            Access::Accept { rows, uses_reserve } => {
+            Access::Accept { rows, stamp, uses_reserve } => {
                 if let Some(shortage) = shortage(env, &rows, uses_reserve) {
                     env.cx.refuse(self.requester, shortage);
                     return env.cx.end();
+                }
+                if !self.admit(env, stamp) {
+                    let why = "does not have the leader's history of that journal";
+                    env.cx.reject_request(self.requester, FailureKind::Rejected, why);
+                    return env.cx.end();
+                }
+                if rows.is_empty() && env.store.all_is_durable(self.op) {
+                    return self.on_stored(env, Ok(()));
                 }
                 self.waiting = rows.len();
                 for (key, record) in rows {
                     env.store.change(env.cx, &key, Change::Accept(record), Merged::Notify(self.op));
                 }
             }
+        }
+    }
+
+    fn admit(&self, env: &mut Env<'_>, stamp: Option<WriteStamp>) -> bool {
+        let name = (self.place.1, self.place.0);
+        match stamp {
+            Some(WriteStamp::Short(short)) => stamps::admit_short(env.cx, env.store, name, short),
+            Some(WriteStamp::Whole(whole)) => {
+                stamps::admit(env.cx, env.store, name, Some(&whole), Takes::Registers)
+            }
+            None => true,
         }
     }
 
@@ -132,6 +153,9 @@ impl JournalAccess {
         match (result, self.later_term(env)) {
             _ if !self.voter.is_current(env.cx) => {
                 env.cx.send(shard, Body::ReplicaSetChanged { op });
+            }
+            (Ok(page @ Body::ScanReply { .. }), _) => {
+                stamps::send_page(env.cx, env.store, self.requester, Some(self.place), page);
             }
             (Ok(response), _) => env.cx.send(shard, response),
             (Err(_), Some(later)) => env.cx.reply(self.requester, Reply::Refused(later)),

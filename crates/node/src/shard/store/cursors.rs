@@ -9,6 +9,7 @@
 //! kind 2   a stream: 1 if it moves the cursor | opening (8) | sequence (8) | length (4) | last key
 //! ```
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut};
@@ -18,6 +19,9 @@ use kvorum_vclock::{Dot, Timestamp};
 use crate::data::openings::{StoreSeq, put_bytes, take_bytes};
 use crate::shard::context::Context;
 use crate::{ActorId, HINTS_KEYSPACE, LogSeq, NodeId, Record, RepairMutant, RowVersion, StoredKey};
+
+/// A replica stops counting as far behind this long after the last page that it had to fetch.
+const LAG_MEMORY: Duration = Duration::from_secs(5);
 
 /// The partitions whose record is loaded.
 #[derive(Debug, Default)]
@@ -36,6 +40,8 @@ pub(crate) struct RepairState {
     /// Differences that a fetch from zero has not removed, so checkpoints need not repeat it. They
     /// are kept only in memory.
     pub(crate) lasting: BTreeMap<NodeId, Vec<u64>>,
+    /// The source of a long pull of a journal, and the time of its last page. Also only in memory.
+    pub(crate) lag: Option<(NodeId, Duration)>,
 }
 
 /// This replica has merged all that a peer stored up to `merged`, except what is below the floor.
@@ -73,6 +79,12 @@ impl Cursors {
 
     pub(crate) fn cursor(&self, partition: PartitionId, node: NodeId) -> Option<Cursor> {
         self.get(partition)?.cursors.get(&node).copied()
+    }
+
+    /// The replica from which this one is fetching much of a journal.
+    pub(crate) fn far_behind(&self, cx: &Context, partition: PartitionId) -> Option<NodeId> {
+        let lag = self.get(partition)?.lag;
+        lag.filter(|(_, at)| cx.now().elapsed < *at + LAG_MEMORY).map(|(source, _)| source)
     }
 
     /// The source whose stream has a position to resume from.

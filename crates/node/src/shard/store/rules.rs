@@ -26,6 +26,8 @@ pub(crate) enum Change {
     Mirror(Option<Record>),
     /// Removes the garbage below the floor.
     Purge,
+    /// Removes a register of a journal's foreign copy.
+    Discard,
 }
 
 /// Why a write is not stored.
@@ -61,7 +63,7 @@ impl Change {
             | Self::Pull(record)
             | Self::Leftover(record) => Some(record),
             Self::Mirror(record) => record.as_ref(),
-            Self::Purge => None,
+            Self::Purge | Self::Discard => None,
         }
     }
 }
@@ -94,6 +96,7 @@ impl Rules {
                     stored.and_then(|stored| stored.without(|version| self.is_settled(version)));
                 merge_telling(kept, theirs)
             }
+            Change::Discard => (None, Pruned::new()),
             Change::Purge => (stored.and_then(|stored| self.purged(stored)), Pruned::new()),
         })
     }
@@ -116,6 +119,7 @@ impl Rules {
                 merge(stored, unsettled(Some(record)))
             }
             Change::Mirror(theirs) => merge(unsettled(stored), theirs),
+            Change::Discard => None,
             Change::Purge => stored.filter(|record| {
                 self.is_incomplete
                     || !record.has_tombstone()

@@ -14,7 +14,7 @@ use crate::shard::context::Context;
 use crate::strong::StrongMutant;
 use crate::{
     FailureKind, GcMutant, HINTS_KEYSPACE, Op, PlacementMutant, Record, RepairMutant, ShardEffect,
-    StoreError, StoredKey,
+    Situation, StoreError, StoredKey,
 };
 
 /// The reason why a write from a closed period is rejected.
@@ -197,7 +197,11 @@ impl Store {
         };
         if let Some(rules) = waived {
             // A repeated copy must not bring back a purged sibling.
-            merged = merged.and_then(|record| rules.purged(&record));
+            let purged = merged.as_ref().and_then(|record| rules.purged(record));
+            if purged != merged {
+                cx.situations.insert(Situation::CopyWithPurgedGarbage);
+            }
+            merged = purged;
         }
         cx.report_pruned(key, pruned);
         if is_purge

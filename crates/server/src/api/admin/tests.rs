@@ -31,6 +31,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         gc: None,
         verification: Arc::default(),
         problems: Arc::default(),
+        journal_copies: Arc::default(),
         cluster: None,
         duplicate_of: None,
         disconnected: Default::default(),

@@ -2,6 +2,7 @@
 
 mod backup;
 mod cluster;
+mod history;
 mod keyspaces;
 mod layout;
 mod maintenance;

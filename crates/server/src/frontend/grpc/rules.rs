@@ -74,6 +74,9 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Keyspaces/ConvertKeyspace" => ("keyspace.convert", Admin),
         "/kvorum.v1.Maintenance/Verify" => ("verify", Admin),
         "/kvorum.v1.Maintenance/Compact" => ("compact", Admin),
+        "/kvorum.v1.Maintenance/ListCopies" => ("history.list", Admin),
+        "/kvorum.v1.Maintenance/ReadCopy" => ("history.export", Admin),
+        "/kvorum.v1.Maintenance/ChooseHistory" => ("history.choose", Admin),
         "/kvorum.v1.Monitor/Diagnostics" => ("diagnostics", Admin),
 
         "/kvorum.v1.Security/WhoAmI" => ("whoami", Connect),

@@ -9,9 +9,10 @@ use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, ConversionStatus, Figures, Health, LayoutRequest,
     MemberEvent, PartitionUsage, Problem, ProblemKind, Proposal, Status, UsageUnit, VerifyStatus,
 };
+use kvorum_node::strong::history::{HistoryChoice, JournalCopy};
 use kvorum_node::{
     Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
-    RepairProgress, Secret, View,
+    RepairProgress, ScanPage, ScanSince, Secret, StoreError, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::{oneshot, watch};
@@ -30,6 +31,10 @@ pub(crate) enum ControlEvent {
     Label(&'static str, &'static str),
     /// Checks a change without proposing it.
     Check(KeyspaceChange, oneshot::Sender<Result<(), ChangeError>>),
+    /// Passes a decision to all shards.
+    ChooseHistory(HistoryChoice, oneshot::Sender<()>),
+    /// Reads a page of the store, on another thread.
+    Scan(ScanSince, oneshot::Sender<Result<ScanPage, StoreError>>),
     /// Reports the status.
     Status(oneshot::Sender<Status>),
     /// Reports the cluster state, and the progress of the conversion in that state.
@@ -103,6 +108,8 @@ pub(crate) struct Snapshot {
     pub(crate) gc: Option<GcStatus>,
     /// Refreshed with `gc`.
     pub(crate) verification: Arc<VerifyStatus>,
+    /// This node's copies of journals that are disputed, or set aside.
+    pub(crate) journal_copies: Arc<[JournalCopy]>,
     /// The cluster state, once this node has one.
     pub(crate) cluster: Option<Arc<Cluster>>,
     /// See [`kvorum_node::Control::duplicate_of`].
@@ -138,6 +145,7 @@ impl Snapshot {
             in_step,
             gc: None,
             verification: Arc::default(),
+            journal_copies: Arc::default(),
             problems: Arc::default(),
             cluster: None,
             disconnected: BTreeSet::new(),

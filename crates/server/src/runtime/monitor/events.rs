@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use kvorum_gossip::State;
 use kvorum_node::control::{MemberChange, MemberEvent};
+use kvorum_node::strong::history::JournalCopy;
 use kvorum_node::{Catalog, Layout, View};
 
 use crate::report::ClusterEvent;
@@ -52,6 +53,24 @@ impl Events {
         }
         if before.catalog.version() != after.catalog.version() {
             self.on_catalog(at_ms, &before.catalog, &after.catalog);
+        }
+    }
+
+    /// Also logs them, because they may stand for lost writes.
+    pub(super) fn on_copies(&mut self, at_ms: u64, before: &[JournalCopy], after: &[JournalCopy]) {
+        let identity = |copy: &JournalCopy| (copy.storage_id, copy.partition, copy.id, copy.state);
+        for copy in after {
+            if before.iter().any(|old| identity(old) == identity(copy)) {
+                continue;
+            }
+            let message = format!(
+                "this node's copy of keyspace {} in partition {} is {}; see `kvctl history list`",
+                copy.keyspace,
+                copy.partition,
+                copy.state.name()
+            );
+            tracing::warn!("{message}");
+            self.add(at_ms, "journal.copy", Some(&copy.keyspace), message);
         }
     }
 

@@ -165,9 +165,16 @@ impl Local {
     async fn follow_views(&self) {
         let mut snapshot = self.sources.snapshot.clone();
         let mut before = self.view();
+        let mut known_copies = Arc::default();
         while snapshot.changed().await.is_ok() {
             let after = self.view();
-            lock(&self.events).on_view(self.sources.clock.now().unix_ms, &before, &after);
+            let at_ms = self.sources.clock.now().unix_ms;
+            lock(&self.events).on_view(at_ms, &before, &after);
+            let copies = Arc::clone(&snapshot.borrow().journal_copies);
+            if !Arc::ptr_eq(&copies, &known_copies) {
+                lock(&self.events).on_copies(at_ms, &known_copies, &copies);
+                known_copies = copies;
+            }
             before = after;
         }
     }

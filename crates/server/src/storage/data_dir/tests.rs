@@ -100,7 +100,8 @@ fn the_format_rises_with_the_peer_protocol_and_never_falls() {
     let temp = tempfile::tempdir().unwrap();
     let dir = DataDir::open(temp.path()).unwrap();
     dir.save_identity(&DataDir::new_identity(NodeId(1), "lsm".to_owned())).unwrap();
-    for (protocol, format) in [(8, 2), (9, 3), (10, 4), (11, 5), (12, 5), (13, 6), (14, 7), (9, 7)]
+    for (protocol, format) in
+        [(8, 2), (9, 3), (10, 4), (11, 5), (12, 5), (13, 6), (14, 7), (15, 8), (9, 8)]
     {
         let cluster = Some(Arc::new(cluster(1).with_protocol(protocol)));
         dir.save_state(&SavedState { cluster, ..SavedState::default() }).unwrap();

@@ -110,6 +110,9 @@ pub(super) fn submit(
                 request.limit_bytes = Some(interpreter.limit_bytes());
             }
         }
+        (Some(Action::Adopt(step)), _) => {
+            request.keys.extend(step.rows.iter().map(|found| found.key.clone()));
+        }
         (Some(Action::Page(page)), _) => request.range = Some(page.range.clone()),
         (_, Some(transaction)) => request.keys.extend(transaction.keys().cloned()),
         _ => request.keys.push(key.clone()),

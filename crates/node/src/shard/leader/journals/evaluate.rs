@@ -17,7 +17,7 @@ use crate::shard::replica::clocks::{
 };
 use crate::shard::store::Store;
 use crate::strong::command::Command;
-use crate::strong::journal::{Action, PageOutput, PageRequest, entry_of, row_of};
+use crate::strong::journal::{Action, Adoption, PageOutput, PageRequest, entry_of, row_of};
 use crate::strong::transaction::Results;
 use crate::strong::update::{Decision, Environment, Status};
 use crate::strong::{MAX_TRANSACTION_BYTES, ProcedureInput, Staging, Transaction, Update};
@@ -132,6 +132,16 @@ impl<'a> Evaluator<'a> {
                 .with_cause(Cause::DiskFull)
                 .into());
         }
+        if let Some(Action::Adopt(step)) = job.command.action() {
+            return self.adopt(step, rows);
+        }
+        if let Some(copy_id) = rows.adoption() {
+            let why = format!(
+                "that keyspace is being brought back from a node that was lost; retry, or give up \
+                 the rest with `kvctl history drop {copy_id:016x} --yes`"
+            );
+            return Err(RequestError::new(FailureKind::Rejected, why).into());
+        }
         if let Some(transaction) = job.command.transaction() {
             if let Some(staging) = &transaction.staging {
                 return self.stage(staging, rows);
@@ -206,6 +216,26 @@ impl<'a> Evaluator<'a> {
     ) -> Result<Receipt, Stop> {
         require_pages(rows.stage(*staged, pages, self.given.unix_ms + STAGED_MS)?)?;
         Ok(Receipt::default())
+    }
+
+    /// Takes values of an abandoned copy. A step can be repeated until the last has run.
+    fn adopt(&self, step: &Adoption, rows: &mut journal::Transaction<'_>) -> Result<Receipt, Stop> {
+        if rows.adoption() != Some(step.copy_id) {
+            // Old values must not undo any write of this history, not even a delete.
+            if rows.last_version() > 0 || step.is_last() {
+                return Ok(Receipt::new(Status::ConditionUnmet, Bytes::new()));
+            }
+            let keyspace = self.cx.view().catalog.by_storage_id(self.name.1);
+            self.cx.admit_write(keyspace.map_or(self.name.1, |keyspace| keyspace.id))?;
+        }
+        rows.set_adoption(if step.is_last() { None } else { Some(step.copy_id) });
+        if let Some(staging) = &step.staging {
+            self.stage(staging, rows)?;
+        }
+        for PageRow { key, row, .. } in &step.rows {
+            require_pages(rows.adopt(key, row.clone())?)?;
+        }
+        Ok(Receipt::new(Status::Applied, Bytes::new()))
     }
 
     fn update(

@@ -4,12 +4,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_journal::history::Stamp;
 use kvorum_journal::{Found, Io, Mutant, Ticket};
 use kvorum_register::{Place, Places};
 use kvorum_vclock::Timestamp;
 
-use super::{Handle, close, complete, fail, has_space, omits};
+use super::{Handle, close, complete, fail, has_space, link, omits};
 use crate::data::record::History;
+use crate::message::history::{ShortStamp, WriteStamp};
 use crate::message::strong::{Access, JournalRequest, KeyRequest, Reply};
 use crate::shard::context::NoResponse;
 use crate::shard::leader::conditions::allowance;
@@ -18,9 +20,11 @@ use crate::shard::leader::probe::{PROBE_AFTER, probe};
 use crate::shard::leader::read::counted;
 use crate::shard::leader::{Env, Leader};
 use crate::shard::operation::InFlight;
+use crate::shard::store::histories::stamps::{self, Takes};
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::Waiter;
 use crate::strong::Entry;
+use crate::strong::history::stamp_ballot;
 use crate::strong::update::PLAIN;
 use crate::{Body, NodeId, Op, Record, Rows, StoreError, StoredKey};
 
@@ -42,6 +46,7 @@ pub(super) struct Quorum {
     is_local: bool,
     /// The records of a write, as far as they are appended here.
     proposed: Rows,
+    short_stamp: Option<ShortStamp>,
     /// The newest records of a read, and the key that all of its pages reach.
     newest: BTreeMap<StoredKey, Record>,
     reach: Option<StoredKey>,
@@ -60,6 +65,7 @@ impl Quorum {
             awaits_log,
             is_local: false,
             proposed: Rows::new(),
+            short_stamp: None,
             newest: BTreeMap::new(),
             reach: None,
             agreed: Places::EMPTY,
@@ -116,6 +122,19 @@ impl Quorum {
         env.cx.end();
     }
 
+    /// A replica that has missed the link rejects short stamps. So a repeated write carries the
+    /// whole chain, as does the head of each flush.
+    fn stamp(&self, env: &mut Env<'_>) -> Option<WriteStamp> {
+        let is_first = self.resend_at == Duration::MAX;
+        if let Io::Write { must_be_readable, .. } = self.io
+            && (is_first && !must_be_readable || self.short_stamp.is_none())
+        {
+            return self.short_stamp.map(WriteStamp::Short);
+        }
+        let own = stamps::own(env.cx, env.store, self.handle.name);
+        Some(WriteStamp::Whole(Box::new(own.expect("an open journal is not foreign").clone())))
+    }
+
     fn send(&mut self, env: &mut Env<'_>, to_self: bool) {
         let Handle { name: (partition, _), term, .. } = self.handle;
         let of_journal = |access| KeyRequest::Journal(Box::new(JournalRequest { term, access }));
@@ -128,8 +147,9 @@ impl Quorum {
             let request = match &self.io {
                 Io::Get(keys) => of_journal(Access::Get(keys.clone())),
                 Io::Scan(range) => of_journal(Access::Scan(range.clone())),
-                Io::Write { .. } => of_journal(Access::Accept {
+                Io::Write { .. } | Io::Link { .. } => of_journal(Access::Accept {
                     rows: self.proposed.clone(),
+                    stamp: self.stamp(env),
                     uses_reserve: !has_space(env.cx, env.store, partition)
                         && !omits(env.cx, Mutant::NoReserve),
                 }),
@@ -212,12 +232,16 @@ impl Quorum {
             || matches!(self.io, Io::Write { must_be_readable: false, .. });
         if has_own && (self.is_local || register.group().is_quorum(self.agreed)) {
             let replicas = (!self.is_read()).then(|| counted(register.group(), self.agreed));
-            complete(env, self.handle, self.ticket, self.found(), replicas);
+            let mut found = Found::default();
+            if self.is_read() {
+                found = self.found(link::stamp_for_replay(env, self.handle.name));
+            }
+            complete(env, self.handle, self.ticket, found, replicas);
             env.cx.end();
         }
     }
 
-    fn found(&self) -> Found {
+    fn found(&self, stamp: Option<&Stamp>) -> Found {
         let is_reached = |key| {
             self.reach
                 .as_ref()
@@ -225,8 +249,14 @@ impl Quorum {
         };
         let reached = self.newest.iter().filter(|(key, _)| is_reached(*key));
         let mut found = Found::default();
-        found.records =
-            reached.filter_map(|(key, record)| Some((key.key(), record.entry()?.value))).collect();
+        for (key, record) in reached {
+            let Some(Entry { value, .. }) = record.entry() else { continue };
+            let register = key.key();
+            let ballot = || stamp_ballot(record.ballot().unwrap_or_default());
+            if !stamp.is_some_and(|stamp| stamp.supersedes(&register, &value, ballot())) {
+                found.records.push((register, value));
+            }
+        }
         found.resume_after = self.reach.as_ref().map(StoredKey::key);
         if self.is_reverse() {
             found.records.reverse();
@@ -250,7 +280,23 @@ impl InFlight<Leader> for Quorum {
         }
         self.awaits_log = false;
         match &self.io {
-            Io::Write { records, .. } => {
+            Io::Link { start, .. } => {
+                if !link::add(env, self.handle, *start) {
+                    return env.cx.end();
+                }
+                self.send(env, false);
+                env.store.when_all_is_durable(env.cx, AfterDurable::Stored(op));
+            }
+            Io::Write { records, progress, .. } => {
+                let name = self.handle.name;
+                self.short_stamp = link::short_stamp(env, name, *progress);
+                if let Some(short) = self.short_stamp
+                    && !stamps::admit_short(env.cx, env.store, name, short)
+                {
+                    // A later leader's link has arrived.
+                    close(env, name, None);
+                    return env.cx.end();
+                }
                 let keys: Vec<_> = records.iter().map(|(register, _)| self.key(register)).collect();
                 for (index, key) in keys.iter().enumerate() {
                     if let Some((stored, _)) =
@@ -298,6 +344,15 @@ impl InFlight<Leader> for Quorum {
             return;
         };
         match response {
+            Body::Stamped { standing, page, .. } => {
+                let is_complete = env.cx.is_complete(partition, from);
+                let takes = if is_complete { Takes::Registers } else { Takes::Nothing };
+                let theirs = standing.stamp.as_ref();
+                // A copy of another history counts towards no quorum.
+                if stamps::admit(env.cx, env.store, self.handle.name, theirs, takes) {
+                    self.on_response(env, from, *page);
+                }
+            }
             Body::ScanReply { rows, more, .. } => {
                 self.merge(env, place, rows, more);
                 self.count(env, place);

@@ -88,6 +88,7 @@ fn health_to_wire(admin: &Admin, health: Health) -> v1::ShowHealthResponse {
         nodes_up: count(health.nodes_up),
         partitions: health.partitions,
         moves: count(health.moves),
+        warnings: health.warnings,
         answered_by: admin.node_name(),
     }
 }

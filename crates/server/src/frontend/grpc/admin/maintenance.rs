@@ -6,7 +6,7 @@ use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{AdminService, trace};
+use super::{AdminService, history, trace};
 use crate::api::admin::{Admin, VerifyProgress};
 use crate::engine::Checked;
 use crate::frontend::grpc::call_time::CallTime;
@@ -58,6 +58,27 @@ impl v1::maintenance_server::Maintenance for AdminService {
             tree_bytes: repair.progress.tree_bytes,
             agreements: agreements_to_wire(&admin, repair.agreements),
         }))
+    }
+
+    async fn list_copies(
+        &self,
+        request: Request<v1::ListCopiesRequest>,
+    ) -> Result<Response<v1::ListCopiesResponse>, Status> {
+        history::list(&self.admin(&request)).map(Response::new)
+    }
+
+    async fn read_copy(
+        &self,
+        request: Request<v1::ReadCopyRequest>,
+    ) -> Result<Response<v1::ReadCopyResponse>, Status> {
+        history::read(&self.admin(&request), request.into_inner()).await.map(Response::new)
+    }
+
+    async fn choose_history(
+        &self,
+        request: Request<v1::ChooseHistoryRequest>,
+    ) -> Result<Response<v1::ChooseHistoryResponse>, Status> {
+        history::choose(&self.admin(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn trace(

@@ -9,7 +9,7 @@ use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
 
 /// These have a series even while there is no such problem.
-const PROBLEMS: [ProblemKind; 16] = [
+const PROBLEMS: [ProblemKind; 17] = [
     ProblemKind::NodeDown,
     ProblemKind::StoreFailed,
     ProblemKind::Recovering,
@@ -26,9 +26,12 @@ const PROBLEMS: [ProblemKind; 16] = [
     ProblemKind::ClocksDisagree,
     ProblemKind::NoQuorum,
     ProblemKind::Diverged,
+    ProblemKind::JournalBlocked,
 ];
 
-pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<Figure> {
+pub(super) fn figures(
+    Snapshot { view, ready, problems, journal_copies, .. }: &Snapshot,
+) -> Vec<Figure> {
     let mut by_kind = BTreeMap::from(PROBLEMS.map(|kind| (kind.name().to_owned(), 0)));
     for kind in problems.iter() {
         *by_kind.entry(kind.name().to_owned()).or_default() += 1;
@@ -40,6 +43,11 @@ pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<
             "kvorum_disk_stalled",
             "Whether this node's disk has recently made no progress for a second",
             view.is_disk_stalled(view.me).into(),
+        ),
+        Figure::gauge(
+            "kvorum_abandoned_copies",
+            "Number of copies of journals that this node has set aside",
+            journal_copies.iter().filter(|copy| copy.id != 0).count() as u64,
         ),
         Figure::gauge("kvorum_health_problems", "Number of problems that `kvctl health` lists", 0)
             .with_label("kind", by_kind),

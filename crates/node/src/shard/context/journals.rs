@@ -1,0 +1,50 @@
+//! Which journals a partition has, and their settings.
+
+use kvorum_journal::{Config, Mutant};
+use kvorum_ring::{PartitionId, Placement};
+
+use super::Context;
+use crate::KeyspaceId;
+use crate::strong::history::HISTORY_PROTOCOL;
+
+/// A `tag` keyspace has many journals, whose tombstones add up while a replica is down.
+const SINGLE_SLOTS: u32 = 1 << 18;
+const TAG_SLOTS: u32 = 1 << 15;
+/// What a large commit, and its flush, send in one round trip.
+const BULK_BYTES: usize = 2 << 20;
+
+/// A journal's partition and storage id.
+pub(crate) type Name = (PartitionId, KeyspaceId);
+
+pub(crate) fn config(cx: &Context, storage_id: KeyspaceId) -> Config {
+    let is_tag = cx.view().catalog.placement_of_storage(storage_id) == Placement::Tag;
+    let mut config = Config::default();
+    config.bulk_bytes = BULK_BYTES;
+    config.slots = if is_tag { TAG_SLOTS } else { SINGLE_SLOTS };
+    config = cx.journal_override().unwrap_or(config);
+    config.adds_link = has_histories(cx);
+    config
+}
+
+pub(crate) fn mutant(cx: &Context) -> Option<Mutant> {
+    cx.journal_override()?.mutant
+}
+
+pub(crate) fn has_histories(cx: &Context) -> bool {
+    cx.options().histories && cx.view().protocol() >= HISTORY_PROTOCOL
+}
+
+/// Whether this is a journal whose registers travel with a stamp.
+pub(crate) fn is_stamped(cx: &Context, (partition, storage_id): Name) -> bool {
+    let catalog = &cx.view().catalog;
+    has_histories(cx)
+        && catalog.has_journals(storage_id)
+        && [Placement::Tag, Placement::Single(partition)]
+            .contains(&catalog.placement_of_storage(storage_id))
+}
+
+/// All such journals of a partition.
+pub(crate) fn stamped_in(cx: &Context, partition: PartitionId) -> Vec<Name> {
+    let all = cx.view().catalog.storage_ids().map(|storage_id| (partition, storage_id));
+    all.filter(|name| is_stamped(cx, *name)).collect()
+}
