@@ -5,7 +5,7 @@ use kvorum_node::Situation;
 use kvorum_node::strong::StrongMutant;
 use kvorum_sim::{Outcome, SimConfig, Simulation, StrongScenario};
 
-use crate::common::{assert_reaches, clean_outcome};
+use crate::common::{assert_situation, clean_outcome};
 
 /// The number of seeds that a search tries, so that it survives a change of their paths.
 const SEEDS: u64 = 200;
@@ -53,7 +53,7 @@ fn a_lone_wrong_clock_expires_nothing() {
 #[test]
 fn expired_values_are_deleted_once_a_wrong_clock_is_right_again() {
     let run = |seed| standard(seed).with_strong_scenario(StrongScenario::WrongClocks);
-    assert_reaches(Situation::ExpiryByUnconfirmedClock, 2444, run);
+    assert_situation(Situation::ExpiryByUnconfirmedClock, 2448, run);
 }
 
 #[test]

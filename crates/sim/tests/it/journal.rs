@@ -89,8 +89,14 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         (Conversion(PlacementMutant::NoHandover), Some(VersionAhead), "linearizability"),
     ];
     unnoticed.retain(|&(bug, script, checker)| {
-        let mut runs = (0..30).map(standard).map(|run| match script {
-            Some(script) => run.with_strong_script(script).with_journal(),
+        let mut runs = (0..30).map(standard).map(|mut run| match script {
+            Some(script) => {
+                if script == LaggingReplica {
+                    // With histories, the others refuse such a leader before it serves anything.
+                    run.protocol = 14;
+                }
+                run.with_strong_script(script).with_journal()
+            }
             None => run.with_journal(),
         });
         let exposing = runs.find(|run| {

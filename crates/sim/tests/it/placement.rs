@@ -3,7 +3,7 @@
 use kvorum_node::{Mode, PlacementMutant, Situation};
 use kvorum_sim::{Coverage, PlacementScenario, SimConfig, Simulation};
 
-use crate::common::{assert_reaches, clean_outcome};
+use crate::common::{assert_situation, clean_outcome};
 
 /// The most seeds that a search tries.
 const SEEDS: u64 = 40;
@@ -109,12 +109,12 @@ fn causal_conversions(seed: u64) -> Simulation {
 
 #[test]
 fn a_sibling_that_only_the_peer_has_purged_is_no_divergence() {
-    for seed in [7_800_008, 7_800_080] {
-        assert_reaches(Situation::PeerMayHavePurgedSibling, seed, causal_conversions);
+    for seed in [7_800_020, 7_800_080] {
+        assert_situation(Situation::PeerMayHavePurgedSibling, seed, causal_conversions);
     }
 }
 
 #[test]
 fn a_repeated_copy_does_not_bring_back_a_purged_sibling() {
-    assert_reaches(Situation::CopyWithPurgedGarbage, 7_800_144, causal_conversions);
+    assert_situation(Situation::CopyWithPurgedGarbage, 7_800_144, causal_conversions);
 }

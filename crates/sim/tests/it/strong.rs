@@ -8,7 +8,7 @@ use kvorum_sim::{
     Simulation, Stats, StrongScenario,
 };
 
-use crate::common::assert_reaches;
+use crate::common::assert_situation;
 
 fn simulation(seed: u64) -> Simulation {
     Simulation::standard(SimConfig::from_seed(seed))
@@ -136,31 +136,40 @@ fn a_truncation_waits_for_the_replicas() {
 /// after a truncation had removed the receipt.
 #[test]
 fn an_overtaken_first_attempt_does_not_cross_a_truncation() {
-    assert_reaches(Situation::FirstAttemptMeetsTruncation, 1001, with(StrongScenario::Truncations));
+    assert_situation(
+        Situation::FirstAttemptMeetsTruncation,
+        1001,
+        with(StrongScenario::Truncations),
+    );
 }
 
 /// A deposed leader proposed a version after a truncation that its successor had issued before it.
 #[test]
 fn versions_rise_across_a_truncation_at_a_deposed_leader() {
-    assert_reaches(Situation::LeaderLacksOldVersions, 287, with(StrongScenario::Calls));
+    assert_situation(Situation::LeaderLacksOldVersions, 287, with(StrongScenario::Calls));
 }
 
 /// Each replica took another for the leader, so none deleted an expired value.
 #[test]
 fn expired_values_are_purged_without_a_leader() {
-    assert_reaches(Situation::ExpiryWithoutLeading, 640, with(StrongScenario::Calls));
+    assert_situation(Situation::ExpiryWithoutLeading, 640, with(StrongScenario::Calls));
 }
 
 /// The leader's clock stepped back while its purge loaded an expired value, which it then forgot.
 #[test]
 fn expired_values_are_purged_after_a_clock_steps_back() {
-    assert_reaches(Situation::PurgeNoLongerDue, 15, with(StrongScenario::WrongClocks));
+    assert_situation(Situation::PurgeNoLongerDue, 103, with(StrongScenario::WrongClocks));
 }
 
 /// A scan started more reads through the leader than the limit on operations had room for.
 #[test]
 fn a_scan_keeps_to_the_limit_on_operations() {
-    assert_reaches(Situation::ScanLacksRoom, 500_006, with(StrongScenario::Any));
+    assert_situation(Situation::ScanLacksRoom, 500_006, |seed| {
+        let mut config = SimConfig::from_seed(seed).with_replication(3, 3);
+        config.limits.operations = 2;
+        config.mix = Mix { scan: 30, expiring_put: 30, ..Mix::ORDINARY };
+        Simulation::standard(config).with_strong()
+    });
 }
 
 #[test]

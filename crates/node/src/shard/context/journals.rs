@@ -16,13 +16,15 @@ const BULK_BYTES: usize = 2 << 20;
 /// A journal's partition and storage id.
 pub(crate) type Name = (PartitionId, KeyspaceId);
 
-pub(crate) fn config(cx: &Context, storage_id: KeyspaceId) -> Config {
+pub(crate) fn config(cx: &Context, name @ (_, storage_id): Name) -> Config {
     let is_tag = cx.view().catalog.placement_of_storage(storage_id) == Placement::Tag;
     let mut config = Config::default();
     config.bulk_bytes = BULK_BYTES;
     config.slots = if is_tag { TAG_SLOTS } else { SINGLE_SLOTS };
     config = cx.journal_override().unwrap_or(config);
-    config.adds_link = has_histories(cx);
+    // A conversion also opens the empty journals in the other partitions of a `single` keyspace.
+    // No pull takes their chains, so a floor would pass their links.
+    config.adds_link = is_stamped(cx, name);
     config
 }
 

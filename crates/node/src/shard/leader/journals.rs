@@ -179,7 +179,7 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
         let catalog = &env.cx.view().catalog;
         let keyspace = catalog.by_storage_id(name.1).map(|keyspace| keyspace.id);
         Box::new(Led {
-            journal: Journal::new(config(env.cx, name.1)),
+            journal: Journal::new(config(env.cx, name)),
             handle: Handle { name, term, opening: *openings },
             owner: keyspace.map(|id| (id, catalog.placement_of_storage(name.1))),
             chain: Chain::Unread,

@@ -111,7 +111,7 @@ pub(crate) fn abandon(cx: &mut Context, store: &mut Store, name @ (partition, st
         storage_id: storage_id.0,
         partition: partition.0.into(),
         row: cx.view().row_version(partition).0,
-        slots: config(cx, storage_id).slots,
+        slots: config(cx, name).slots,
         stamp,
         ..Abandoned::default()
     };

@@ -7,7 +7,7 @@ use kvorum_register::Term;
 
 use super::{Env, Handle, Name, close};
 use crate::message::history::ShortStamp;
-use crate::shard::context::journals::has_histories;
+use crate::shard::context::journals::is_stamped;
 use crate::shard::leader::partitions::call_register;
 use crate::shard::store::histories::{Torn, stamps};
 use crate::strong::history::stamp_ballot;
@@ -30,7 +30,7 @@ pub(super) enum Chain {
 /// journal is being replayed.
 pub(super) fn stamp_for_replay<'a>(env: &'a mut Env<'_>, name: Name) -> Option<&'a Stamp> {
     let chain = &mut env.state.journals.open.get_mut(&name)?.chain;
-    if matches!(chain, Chain::Linked(_)) || !has_histories(env.cx) {
+    if matches!(chain, Chain::Linked(_)) || !is_stamped(env.cx, name) {
         return None;
     }
     let stamp = stamps::own(env.cx, env.store, name)?;
