@@ -164,7 +164,7 @@ fn expired_values_are_purged_after_a_clock_steps_back() {
 /// A scan started more reads through the leader than the limit on operations had room for.
 #[test]
 fn a_scan_keeps_to_the_limit_on_operations() {
-    assert_situation(Situation::ScanLacksRoom, 500_006, |seed| {
+    assert_situation(Situation::ScanLacksRoom, 500_046, |seed| {
         let mut config = SimConfig::from_seed(seed).with_replication(3, 3);
         config.limits.operations = 2;
         config.mix = Mix { scan: 30, expiring_put: 30, ..Mix::ORDINARY };
