@@ -154,7 +154,10 @@ impl Admin<'_> {
         let members = self.status().await?.status.members;
         let ask = |_, node: Arc<Node>, _| {
             let request = request.clone();
-            async move { finish(&node, wait, connect(&node, wait).await?.choose_history(request)).await }
+            async move {
+                // Connecting and the call each get the whole timeout.
+                finish(&node, wait, connect(&node, wait).await?.choose_history(request)).await
+            }
         };
         let (_, unanswered) = self.client.ask_each(members, ask).await?;
         Ok(unanswered)
