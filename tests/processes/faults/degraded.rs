@@ -45,7 +45,9 @@ fn problem(cluster: &Cluster, kind: &str) -> String {
 fn a_node_whose_log_hangs_is_named_and_writes_go_on() {
     let mut cluster = Cluster::start(3, &[]);
     create_sessions(&cluster);
-    let Some(hang) = PausedThreads::named(cluster.node_mut("n3").process().id(), "lsm-log") else {
+    // Only a wait within a system call counts against the disk.
+    let process = cluster.node_mut("n3").process().id();
+    let Some(hang) = PausedThreads::in_next_sync(process, "lsm-log") else {
         return skip_without_privilege("pause a thread with ptrace");
     };
     for keyspace in ["default", "sessions"] {
