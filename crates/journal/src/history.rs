@@ -12,7 +12,7 @@
 //! - A leader ignores [superseded](Stamp::supersedes) entries. It opens the journal again if its
 //!   chain has changed since it read the head, and adds a link only in a term above the last one's.
 //! - A replica [has the chains](Stamp::without_registers) of the others before its floor rises.
-//! - One that copies the others anew first [drops its unused links](Stamp::drop_unused_links).
+//! - A replica that resyncs first [drops its unused links](Stamp::drop_unused_links).
 
 use bytes::Bytes;
 use prost::Message;

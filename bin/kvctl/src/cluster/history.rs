@@ -272,7 +272,7 @@ async fn drop_copies(
     }
     let selected = selected?;
     let keys = number_of_keys(selected.iter().map(|copy| copy.keys).sum());
-    let question = format!("Delete {keys} for good? No other node may have these values.");
+    let question = format!("Permanently delete {keys}? This may be their only copy.");
     ask::require(yes, question, "nothing was dropped").await?;
     let mut dropped = Vec::new();
     for id in selected.iter().filter_map(|copy| copy.id) {
