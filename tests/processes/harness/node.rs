@@ -29,11 +29,13 @@ pub(crate) const DISCOVERY: [&str; 4] =
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 12_000 + (std::process::id() % 160) as u16 * 100;
-    wait_for("a port is free", || {
+    for _ in 0..18_000 {
         let port = 12_000 + (first - 12_000 + NEXT.fetch_add(1, Ordering::Relaxed)) % 18_000;
-        (!RELEASED_PORTS.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok())
-            .then_some(port)
-    })
+        if !RELEASED_PORTS.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok() {
+            return port;
+        }
+    }
+    panic!("no port from 12,000 to 30,000 is free");
 }
 
 /// The first of enough consecutive ports for the nodes of `kvnode dev`. `--base-port 0` would pick
