@@ -341,11 +341,12 @@ impl Shard {
                 dispatch!(self, op, on_layout_change());
             }
         }
-        if has_new_ids || !before.has_same_layout(view) {
-            self.resume_parked_requests();
-        }
         if self.is_started {
             self.adopt_in_background();
+        }
+        // Last, because it runs the queued work, which expects every layer to have the view.
+        if has_new_ids || !before.has_same_layout(view) {
+            self.resume_parked_requests();
         }
     }
 

@@ -267,6 +267,8 @@ impl Shard {
         for Parked { from, row, until, message, .. } in core::mem::take(&mut self.parked) {
             if until > self.parts.cx.now().elapsed {
                 self.peer(from, row, until, message);
+                // The next one's admission must count the operations of this one.
+                self.run_all_queued();
             }
         }
     }
