@@ -1,6 +1,9 @@
 //! Probes, which notice within a fraction of a second that a node does not respond. Gossip takes
 //! seconds, and a partition accepts no writes until its leader is replaced. Only an operation that
 //! has waited unusually long sends a probe.
+//!
+//! A node that answers late is busy, and its next probes get more time. Otherwise each new leader
+//! would be deposed while it catches up, and the elections would keep all replicas busy.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -13,8 +16,9 @@ use super::election::decide_campaign;
 use super::{Env, Leader};
 use crate::compat::peer::strong_reply;
 use crate::message::strong::{Leadership, Reply};
-use crate::shard::context::{Context, NoResponse};
+use crate::shard::context::NoResponse;
 use crate::shard::operation::InFlight;
+use crate::strong::StrongMutant;
 use crate::{Body, FailureKind, NodeId, Op, Replica, View};
 
 /// How long an operation waits for a node before it probes it. Also the interval between probes.
@@ -23,6 +27,9 @@ pub(super) const PROBE_AFTER: Duration = Duration::from_millis(100);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 /// A suspicion ends after this long, unless another probe fails.
 const SUSPICION: Duration = Duration::from_secs(1);
+/// The longest timeout for a busy node, and how long a slow answer is remembered.
+const MAX_PATIENCE: Duration = Duration::from_secs(4);
+const PATIENCE_LASTS: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects(BTreeMap<NodeId, Contact>);
@@ -32,6 +39,27 @@ struct Contact {
     suspected_until: Duration,
     heard_at: Duration,
     next_probe: Duration,
+    /// Twice the time of its slowest recent answer, and until when that counts.
+    patience: Duration,
+    patient_until: Duration,
+    /// Until when a probe that has timed out still waits for its answer. One at a time does.
+    overdue_until: Duration,
+}
+
+impl Contact {
+    fn patience_at(&self, time: Duration) -> Duration {
+        if time < self.patient_until { self.patience } else { Duration::ZERO }
+    }
+
+    fn record_answer(&mut self, sent_at: Duration, now: Duration) {
+        self.suspected_until = Duration::ZERO;
+        self.heard_at = now;
+        let patience = MAX_PATIENCE.min(2 * now.saturating_sub(sent_at));
+        if patience >= self.patience_at(now) {
+            self.patience = patience;
+            self.patient_until = now + PATIENCE_LASTS;
+        }
+    }
 }
 
 impl Suspects {
@@ -84,6 +112,8 @@ pub(crate) struct Probe {
     campaign: Option<Term>,
     sent_at: Duration,
     has_restarted: bool,
+    /// Whether it has timed out, and only waits to learn how late the answer is.
+    is_overdue: bool,
 }
 
 impl Probe {
@@ -95,34 +125,55 @@ impl Probe {
             campaign,
             sent_at: Duration::ZERO,
             has_restarted: false,
+            is_overdue: false,
         }
     }
 
-    fn deadline(&self, cx: &Context) -> Duration {
-        self.sent_at.saturating_add(PROBE_TIMEOUT + allowance_for(cx, self.node))
+    fn deadline(&self, env: &Env<'_>) -> Duration {
+        let patience = match env.state.suspects.0.get(&self.node) {
+            _ if env.cx.omits(StrongMutant::FixedTimeouts) => Duration::ZERO,
+            _ if self.is_overdue => MAX_PATIENCE,
+            Some(contact) => contact.patience_at(self.sent_at),
+            None => Duration::ZERO,
+        };
+        self.sent_at.saturating_add(patience.max(PROBE_TIMEOUT + allowance_for(env.cx, self.node)))
     }
 
-    fn on_alive(&self, env: &mut Env<'_>, is_working_leader: bool) {
+    fn on_alive(&mut self, env: &mut Env<'_>, is_working_leader: bool) {
         let contact = env.state.suspects.0.entry(self.node).or_default();
-        contact.suspected_until = Duration::ZERO;
-        contact.heard_at = env.cx.now().elapsed;
-        self.end(env, is_working_leader);
+        contact.record_answer(self.sent_at, env.cx.now().elapsed);
+        if self.is_overdue {
+            contact.overdue_until = Duration::ZERO;
+        }
+        self.decide(env, is_working_leader);
+        env.cx.end();
     }
 
-    fn on_silence(&self, env: &mut Env<'_>) {
+    fn on_silence(&mut self, env: &mut Env<'_>) {
         // A later probe may have succeeded.
         let contact = env.state.suspects.0.get(&self.node);
         if contact.is_none_or(|contact| contact.heard_at <= self.sent_at) {
             suspect(env, self.node);
         }
-        self.end(env, false);
+        self.decide(env, false);
     }
 
-    fn end(&self, env: &mut Env<'_>, is_working_leader: bool) {
-        if let Some(term) = self.campaign {
+    fn decide(&mut self, env: &mut Env<'_>, is_working_leader: bool) {
+        if let Some(term) = self.campaign.take() {
             decide_campaign(env, self.partition, term, is_working_leader);
         }
-        env.cx.end();
+    }
+
+    fn wait_for_late_answer(&mut self, env: &mut Env<'_>) {
+        self.is_overdue = true;
+        let now = env.cx.now().elapsed;
+        let until = self.deadline(env);
+        let contact = env.state.suspects.0.entry(self.node).or_default();
+        if now < contact.overdue_until || now >= until {
+            return env.cx.end();
+        }
+        contact.overdue_until = until;
+        env.cx.wake_at(until, self.op);
     }
 }
 
@@ -134,11 +185,12 @@ impl InFlight<Leader> for Probe {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         self.sent_at = env.cx.now().elapsed;
-        let until = self.deadline(env.cx);
+        let until = self.deadline(env);
         env.cx.wake_at(until, op);
         let message =
             Body::Leadership { op, partition: self.partition, request: Leadership::Probe };
-        env.cx.ask(self.node, env.cx.view().row_version(self.partition), until, message);
+        let expires_at = until.max(self.sent_at + MAX_PATIENCE);
+        env.cx.ask(self.node, env.cx.view().row_version(self.partition), expires_at, message);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
@@ -156,20 +208,26 @@ impl InFlight<Leader> for Probe {
             NoResponse::Rejected(error) => {
                 self.on_alive(env, error.kind == FailureKind::Overloaded);
             }
-            NoResponse::Unsent | NoResponse::Lost => self.on_silence(env),
+            NoResponse::Unsent | NoResponse::Lost => {
+                self.on_silence(env);
+                env.cx.end();
+            }
         }
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
-        let until = self.deadline(env.cx);
+        let until = self.deadline(env);
         if env.cx.now().elapsed < until {
             env.cx.wake_at(until, self.op);
+        } else if self.is_overdue {
+            env.cx.end();
         } else if env.cx.now().elapsed > until + PROBE_TIMEOUT && !self.has_restarted {
             // This shard was too busy to notice the timeout, so the response may be unread too.
             self.has_restarted = true;
             env.cx.restart();
         } else {
             self.on_silence(env);
+            self.wait_for_late_answer(env);
         }
     }
 }

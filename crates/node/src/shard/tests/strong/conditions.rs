@@ -102,6 +102,22 @@ fn slow_links_depose_no_leader() {
     }
 }
 
+/// Gossip, which measures the round trips, does not wait for the shards.
+#[test]
+fn busy_shards_settle_on_a_leader() {
+    let mut cluster = Cluster::led();
+    cluster.network.latency = ms(200);
+    for node in NODES {
+        cluster.call(node, get("k"));
+    }
+    cluster.wait(ms(2000));
+    let term = cluster.register(B).promised();
+    for node in NODES {
+        assert_eq!(sum(cluster.call(node, attempt(increment("k"), node, None))), node as i64);
+    }
+    assert_eq!(cluster.register(B).promised(), term);
+}
+
 #[test]
 fn an_expired_value_is_deleted_unread_while_a_replica_is_down() {
     for (down, left) in [(A, [B, C]), (C, [A, B])] {
