@@ -29,7 +29,7 @@ use crate::frontend::redis::store::{lock, random, workers};
 
 /// Stands for the group of a call that declares no key.
 pub(super) const ANY_KEY: Bytes = Bytes::from_static(b"-");
-/// What a large call gets on top of the usual timeout, to reach its leader and the replicas.
+/// What a large call or reply gets on top of the usual timeout, to travel between the nodes.
 const TIME_PER_MIB: Duration = Duration::from_millis(500);
 
 pub(super) fn cross_slot() -> Fault {
@@ -71,11 +71,13 @@ pub(super) async fn run(
     let mut cost = Cost::Request(copies + steps.len() * size_of::<Reply>());
     let mut retry = db.retry();
     let mut charged = steps.len().max(1) as u32;
+    // The size of the reply, once the leader has named it.
+    let mut needed = 0;
     loop {
         let permit = db.acquire(cost).await?;
         call.key = key.clone().unwrap_or(ANY_KEY);
         call.reply_bytes = (permit.bytes.saturating_sub(copies) + permit.slack) as u64;
-        let result = send(db, steps, &call, charged, &retry).await;
+        let result = send(db, steps, &call, charged, needed, &retry).await;
         drop(permit);
         let output = match result {
             Ok(Some(output)) => output,
@@ -90,7 +92,7 @@ pub(super) async fn run(
         // The commands have passed the rate limit.
         charged = 1;
         retry.waits_for_rate_limit = true;
-        let needed = output.reply_bytes as usize;
+        needed = output.reply_bytes as usize;
         db.link.account.expect(needed);
         match output.verdict {
             Some(Verdict::Replies(replies)) => {
@@ -163,6 +165,7 @@ async fn send(
     steps: &[Step],
     call: &Call,
     charged: u32,
+    reply_bytes: usize,
     retry: &Retry,
 ) -> Result<Option<Output>, Fault> {
     let writes = steps.iter().any(|step| step.command.is_write());
@@ -183,7 +186,7 @@ async fn send(
         writes.then(|| Attempt { id: random(), retried_after_ms: None, first_asked: None });
     let operation = ClientOperation::procedure(call.key.clone(), invocation, attempt);
     let right = if writes { Right::Write } else { Right::Read };
-    let timeout = retry.timeout() + TIME_PER_MIB * (bytes >> 20) as u32;
+    let timeout = retry.timeout() + TIME_PER_MIB * ((bytes + reply_bytes) >> 20) as u32;
     let mut request =
         ApiRequest::procedure(db.database.keyspace().to_owned(), timeout, operation, right);
     request.bytes = Some(bytes);
