@@ -124,7 +124,7 @@ impl Admin<'_> {
     }
 
     /// Decides the journals whose histories have no majority in favour of this node's copies, and
-    /// lets its torn ones go on without what they lack. The members act on that in the background.
+    /// lets its torn ones skip their missing entries. The members act on that in the background.
     /// Returns those that have not taken it.
     ///
     /// # Errors

@@ -78,7 +78,7 @@ struct World {
     pulling: u64,
     disks: [Disk; NODES],
     snapshots: Vec<[Disk; NODES]>,
-    /// A node that nobody reaches.
+    /// A node that is cut off.
     absent: Option<usize>,
     leader: Option<Leader>,
     /// The version that each version followed.
@@ -372,10 +372,12 @@ impl World {
     }
 
     fn read(&mut self, leader: &mut Leader, io: &Io) -> Option<Found> {
-        let other = match self.admit(leader.node, leader.peer) {
-            true => leader.peer,
-            false if self.bug == Some(Bug::CountAny) => leader.node,
-            false => return None,
+        let other = if self.admit(leader.node, leader.peer) {
+            leader.peer
+        } else if self.bug == Some(Bug::CountAny) {
+            leader.node
+        } else {
+            return None;
         };
         let quorum = [leader.node, other].map(|node| &self.disks[node].replica);
         let stamp = &self.disks[leader.node].stamp;
