@@ -89,7 +89,7 @@ impl Drop for Background {
 pub(crate) fn ignored_tests(root: &Path) -> Result<Command> {
     let mut command = tests(root)?;
     // Most of these wait for timeouts, and they run on a machine that does nothing else.
-    command.env("TESTS_NODES_PER_CORE", "10");
+    command.env("TESTS_NODES_PER_CORE", "7");
     command.args(["--lib", "--tests", "--", "--ignored"]);
     Ok(command)
 }

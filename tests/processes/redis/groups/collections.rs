@@ -11,13 +11,17 @@ use crate::redis::harness::{Raw, RedisServer, Value, start};
 /// This many exceed 1 MiB.
 const ELEMENTS: usize = 1200;
 
-#[test]
-#[ignore = "cargo xtask ci runs it"]
-fn large_values_pass_through_the_tools() {
-    let flags = [SINGLE, ["--partitions", "4"], ["--memory", "64MiB"], ["--console", "data"]];
-    let cluster = start(3, &flags.concat());
-    every_type_survives_imports_backups_and_conversions(&cluster);
-    a_value_is_read_whole_up_to_a_limit_and_exported_as_of_one_instant(&cluster);
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn large_values_pass_through_the_tools() {
+        let flags = [SINGLE, ["--partitions", "4"], ["--memory", "64MiB"], ["--console", "data"]];
+        let cluster = start(3, &flags.concat());
+        every_type_survives_imports_backups_and_conversions(&cluster);
+        a_value_is_read_whole_up_to_a_limit_and_exported_as_of_one_instant(&cluster);
+    }
 }
 
 fn element(number: usize) -> String {

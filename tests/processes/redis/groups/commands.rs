@@ -93,20 +93,24 @@ fn slow_scripts_are_atomic_and_an_endless_one_has_no_effect() {
 }
 
 #[cfg(feature = "slow")]
-#[test]
-#[ignore = "cargo xtask ci runs it"]
-fn a_call_and_a_reply_of_12_mib_pass_through_a_follower() {
-    let cluster = SHARED.get();
-    let keys = Vec::from_iter((10..34).map(|key| key.to_string()));
-    // At most one of the two is the leader.
-    for node in &cluster.nodes[..2] {
-        let value = |key: &String| format!("{}{key}", node.name).repeat(128 << 10);
-        let mut write = vec!["MSET".to_owned()];
-        write.extend(keys.iter().flat_map(|key| [key.clone(), value(key)]));
-        let mut client = connect(node, 6);
-        assert_eq!(client.call(&write), Value::ok());
-        let read = client.run(&format!("MGET {}", keys.join(" ")));
-        assert!(read.items().iter().map(Value::text).eq(keys.iter().map(value)));
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_call_and_a_reply_of_12_mib_pass_through_a_follower() {
+        let cluster = SHARED.get();
+        let keys = Vec::from_iter((10..34).map(|key| key.to_string()));
+        // At most one of the two is the leader.
+        for node in &cluster.nodes[..2] {
+            let value = |key: &String| format!("{}{key}", node.name).repeat(128 << 10);
+            let mut write = vec!["MSET".to_owned()];
+            write.extend(keys.iter().flat_map(|key| [key.clone(), value(key)]));
+            let mut client = connect(node, 6);
+            assert_eq!(client.call(&write), Value::ok());
+            let read = client.run(&format!("MGET {}", keys.join(" ")));
+            assert!(read.items().iter().map(Value::text).eq(keys.iter().map(value)));
+        }
     }
 }
 
