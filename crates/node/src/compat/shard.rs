@@ -173,6 +173,7 @@ impl Shard {
         let options = ShardOptions {
             version_cache_bytes: 0,
             range_deletes: false,
+            adapts_probes: false,
             ..ShardOptions::new(config)
         };
         Self::with_options(options, view)

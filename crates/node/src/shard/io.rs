@@ -506,6 +506,8 @@ pub struct ShardOptions {
     /// Keeps the [histories](crate::strong::history) of journals apart, and switches on
     /// [`ShardEffect::HistoryReport`]. Off by default, and must be the same on all nodes.
     pub histories: bool,
+    /// Whether the probes of a busy node get more time. `Shard::new` keeps its released timing.
+    pub(crate) adapts_probes: bool,
 }
 
 impl ShardOptions {
@@ -526,6 +528,7 @@ impl ShardOptions {
             verify_interval: Duration::from_secs(7 * 24 * 3600),
             resume_bytes: 64 << 20,
             histories: false,
+            adapts_probes: true,
         }
     }
 }

@@ -131,11 +131,17 @@ impl Probe {
 
     fn deadline(&self, env: &Env<'_>) -> Duration {
         let patience = match env.state.suspects.0.get(&self.node) {
-            _ if env.cx.omits(StrongMutant::FixedTimeouts) => Duration::ZERO,
             _ if self.is_overdue => MAX_PATIENCE,
             Some(contact) => contact.patience_at(self.sent_at),
             None => Duration::ZERO,
         };
+        self.deadline_with(env, patience)
+    }
+
+    fn deadline_with(&self, env: &Env<'_>, mut patience: Duration) -> Duration {
+        if !env.cx.options().adapts_probes || env.cx.omits(StrongMutant::FixedTimeouts) {
+            patience = Duration::ZERO;
+        }
         self.sent_at.saturating_add(patience.max(PROBE_TIMEOUT + allowance_for(env.cx, self.node)))
     }
 
@@ -189,7 +195,7 @@ impl InFlight<Leader> for Probe {
         env.cx.wake_at(until, op);
         let message =
             Body::Leadership { op, partition: self.partition, request: Leadership::Probe };
-        let expires_at = until.max(self.sent_at + MAX_PATIENCE);
+        let expires_at = self.deadline_with(env, MAX_PATIENCE);
         env.cx.ask(self.node, env.cx.view().row_version(self.partition), expires_at, message);
     }
 
