@@ -42,6 +42,7 @@
 
 mod balance;
 mod error;
+mod leaders;
 mod member;
 mod moves;
 mod partition;
@@ -54,8 +55,9 @@ mod token;
 mod topology;
 mod virtual_node;
 
-pub use balance::balance;
+pub use balance::{balance, balance_copysets};
 pub use error::Error;
+pub use leaders::balance_leaders;
 pub use member::{MAX_WEIGHT, Member, NodeKey};
 pub use moves::{Move, Moves};
 pub use partition::{PartitionId, Partitions};

@@ -1,3 +1,5 @@
+mod scale;
+
 use proptest::prelude::*;
 
 use super::*;
