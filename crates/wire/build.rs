@@ -20,6 +20,7 @@ const BOXED_FRAMES: &[&str] = &[
     "forward",
     "command",
     "outcome",
+    "strong_relay",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

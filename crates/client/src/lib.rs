@@ -24,7 +24,7 @@ pub use admin::Admin;
 pub use admin::cluster_state::{ClusterMember, ClusterState};
 pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};
-pub use admin::health::{Health, HealthReport, Problem};
+pub use admin::health::{Health, HealthReport, Hotspot, Problem};
 pub use admin::hints::{HintQueue, Hints};
 pub use admin::keyspace::conversion::{Conversion, ConversionStatus};
 pub use admin::keyspace::truncate::Truncation;
@@ -33,6 +33,7 @@ pub use admin::keyspace::{
 };
 pub use admin::layout::estimate::RebalanceEstimate;
 pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
+pub use admin::layout::workload::{NodeWorkload, Workload};
 pub use admin::layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};
 pub use admin::members::Unanswered;
 pub use admin::members::state::MemberState;

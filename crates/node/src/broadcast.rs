@@ -7,6 +7,9 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+/// A class of messages, such as a hash of their channel.
+pub type Topic = u16;
+
 /// The subscribers of a node. Its first shard calls this within a step, so it must be quick.
 pub trait Audience: Debug + Send + Sync + RefUnwindSafe {
     /// Hands over messages, and returns the number of receivers of each.
@@ -17,6 +20,23 @@ pub trait Audience: Debug + Send + Sync + RefUnwindSafe {
 
     /// Those who were already subscribed this long ago may have missed a message.
     fn lost(&self, ago: Duration);
+
+    /// The same for the subscribers of these topics only, which are in ascending order.
+    fn lost_topics(&self, _topics: &[Topic], ago: Duration) {
+        self.lost(ago);
+    }
+
+    /// The topics that may have a subscriber, which lets senders leave out other messages. Each new
+    /// one needs a [`Broadcast::Subscribe`]. With `None`, as by default, this node gets everything.
+    fn interest(&self) -> Option<Vec<Topic>> {
+        None
+    }
+
+    /// A message goes to the nodes that are interested in any of these topics, or to all if there
+    /// is none. Any shard calls this, and all nodes must give the same result.
+    fn topics(&self, _message: &Bytes) -> Vec<Topic> {
+        Vec::new()
+    }
 }
 
 /// A request to all live nodes. It has no keyspace and no timeout, but waits about a second for a
@@ -29,6 +49,9 @@ pub enum Broadcast {
     Publish(Vec<Bytes>),
     /// Asks a question.
     Ask(Bytes),
+    /// Waits until the live nodes send these topics to this one. They must be in its
+    /// [interest](Audience::interest) already, and the request must go to its first shard.
+    Subscribe(Vec<Topic>),
 }
 
 /// A rule of broadcasts that a simulation switches off.
@@ -42,4 +65,8 @@ pub enum BroadcastMutant {
     NoDedupe,
     /// Missing numbers are not reported.
     GapIgnored,
+    /// A subscription waits for no sender.
+    SubscribeAtOnce,
+    /// What a sender has left out under an outdated filter is not reported.
+    StaleFilterIgnored,
 }

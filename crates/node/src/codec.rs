@@ -75,6 +75,9 @@ pub fn shard_of(frame: &v1::Frame) -> Result<ShardIndex, BadFrame> {
 
 /// Whether a frame is a request; see [`PeerMessage::is_request`].
 pub fn is_request(frame: &v1::Frame) -> bool {
+    if let Some(Wire::StrongRelay(relay)) = &frame.message {
+        return !relay.to.is_empty();
+    }
     matches!(
         frame.message,
         Some(
@@ -221,6 +224,17 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             stored_key: key.as_bytes().clone(),
             request: Some(strong::key_request_to_wire(request)),
         }),
+        Body::StrongRelay { leader, to, request } => {
+            shard = leader.shard;
+            let Some(Wire::StrongKey(request)) = encode(*request, shard, row).message else {
+                unreachable!("only requests about strong keys are relayed")
+            };
+            Wire::StrongRelay(Box::new(v1::StrongRelay {
+                leader: leader.node.0,
+                to: to.into_iter().map(|node| node.0).collect(),
+                request: Some(request),
+            }))
+        }
         Body::StrongReply { reply, .. } => Wire::StrongReply(strong::reply_to_wire(reply)),
         Body::Broadcast { packed } => Wire::Broadcast(packed),
         Body::BroadcastReply { packed, .. } => Wire::BroadcastReply(packed),
@@ -358,6 +372,14 @@ fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
             partition: PartitionId(narrow(leadership.partition, "partition")?),
             request: strong::leadership_from_wire(required(leadership.request, "request")?)?,
         },
+        Wire::StrongRelay(relay) => {
+            let message = relay.request.map(Wire::StrongKey);
+            Body::StrongRelay {
+                leader: PeerShard { node: NodeId(relay.leader), shard },
+                to: relay.to.into_iter().map(NodeId).collect(),
+                request: Box::new(decode(v1::Frame { message, ..frame })?),
+            }
+        }
         Wire::StrongKey(v1::StrongKey { stored_key, request }) => {
             let key = StoredKey::parse(stored_key)?;
             if key.keyspace() == HINTS_KEYSPACE {

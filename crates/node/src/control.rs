@@ -12,6 +12,7 @@
 //! | `identity` | incarnation, data loss, duplicate names, split brain |
 //! | `consensus` | proposer, acceptor, bootstrap, and the sources of proposals |
 //! | `horizon` | the times that govern garbage collection |
+//! | `imbalance` | since when a member has been much busier than the others |
 //! | `reports`, `publisher` | the shards' latest reports, and the view published to them |
 //! | `status` | nothing: it computes status, health and metrics from the others |
 
@@ -21,6 +22,7 @@ mod context;
 mod conversion;
 mod horizon;
 mod identity;
+mod imbalance;
 mod io;
 mod membership;
 mod note;
@@ -51,6 +53,7 @@ use horizon::Horizon;
 use identity::Identity;
 use identity::duplicate_name::NameAction;
 use identity::split_brain::locate;
+use imbalance::Imbalance;
 use membership::clock::PeerClocks;
 use membership::disk::StallDetector;
 use membership::transfer::Transfer;
@@ -82,6 +85,7 @@ pub use status::figures::Figures;
 pub use status::health::{Health, Problem, ProblemKind};
 pub use status::verify::VerifyStatus;
 pub use status::voters::{ClusterMember, ClusterStatus};
+pub use status::workload::{Hotspot, NodeWorkload};
 pub use status::{MemberState, MemberStatus, Status};
 
 /// The control plane of a node: membership, consensus and identity, as a state machine without I/O.
@@ -96,6 +100,7 @@ pub struct Control {
     identity: Identity,
     consensus: Consensus,
     horizon: Horizon,
+    imbalance: Imbalance,
     reports: ShardReports,
     publisher: Publisher,
 }
@@ -165,6 +170,7 @@ impl Control {
             identity,
             consensus,
             horizon: Horizon::new(gc_grace, config.shards, config.clock_floor),
+            imbalance: Imbalance::default(),
             reports: ShardReports::new(config.shards),
             publisher: Publisher::default(),
         };
@@ -332,6 +338,7 @@ impl Control {
         self.transfer.watch(now.elapsed, &mut self.members, layout, owed_hints);
         self.horizon.watch(now.elapsed, &mut self.members, layout, owed_hints > 0);
         self.verification.announce(now.elapsed, &mut self.members);
+        self.imbalance.watch(Topology::new(&self.members, self.consensus.state(), &self.cx));
         if !self.identity.incarnation().is_fenced() {
             let effects = self.members.handle_timeout(now.elapsed);
             self.apply_gossip(effects);
@@ -433,6 +440,12 @@ impl Control {
     /// Announces this node's placement for new Redis databases. Status warns if members disagree.
     pub fn announce_redis_placement(&mut self, placement: Placement) {
         self.members.announce_redis_placement(placement);
+    }
+
+    /// Announces this node's number of shards. Once all members have, they keep the first replicas
+    /// even over nodes and shards. Call it before any input.
+    pub fn announce_shards(&mut self, shards: usize) {
+        self.members.announce_shards(shards);
     }
 
     /// Gives this node a label in every member's view, until it restarts. A text above 512 bytes is

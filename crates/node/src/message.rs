@@ -265,6 +265,9 @@ pub(crate) enum Body {
     StrongKey { op: Op, key: StoredKey, request: KeyRequest },
     /// The response to one of those two.
     StrongReply { op: Op, reply: Reply },
+    /// A leader's `StrongKey`, which the receiver also passes on `to` others in its data centre.
+    /// For those, `to` is empty. All respond to the leader.
+    StrongRelay { leader: PeerShard, to: Vec<NodeId>, request: Box<Body> },
     /// A `ScanReply` or a `FetchReply` with registers of a journal, and their history.
     Stamped { op: Op, standing: Box<history::Standing>, page: Box<Body> },
     /// A step of a garbage collection checkpoint. No operation awaits a response.
@@ -375,6 +378,9 @@ impl Body {
     /// The class of connection that carries this message.
     pub(crate) fn lane(&self) -> Lane {
         use Body::{Compare, CompareReply, Fetch, FetchReply, Scan, ScanReply};
+        if let Self::StrongRelay { request, .. } = self {
+            return request.lane();
+        }
         let is_bulk = matches!(self, Scan { .. } | Compare { .. } | Fetch { .. })
             || matches!(self, ScanReply { .. } | CompareReply { .. } | FetchReply { .. })
             || matches!(self, Self::Targets { .. } | Self::TargetsReply { .. })
@@ -409,12 +415,16 @@ impl Body {
             | Self::StrongKey { op, .. }
             | Self::Batch { op, .. }
             | response!(op) => *op,
+            Self::StrongRelay { request, .. } => request.op(),
             Self::Broadcast { .. } | Self::Checkpoint { .. } => Op::UNNAMED,
         }
     }
 
     pub(crate) fn is_request(&self) -> bool {
-        !matches!(self, response!(_) | Self::Relayed { .. })
+        match self {
+            Self::StrongRelay { to, .. } => !to.is_empty(),
+            _ => !matches!(self, response!(_) | Self::Relayed { .. }),
+        }
     }
 
     /// Whether handling this message may append to the log.
@@ -424,6 +434,7 @@ impl Body {
             | Self::Relayed { .. }
             | Self::Leadership { .. }
             | Self::StrongKey { .. }
+            | Self::StrongRelay { .. }
             | Self::Checkpoint { .. }
             | Self::Batch { .. }
             | Self::Forward { .. } => true,
@@ -453,6 +464,7 @@ impl Body {
                 cursors.first().map_or(Subject::Nothing, |(first, _)| Subject::Partition(*first))
             }
             Self::Broadcast { .. } => Subject::Partition(PartitionId(0)),
+            Self::StrongRelay { request, .. } => request.subject(),
             Self::Forward { request, .. } => Subject::Request(request),
             Self::Batch { .. } | response!(_) => Subject::Nothing,
         }
@@ -503,6 +515,7 @@ impl Body {
             Self::Read { key, .. } | Self::ReadHints { key, .. } | Self::StrongKey { key, .. } => {
                 *key = key.detached();
             }
+            Self::StrongRelay { request, .. } => request.detach(),
             Self::Scan { .. }
             | Self::Targets { .. }
             | Self::Compare { .. }
@@ -535,6 +548,7 @@ impl Body {
             Self::HintsReply { hints, .. } => {
                 hints.iter().map(|hint| 16 + hint.versions.len() * size_of::<Outline>()).sum()
             }
+            Self::StrongRelay { request, .. } => request.weight(),
             Self::Stamped { standing, page, .. } => {
                 prost::Message::encoded_len(standing) + page.weight()
             }

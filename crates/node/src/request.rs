@@ -55,6 +55,7 @@ impl ClientRequest {
                     end.as_deref(),
                 )
             }),
+            ClientOperation::Broadcast(Broadcast::Subscribe(_)) => Some(PartitionId(0)),
             operation => view.partition_in(self.keyspace, operation.key()?),
         }
     }

@@ -144,6 +144,7 @@ impl Shard {
         let all =
             all.chain(self.parts.leader.state().next_timeout()).chain(self.sender.next_timeout());
         let all = all.chain(self.parts.histories.state().next_timeout(&self.parts.store));
+        let all = all.chain(self.receiver.next_timeout());
         all.chain(self.next_parked_deadline()).chain(self.converter.next_timeout()).min()
     }
 

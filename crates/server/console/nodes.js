@@ -62,6 +62,7 @@ function nodeCard(member) {
       ["Errors/s", rate(stats?.errors)],
       ["p99", micros(stats?.p99_us)],
       ["Partitions", count(member.partitions)],
+      ["Leads", count(member.leads)],
       ["Stored", bytes(member.bytes)],
       ["Hints held", count(stats?.hints)],
       ["CPU", percent(stats?.cpu)],

@@ -73,6 +73,8 @@ pub struct Coverage {
     pub expiries_watched: u64,
     /// Deliveries of broadcasts and announcements.
     pub messages: u64,
+    /// Writes that were sent through a relay, or by one.
+    pub relayed: u64,
     /// Watches whose cursor had expired.
     pub expired_feeds: u64,
     /// Snapshots that were assembled from pages and the feed.

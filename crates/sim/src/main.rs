@@ -9,7 +9,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use kvorum_node::broadcast::BroadcastMutant::{self, GapIgnored, NoDedupe, NoResend};
+use kvorum_node::broadcast::BroadcastMutant::{
+    self, GapIgnored, NoDedupe, NoResend, StaleFilterIgnored, SubscribeAtOnce,
+};
 use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, GC_PROTOCOL, Mode, PlacementMutant};
 use kvorum_sim::{
@@ -176,7 +178,10 @@ struct Options {
     #[arg(
         long,
         value_name = "BUG",
-        value_parser = |text: &str| parse_mutant(text, &[NoResend, NoDedupe, GapIgnored]),
+        value_parser = |text: &str| {
+            let all = [NoResend, NoDedupe, GapIgnored, SubscribeAtOnce, StaleFilterIgnored];
+            parse_mutant(text, &all)
+        },
         requires = "journal"
     )]
     broadcast_sabotage: Option<BroadcastMutant>,

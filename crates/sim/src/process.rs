@@ -4,6 +4,7 @@
 //! crashes.
 
 mod broadcast;
+mod centres;
 mod engine;
 mod gc;
 mod perform;
@@ -35,10 +36,11 @@ use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
 use crate::environment::packet::{Content, Packet, message_in};
 use crate::gc::GRACE;
+use crate::strong::StrongScenario;
 use crate::strong::procedure::Worker;
 use crate::verdict::watch::Place;
 use crate::workload::attempt_of;
-use broadcast::{Heard, Subscribers};
+use broadcast::{Heard, Subscribers, Topics};
 
 /// The first peer protocol with batches. Runs below it also have no snapshot reads.
 pub(crate) const BATCH_PROTOCOL: u32 = 14;
@@ -110,6 +112,7 @@ pub(crate) struct Process {
     observer: Observer,
     worker: Arc<Worker>,
     heard: mpsc::Receiver<Heard>,
+    topics: Arc<Topics>,
     /// The current turn's newest report, and its range delete. They leave when the turn ends.
     gc_report: Option<GcReport>,
     range_delete: Option<RangeDelete>,
@@ -177,10 +180,14 @@ impl Process {
         };
         let mut effects = Vec::new();
         let now = Now { elapsed: Duration::ZERO, unix_ms: env.unix_ms(settings.host) };
-        let control = match env.gc {
+        let mut control = match env.gc {
             Some(_) => Control::with_gc_grace(config, GRACE, now, &mut effects),
             None => Control::new(config, now, &mut effects),
         };
+        let scenario = env.strong.and_then(|strong| strong.scenario);
+        if matches!(scenario, Some(StrongScenario::Centres | StrongScenario::FromOneNode)) {
+            control.announce_shards(settings.shards.into());
+        }
         let first = effects.iter().find_map(|effect| {
             if let ControlEffect::Publish(view) = effect { Some(Arc::clone(view)) } else { None }
         });
@@ -205,6 +212,7 @@ impl Process {
         let mut saved = saved.into_iter().flatten();
         let worker = Arc::new(Worker::new(disk.store.reader()));
         let (listener, heard) = mpsc::channel();
+        let topics = Arc::default();
         env.messages.start_process(settings.host, env.now);
         let shards: Vec<Shard> = configs
             .into_iter()
@@ -214,7 +222,7 @@ impl Process {
                     saved.next(),
                     &view,
                     &worker,
-                    Subscribers(listener.clone()),
+                    Subscribers { listener: listener.clone(), topics: Arc::clone(&topics) },
                     disk,
                     env,
                 )
@@ -237,6 +245,7 @@ impl Process {
             observer: Observer::new(disk.ceiling),
             worker,
             heard,
+            topics,
             gc_report: None,
             range_delete: None,
             journal_copies: Vec::new(),

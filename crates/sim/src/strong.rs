@@ -92,6 +92,9 @@ pub enum StrongScenario {
     /// The only fault is that the disk of a journal's leader is slow, but not stalled. Updates must
     /// succeed. `any` does not choose this.
     SlowLeaderDisk,
+    /// Writes cross between two data centres through relays, while operators move the leaders. With
+    /// journals, subscribers come and go. `any` does not choose this.
+    Centres,
 }
 
 /// How the clients of a run behave.
@@ -291,6 +294,10 @@ impl StrongScenario {
                 let limits = Limits { operation_bytes: 1 << 20, ..Limits::default() };
                 let config = Self::WideArea.configure(drawn);
                 SimConfig { limits, partitions: 1, keys: 100, ticks: 15_000, ..config }
+            }
+            Self::Centres => {
+                let config = SimConfig { centres: 2, limits: Limits::default(), ..drawn };
+                config.with_replication(5, 6)
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),

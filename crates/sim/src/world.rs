@@ -489,6 +489,7 @@ impl World {
             Event::Released(event) => self.handle(*event),
             Event::RaiseFloor => self.submit_floor_raise(),
             Event::RaisingFloor { host, ticket } => self.poll_floor_raise(host, ticket),
+            Event::MoveLeaders => self.move_leaders(),
             Event::Truncate => self.submit_truncation(),
             Event::Truncating { host, ticket } => self.poll_truncation(host, ticket),
             Event::Audit => self.audit_floors(),

@@ -20,6 +20,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("Rights.manage", 1000),
     ("Frames.frames", 1 << 14),
     ("Write.relay", 1 << 20),
+    ("StrongRelay.to", 1 << 20),
     ("HintsReply.hints", 1 << 16),
     ("KeptHint.versions", 1 << 18),
     ("ScanReply.rows", 1 << 18),

@@ -15,6 +15,8 @@ pub struct Health {
     pub problems: Vec<Problem>,
     /// What needs an operator's attention, although the cluster works.
     pub warnings: Vec<String>,
+    /// The load that more nodes cannot divide.
+    pub hotspots: Vec<Hotspot>,
     /// The number of members that are up.
     pub nodes_up: u32,
     /// The number of partitions; 0 before there is a layout.
@@ -47,6 +49,8 @@ pub struct HealthReport {
     pub details: Vec<Problem>,
     /// What needs an operator's attention, although the cluster works.
     pub warnings: Vec<String>,
+    /// The load that more nodes cannot divide.
+    pub hotspots: Vec<Hotspot>,
     /// The number of nodes that are up, or of all members if the node predates `ShowHealth`.
     pub nodes: usize,
     /// The number of partitions; 0 before there is a layout.
@@ -55,6 +59,24 @@ pub struct HealthReport {
     pub is_rebalancing: bool,
     /// The name of the node that responded.
     pub answered_by: String,
+}
+
+/// A partition that is most of a node's load. No other node can take over a part of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Hotspot {
+    /// The node's name.
+    pub node: String,
+    /// Whether that load is stored data. Otherwise it is requests.
+    pub is_data: bool,
+    /// The keyspace's name.
+    pub keyspace: String,
+    /// The partition.
+    pub partition: u32,
+    /// Its share of that load, in thousandths.
+    pub permille: u32,
+    /// The cause and the remedy.
+    pub message: String,
 }
 
 impl HealthReport {
@@ -93,6 +115,7 @@ impl Admin<'_> {
                 problems: health.problems.iter().map(|problem| problem.message.clone()).collect(),
                 details: health.problems,
                 warnings: health.warnings,
+                hotspots: health.hotspots,
                 nodes: health.nodes_up as usize,
                 partitions: health.partitions,
                 is_rebalancing: health.moves > 0,
@@ -105,6 +128,7 @@ impl Admin<'_> {
             problems: legacy::problems(&status, ring.as_ref()),
             details: Vec::new(),
             warnings: Vec::new(),
+            hotspots: Vec::new(),
             nodes: status.members.len(),
             partitions: status.partitions,
             is_rebalancing: status.phase == "moving",
@@ -115,6 +139,9 @@ impl Admin<'_> {
 
 impl From<v1::ShowHealthResponse> for Health {
     fn from(response: v1::ShowHealthResponse) -> Self {
+        let hotspot = |v1::Hotspot { node, is_data, keyspace, partition, permille, message }| {
+            Hotspot { node, is_data, keyspace, partition, permille, message }
+        };
         let problem = |problem: v1::Problem| Problem {
             kind: problem.kind,
             node: Some(problem.node).filter(|name| !name.is_empty()),
@@ -123,6 +150,7 @@ impl From<v1::ShowHealthResponse> for Health {
         Self {
             problems: response.problems.into_iter().map(problem).collect(),
             warnings: response.warnings,
+            hotspots: response.hotspots.into_iter().map(hotspot).collect(),
             nodes_up: response.nodes_up,
             partitions: response.partitions,
             moves: response.moves,

@@ -3,6 +3,7 @@
 pub(crate) mod estimate;
 mod legacy;
 pub(crate) mod rebalance;
+pub(crate) mod workload;
 
 use core::time::Duration;
 
@@ -17,6 +18,7 @@ use crate::{Client, ClusterMember, ClusterState, Error, RepairOptions, Unanswere
 /// The first peer protocol that supports keeping nodes out, and stores the transfer rate in the
 /// cluster state.
 const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
+const LEADING_CENTRE_PROTOCOL: u32 = 15;
 
 /// The placement of replicas on nodes, and the pending moves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,7 +180,7 @@ impl Client {
         change: NodeChange,
         options: NodeChangeOptions,
     ) -> Result<Layout, Error> {
-        self.ask_for_nodes(change, options, false).await
+        self.ask_for_nodes(change, options, false).await.map(Layout::from)
     }
 
     /// Returns the layout that a change would produce, without applying it.
@@ -198,7 +200,7 @@ impl Client {
         change: NodeChange,
         options: NodeChangeOptions,
     ) -> Result<Layout, Error> {
-        self.ask_for_nodes(change, options, true).await
+        self.ask_for_nodes(change, options, true).await.map(Layout::from)
     }
 
     /// Limits the bytes that each node fetches per second while rebalancing; 0 uses the capacity
@@ -210,7 +212,7 @@ impl Client {
     /// # Errors
     /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
     pub async fn set_transfer_rate(&self, bytes_per_second: u64) -> Result<Vec<Unanswered>, Error> {
-        if !has_extended_layout(&self.cluster_state().await?) {
+        if !has_protocol(&self.cluster_state().await?, EXTENDED_LAYOUT_PROTOCOL) {
             let transfer_bytes_per_second = Some(bytes_per_second);
             let options = RepairOptions { transfer_bytes_per_second, ..RepairOptions::default() };
             return Ok(self.repair(options).await?.unanswered);
@@ -220,42 +222,66 @@ impl Client {
         Ok(Vec::new())
     }
 
+    /// Names the data centre whose replicas should lead; `None` spreads the leaders over all. That
+    /// moves no data, and takes effect once no replica is moving or recovering.
+    ///
+    /// # Errors
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace); [`Error::Invalid`] if that
+    /// centre holds no replicas, or a node is too old.
+    pub async fn set_leading_centre(&self, dc: Option<&str>) -> Result<Layout, Error> {
+        let state = self.cluster_state().await?;
+        if !has_protocol(&state, LEADING_CENTRE_PROTOCOL) {
+            return Err(needs_upgrade(state, "a leading data centre", LEADING_CENTRE_PROTOCOL));
+        }
+        let dc = dc.unwrap_or_default().to_owned();
+        let change = Some(v1::change_nodes_request::Change::LeadingCentre(dc));
+        let request = v1::ChangeNodesRequest { change, ..Default::default() };
+        self.change_layout(request).await.map(Layout::from)
+    }
+
     async fn ask_for_nodes(
         &self,
         change: NodeChange,
         NodeChangeOptions { force, keep_out }: NodeChangeOptions,
         plan: bool,
-    ) -> Result<Layout, Error> {
+    ) -> Result<v1::ShowLayoutResponse, Error> {
         if keep_out {
             // An old node would ignore the option.
             let state = self.cluster_state().await?;
-            if !has_extended_layout(&state) {
-                let message = format!(
-                    "keeping nodes out needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all \
-                     nodes first; `kvctl cluster show` lists their protocols"
-                );
-                return Err(Error::Invalid { endpoint: state.answered_by, message });
+            if !has_protocol(&state, EXTENDED_LAYOUT_PROTOCOL) {
+                return Err(needs_upgrade(state, "keeping nodes out", EXTENDED_LAYOUT_PROTOCOL));
             }
         }
         let change = Some(to_wire(change, keep_out));
         self.change_layout(v1::ChangeNodesRequest { change, plan, force, timeout_ms: 0 }).await
     }
 
-    async fn change_layout(&self, request: v1::ChangeNodesRequest) -> Result<Layout, Error> {
+    async fn change_layout(
+        &self,
+        request: v1::ChangeNodesRequest,
+    ) -> Result<v1::ShowLayoutResponse, Error> {
         let core = self.core();
         let timeout: Duration = core.config.timeout;
         let call = async |mut node: ClusterClient<Channel>, timeout_ms| {
             node.change_nodes(v1::ChangeNodesRequest { timeout_ms, ..request.clone() }).await
         };
-        change(&core.routes, timeout, ClusterClient::new, call).await.map(Layout::from)
+        change(&core.routes, timeout, ClusterClient::new, call).await
     }
 }
 
 /// Whether the cluster uses the protocol, or will for the next change because all members support
 /// it.
-fn has_extended_layout(state: &ClusterState) -> bool {
-    let speaks_it = |member: &ClusterMember| member.protocol >= Some(EXTENDED_LAYOUT_PROTOCOL);
-    state.protocol >= EXTENDED_LAYOUT_PROTOCOL || state.members.iter().all(speaks_it)
+fn has_protocol(state: &ClusterState, protocol: u32) -> bool {
+    let speaks_it = |member: &ClusterMember| member.protocol >= Some(protocol);
+    state.protocol >= protocol || state.members.iter().all(speaks_it)
+}
+
+fn needs_upgrade(state: ClusterState, feature: &str, protocol: u32) -> Error {
+    let message = format!(
+        "{feature} needs peer protocol {protocol}: upgrade all nodes first; `kvctl cluster show` \
+         lists their protocols"
+    );
+    Error::Invalid { endpoint: state.answered_by, message }
 }
 
 fn to_wire(change: NodeChange, keep_out: bool) -> v1::change_nodes_request::Change {

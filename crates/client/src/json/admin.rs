@@ -5,8 +5,8 @@ use core::time::Duration;
 use crate::{
     Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, HealthReport, HintQueue,
     Hints, InStep, Keyspace, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, LayoutNode,
-    LayoutReport, Load, Member, MemberEvent, NodeRepair, Place, Placement, Problem, Repairs,
-    ReplicaMove, Ring, Share, Status, Unanswered, Verification, VerifiedNode,
+    LayoutReport, Load, Member, MemberEvent, NodeRepair, NodeWorkload, Place, Placement, Problem,
+    Repairs, ReplicaMove, Ring, Share, Status, Unanswered, Verification, VerifiedNode,
 };
 
 shape!(Status, |it| {
@@ -122,6 +122,18 @@ shape!(LayoutReport, |it| {
     estimate_ms: it.estimate.as_ref().map(|estimate| millis(estimate.duration)),
     stuck: it.is_stuck,
     warnings: it.layout.warnings,
+    leading_centre: it.workload.leading_centre,
+    workload: it.workload.nodes,
+});
+
+shape!(NodeWorkload, |node| {
+    name: node.name,
+    leads: node.leads,
+    wanted_leads: node.wanted_leads,
+    permille: node.permille,
+    wanted_permille: node.wanted_permille,
+    partners: node.partners,
+    operations: node.operations,
 });
 
 shape!(LayoutNode, |it| {

@@ -72,6 +72,7 @@ shape!(NodeGauges, |it| {
     disk_bytes: it.disk_bytes,
     hints: it.hints,
     hint_bytes: it.hint_bytes,
+    leads: it.leads,
     repair_waiting: it.repair_waiting,
     streaming: it.streaming,
     out_of_sync: it.out_of_sync,

@@ -84,6 +84,7 @@ impl From<v1::NodeGauges> for NodeGauges {
             disk_bytes: gauges.disk_bytes,
             hints: gauges.hints,
             hint_bytes: gauges.hint_bytes,
+            leads: gauges.leads,
             repair_waiting: gauges.repair_waiting,
             streaming: gauges.streaming,
             out_of_sync: gauges.out_of_sync,

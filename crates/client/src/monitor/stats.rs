@@ -128,6 +128,8 @@ pub struct NodeGauges {
     pub hint_bytes: u64,
     /// Anti-entropy comparisons that are due, one per partition and peer.
     pub repair_waiting: u64,
+    /// The partitions of which the node is the first replica. Older nodes do not report it.
+    pub leads: Option<u32>,
     /// The partitions that the node has yet to stream from other replicas.
     pub streaming: Vec<u32>,
     /// The partitions in which the node is not known to have all data of the other replicas.

@@ -5,6 +5,7 @@
 mod change;
 mod draft;
 mod exclusion;
+mod leaders;
 mod safety;
 #[cfg(test)]
 mod tests;
@@ -14,13 +15,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvorum_quorum::ReplicaSet;
-use kvorum_ring::{PartitionId, PartitionTable, Partitions, Replication, balance};
+use kvorum_ring::{PartitionId, PartitionTable, Partitions, Replication, balance_copysets};
 
 use crate::{NodeId, RowVersion};
 
 pub use change::{LayoutChange, Move};
 use draft::Draft;
 pub use exclusion::{Exclusion, ExclusionReason, MAX_EXCLUSIONS};
+pub(crate) use leaders::SCALE_PROTOCOL;
 
 /// An index into [`Layout::members`].
 pub type MemberIndex = u16;
@@ -41,6 +43,7 @@ pub struct Layout {
     pair_bytes: u32,
     exclusions: Arc<[Exclusion]>,
     transfer_rate: Option<TransferRate>,
+    leading_centre: Option<Arc<str>>,
 }
 
 /// The limit on rebalancing traffic that an operator has set for the whole cluster.
@@ -202,7 +205,7 @@ impl Layout {
     ) -> Result<Self, LayoutError> {
         members.sort_by_key(|member| member.id);
         let candidates = draft::placement_members(&members, &BTreeSet::new());
-        let rows = balance(partitions, replication, &candidates, &[], &[])?;
+        let rows = balance_copysets(partitions, replication, &candidates, &[], &[])?;
         let drafts = rows.into_iter().map(Draft::of).collect();
         let removed = BTreeSet::new();
         let replication = replication.clone();
@@ -251,6 +254,7 @@ impl Layout {
             pair_bytes: DEFAULT_PAIR_BYTES,
             exclusions: Arc::default(),
             transfer_rate: None,
+            leading_centre: None,
         })
     }
 

@@ -10,7 +10,7 @@ use kvorum_quorum::Level;
 use kvorum_ring::{PartitionId, Placement};
 
 use crate::cluster::conditions::{Conditions, clocks_agree};
-use crate::cluster::layout::MemberIndex;
+use crate::cluster::layout::{MemberIndex, SCALE_PROTOCOL};
 use crate::{
     ActorId, Address, Catalog, ClusterId, Fitness, GcTimes, Keyspace, KeyspaceId, Layout, NodeId,
     Now, Row, RowVersion,
@@ -248,6 +248,15 @@ impl View {
             let agreeing = clocks.clone().filter(|clock_ms| clocks_agree(*clock_ms, *time_ms));
             2 * agreeing.count() > replicas.clone().count()
         })
+    }
+
+    /// Ranks equally quick replicas for a read. The order is the same in all partitions, so that
+    /// reads share their batches, and starts after this node, so that all are asked equally often.
+    pub(crate) fn partner_rank(&self, replica: &Replica) -> u64 {
+        if self.protocol < SCALE_PROTOCOL || replica.centre != self.local_centre {
+            return 0;
+        }
+        replica.id.0.wrapping_sub(self.me.0)
     }
 
     /// Whether a member's disk has recently made no progress for a second.

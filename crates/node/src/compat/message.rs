@@ -302,6 +302,7 @@ impl Message {
             Body::Broadcast { .. } | Body::BroadcastReply { .. } => {
                 unreachable!("`ShardOptions::audience` needs `Shard::step`")
             }
+            Body::StrongRelay { .. } => unreachable!("`ShardOptions::batches` needs `Shard::step`"),
             Body::Stamped { .. } => unreachable!("`ShardOptions::histories` needs `Shard::step`"),
             Body::Targets { .. } | Body::TargetsReply { .. } => {
                 unreachable!("`ShardOptions::openings` needs `Shard::step`")

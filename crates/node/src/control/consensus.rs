@@ -6,6 +6,7 @@ pub(super) mod changes;
 mod confirmation;
 pub(super) mod joining;
 pub(super) mod layout_requests;
+mod leaders;
 mod maintenance;
 pub(super) mod outcome;
 mod peer_tls;
@@ -204,7 +205,7 @@ impl Consensus {
                 let own = || {
                     let next = self.next_state(members, identity, cx)?;
                     let topo = Topology::new(members, &self.state, cx);
-                    Some(Arc::new(peer_tls::keep_closed(topo, next)))
+                    Some(Arc::new(peer_tls::keep_closed(topo, leaders::keep_even(topo, next))))
                 };
                 match earlier.or_else(own) {
                     Some(value) => {

@@ -12,6 +12,7 @@ mod labels;
 mod links;
 pub(super) mod meta;
 mod redis_placement;
+mod shards;
 mod tls;
 pub(super) mod transfer;
 pub(super) mod upgrade;

@@ -1,6 +1,7 @@
 //! The read-only methods of [`Control`]. Each delegates to the component that owns the state.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_ring::PartitionId;
@@ -11,7 +12,7 @@ use super::status::Inspector;
 use super::topology::Topology;
 use super::{
     ChangeError, ClusterStatus, Control, EventLog, Figures, Health, LayoutRequest, NodeChange,
-    Problem, Status, VerifyStatus,
+    NodeWorkload, Problem, Status, VerifyStatus,
 };
 use crate::{Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress};
 
@@ -122,6 +123,12 @@ impl Control {
         plan_layout(self.topology(), request)
     }
 
+    /// What the members of a current or planned layout lead, as far as they hold data.
+    #[must_use]
+    pub fn workloads(&self, layout: &Layout) -> BTreeMap<NodeId, NodeWorkload> {
+        self.inspector().workloads(layout)
+    }
+
     /// Why this node gets no data until an operator acts, with the commands that do so. `None` if
     /// it holds data, is about to join, or was started with `--join manual`.
     #[must_use]
@@ -180,6 +187,7 @@ impl Control {
             identity: &self.identity,
             consensus: &self.consensus,
             horizon: &self.horizon,
+            imbalance: &self.imbalance,
             verification: &self.verification,
             reports: &self.reports,
             publisher: &self.publisher,

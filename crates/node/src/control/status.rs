@@ -12,6 +12,7 @@ mod stalls;
 mod upgrade;
 pub(super) mod verify;
 pub(super) mod voters;
+pub(super) mod workload;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use super::consensus::quorum::why_undecidable_by;
 use super::context::Context;
 use super::horizon::Horizon;
 use super::identity::Identity;
+use super::imbalance::Imbalance;
 use super::membership::Member;
 use super::membership::clock::PeerClocks;
 use super::membership::verify::Verification;
@@ -127,6 +129,7 @@ pub(super) struct Inspector<'a> {
     pub(super) identity: &'a Identity,
     pub(super) consensus: &'a Consensus,
     pub(super) horizon: &'a Horizon,
+    pub(super) imbalance: &'a Imbalance,
     pub(super) verification: &'a Verification,
     pub(super) reports: &'a ShardReports,
     pub(super) publisher: &'a Publisher,
@@ -411,6 +414,8 @@ impl Inspector<'_> {
         warnings.extend(self.redis_placement_warning());
         warnings.extend(self.skew_warning(UsageUnit::Bytes));
         warnings.extend(self.skew_warning(UsageUnit::Requests));
+        warnings.extend(self.imbalance_warning());
+        warnings.extend(self.threads_warning());
         let conversion =
             self.topo.current().and_then(|state| ConversionStatus::of(self.topo, state));
         warnings.extend(conversion.map(|status| status.warning()));

@@ -1,7 +1,10 @@
-//! Sends numbered items to the first shard of every node, including this one, and gathers the
-//! results. `docs/internals/pubsub.md` has the rules.
+//! Sends numbered items to the first shard of every node that may want them, including this one,
+//! and gathers the results. `docs/internals/pubsub.md` has the rules.
 
+mod filter;
 mod format;
+mod grant;
+mod positions;
 mod receiver;
 mod stream;
 
@@ -55,11 +58,12 @@ impl Sender {
         self.admit(cx)?;
         let item = match request {
             Broadcast::Publish(messages) => Item { messages, ..Item::default() },
+            Broadcast::Subscribe(_) => unreachable!("the receiver takes subscriptions"),
             Broadcast::Ask(question) => Item { question: Some(question), ..Item::default() },
         };
         let counts = vec![0; item.messages.len()];
         self.waiting.insert(self.next, Waiter { origin, counts, answers: Vec::new() });
-        self.push(&item, (!item.messages.is_empty()).then_some(cx.now().elapsed));
+        self.push(cx, &item, (!item.messages.is_empty()).then_some(cx.now().elapsed));
         self.advance(cx);
         Ok(())
     }
@@ -88,7 +92,11 @@ impl Sender {
                 }
             }
             part.is_last = notices.len() == 0;
-            self.push(&Item { messages, question: None, part: Some(part) }, Some(cx.now().elapsed));
+            self.push(
+                cx,
+                &Item { messages, question: None, part: Some(part) },
+                Some(cx.now().elapsed),
+            );
             part.index += 1;
         }
         let origin = Origin::Parent(parent);
@@ -103,12 +111,21 @@ impl Sender {
         if response.receiver != stream.actor.0 || response.sender != cx.options().config.actor.0 {
             return;
         }
-        for result in response.results.into_iter().filter(|result| result.number >= stream.first) {
-            let Some(waiter) = self.waiting.get_mut(&result.number) else { continue };
+        for result in response.results {
+            let Some(Queued { id, positions, .. }) = stream.get(result.number) else { continue };
+            let Some(waiter) = self.waiting.get_mut(id) else { continue };
             waiter.answers.extend(result.answer);
-            for (sum, count) in waiter.counts.iter_mut().zip(result.counts) {
-                *sum = sum.saturating_add(count);
+            for (index, count) in result.counts.into_iter().enumerate() {
+                let position = positions.as_ref().map_or(Some(&index), |all| all.get(index));
+                if let Some(sum) = position.and_then(|position| waiter.counts.get_mut(*position)) {
+                    *sum = sum.saturating_add(count);
+                }
             }
+        }
+        stream.filter.is_report_due |= response.filter.is_some();
+        // An older response may be meant for an earlier stream, whose versions this one lacks.
+        if let Some(update) = response.filter.filter(|_| response.next >= stream.first) {
+            stream.filter.update(update);
         }
         stream.acknowledge(response.next);
         self.advance(cx);
@@ -123,7 +140,7 @@ impl Sender {
         // A process that was down gets a gap, since those that skipped it may have died.
         let returned = self.streams.iter().filter(|(node, _)| view.is_up(**node));
         if let Some(down_at) = returned.filter_map(|(_, stream)| stream.down_at).max() {
-            self.push(&Item::default(), Some(down_at));
+            self.push(cx, &Item::default(), Some(down_at));
             self.advance(cx);
         }
         let view = cx.view();
@@ -146,7 +163,10 @@ impl Sender {
         self.streams.values_mut().for_each(|stream| stream.advance(cx));
         self.next_timeout = self.streams.values().filter_map(|stream| stream.resend_at).min();
         let awaited = self.streams.values().filter(|stream| stream.is_awaited());
-        let delivered = awaited.map(|stream| stream.first).min().unwrap_or(self.next);
+        let delivered = awaited
+            .filter_map(|stream| Some(stream.get(stream.first)?.id))
+            .min()
+            .unwrap_or(self.next);
         for (_, Waiter { origin, counts, answers }) in
             self.waiting.extract_if(..delivered, |_, _| true)
         {
@@ -157,13 +177,33 @@ impl Sender {
         }
     }
 
-    fn push(&mut self, item: &Item, published_at: Option<Duration>) {
-        let queued = Queued {
+    /// Queues an item for each process, without the messages that its filter leaves out.
+    fn push(&mut self, cx: &Context, item: &Item, published_at: Option<Duration>) {
+        let whole = Queued {
+            id: self.next,
             item: item.encode_to_vec().into(),
+            positions: None,
             published_at,
             is_question: item.question.is_some(),
         };
-        self.streams.values_mut().for_each(|stream| stream.push(queued.clone()));
+        let mut topics = Vec::new();
+        if let Some(audience) = &cx.options().audience
+            && self.streams.values().any(|stream| stream.filter.is_in_use())
+        {
+            topics.extend(item.messages.iter().map(|message| audience.topics(message)));
+        }
+        for stream in self.streams.values_mut() {
+            let is_wanted = |at: &usize| stream.filter.admits(&topics[*at], cx.now().elapsed);
+            let positions: Vec<_> = (0..topics.len()).filter(is_wanted).collect();
+            if positions.len() == topics.len() {
+                stream.push(whole.clone());
+            } else if !positions.is_empty() || item.part.is_some() {
+                // A journal's part goes even without messages, or its absence would be a gap.
+                let messages = positions.iter().map(|at| item.messages[*at].clone()).collect();
+                let item = Item { messages, question: None, part: item.part }.encode_to_vec();
+                stream.push(Queued { item: item.into(), positions: Some(positions), ..whole });
+            }
+        }
         self.last_published_at = self.last_published_at.max(published_at);
         self.next += 1;
     }

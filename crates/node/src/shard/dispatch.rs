@@ -162,6 +162,9 @@ impl Shard {
         if self.sender.next_timeout().is_some_and(|at| at <= now) {
             self.sender.advance(&mut self.parts.cx);
         }
+        if self.receiver.next_timeout().is_some_and(|at| at <= now) {
+            self.receiver.advance(&mut self.parts.cx);
+        }
         for op in self.parts.cx.take_woken() {
             dispatch!(self, op, on_timeout());
         }
@@ -325,7 +328,7 @@ impl Shard {
         let before = self.parts.cx.set_view(Arc::clone(view));
         self.parts.store.adopt_view(&mut self.parts.cx);
         self.sender.adopt_view(&mut self.parts.cx);
-        self.receiver.adopt_view(&self.parts.cx);
+        self.receiver.adopt_view(&mut self.parts.cx);
         adopt_strong_view(&mut self.parts.leader(), &before);
         histories::adopt_view(&mut self.parts.histories(), &before);
         let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());

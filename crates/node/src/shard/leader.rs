@@ -24,6 +24,7 @@ pub(crate) mod journals;
 pub(crate) mod partitions;
 pub(crate) mod probe;
 mod read;
+pub(super) mod relay;
 mod retries;
 mod round;
 mod route;

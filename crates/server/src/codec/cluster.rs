@@ -141,6 +141,7 @@ fn layout_to_wire(layout: &Layout) -> v1::Layout {
             })
             .collect(),
         exclusions: layout.exclusions().iter().map(exclusion_to_wire).collect(),
+        leading_centre: layout.leading_centre().map(str::to_owned),
         transfer_rate: layout.transfer_rate().map(|rate| v1::TransferRate {
             bytes_per_second: rate.bytes_per_second.map_or(0, u64::from),
             version: rate.version,
@@ -208,6 +209,7 @@ fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
     let exclusions = layout.exclusions.into_iter().map(exclusion_from_wire).collect();
     let rate = layout.transfer_rate.map(|it| TransferRate::new(it.bytes_per_second, it.version));
     let decoded = decoded.with_exclusions(exclusions).with_transfer_rate(rate);
+    let decoded = decoded.with_leading_centre(layout.leading_centre.map(Into::into));
     Ok(decoded.with_pair_bytes(layout.pair_bytes)?)
 }
 

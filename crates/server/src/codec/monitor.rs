@@ -47,6 +47,7 @@ same_fields!(NodeGauges {
     streaming,
     out_of_sync,
     repairing,
+    leads,
 });
 
 pub(crate) fn stats(stats: Stats) -> v1::StatsResponse {

@@ -110,6 +110,7 @@ pub(crate) struct NodeGauges {
     pub(crate) hints: u64,
     pub(crate) hint_bytes: u64,
     pub(crate) repair_waiting: u64,
+    pub(crate) leads: Option<u32>,
     /// Partition numbers.
     pub(crate) streaming: Vec<u32>,
     pub(crate) out_of_sync: Vec<u32>,

@@ -188,6 +188,9 @@ impl ControlLoop {
             ControlEvent::Conversion(reply) => {
                 drop(reply.send((control.cluster_state(), control.conversion_status())));
             }
+            ControlEvent::Workloads { layout, reply } => {
+                drop(reply.send(control.workloads(&layout)));
+            }
             ControlEvent::Health(reply) => drop(reply.send(control.health())),
             ControlEvent::Stalls { layout, reply } => {
                 drop(reply.send(control.stalls(&layout)));

@@ -171,6 +171,7 @@ impl Running {
         let mut first_effects = Vec::new();
         let mut control =
             Control::with_gc_grace(control_config, gc_grace, clock.now(), &mut first_effects);
+        control.announce_shards(config.shards);
         if let Some(placement) = redis_settings.placement {
             control.announce_redis_placement(placement);
         }

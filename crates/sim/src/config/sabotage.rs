@@ -84,6 +84,10 @@ pub enum IoSabotage {
     SnapshotsFaked,
     /// A scan since a sequence number returns no records.
     ChangesHidden,
+    /// A relay acknowledges a proposal for its whole data centre, and then loses it.
+    RelayVouches,
+    /// Replica sets keep their first version when their order changes.
+    OrderUnversioned,
 }
 
 impl Sabotage {

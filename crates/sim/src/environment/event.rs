@@ -83,6 +83,8 @@ pub(crate) enum Event {
     AbortConversion,
     /// An operator truncates the strong keyspace.
     Truncate,
+    /// An operator names the data centre that should lead.
+    MoveLeaders,
     /// The node that was asked checks whether the truncation with this ticket is complete.
     Truncating { host: HostIndex, ticket: u64 },
     /// An operator raises the version floor of the strong keyspace.
@@ -162,7 +164,11 @@ impl Event {
             | Self::Think { .. } => None,
             Self::Operator | Self::Decided { .. } | Self::Begins(_) | Self::Ends(_) => None,
             Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit | Self::CheckCursors => None,
-            Self::Truncate | Self::RaiseFloor | Self::GrayBegins(_) | Self::Upgrade { .. } => None,
+            Self::Truncate
+            | Self::MoveLeaders
+            | Self::RaiseFloor
+            | Self::GrayBegins(_)
+            | Self::Upgrade { .. } => None,
             Self::Convert | Self::AbortConversion => None,
             Self::Released(event) => event.host(),
         }

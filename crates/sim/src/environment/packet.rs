@@ -104,6 +104,11 @@ impl Packet {
 impl Part {
     fn of(frame: &v1::Frame, partition: Option<PartitionId>, view: &View) -> Self {
         let body = frame.message.as_ref().expect("a shard's frame has a message");
+        if let Wire::StrongRelay(relay) = body {
+            let message = relay.request.clone().map(Wire::StrongKey);
+            let part = Self::of(&v1::Frame { message, ..*frame }, partition, view);
+            return Self { content: Content::Relayed, ..part };
+        }
         let record = record_in(body);
         Self {
             content: content_of(body, record.as_ref()).expect("a shard's frame is well-formed"),

@@ -13,7 +13,8 @@ use kvorum_node::{
 };
 use kvorum_wire::internal::v1;
 
-use super::broadcast::PUBLISHER;
+use super::broadcast::{PUBLISHER, SUBSCRIBER};
+use super::centres::{vouch, without_versions};
 use super::repair::scan_since;
 use super::{BATCH_PROTOCOL, Process, Trigger};
 use crate::config::sabotage::{IoSabotage, Sabotage};
@@ -44,6 +45,9 @@ impl Process {
                     if matches!(response, ClientResponse::Failed(_)) {
                         env.messages.reject(to.request);
                     }
+                }
+                ShardEffect::Reply { to, .. } if to.session == SUBSCRIBER => {
+                    env.messages.subscriptions.confirm(to.request, env.now);
                 }
                 ShardEffect::Reply { to, response, .. } => env.reply(to, response),
                 ShardEffect::Send { to, row, until, message, .. }
@@ -77,6 +81,13 @@ impl Process {
                             message,
                         });
                         continue;
+                    }
+                    if matches!(packet.first().content, Content::Relayed) {
+                        env.coverage.relayed += 1;
+                        if env.io_sabotage == Some(IoSabotage::RelayVouches) {
+                            inputs.extend(vouch(to, &packet.decode()));
+                            continue;
+                        }
                     }
                     if let Content::Write { .. } = packet.first().content {
                         for record in packet.parts.iter().filter_map(|part| part.record.as_ref()) {
@@ -287,6 +298,9 @@ impl Process {
                             without_recovering(&view, |id| id != view.me)
                         }
                         Some(Sabotage::NewcomersHidden) => without_pending_replicas(&view),
+                        _ if env.io_sabotage == Some(IoSabotage::OrderUnversioned) => {
+                            without_versions(&view)
+                        }
                         _ => view,
                     };
                     self.notify_shards(|| ShardInput::View(Arc::clone(&view)), env);

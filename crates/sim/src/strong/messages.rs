@@ -1,6 +1,8 @@
 //! The oracle for broadcasts and announcements. Each message tells its place among those of its
 //! shard or journal, so it can be checked as it arrives.
 
+pub(crate) mod subscriptions;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +10,7 @@ use bytes::{Buf, Bytes};
 
 use crate::environment::event::HostIndex;
 use crate::verdict::watch::Place;
+use subscriptions::{Article, Subscriptions};
 
 /// A message. Ids are unique within a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -21,6 +24,7 @@ pub(crate) struct Post {
 #[derive(Default)]
 pub(crate) struct Messages {
     pub(crate) violations: Vec<String>,
+    pub(crate) subscriptions: Subscriptions,
     last_id: u64,
     /// The ids of the messages that were acknowledged or received, by stream and number.
     known: BTreeMap<(u64, u64), u64>,
@@ -64,12 +68,13 @@ impl Post {
 }
 
 impl Messages {
-    pub(super) fn next_id(&mut self) -> u64 {
+    pub(crate) fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
     }
 
     pub(crate) fn start_process(&mut self, host: HostIndex, now: Duration) {
+        self.subscriptions.start_process(host);
         self.senders.retain(|place, _| place.host != host);
         self.inboxes.insert(host, Inbox { lost_until: now, ..Inbox::default() });
     }
@@ -83,6 +88,7 @@ impl Messages {
 
     pub(crate) fn reject(&mut self, id: u64) {
         self.rejected.insert(id);
+        self.subscriptions.reject(id);
     }
 
     /// Takes a message that must be committed. If it is not, a later one claims its number.
@@ -107,14 +113,24 @@ impl Messages {
         }
     }
 
+    pub(crate) fn receive_article(&mut self, host: HostIndex, article: Article) {
+        if let Some(id) = self.subscriptions.receive(host, article) {
+            self.violations.push(format!("n{host} gets {article:?} before article {id}"));
+        }
+    }
+
     pub(crate) fn signal_loss(&mut self, host: HostIndex, until: Duration) {
         let inbox = self.inboxes.entry(host).or_default();
         inbox.lost_until = inbox.lost_until.max(until);
         inbox.unbroken.clear();
+        self.subscriptions.signal_loss(host, None, until);
     }
 
     /// Checks that no running shard owes a node a broadcast or a loss signal.
     pub(crate) fn expect_settled(&mut self, host: HostIndex) {
+        if let Some(id) = self.subscriptions.owed_to(host) {
+            self.violations.push(format!("n{host} silently misses article {id}"));
+        }
         for last in self.senders.clone().into_values() {
             self.check_skipped(host, last.stream, last.number + 1);
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kvorum_history::convergence::{Divergence, divergences};
 use kvorum_history::model::versioned::{Command, Output};
-use kvorum_node::control::{ClusterChange, NodeChange};
+use kvorum_node::control::{ClusterChange, LayoutRequest, NodeChange};
 use kvorum_node::{KeyspaceChange, Limits, Placement};
 use kvorum_ring::PartitionId;
 
@@ -119,6 +119,28 @@ impl World {
         if self.is_in(StrongScenario::VersionFloors) {
             self.schedule_floor_raise();
         }
+        if self.is_in(StrongScenario::Centres) {
+            self.env.after(Duration::from_secs(1), Event::MoveLeaders);
+        }
+    }
+
+    /// Names a random leading centre, or none, and schedules the next.
+    pub(super) fn move_leaders(&mut self) {
+        if self.env.faults_ended {
+            return;
+        }
+        let hosts = self.hosts.len();
+        let random = &mut self.strong_run().random;
+        let host = random.index(hosts);
+        let centre = [None, Some("dc1"), Some("dc2")][random.index(3)];
+        let ticket = random.next();
+        let pause = random.millis(200, 3000);
+        if self.env.is_up(host) {
+            let (process, disk) = self.hosts[host].running();
+            let request = LayoutRequest::leading_centre(centre.map(Arc::from));
+            process.propose(ticket, ClusterChange::Layout(request), TIMEOUT, disk, &mut self.env);
+        }
+        self.env.after(pause, Event::MoveLeaders);
     }
 
     fn schedule_truncation(&mut self) {

@@ -3,7 +3,7 @@
 use kvorum_journal::Mutant;
 use kvorum_node::PlacementMutant;
 use kvorum_node::broadcast::BroadcastMutant;
-use kvorum_sim::{SimConfig, Simulation, StrongScenario, StrongScript};
+use kvorum_sim::{FaultRates, IoSabotage, SimConfig, Simulation, StrongScenario, StrongScript};
 
 use crate::common::clean_outcome;
 
@@ -49,6 +49,45 @@ fn a_random_search_finds_merged_histories_and_a_flush_that_waits_for_one_disk() 
             outcome.violation_kinds().any(|kind| kind == checker)
         });
         clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
+    }
+}
+
+#[test]
+fn writes_survive_relays_and_leaders_that_move_between_centres() {
+    let runs = (0..3).map(|seed| standard(seed).with_strong_scenario(StrongScenario::Centres));
+    let runs = runs.flat_map(|run| [run.clone(), run.with_journal()]);
+    let outcomes: Vec<_> = runs.map(clean_outcome).collect();
+    assert!(outcomes.iter().any(|run| run.coverage.relayed > 0 && run.report.stats.changes > 1));
+}
+
+#[test]
+fn a_random_search_finds_a_relay_that_votes_for_others_and_an_order_without_a_version() {
+    // No data is lost, so only the moves of leaders change the versions.
+    let centres = |seed| {
+        let faults = FaultRates { crash: 30, cut: 60, ..FaultRates::NONE };
+        let config = SimConfig { faults, syncs_late: false, ..SimConfig::from_seed(seed) };
+        Simulation::standard(config).with_strong_scenario(StrongScenario::Centres).with_journal()
+    };
+    for sabotage in [IoSabotage::RelayVouches, IoSabotage::OrderUnversioned] {
+        let exposing = (1..30).map(centres).find(|run| {
+            let mut run = run.clone();
+            run.io_sabotage = Some(sabotage);
+            run.run(None).violation_kinds().any(|kind| ["transactions", "rows"].contains(&kind))
+        });
+        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {sabotage:?}")));
+    }
+}
+
+#[test]
+fn a_random_search_finds_messages_that_an_outdated_filter_has_left_out() {
+    for mutant in [BroadcastMutant::SubscribeAtOnce, BroadcastMutant::StaleFilterIgnored] {
+        let centres = |seed| standard(seed).with_strong_scenario(StrongScenario::Centres);
+        let exposing = (0..60).map(centres).find(|run| {
+            let outcome = run.clone().with_broadcast_sabotage(mutant).run(None);
+            outcome.violation_kinds().any(|kind| kind == "messages")
+        });
+        let exposing = exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}"));
+        clean_outcome(exposing.with_journal());
     }
 }
 

@@ -4,7 +4,11 @@ use core::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{Client, Error, Layout, LayoutNode, Problem, RebalanceEstimate};
+use crate::admin::calls;
+use crate::{
+    Client, Error, Layout, LayoutNode, NodeChange, NodeChangeOptions, Problem, RebalanceEstimate,
+    Workload,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -19,6 +23,8 @@ pub struct LayoutReport {
     pub estimate: Option<RebalanceEstimate>,
     /// Whether rebalancing cannot finish; the layout's warnings give the reason.
     pub is_stuck: bool,
+    /// What the nodes lead and serve; empty if that is unknown.
+    pub workload: Workload,
 }
 
 /// Why [`Client::wait_for_rebalance`] gave up. Rebalancing itself is not cancelled.
@@ -40,7 +46,24 @@ impl Client {
     /// Adds a forecast to the cluster's current layout.
     pub async fn layout_report(&self, layout: Layout) -> LayoutReport {
         let is_stuck = self.is_stuck(&layout).await;
-        self.report(layout, is_stuck).await
+        let current = calls::layout(&self.core().routes, self.timeout()).await.ok();
+        let current = current.filter(|response| response.epoch >= layout.epoch);
+        let workload = current.as_ref().map(Workload::of).unwrap_or_default();
+        LayoutReport { workload, ..self.report(layout, is_stuck).await }
+    }
+
+    /// What a change would do to the data and to the nodes' work, without applying it.
+    ///
+    /// # Errors
+    /// The same as for the change itself.
+    pub async fn forecast(
+        &self,
+        change: NodeChange,
+        options: NodeChangeOptions,
+    ) -> Result<LayoutReport, Error> {
+        let planned = self.ask_for_nodes(change, options, true).await?;
+        let workload = Workload::of(&planned);
+        Ok(LayoutReport { workload, ..self.plan_report(planned.into()).await })
     }
 
     /// Adds a forecast to a layout from [`Client::plan_nodes`].
@@ -88,7 +111,7 @@ impl Client {
 
     async fn report(&self, layout: Layout, is_stuck: bool) -> LayoutReport {
         let estimate = if is_stuck { None } else { RebalanceEstimate::ask(self, &layout).await };
-        LayoutReport { layout, estimate, is_stuck }
+        LayoutReport { layout, estimate, is_stuck, workload: Workload::default() }
     }
 
     async fn is_stuck(&self, layout: &Layout) -> bool {

@@ -1,9 +1,9 @@
-//! Layout changes requested by operators and joining nodes. `kvorum_ring::balance` computes the
+//! Layout changes requested by operators and joining nodes. `kvorum_ring` computes the
 //! target placement, and `layout/draft.rs` moves the replica sets towards it.
 
 use std::sync::Arc;
 
-use kvorum_ring::{MAX_WEIGHT, PartitionId, Replication, balance};
+use kvorum_ring::{MAX_WEIGHT, PartitionId, Replication, balance_copysets};
 
 use super::draft::{Parts, placement_members};
 use super::{Layout, LayoutError, LayoutMember};
@@ -83,7 +83,7 @@ impl Layout {
             // Balancing keeps most of a readmitted node's old partitions; it must get all of them.
             parts.restore_readmitted(&mut held);
             let mut wanted =
-                balance(self.partitions(), &parts.replication, &members, &held, &planned)?;
+                balance_copysets(self.partitions(), &parts.replication, &members, &held, &planned)?;
             parts.restore_readmitted(&mut wanted);
             let rows = self.partitions().iter().zip(&wanted);
             if let Some((partition, _)) = rows.into_iter().find(|(_, row)| row.is_empty()) {
@@ -107,9 +107,9 @@ impl Layout {
     pub fn moves(&self) -> impl Iterator<Item = Move> + '_ {
         let members = self.members.iter().map(|member| (member.id, member)).collect();
         self.partitions().iter().flat_map(move |partition| {
-            let draft = self.draft(partition);
+            let mut draft = self.draft(partition);
             let has_begun = draft.busy().is_some();
-            let steps = draft.steps(&self.removed, &members).into_iter().enumerate();
+            let steps = draft.take_steps(&self.removed, &members).into_iter().enumerate();
             steps.map(move |(step, (to, from))| Move {
                 partition,
                 from,

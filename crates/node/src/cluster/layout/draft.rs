@@ -71,9 +71,9 @@ impl Draft {
         (pending, leaver.filter(|_| !grows))
     }
 
-    /// The pending and the leaving replica of each remaining step, starting with the current one.
-    pub(super) fn steps(
-        mut self,
+    /// Takes all remaining steps, and returns the pending and the leaving replica of each.
+    pub(super) fn take_steps(
+        &mut self,
         removed: &BTreeSet<NodeId>,
         members: &BTreeMap<NodeId, &LayoutMember>,
     ) -> Vec<(Option<NodeId>, Option<NodeId>)> {
@@ -85,6 +85,16 @@ impl Draft {
             Some(step)
         };
         core::iter::from_fn(next).collect()
+    }
+
+    /// The replicas after all remaining steps.
+    pub(super) fn final_holders(
+        mut self,
+        removed: &BTreeSet<NodeId>,
+        members: &BTreeMap<NodeId, &LayoutMember>,
+    ) -> Vec<NodeId> {
+        self.take_steps(removed, members);
+        self.holders
     }
 
     /// The node whose move limit the current step counts against.
@@ -287,6 +297,7 @@ impl Layout {
         let is_same = parts.members == self.members && slots(&parts) == before;
         if !is_same || parts.removed != self.removed || parts.replication != self.replication {
             let layout = parts.layout(self.epoch + 1, self.partitions(), self.pair_bytes)?;
+            let layout = layout.with_leading_centre(self.leading_centre.clone());
             return Ok(layout.with_transfer_rate(self.transfer_rate));
         }
         // The placement is unchanged, so the partition table can be reused.

@@ -318,7 +318,11 @@ pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
         },
     ] {
         let request = KeyRequest::Journal(Box::new(JournalRequest { term, access }));
-        all.push(Body::StrongKey { op, key: key.clone(), request });
+        let request = Body::StrongKey { op, key: key.clone(), request };
+        let leader = PeerShard { node: NodeId(draws.number()), shard: ShardIndex(3) };
+        let to = draws.pick(&[Vec::new(), vec![NodeId(1), NodeId(u64::MAX)]]);
+        all.push(Body::StrongRelay { leader, to, request: Box::new(request.clone()) });
+        all.push(request);
     }
     all.push(Body::Broadcast { packed: key.as_bytes().clone() });
     all.push(Body::BroadcastReply { op, packed: key.as_bytes().clone() });

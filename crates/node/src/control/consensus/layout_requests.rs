@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use kvorum_ring::Replication;
 
+use super::changes::protocol_for;
+use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
 use crate::control::{ChangeError, ChangeErrorKind};
@@ -77,6 +79,7 @@ pub struct LayoutRequest {
 enum Action {
     Nodes(NodeChange),
     TransferRate(u64),
+    LeadingCentre(Option<Arc<str>>),
 }
 
 impl From<NodeChange> for LayoutRequest {
@@ -91,6 +94,12 @@ impl LayoutRequest {
     #[must_use]
     pub fn transfer_rate(bytes_per_second: u64) -> Self {
         Self { action: Action::TransferRate(bytes_per_second), force: false, keep_out: false }
+    }
+
+    /// Names the data centre whose replicas should lead; `None` spreads the leaders over all.
+    #[must_use]
+    pub fn leading_centre(dc: Option<Arc<str>>) -> Self {
+        Self { action: Action::LeadingCentre(dc), force: false, keep_out: false }
     }
 
     /// Applies the change even if it reduces the number or the spread of replicas.
@@ -111,6 +120,7 @@ impl fmt::Display for LayoutRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.action {
             Action::TransferRate(bytes) => write!(f, "transfer rate {bytes}"),
+            Action::LeadingCentre(dc) => write!(f, "leaders {}", dc.as_deref().unwrap_or("any")),
             Action::Nodes(NodeChange::Add { name, .. }) => write!(f, "add {name}"),
             Action::Nodes(NodeChange::Leave { names, .. }) => {
                 write!(f, "leave {}", names.join(" "))
@@ -146,7 +156,6 @@ pub(in crate::control) fn plan_layout(
     topo: Topology<'_>,
     request: &LayoutRequest,
 ) -> Result<Arc<Layout>, ChangeError> {
-    let no_layout = || ChangeError::refused("the cluster is not bootstrapped yet".to_owned());
     let current =
         topo.current().filter(|current| current.layout.is_some()).ok_or_else(no_layout)?;
     let id = ChangeId { node: topo.me, ticket: 0 };
@@ -169,6 +178,7 @@ pub(in crate::control) fn with_request(
         ))
     };
     let change = match &request.action {
+        Action::LeadingCentre(dc) => return with_leading_centre(topo, current, id, dc.clone()),
         Action::TransferRate(_) if !is_extended => {
             return Err(needs_upgrade("a transfer rate for the whole cluster"));
         }
@@ -200,6 +210,30 @@ pub(in crate::control) fn with_request(
         };
         Ok(excluded.iter().fold(next, |next, node| next.excluding(before, *node, reason)))
     })?)
+}
+
+fn with_leading_centre(
+    topo: Topology<'_>,
+    current: &Cluster,
+    id: ChangeId,
+    dc: Option<Arc<str>>,
+) -> Result<Cluster, ChangeError> {
+    let layout = current.layout.as_ref().ok_or_else(no_layout)?;
+    let protocol = protocol_for(topo, current, "a leading data centre", SCALE_PROTOCOL)?;
+    let mut centres = Vec::from_iter(layout.centres());
+    centres.retain(|centre| layout.replication().factor(centre) > 0);
+    if let Some(dc) = dc.as_deref().filter(|dc| !centres.contains(dc)) {
+        return Err(ChangeError::refused(format!(
+            "no data centre called {dc} holds replicas: name one of {}, or `any`",
+            centres.join(", ")
+        )));
+    }
+    let next = current.with_layout(id, |layout, _| Ok(layout.clone().with_leading_centre(dc)))?;
+    Ok(Cluster { protocol, ..next })
+}
+
+fn no_layout() -> ChangeError {
+    ChangeError::refused("the cluster is not bootstrapped yet".to_owned())
 }
 
 /// Resolves node names to ids, and checks the change against the current membership.

@@ -1,11 +1,12 @@
 //! Automatic changes: computing the first layout, replacing lost voters, upgrading to the newest
-//! protocol that all members support, and requiring TLS once all offer it. Any node may propose
-//! them. Proposals are staggered by node id to avoid conflicts.
+//! protocol that all members support, requiring TLS once all offer it, and evening out the leaders.
+//! Any node may propose them. Proposals are staggered by node id to avoid conflicts.
 
 use core::time::Duration;
 
 use kvorum_gossip::State;
 
+use super::leaders::{self, LeaderCheck};
 use super::peer_tls;
 use crate::control::context::Context;
 use crate::control::membership::candidate;
@@ -25,6 +26,7 @@ pub(in crate::control) struct Maintenance {
 
     /// Why the planned first layout could not be computed. Nodes that start later try again.
     layout_error: Option<String>,
+    leaders: LeaderCheck,
 }
 
 impl Maintenance {
@@ -58,7 +60,7 @@ impl Maintenance {
         now >= since + stagger * u32::try_from(turn).unwrap_or(u32::MAX)
     }
 
-    fn is_needed(&self, topo: Topology<'_>, current: &Cluster) -> bool {
+    fn is_needed(&mut self, topo: Topology<'_>, current: &Cluster) -> bool {
         match &current.layout {
             None => {
                 self.layout_error.is_none()
@@ -70,6 +72,7 @@ impl Maintenance {
                     || conversion::next_state(topo, current).is_some()
                     || departed(topo, current).is_some()
                     || current.with_present_voters(&electable(topo, current)).is_some()
+                    || self.leaders.is_due(topo, current)
             }
         }
     }
@@ -110,6 +113,7 @@ impl Maintenance {
         forgotten
             .or_else(|| conversion::next_state(topo, current))
             .or_else(|| current.with_present_voters(&electable(topo, current)))
+            .or_else(|| leaders::next_state(topo, current))
     }
 }
 

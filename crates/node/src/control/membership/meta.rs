@@ -48,6 +48,7 @@ pub(in crate::control) fn affects_view(key: &str) -> bool {
         && key != super::verify::KEY
         && key != super::conversion::KEY
         && key != super::redis_placement::KEY
+        && key != super::shards::KEY
 }
 
 /// Whether the store size has changed enough to be announced.

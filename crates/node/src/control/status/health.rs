@@ -10,6 +10,7 @@ use kvorum_gossip::State;
 use kvorum_ring::Replication;
 
 use super::Inspector;
+use super::workload::Hotspot;
 use crate::control::consensus::joining::why_centre_is_unknown;
 use crate::control::membership::disk::Stall;
 use crate::control::{MemberState, MemberStatus};
@@ -23,6 +24,8 @@ pub struct Health {
     pub problems: Vec<Problem>,
     /// What needs an operator's attention, although the cluster works.
     pub warnings: Vec<String>,
+    /// The load that more nodes cannot divide.
+    pub hotspots: Vec<Hotspot>,
     /// The number of members that are up.
     pub nodes_up: usize,
     /// The number of partitions; 0 before there is a layout.
@@ -150,7 +153,8 @@ impl Inspector<'_> {
         problems.extend(self.blocked_journals());
         Health {
             problems,
-            warnings: self.abandoned_copies(),
+            warnings: self.abandoned_copies().into_iter().chain(self.imbalance_warning()).collect(),
+            hotspots: self.hotspots(),
             nodes_up: self
                 .topo
                 .members

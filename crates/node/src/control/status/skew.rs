@@ -11,7 +11,7 @@ use crate::control::{PartitionUsage, UsageUnit};
 const FACTOR: f64 = 16.0;
 const MIB: f64 = 1024.0 * 1024.0;
 /// Smaller amounts are uneven by chance, and harmless.
-const MIN_BYTES: f64 = 2.0 * MIB;
+pub(super) const MIN_BYTES: f64 = 2.0 * MIB;
 const MIN_REQUESTS: f64 = 100.0;
 
 impl Inspector<'_> {

@@ -1,5 +1,7 @@
 //! Tests of automatic joins and of layout changes requested by operators.
 
+mod workload;
+
 use std::collections::BTreeSet;
 
 use super::super::*;

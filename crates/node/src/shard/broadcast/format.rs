@@ -22,6 +22,33 @@ pub(super) struct Frame {
     /// The age of the newest message that was dropped without an acknowledgement.
     #[prost(uint64, optional, tag = "5")]
     pub(super) dropped_ago_us: Option<u64>,
+    #[prost(message, optional, tag = "6")]
+    pub(super) filter: Option<FilterState>,
+}
+
+/// What a sender does with the receiver's filter.
+#[derive(Clone, Copy, Message)]
+pub(super) struct FilterState {
+    /// The version of the last update that it has taken.
+    #[prost(uint64, tag = "1")]
+    pub(super) version: u64,
+    #[prost(bool, tag = "2")]
+    pub(super) is_in_use: bool,
+    /// The age of the newest message that it has left out.
+    #[prost(uint64, optional, tag = "3")]
+    pub(super) skipped_ago_us: Option<u64>,
+}
+
+/// All changes to a filter that its sender has not confirmed.
+#[derive(Message)]
+pub(super) struct FilterUpdate {
+    #[prost(uint64, tag = "1")]
+    pub(super) version: u64,
+    /// Whether the topics replace the earlier ones.
+    #[prost(bool, tag = "2")]
+    pub(super) is_whole: bool,
+    #[prost(uint32, repeated, tag = "3")]
+    pub(super) topics: Vec<u32>,
 }
 
 #[derive(Message)]
@@ -49,7 +76,7 @@ pub(super) struct Part {
     pub(super) is_last: bool,
 }
 
-/// The response to a frame, which names the same processes.
+/// The response to a frame, which names the same processes. It is repeated to update a filter.
 #[derive(Message)]
 pub(super) struct Acknowledgement {
     #[prost(fixed64, tag = "1")]
@@ -61,6 +88,8 @@ pub(super) struct Acknowledgement {
     pub(super) next: u64,
     #[prost(message, repeated, tag = "4")]
     pub(super) results: Vec<ItemResult>,
+    #[prost(message, optional, tag = "5")]
+    pub(super) filter: Option<FilterUpdate>,
 }
 
 #[derive(Message)]

@@ -7,24 +7,29 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use prost::Message;
 
+use super::filter::Filter;
 use super::format::{FRAME_BYTES, Frame};
 use crate::broadcast::BroadcastMutant;
 use crate::shard::context::Context;
 use crate::{ActorId, Body, NodeId, RowVersion};
 
-const RESEND_AFTER: Duration = Duration::from_millis(200);
+pub(super) const RESEND_AFTER: Duration = Duration::from_millis(200);
 /// A large frame gets more time, at this rate.
 const BYTES_PER_MS: usize = 32 << 10;
 /// After this many consecutive timeouts, publishers stop waiting for the peer. Unlike a time, their
 /// number does not grow while this node is paused.
-const LATE_AFTER: u32 = 5;
+pub(super) const LATE_AFTER: u32 = 5;
 /// Beyond either of these, a late peer's items are dropped.
 const DROP_AFTER: u32 = 50;
 const MAX_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct Queued {
+    /// Its number among all items of the shard. A stream numbers only those that it carries.
+    pub(super) id: u64,
     pub(super) item: Bytes,
+    /// The positions of its messages among those published; `None` if it has them all.
+    pub(super) positions: Option<Vec<usize>>,
     /// `None` if no subscriber would miss it.
     pub(super) published_at: Option<Duration>,
     pub(super) is_question: bool,
@@ -52,6 +57,7 @@ pub(super) struct Stream {
     /// Set while a frame is in flight.
     pub(super) resend_at: Option<Duration>,
     timeouts: u32,
+    pub(super) filter: Filter,
 }
 
 impl Stream {
@@ -67,6 +73,7 @@ impl Stream {
             dropped,
             resend_at: None,
             timeouts: 0,
+            filter: Filter::default(),
         }
     }
 
@@ -77,6 +84,11 @@ impl Stream {
 
     pub(super) fn is_full(&self) -> bool {
         self.bytes > MAX_BYTES
+    }
+
+    /// The item with this number, until it is acknowledged or dropped.
+    pub(super) fn get(&self, number: u64) -> Option<&Queued> {
+        self.queue.get(number.checked_sub(self.first)?.try_into().ok()?)
     }
 
     pub(super) fn push(&mut self, queued: Queued) {
@@ -97,11 +109,17 @@ impl Stream {
         if !self.is_up {
             self.resend_at = None;
             self.timeouts = 0;
+            // The peer may forget this process, and then no longer update the filter.
+            self.filter.discard();
         } else if self.resend_at.is_none()
             && (is_overdue || !self.queue.is_empty() || self.dropped.is_some())
         {
             // Copies would fill the connection to a paused peer.
-            self.send(cx, if is_overdue && !self.is_awaited() { 0 } else { FRAME_BYTES });
+            let room = if is_overdue && !self.is_awaited() { 0 } else { FRAME_BYTES };
+            self.resend_at = Some(self.send(cx, room));
+        } else if self.filter.is_report_due {
+            // No item waits for this frame. If it is lost, the peer asks again.
+            self.send(cx, 0);
         }
     }
 
@@ -125,7 +143,8 @@ impl Stream {
         removed.filter_map(|queued| queued.published_at).max()
     }
 
-    fn send(&mut self, cx: &mut Context, mut room: usize) {
+    /// Returns when the response is overdue.
+    fn send(&mut self, cx: &mut Context, mut room: usize) -> Duration {
         let now = cx.now().elapsed;
         let fitting = self.queue.iter().take_while(|queued| {
             // An answer may be large.
@@ -138,10 +157,11 @@ impl Stream {
             first: self.first,
             items: fitting.map(|queued| queued.item.clone()).collect(),
             dropped_ago_us: self.dropped.map(|at| now.saturating_sub(at).as_micros() as u64),
+            filter: self.filter.report(now),
         };
         let packed = Bytes::from(frame.encode_to_vec());
         let transfer = Duration::from_millis((packed.len() / BYTES_PER_MS) as u64);
-        self.resend_at = Some(now + RESEND_AFTER + cx.view().round_trip(self.node) + transfer);
         cx.ask(self.node, RowVersion::default(), Duration::MAX, Body::Broadcast { packed });
+        now + RESEND_AFTER + cx.view().round_trip(self.node) + transfer
     }
 }

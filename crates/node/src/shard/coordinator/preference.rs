@@ -57,7 +57,7 @@ pub(crate) struct Preference {
 
 impl Preference {
     /// `spread` picks the first replica for a non-replica node, to balance its requests. `slowness`
-    /// ranks the other nodes: lower is better, and ties keep the replica set's order.
+    /// ranks the other nodes: lower is better, and a replica breaks ties by [`View::partner_rank`].
     pub(crate) fn new(
         view: Arc<View>,
         partition: PartitionId,
@@ -70,15 +70,24 @@ impl Preference {
         let first = mine.unwrap_or(spread % len.max(1));
         let mut order = [0; ORDERED];
         if len <= ORDERED {
-            let mut ranked = [(false, false, false, false, 0, 0, 0); ORDERED];
+            let mut ranked = [(false, false, false, false, 0, 0, 0, 0); ORDERED];
             for (index, replica) in view.replicas(partition).enumerate() {
                 let turn = (index + len - first) % len;
                 let (is_other, is_far) =
                     (!is_mine(&replica), replica.centre != view.local_centre());
                 let slow = if is_other { slowness(replica.id) } else { 0 };
                 let is_stalled = view.is_disk_stalled(replica.id);
-                ranked[index] =
-                    (is_other, replica.joins, is_stalled, is_far, slow, turn, index as u8);
+                let rank = if mine.is_some() { view.partner_rank(&replica) } else { 0 };
+                ranked[index] = (
+                    is_other,
+                    replica.joins,
+                    is_stalled,
+                    is_far,
+                    slow,
+                    rank,
+                    turn as u8,
+                    index as u8,
+                );
             }
             ranked[..len].sort_unstable();
             for (slot, (.., index)) in order.iter_mut().zip(&ranked[..len]) {

@@ -24,6 +24,7 @@ use crate::shard::context::errors::shorten_timeout;
 use crate::shard::context::{Context, NoResponse, Origin, Requester};
 use crate::shard::leader::election::on_leadership;
 use crate::shard::leader::probe::suspect;
+use crate::shard::leader::relay;
 use crate::shard::operation::InFlight;
 use crate::shard::repair::compare::answer_comparison;
 use crate::shard::replica::acceptor::{Needs, can_serve, on_key_request};
@@ -56,6 +57,10 @@ impl Shard {
         until: Duration,
         message: Body,
     ) {
+        if let Body::StrongRelay { leader, to, request } = message {
+            relay::pass_on(&mut self.parts.cx, leader, row, &to, &request);
+            return self.peer(leader, row, until, *request);
+        }
         if message.is_load() {
             self.parts.cx.count_request();
         }
@@ -177,7 +182,9 @@ impl Shard {
                 env.store.on_checkpoint_message(env.cx, from.node, partition, message);
             }
             Body::Broadcast { packed } => self.receiver.receive(env.cx, from, packed),
-            Body::Batch { .. } => unreachable!("a batch is unpacked before its checks"),
+            Body::Batch { .. } | Body::StrongRelay { .. } => {
+                unreachable!("a request is unpacked before its checks")
+            }
             response!(_) => self.receive_response(from.node, message),
         }
     }

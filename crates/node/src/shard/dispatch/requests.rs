@@ -1,6 +1,7 @@
 //! Starts client requests, and rejects those of clients and peers that this node cannot serve.
 
 use super::operations::{Parts, Pending};
+use crate::broadcast::Broadcast;
 use crate::shard::context::Origin;
 use crate::shard::coordinator::{runs_anywhere, scan, start_request};
 use crate::shard::leader::{admit_mode, start_strong};
@@ -26,6 +27,10 @@ impl Shard {
 
     fn start(&mut self, origin: Origin, request: ClientRequest) -> Result<(), RequestError> {
         if let ClientOperation::Broadcast(broadcast) = request.operation {
+            if let Broadcast::Subscribe(topics) = broadcast {
+                self.receiver.subscribe(&mut self.parts.cx, origin, &topics);
+                return Ok(());
+            }
             return self.sender.start(&mut self.parts.cx, origin, broadcast);
         }
         self.admit(&request)?;

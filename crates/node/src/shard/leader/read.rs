@@ -138,7 +138,8 @@ impl Poll {
                 let is_far = voter.centre != env.cx.view().local_centre();
                 let turn = place.wrapping_sub(self.group.me.unwrap_or(0));
                 let is_impaired = !responds(env, voter) || is_stalled(env.cx, voter.id);
-                (is_impaired, voter.joins, is_far, env.cx.peers().slowness(voter.id), turn)
+                let rank = self.group.me.map(|_| env.cx.view().partner_rank(voter));
+                (is_impaired, voter.joins, is_far, env.cx.peers().slowness(voter.id), rank, turn)
             });
             let Some((place, replica)) = best else { return };
             asked = asked.with(place);

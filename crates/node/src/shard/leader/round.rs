@@ -20,7 +20,7 @@ use super::conditions::allowance;
 use super::partitions::call_register;
 use super::probe::{PROBE_AFTER, probe};
 use super::read::counted;
-use super::{ChildResult, Env, Leader, journals};
+use super::{ChildResult, Env, Leader, journals, relay};
 use crate::compat::peer::strong_reply;
 use crate::message::strong::{KeyRequest, Reply, Vote};
 use crate::shard::context::{Context, NoResponse, Origin};
@@ -311,22 +311,24 @@ impl Round {
         let dissenting = Places::EMPTY;
         let resend_after = RESEND_AFTER;
         self.poll = Some(Poll { stage, agreed, dissenting, started_at: now, resend_after });
-        self.send(env.cx);
+        self.send(env);
         self.trace(env.cx, TraceEvent::Sent, env.cx.me().node);
         env.cx.wake_at(now.saturating_add(PROBE_AFTER), self.op);
         self.decide(env);
     }
 
     /// The other replicas that are up, and have not responded.
-    fn awaited<'a>(&'a self, view: &'a View) -> impl Iterator<Item = NodeId> + 'a {
+    fn awaited<'a>(&'a self, view: &'a View) -> impl Iterator<Item = (Place, NodeId)> + 'a {
         let answered = self.poll.as_ref().map(|poll| poll.agreed | poll.dissenting);
         let replicas = (0..).zip(view.replicas(self.key.partition()));
         let is_awaited =
             move |at| at != self.term.place && answered.is_some_and(|places| !places.contains(at));
-        replicas.filter(move |(at, peer)| peer.up && is_awaited(*at)).map(|(_, peer)| peer.id)
+        replicas
+            .filter(move |(at, peer)| peer.up && is_awaited(*at))
+            .map(|(at, peer)| (at, peer.id))
     }
 
-    fn send(&self, cx: &mut Context) {
+    fn send(&self, env: &mut Env<'_>) {
         let Some(poll) = &self.poll else { return };
         let request = match &poll.stage {
             Stage::Preparing(_) => KeyRequest::Prepare(self.term),
@@ -334,10 +336,15 @@ impl Round {
             Stage::Accepting(record) => KeyRequest::Accept(record.clone()),
         };
         let message = Body::StrongKey { op: self.op, key: self.key.clone(), request };
-        let row = cx.view().row_version(self.key.partition());
-        let view = Arc::clone(cx.view());
-        for node in self.awaited(&view) {
-            cx.ask_batched((node, row), self.key.partition(), Duration::MAX, message.clone());
+        let partition = self.key.partition();
+        let mut relayed = Places::EMPTY;
+        if poll.resend_after == RESEND_AFTER {
+            relayed = relay::send(env, partition, &message);
+        }
+        let view = Arc::clone(env.cx.view());
+        let row = view.row_version(partition);
+        for (_, node) in self.awaited(&view).filter(|(place, _)| !relayed.contains(*place)) {
+            env.cx.ask_batched((node, row), partition, Duration::MAX, message.clone());
         }
     }
 
@@ -499,7 +506,7 @@ impl InFlight<Leader> for Round {
         if !self.is_leading(env) {
             return self.end(env, None);
         }
-        for node in self.awaited(env.cx.view()).collect::<Vec<_>>() {
+        for (_, node) in self.awaited(env.cx.view()).collect::<Vec<_>>() {
             probe(env, node, self.key.partition());
         }
         let is_queue_empty = queue_of(env, &self.key).is_none_or(|queue| queue.jobs.is_empty());
@@ -518,7 +525,7 @@ impl InFlight<Leader> for Round {
         }
         if now >= due.saturating_add(poll.resend_after) {
             poll.resend_after *= 2;
-            self.send(env.cx);
+            self.send(env);
         }
         env.cx.wake_at(now.saturating_add(PROBE_AFTER), self.op);
     }

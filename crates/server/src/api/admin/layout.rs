@@ -1,11 +1,13 @@
 //! Shows, plans and changes the layout.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::Layout;
-use kvorum_node::control::{ClusterChange, LayoutRequest, MemberStatus, Proposal, Status};
+use kvorum_node::control::{
+    ClusterChange, LayoutRequest, MemberStatus, NodeWorkload, Proposal, Status,
+};
+use kvorum_node::{Layout, NodeId};
 use kvorum_ring::Replication;
 
 use super::{Action, Admin, AdminError, NodeHandle, Right, layout_of};
@@ -16,6 +18,7 @@ use crate::runtime::control_loop::ControlEvent;
 pub(crate) struct LayoutReport {
     pub(crate) layout: Arc<Layout>,
     pub(crate) members: Vec<MemberStatus>,
+    pub(crate) workloads: BTreeMap<NodeId, NodeWorkload>,
     /// Estimated number of bytes that rebalancing will copy.
     pub(crate) bytes_to_move: u64,
     pub(crate) warnings: Vec<String>,
@@ -66,7 +69,9 @@ impl NodeHandle {
         let stalls = |reply| ControlEvent::Stalls { layout: Arc::clone(&layout), reply };
         let stalls = self.ask(stalls).await?.into_iter().map(|stall| stall.message);
         let copies = layout.moves().filter(|it| it.to.is_some()).count() as u64;
+        let workloads = |reply| ControlEvent::Workloads { layout: Arc::clone(&layout), reply };
         Ok(LayoutReport {
+            workloads: self.ask(workloads).await?,
             bytes_to_move: copies * partition_bytes(&status),
             members: status.members,
             warnings: stalls.chain(warnings(&layout)).collect(),
@@ -93,6 +98,13 @@ fn warnings(layout: &Layout) -> Vec<String> {
              other nodes",
             member.name
         ));
+    }
+    if let Some(dc) = layout.leading_centre()
+        && (!layout.members().iter().any(|member| *member.dc == *dc && member.weight > 0)
+            || layout.replication().factor(dc) == 0)
+    {
+        warnings
+            .push(format!("{dc} should lead, but gets no replicas; see `kvctl layout leaders`"));
     }
     warnings.extend(shortfalls(layout));
     warnings.extend(layout.rack_warnings());

@@ -4,6 +4,7 @@
 pub(super) mod format;
 mod queue;
 mod subscription;
+pub(super) mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_node::broadcast::Audience;
+use kvorum_node::broadcast::{Audience, Topic};
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Budget, Message, glob};
 use prost::Message as _;
@@ -42,6 +43,7 @@ struct State {
     subscribers: Slab<Subscriber>,
     /// The subscribers of each name, by [`Kind`].
     names: [BTreeMap<Bytes, BTreeSet<usize>>; 3],
+    interest: topics::Interest,
     name_bytes: usize,
     pattern_cost: usize,
     /// No subscriber's rights are older than these.
@@ -187,12 +189,33 @@ impl Audience for Channels {
         answer.unwrap_or_default().encode_to_vec().into()
     }
 
+    fn interest(&self) -> Option<Vec<Topic>> {
+        Some(lock(&self.state).interest.topics())
+    }
+
+    fn topics(&self, message: &Bytes) -> Vec<Topic> {
+        let Some(message) = Published::decode(message) else { return Vec::new() };
+        topics::of_message(message.kind, message.channel)
+    }
+
     fn lost(&self, ago: Duration) {
         let state = &mut *lock(&self.state);
         state.losses += 1;
-        for (_, Subscriber { since, queue, .. }) in &state.subscribers {
-            let has_missed = since.is_some_and(|since| since.elapsed() >= ago);
-            state.dropped_after_loss += u64::from(has_missed && queue.close());
+        for (_, subscriber) in &state.subscribers {
+            state.dropped_after_loss += u64::from(subscriber.close_if_older_than(ago));
+        }
+    }
+
+    fn lost_topics(&self, lost: &[Topic], ago: Duration) {
+        let state = &mut *lock(&self.state);
+        for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
+            let is_lost =
+                |name: &[u8]| lost.binary_search(&topics::of_subscription(kind, name)).is_ok();
+            let names = state.names[kind as usize].iter().filter(|(name, _)| is_lost(name));
+            for id in names.flat_map(|(_, all)| all) {
+                let is_closed = state.subscribers[*id].close_if_older_than(ago);
+                state.dropped_after_loss += u64::from(is_closed);
+            }
         }
     }
 }
@@ -250,6 +273,11 @@ impl State {
 }
 
 impl Subscriber {
+    /// Returns whether this call has disconnected it.
+    fn close_if_older_than(&self, age: Duration) -> bool {
+        self.since.is_some_and(|since| since.elapsed() >= age) && self.queue.close()
+    }
+
     fn refresh(&mut self) {
         self.readable = self.access.as_mut().map_or(0, |access| {
             access.refresh();

@@ -18,6 +18,7 @@ use kvorum_redis::resp::{Protocol, Request};
 use kvorum_redis::{Command, Error, Reply, Route};
 
 use super::channels::Subscriptions;
+use super::channels::topics::Claim;
 use super::counting::{count_unstarted, operation, operation_of};
 use super::memory::Account;
 use super::server::{Client, Server, info};
@@ -92,6 +93,8 @@ pub(super) struct Dispatcher {
     /// Keys were watched under an earlier login, and so can no longer be checked.
     has_lost_watch: bool,
     subscriptions: Option<Box<Subscriptions>>,
+    /// The topics of a subscription that waits for other nodes.
+    claim: Option<Arc<Claim>>,
     has_quit: bool,
     /// That of the last data command's database.
     placement: Option<Placement>,
@@ -121,6 +124,7 @@ impl Dispatcher {
             executing: None,
             has_lost_watch: false,
             subscriptions: None,
+            claim: None,
             has_quit: false,
             placement: None,
             is_blocking: false,

@@ -40,7 +40,7 @@ pub(crate) use crate::api::database::DATABASES;
 use crate::api::database::Database;
 use crate::api::{Incompatibility, Principal, RedisCounters, Refusal};
 use crate::config::RedisSettings;
-pub(crate) use command::pubsub::await_known;
+pub(crate) use command::pubsub::await_in_force;
 use cursor::Cursors;
 use db::Db;
 pub(crate) use evaluator::evaluate;

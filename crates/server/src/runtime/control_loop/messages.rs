@@ -1,5 +1,6 @@
 //! Requests to the control thread, and the snapshot that it publishes.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -7,7 +8,8 @@ use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, ConversionStatus, Figures, Health, LayoutRequest,
-    MemberEvent, PartitionUsage, Problem, ProblemKind, Proposal, Status, UsageUnit, VerifyStatus,
+    MemberEvent, NodeWorkload, PartitionUsage, Problem, ProblemKind, Proposal, Status, UsageUnit,
+    VerifyStatus,
 };
 use kvorum_node::strong::history::{HistoryChoice, JournalCopy};
 use kvorum_node::{
@@ -24,9 +26,16 @@ use crate::storage::scrub::Progress;
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
     /// The current addresses of a seed's host name.
-    SeedResolved { seed: Address, addresses: Vec<Address> },
+    SeedResolved {
+        seed: Address,
+        addresses: Vec<Address>,
+    },
     /// This node's largest or busiest partitions.
     Usage(UsageUnit, PartitionUsage),
+    Workloads {
+        layout: Arc<Layout>,
+        reply: oneshot::Sender<BTreeMap<NodeId, NodeWorkload>>,
+    },
     /// The name and text of one of this node's labels.
     Label(&'static str, &'static str),
     /// Checks a change without proposing it.
@@ -42,12 +51,21 @@ pub(crate) enum ControlEvent {
     /// Reports the cluster's problems.
     Health(oneshot::Sender<Health>),
     /// Reports the problems that block rebalancing in a current or planned layout.
-    Stalls { layout: Arc<Layout>, reply: oneshot::Sender<Vec<Problem>> },
+    Stalls {
+        layout: Arc<Layout>,
+        reply: oneshot::Sender<Vec<Problem>>,
+    },
     /// Returns the membership events after this number, or how many of them are no longer retained.
-    Events { after: u64, reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>> },
+    Events {
+        after: u64,
+        reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>>,
+    },
     /// Reports the state of anti-entropy repair, optionally starting a full run or changing the
     /// rates.
-    Repair { change: RepairChange, reply: oneshot::Sender<RepairStatus> },
+    Repair {
+        change: RepairChange,
+        reply: oneshot::Sender<RepairStatus>,
+    },
     /// Reports the hints stored for other nodes.
     Hints(oneshot::Sender<Vec<HintQueue>>),
     /// Starts a scrub. Replies with `None` if one is already running.
@@ -55,15 +73,29 @@ pub(crate) enum ControlEvent {
     /// Reports the agreed cluster state.
     ClusterStatus(oneshot::Sender<ClusterStatus>),
     /// Recovers from the loss of a majority of voters.
-    Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
+    Recover {
+        is_forced: bool,
+        secret: Secret,
+        reply: oneshot::Sender<Result<(), String>>,
+    },
     /// Holds or finishes an upgrade.
-    HoldUpgrade { is_held: bool, reply: oneshot::Sender<Result<PendingHold, ChangeError>> },
+    HoldUpgrade {
+        is_held: bool,
+        reply: oneshot::Sender<Result<PendingHold, ChangeError>>,
+    },
     /// Changes the agreed cluster state.
-    Propose { proposal: Box<Proposal>, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
+    Propose {
+        proposal: Box<Proposal>,
+        timeout: Duration,
+        reply: oneshot::Sender<ChangeOutcome>,
+    },
     /// The addresses of the active anonymous or unencrypted clients of a node with a certificate.
     InsecureClients(Vec<IpAddr>),
     /// Computes the layout that a change would produce, without applying it.
-    PlanNodes { change: LayoutRequest, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
+    PlanNodes {
+        change: LayoutRequest,
+        reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>>,
+    },
 }
 
 /// Changes to anti-entropy repair on this node. A rate of 0 uses the capacity that client requests

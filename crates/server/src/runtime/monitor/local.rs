@@ -209,6 +209,7 @@ impl Local {
             hints: figures.hints,
             hint_bytes: figures.hint_bytes,
             repair_waiting: figures.repair.waiting,
+            leads: view.layout.as_ref().map(|layout| layout.leads(view.me) as u32),
             streaming: streaming(&view).collect(),
             out_of_sync,
             repairing,

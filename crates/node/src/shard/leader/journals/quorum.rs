@@ -18,7 +18,7 @@ use crate::shard::leader::conditions::allowance;
 use crate::shard::leader::partitions::call_register;
 use crate::shard::leader::probe::{PROBE_AFTER, probe};
 use crate::shard::leader::read::counted;
-use crate::shard::leader::{Env, Leader};
+use crate::shard::leader::{Env, Leader, relay};
 use crate::shard::operation::InFlight;
 use crate::shard::store::histories::stamps::{self, Takes};
 use crate::shard::store::log::AfterDurable;
@@ -135,34 +135,42 @@ impl Quorum {
         Some(WriteStamp::Whole(Box::new(own.expect("an open journal is not foreign").clone())))
     }
 
-    fn send(&mut self, env: &mut Env<'_>, to_self: bool) {
+    fn request(&self, env: &mut Env<'_>) -> Body {
         let Handle { name: (partition, _), term, .. } = self.handle;
         let of_journal = |access| KeyRequest::Journal(Box::new(JournalRequest { term, access }));
+        let request = match &self.io {
+            Io::Get(keys) => of_journal(Access::Get(keys.clone())),
+            Io::Scan(range) => of_journal(Access::Scan(range.clone())),
+            Io::Write { .. } | Io::Link { .. } => of_journal(Access::Accept {
+                rows: self.proposed.clone(),
+                stamp: self.stamp(env),
+                uses_reserve: !has_space(env.cx, env.store, partition)
+                    && !omits(env.cx, Mutant::NoReserve),
+            }),
+            Io::Confirm => KeyRequest::Confirm(term),
+            other => unreachable!("unknown journal I/O {other:?}"),
+        };
+        Body::StrongKey { op: self.op, key: self.key(&[0]), request }
+    }
+
+    fn send(&mut self, env: &mut Env<'_>, to_self: bool) {
+        let Handle { name: (partition, _), term, .. } = self.handle;
         let view = Arc::clone(env.cx.view());
+        let mut skipped = self.agreed;
+        if self.resend_at == Duration::MAX
+            && !self.proposed.is_empty()
+            && view.replicas(partition).any(|replica| replica.centre != view.local_centre())
+        {
+            let proposal = self.request(env);
+            skipped = skipped | relay::send(env, partition, &proposal);
+        }
         for (place, replica) in (0..).zip(view.replicas(partition)) {
             let is_asked = if place == term.place { to_self } else { replica.up && !self.is_local };
-            if !is_asked || self.agreed.contains(place) {
-                continue;
+            if is_asked && !skipped.contains(place) {
+                let to = (replica.id, view.row_version(partition));
+                let message = self.request(env);
+                env.cx.ask_batched(to, partition, Duration::MAX, message);
             }
-            let request = match &self.io {
-                Io::Get(keys) => of_journal(Access::Get(keys.clone())),
-                Io::Scan(range) => of_journal(Access::Scan(range.clone())),
-                Io::Write { .. } | Io::Link { .. } => of_journal(Access::Accept {
-                    rows: self.proposed.clone(),
-                    stamp: self.stamp(env),
-                    uses_reserve: !has_space(env.cx, env.store, partition)
-                        && !omits(env.cx, Mutant::NoReserve),
-                }),
-                Io::Confirm => KeyRequest::Confirm(term),
-                other => unreachable!("unknown journal I/O {other:?}"),
-            };
-            let message = Body::StrongKey { op: self.op, key: self.key(&[0]), request };
-            env.cx.ask_batched(
-                (replica.id, view.row_version(partition)),
-                partition,
-                Duration::MAX,
-                message,
-            );
         }
         let now = env.cx.now().elapsed;
         let bytes: usize = self.proposed.iter().map(|(_, record)| record.as_bytes().len()).sum();

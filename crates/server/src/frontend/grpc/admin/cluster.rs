@@ -1,7 +1,7 @@
 //! The `Cluster` service: the agreed state, cluster health, and recovery after losing a majority of
 //! voters.
 
-use kvorum_node::control::{ClusterMember, ClusterStatus, Health, Problem};
+use kvorum_node::control::{ClusterMember, ClusterStatus, Health, Hotspot, Problem, UsageUnit};
 use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
 
@@ -83,7 +83,16 @@ fn health_to_wire(admin: &Admin, health: Health) -> v1::ShowHealthResponse {
         node: problem.node.unwrap_or_default(),
         message: problem.message,
     };
+    let hotspot = |hotspot: Hotspot| v1::Hotspot {
+        node: hotspot.node,
+        is_data: hotspot.unit == UsageUnit::Bytes,
+        keyspace: hotspot.keyspace,
+        partition: hotspot.partition.0.into(),
+        permille: hotspot.permille,
+        message: hotspot.message,
+    };
     v1::ShowHealthResponse {
+        hotspots: health.hotspots.into_iter().map(hotspot).collect(),
         problems: health.problems.into_iter().map(problem).collect(),
         nodes_up: count(health.nodes_up),
         partitions: health.partitions,

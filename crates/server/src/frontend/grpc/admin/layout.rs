@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use kvorum_gossip::State;
 use kvorum_node::NodeId;
-use kvorum_node::control::{LayoutRequest, MemberStatus, NodeChange};
+use kvorum_node::control::{LayoutRequest, MemberState, MemberStatus, NodeChange};
 use kvorum_wire::internal::v1;
 
 use crate::api::admin::{Admin, AdminError, LayoutReport};
 use crate::config::is_name;
 
 pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResponse {
-    let LayoutReport { layout, members, bytes_to_move, warnings } = report;
+    let LayoutReport { layout, members, workloads, bytes_to_move, warnings } = report;
     let members: BTreeMap<NodeId, &MemberStatus> =
         members.iter().map(|member| (member.id, member)).collect();
     let name = |id: Option<NodeId>| {
@@ -20,6 +20,21 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         placed.map(|member| member.name.to_string()).unwrap_or_default()
     };
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+    let workload = |id: NodeId| {
+        let workload = workloads.get(&id).copied().unwrap_or_default();
+        let live = members.get(&id).filter(|member| match member.state {
+            MemberState::Detected(state) => state.is_live(),
+            _ => true,
+        });
+        v1::NodeWorkload {
+            leads: workload.leads,
+            wanted_leads: workload.wanted_leads,
+            permille: (1000.0 * workload.share).round() as u32,
+            wanted_permille: (1000.0 * workload.wanted_share).round() as u32,
+            partners: workload.partners,
+            operations: live.map_or(0, |member| member.load.operations),
+        }
+    };
     let nodes = layout.members().iter().map(|member| v1::LayoutNode {
         name: member.name.to_string(),
         id: member.id.to_string(),
@@ -33,6 +48,7 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         },
         partitions: count(layout.share(member.id)),
         wanted: count(layout.wanted_share(member.id)),
+        workload: Some(workload(member.id)),
     });
     let mut nodes: Vec<v1::LayoutNode> = nodes.collect();
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
@@ -50,6 +66,7 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         moves: moves.collect(),
         bytes: bytes_to_move,
         warnings,
+        leading_centre: layout.leading_centre().unwrap_or_default().to_owned(),
         answered_by: admin.node_name(),
     }
 }
@@ -71,6 +88,10 @@ pub(super) fn request_from_wire(
     let request = LayoutRequest::from(
         match change.ok_or_else(|| AdminError::invalid("there is nothing to change"))? {
             Change::TransferRate(rate) => return Ok(LayoutRequest::transfer_rate(rate)),
+            Change::LeadingCentre(dc) => {
+                let dc = if dc.is_empty() { None } else { Some(location_name(dc)?) };
+                return Ok(LayoutRequest::leading_centre(dc));
+            }
             Change::Add(v1::AddNode { name, weight }) => {
                 NodeChange::Add { name: name.into(), weight }
             }

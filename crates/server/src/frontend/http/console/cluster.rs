@@ -184,6 +184,7 @@ fn member(
         "peer": member.peer.to_string(),
         "console": http.map(|http| console_url(scheme, http, &member.client)),
         "partitions": member.partitions,
+        "leads": stats.and_then(|stats| stats.gauges.as_ref()?.leads),
         "bytes": has_reported.then_some(member.bytes),
         "heartbeat_age_ms": member.heartbeat_age.and_then(|it| u64::try_from(it.as_millis()).ok()),
         "recovering": member.in_doubt.then_some(recovery),

@@ -11,7 +11,7 @@ use kvorum_redis::resp::{Protocol, encode};
 use kvorum_redis::{Error, Reason, Reply};
 
 use super::format::{Kind, check_name};
-use super::{Block, Channels, Queue, State, Subscriber, lock};
+use super::{Block, Channels, Queue, State, Subscriber, lock, topics};
 use crate::api::ServerAccess;
 use crate::net::remote::Remote;
 
@@ -97,6 +97,7 @@ impl Subscriptions {
                 let all = state.names[kind as usize].entry(name.clone()).or_default();
                 if all.is_empty() {
                     state.pattern_cost += cost(kind, &name);
+                    state.interest.add(topics::of_subscription(kind, &name));
                 }
                 all.insert(self.id);
             }
@@ -141,6 +142,7 @@ impl Subscriptions {
         if names.get_mut(name).is_some_and(|all| all.remove(&self.id) && all.is_empty()) {
             names.remove(name);
             state.pattern_cost -= cost(kind, name);
+            state.interest.remove(topics::of_subscription(kind, name));
         }
         if self.is_empty() {
             state.subscribers[self.id].since = None;

@@ -10,12 +10,9 @@ use crate::api::database::Database;
 use crate::api::{Right, ServerAccess};
 use crate::config::RedisPort;
 use crate::frontend::redis::channels::format::Kind;
+use crate::frontend::redis::channels::topics::{Claim, NEW_PRIMARY};
 use crate::frontend::redis::channels::{Queue, Subscriptions};
-use crate::frontend::redis::store::{Args, await_known, refusal_error};
-
-/// StackExchange.Redis does not connect without this subscription, so it needs neither a right nor
-/// other nodes.
-const NEW_PRIMARY: &[u8] = b"__Booksleeve_MasterChanged";
+use crate::frontend::redis::store::{Args, await_in_force, refusal_error};
 
 pub(super) fn is_subscription(command: &Command) -> bool {
     command.name().ends_with("subscribe")
@@ -75,27 +72,31 @@ impl Dispatcher {
         } else {
             &self.server.store.runtime.channels
         });
+        let kind = match name {
+            "psubscribe" | "punsubscribe" => Kind::Pattern,
+            "ssubscribe" | "sunsubscribe" => Kind::Shard,
+            _ => Kind::Channel,
+        };
+        // The claims of an earlier attempt and of this one last until the subscription begins.
+        let mut claims = Vec::from_iter(self.claim.take());
         if adds && !is_sentinel && args[1..] != [NEW_PRIMARY] {
             if access.readable_databases() == 0 {
                 Database::new(self.database)
                     .authorize(&mut self.principal().clone(), Right::Read)
                     .map_err(|refusal| refusal_error(&refusal))?;
             }
-            if let Some(losses) = channels.unknown_since() {
+            let claim = Arc::new(Claim::new(&channels, kind, &args[1..]));
+            if channels.unknown_since().is_some() || !claim.missing.is_empty() {
+                self.claim = Some(Arc::clone(&claim));
                 return Ok(Step::Local(Local::Later(Box::pin(async move {
-                    if let Err(error) = await_known().await {
-                        return Local::Reply(error.into());
+                    match await_in_force(&channels, &claim).await {
+                        Ok(()) => Local::Command(command, args),
+                        Err(error) => Local::Reply(error.into()),
                     }
-                    channels.set_known(losses);
-                    Local::Command(command, args)
                 }))));
             }
+            claims.push(claim);
         }
-        let kind = match name {
-            "psubscribe" | "punsubscribe" => Kind::Pattern,
-            "ssubscribe" | "sunsubscribe" => Kind::Shard,
-            _ => Kind::Channel,
-        };
         let subscriptions = self
             .subscriptions
             .get_or_insert_with(|| Box::new(Subscriptions::new(channels, self.remote.clone())));

@@ -1,4 +1,4 @@
-//! `PUBLISH` and `PUBSUB`, which go to all live nodes.
+//! `PUBLISH` and `PUBSUB`, and what a subscription needs from other nodes.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,9 @@ use prost::Message as _;
 
 use crate::api::Right;
 use crate::api::data::{self, ApiRequest, RequestKind};
+use crate::frontend::redis::channels::Channels;
 use crate::frontend::redis::channels::format::{Answer, Kind, MAX_LIST_BYTES, Question, encode};
+use crate::frontend::redis::channels::topics::Claim;
 use crate::frontend::redis::memory::Cost;
 use crate::frontend::redis::store::db::Db;
 use crate::frontend::redis::store::fault::{Fault, Retry};
@@ -22,12 +24,22 @@ const REQUEST_BYTES: usize = 128 << 10;
 /// A message is copied into its request, the streams' item, a frame and a connection's buffer.
 const COPIES: usize = 4;
 
-/// Waits until the live nodes send their messages to this one.
-pub(crate) async fn await_known() -> Result<(), Error> {
+/// Waits until the live nodes send a new subscription's messages to this one.
+pub(crate) async fn await_in_force(channels: &Channels, claim: &Claim) -> Result<(), Error> {
+    if let Some(losses) = channels.unknown_since() {
+        broadcast_internally(Broadcast::Publish(Vec::new())).await?;
+        channels.set_known(losses);
+    }
+    broadcast_internally(Broadcast::Subscribe(claim.missing.clone())).await?;
+    claim.set_in_force();
+    Ok(())
+}
+
+async fn broadcast_internally(broadcast: Broadcast) -> Result<(), Error> {
     let mut retry = Retry::new(false);
-    let nothing = || ClientOperation::Broadcast(Broadcast::Publish(Vec::new()));
+    let operation = || ClientOperation::Broadcast(broadcast.clone());
     while let ClientResponse::Failed(failure) =
-        data::call_internal(DEFAULT_KEYSPACE, retry.timeout(), nothing()).await
+        data::call_internal(DEFAULT_KEYSPACE, retry.timeout(), operation()).await
     {
         retry.after(failure.into()).await?;
     }
