@@ -1,6 +1,8 @@
 //! Cluster membership and metadata: bootstrap, identity, joining, placement and keyspaces.
 
 mod bootstrap;
+#[cfg(feature = "slow")]
+mod capacity;
 mod cluster_key;
 #[cfg(feature = "slow")]
 mod control_plane;

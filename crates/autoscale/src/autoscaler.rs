@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvorum_client::{Problem, Status};
+use kvorum_client::{HotKey, Hotspot, Problem, Status};
 
 use crate::departures::Departures;
 use crate::policy::{History, dead_nodes, is_serving};
@@ -40,6 +40,19 @@ impl Autoscaler {
         status: &Status,
     ) -> Result<Vec<String>, UnusableStatus> {
         self.departures.observe(now, status).map_err(UnusableStatus)
+    }
+
+    /// Takes the hotspots of a health check. Call it before each [`Autoscaler::decide`], or nodes
+    /// are added for load that they cannot divide. `hot_keys` only add to the reason.
+    pub fn observe_hotspots(&mut self, hotspots: &[Hotspot], hot_keys: &[HotKey]) {
+        self.history.hotspots = hotspots.to_vec();
+        for spot in self.history.hotspots.iter_mut().filter(|spot| !spot.is_data) {
+            let is_there =
+                |hot: &&HotKey| hot.keyspace == spot.keyspace && hot.partition == spot.partition;
+            if let Some(key) = hot_keys.iter().filter(is_there).find_map(|hot| hot.key.as_ref()) {
+                spot.message += &format!("; its busiest key is \"{}\"", key.escape_ascii());
+            }
+        }
     }
 
     /// Decides the next step. `problems` come from a health check and only add to the reason; they

@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
-use kvorum_client::Member;
+use kvorum_client::{Hotspot, Member};
 
 /// How long a newly started node may take to appear before another one is started.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
+/// With this share of its requests in one partition, a node's queue would stay.
+const DOMINANT_PERMILLE: u32 = 800;
 
 /// The limits within which a cluster is scaled.
 #[derive(Debug, Clone)]
@@ -61,6 +63,15 @@ pub(crate) struct History {
     started: usize,
     /// While a started node has not appeared: the number of nodes running before it.
     awaited_after: Option<usize>,
+    pub(crate) hotspots: Vec<Hotspot>,
+}
+
+/// A limit that a node has reached.
+#[derive(Debug)]
+struct Excess<'a> {
+    why: String,
+    /// The partition that would keep it there, however many nodes are added.
+    hotspot: Option<&'a Hotspot>,
 }
 
 impl History {
@@ -79,9 +90,12 @@ impl History {
         self.awaited_after.take_if(|before| running > *before);
         let is_awaited = self.awaited_after.is_some()
             && self.changed.is_some_and(|at| now < at + STARTUP_TIMEOUT);
-        let why_busy = nodes.iter().find_map(|node| policy.why_busy(node));
+        let excesses = nodes.iter().flat_map(|node| policy.excesses(node, &self.hotspots));
+        let excess = excesses.min_by_key(|excess| excess.hotspot.is_some());
+        let hotspot = excess.as_ref().and_then(|excess| excess.hotspot);
+        let why_busy = excess.map(|excess| excess.why);
         let why_needed = nodes.iter().find_map(|node| policy.why_needed(node, nodes.len()));
-        set(&mut self.busy_since, why_busy.is_some(), now);
+        set(&mut self.busy_since, why_busy.is_some() && hotspot.is_none(), now);
         set(&mut self.idle_since, nodes.len() > 1 && why_needed.is_none(), now);
         let is_short = nodes.len() < policy.min;
         let short = format!("{} nodes are up, fewer than --min", nodes.len());
@@ -130,6 +144,9 @@ impl History {
                 cooldown_left.as_secs()
             )),
             _ if is_short => Decision::Wait(format!("{short}, but for less than --for")),
+            Some(why) if let Some(Hotspot { message, .. }) = hotspot => {
+                Decision::Wait(format!("{why}, but another node would not help: {message}"))
+            }
             Some(why) if !lasts(self.busy_since) => {
                 Decision::Wait(format!("{why}, but for less than --for"))
             }
@@ -205,6 +222,12 @@ pub(crate) fn dead_nodes(members: &[Member]) -> Option<String> {
     dead.map(describe).reduce(|all, next| format!("{all}; {next}"))
 }
 
+/// Only the store's share of the disk usage moves. If it is unknown, assume that is all of it.
+fn store_permille(node: &Member) -> u64 {
+    let disk = u64::from(node.load.disk_permille);
+    node.bytes.saturating_mul(1000).checked_div(node.load.disk_bytes).unwrap_or(disk).min(disk)
+}
+
 fn set(since: &mut Option<Duration>, is_so: bool, now: Duration) {
     *since = is_so.then(|| since.unwrap_or(now));
 }
@@ -225,17 +248,33 @@ impl Policy {
         }
     }
 
-    fn why_busy(&self, node: &Member) -> Option<String> {
-        let (name, load) = (&node.name, node.load);
+    fn excesses<'a>(&self, node: &Member, hotspots: &'a [Hotspot]) -> Vec<Excess<'a>> {
+        let Member { name, load, .. } = node;
+        let own = hotspots.iter().filter(|hotspot| hotspot.node == *name);
+        let of_requests = own.clone().find(|hotspot| !hotspot.is_data);
+        let of_data = own.clone().find(|hotspot| hotspot.is_data);
+        let part = |hotspot: &Hotspot, whole: u64| whole * u64::from(hotspot.permille) / 1000;
+        let mut excesses = Vec::new();
         let queue = Duration::from_micros(load.queue_us);
         if queue >= self.queue {
-            return Some(format!("requests queue for {queue:.1?} on {name}"));
+            let why = format!("requests queue for {queue:.1?} on {name}");
+            let hotspot = of_requests.filter(|spot| spot.permille >= DOMINANT_PERMILLE);
+            excesses.push(Excess { why, hotspot });
         }
-        if load.disk_permille >= 10 * self.disk_percent {
-            return Some(format!("the disk of {name} is {}% full", load.disk_permille / 10));
+        let disk = u64::from(load.disk_permille);
+        let limit = u64::from(10 * self.disk_percent);
+        if disk >= limit {
+            let why = format!("the disk of {name} is {}% full", disk / 10);
+            let store = store_permille(node);
+            let hotspot = of_data.filter(|spot| disk - store + part(spot, store) >= limit);
+            excesses.push(Excess { why, hotspot });
         }
-        let operations = self.operations.filter(|limit| load.operations >= *limit);
-        operations.map(|_| format!("{name} serves {} operations per second", load.operations))
+        if let Some(limit) = self.operations.filter(|limit| load.operations >= *limit) {
+            let why = format!("{name} serves {} operations per second", load.operations);
+            let hotspot = of_requests.filter(|spot| part(spot, load.operations) >= limit);
+            excesses.push(Excess { why, hotspot });
+        }
+        excesses
     }
 
     /// Returns why the cluster cannot shrink, or `None` if this node would stay well below all
@@ -244,10 +283,8 @@ impl Policy {
         let load = node.load;
         // The remaining nodes share the removed node's load, and must keep 20% headroom.
         let fits = |now: u64, limit: u64| now * nodes as u64 * 5 <= limit * (nodes as u64 - 1) * 4;
-        // Only the store's share of the disk usage moves. If unknown, assume that is all of it.
         let disk = u64::from(load.disk_permille);
-        let store = node.bytes.saturating_mul(1000).checked_div(load.disk_bytes).unwrap_or(disk);
-        let store = store.min(disk);
+        let store = store_permille(node);
         let capacity = u64::from(10 * self.disk_percent).saturating_sub(disk - store);
         let bound = match () {
             () if nodes == 1 => return Some("there is only one node".to_owned()),
@@ -288,163 +325,4 @@ pub(crate) fn member(name: &str, state: &str, weight: u32) -> Member {
 }
 
 #[cfg(test)]
-mod tests {
-    use kvorum_client::Load;
-
-    use super::*;
-
-    const POLICY: Policy = Policy {
-        min: 2,
-        max: 4,
-        queue: Duration::from_millis(5),
-        disk_percent: 80,
-        operations: Some(1000),
-        sustained_for: Duration::from_secs(60),
-        cooldown: Duration::from_secs(300),
-    };
-
-    fn nodes(count: usize, operations: u64) -> Vec<Member> {
-        let load = Load { operations, queue_us: 100, disk_permille: 100, ..Load::default() };
-        (1..=count)
-            .map(|number| Member { load, ..member(&format!("n{number}"), "up", 1) })
-            .collect()
-    }
-
-    fn at(history: &mut History, seconds: u64, members: &[Member]) -> Decision {
-        history.decide(&POLICY, Duration::from_secs(seconds), members, false)
-    }
-
-    fn waits(decision: &Decision, why: &str) {
-        assert!(matches!(decision, Decision::Wait(reason) if reason.contains(why)), "{decision:?}");
-    }
-
-    #[test]
-    fn sustained_load_adds_a_node_and_starts_the_cooldown() {
-        let mut history = History::default();
-        waits(
-            &at(&mut history, 0, &nodes(3, 1500)),
-            "n1 serves 1500 operations per second, but for less than --for",
-        );
-        waits(&at(&mut history, 30, &nodes(3, 10)), "idle, but for less than --for");
-        waits(&at(&mut history, 60, &nodes(3, 1500)), "but for less than --for");
-        assert!(matches!(at(&mut history, 120, &nodes(3, 1500)), Decision::Add(_)));
-        waits(&at(&mut history, 200, &nodes(4, 1500)), "220 s left");
-        waits(&at(&mut history, 600, &nodes(4, 1500)), "at --max");
-    }
-
-    #[test]
-    fn no_second_node_is_started_while_the_first_may_still_appear() {
-        let (mut history, policy) =
-            (History::default(), Policy { cooldown: Duration::ZERO, ..POLICY });
-        let mut at = |at| history.decide(&policy, Duration::from_secs(at), &nodes(2, 1500), false);
-        at(0);
-        assert!(matches!(at(60), Decision::Add(_)));
-        waits(&at(70), "has not appeared");
-        waits(&at(350), "has not appeared");
-        assert!(matches!(at(360), Decision::Add(_)));
-    }
-
-    #[test]
-    fn a_node_without_data_is_never_decommissioned_and_counts_towards_the_maximum() {
-        let after_a_minute = |operations| {
-            let mut members = nodes(4, operations);
-            members[3].partitions = 0;
-            let mut history = History::default();
-            at(&mut history, 0, &members);
-            at(&mut history, 60, &members)
-        };
-        assert!(matches!(after_a_minute(1), Decision::Decommission { name, .. } if name == "n3"));
-        waits(&after_a_minute(1500), "at --max");
-    }
-
-    #[test]
-    fn only_the_stores_share_of_disk_usage_moves() {
-        let judged = |bytes, disk_bytes| {
-            let mut nodes = nodes(3, 500);
-            nodes[0].bytes = bytes;
-            (nodes[0].load.disk_permille, nodes[0].load.disk_bytes) = (700, disk_bytes);
-            at(&mut History::default(), 0, &nodes)
-        };
-        waits(&judged(10, 1000), "nodes are idle");
-        waits(&judged(300, 1000), "n1 would approach --disk");
-        waits(&judged(10, 0), "n1 would approach --disk");
-    }
-
-    #[test]
-    fn scaling_in_requires_headroom_and_all_nodes_up() {
-        let mut history = History::default();
-        waits(
-            &at(&mut history, 0, &nodes(3, 600)),
-            "nor idle: with one node fewer, n1 would approach --operations",
-        );
-        waits(&at(&mut history, 0, &nodes(3, 500)), "but for less than --for");
-        let mut unavailable = nodes(3, 500);
-        unavailable[2].state = "down".into();
-        unavailable.extend(nodes(1, 500));
-        waits(&at(&mut history, 90, &unavailable), "n3 is down");
-        let removed = at(&mut history, 100, &nodes(3, 500));
-        assert!(
-            matches!(removed, Decision::Decommission { ref name, .. } if name == "n3"),
-            "{removed:?}"
-        );
-        waits(&at(&mut history, 900, &nodes(2, 1)), "at --min");
-    }
-
-    #[test]
-    fn the_minimum_is_restored_and_rebalancing_defers_scaling() {
-        let mut history = History::default();
-        waits(&at(&mut history, 0, &nodes(1, 1)), "fewer than --min, but for less than --for");
-        waits(&at(&mut history, 30, &nodes(2, 1)), "at --min");
-        waits(&at(&mut history, 70, &nodes(1, 1)), "but for less than --for");
-        assert!(matches!(at(&mut history, 130, &nodes(1, 1)), Decision::Add(_)));
-        waits(&at(&mut history, 200, &nodes(1, 1)), "230 s left");
-        let mut history = History::default();
-        let moving = history.decide(&POLICY, Duration::from_secs(100), &nodes(3, 5000), true);
-        waits(&moving, "rebalancing is in progress");
-    }
-
-    #[test]
-    fn a_partitioned_node_starts_none_and_only_missing_nodes_are_started() {
-        let mut cut_off = nodes(4, 1);
-        cut_off[1..].iter_mut().for_each(|node| node.state = "unreachable".into());
-        let mut history = History::default();
-        for minute in 0..60 {
-            waits(&at(&mut history, 60 * minute, &cut_off), "may be partitioned");
-        }
-        // Nodes are started, but cannot join.
-        let mut history = History::default();
-        let added = (0..60)
-            .filter(|it| matches!(at(&mut history, 60 * it, &nodes(1, 1)), Decision::Add(_)));
-        assert_eq!(added.count(), 1);
-        // The command failed.
-        history.on_add_failed();
-        assert!(matches!(at(&mut history, 9999, &nodes(1, 1)), Decision::Add(_)));
-    }
-
-    #[test]
-    fn scaling_in_requires_an_operations_limit() {
-        let (mut history, policy) = (History::default(), Policy { operations: None, ..POLICY });
-        for minute in 0..60 {
-            let busy = nodes(4, 50_000);
-            let decision = history.decide(&policy, Duration::from_secs(60 * minute), &busy, false);
-            waits(&decision, "needs --operations");
-        }
-    }
-
-    #[test]
-    fn the_cooldown_starts_after_rebalancing() {
-        let mut history = History::default();
-        at(&mut history, 0, &nodes(2, 1500));
-        assert!(matches!(at(&mut history, 60, &nodes(2, 1500)), Decision::Add(_)));
-        for second in (100..2000).step_by(50) {
-            let now = Duration::from_secs(second);
-            waits(
-                &history.decide(&POLICY, now, &nodes(3, 1500), true),
-                "rebalancing is in progress",
-            );
-        }
-        waits(&at(&mut history, 2000, &nodes(3, 1500)), "250 s left");
-        waits(&at(&mut history, 2240, &nodes(3, 1500)), "10 s left");
-        assert!(matches!(at(&mut history, 2260, &nodes(3, 1500)), Decision::Add(_)));
-    }
-}
+mod tests;

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use kvorum_autoscale::{Autoscaler, Decision, Policy, is_rebalancing};
+use kvorum_autoscale::{Autoscaler, Decision, Policy};
 use kvorum_cli::{Exit, Failure, duration};
 use kvorum_client::{NodeChange, Problem, Status};
 use tokio::process::Command;
@@ -123,7 +123,7 @@ impl Scaler<'_> {
     }
 
     async fn scale(&mut self, status: &Status) -> Result<(), Failure> {
-        let problems = if is_rebalancing(status) { self.problems().await } else { Vec::new() };
+        let problems = self.check_health().await;
         match self.autoscaler.decide(self.started.elapsed(), status, &problems) {
             Decision::Wait(why) => return self.log.event(Action::Wait, None, &why),
             Decision::Add(why) => {
@@ -150,10 +150,15 @@ impl Scaler<'_> {
         Ok(())
     }
 
-    /// Returns the cluster's health problems, or an empty list if the node reports none.
-    async fn problems(&self) -> Vec<Problem> {
-        let health = self.target.client.admin().health().await;
-        health.map(|health| health.details).unwrap_or_default()
+    /// Passes on the cluster's hotspots, and returns its problems, as far as the node reports them.
+    async fn check_health(&mut self) -> Vec<Problem> {
+        let Ok(health) = self.target.client.admin().health().await else { return Vec::new() };
+        let mut hot_keys = Vec::new();
+        if health.hotspots.iter().any(|hotspot| !hotspot.is_data) {
+            hot_keys = self.target.client.hot_keys().await.map(|hot| hot.keys).unwrap_or_default();
+        }
+        self.autoscaler.observe_hotspots(&health.hotspots, &hot_keys);
+        health.details
     }
 
     async fn decommission(&mut self, status: &Status, name: &str) -> Result<(), Failure> {

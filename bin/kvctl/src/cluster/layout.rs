@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
+use clap::builder::NonEmptyStringValueParser;
 use kvorum_cli::{Exit, Failure, ProgressLine};
 use kvorum_client::{
     Error, Layout, LayoutReport, NodeChange, NodeChangeOptions, RebalanceError, RebalanceEstimate,
+    Workload,
 };
 
 use crate::KVCTL;
@@ -33,7 +35,7 @@ pub(crate) enum LayoutCommand {
         #[arg(long)]
         watch: bool,
     },
-    /// Show which replicas a change would move, without applying it
+    /// Show what a change would do to data and load, without applying it
     #[command(after_help = "Examples:
   kvctl layout plan add n4
   kvctl layout plan remove --lost n3
@@ -55,6 +57,17 @@ A node started with --transfer-rate uses that until the next `layout rate`.")]
         /// Bytes per second that each node may receive, or `auto`
         #[arg(value_name = "SIZE", value_parser = parse_rate)]
         rate: u64,
+    },
+    /// Choose the data centre whose replicas lead
+    #[command(after_help = "Examples:
+  kvctl layout leaders dc1                     where the writers are
+  kvctl layout leaders any                     spread over all data centres
+
+No data moves. If that data centre fails, the others lead until it returns.")]
+    Leaders {
+        /// A data centre, or `any`
+        #[arg(value_name = "CENTRE|any", value_parser = NonEmptyStringValueParser::new())]
+        centre: String,
     },
     /// Change the replication factor
     #[command(after_help = "Examples:
@@ -109,6 +122,11 @@ pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), F
             show(target, layout).await
         }
         LayoutCommand::Plan { change } => plan(target, change).await,
+        LayoutCommand::Leaders { centre } => {
+            let centre = Some(centre.as_str()).filter(|centre| *centre != "any");
+            let changed = target.client.set_leading_centre(centre).await;
+            show(target, changed.map_err(|error| Failure::of("choose the leaders", &error))?).await
+        }
         LayoutCommand::Rate { rate } => set_rate(target, rate).await,
         LayoutCommand::Replicate { replication, force, wait } => {
             let options = NodeChangeOptions::new().force(force);
@@ -125,17 +143,17 @@ async fn plan(target: &Target, planned: PlannedChange) -> Result<(), Failure> {
             (REPLICATE.to_owned(), options, NodeChange::Replicate(replication))
         }
     };
-    let verdict = target.client.plan_nodes_with(change.clone(), options).await;
+    let verdict = target.client.forecast(change.clone(), options).await;
     // An operator who considers --force needs to see what it would do.
-    let layout = match &verdict {
-        Ok(layout) => Some(layout.clone()),
+    let report = match &verdict {
+        Ok(report) => Some(report.clone()),
         Err(Error::Invalid { .. }) if !target.wants_json() => {
-            target.client.plan_nodes_with(change.clone(), options.force(true)).await.ok()
+            target.client.forecast(change.clone(), options.force(true)).await.ok()
         }
         Err(_) => None,
     };
-    if let Some(layout) = layout {
-        print_report(target, target.client.plan_report(layout).await)?;
+    if let Some(report) = report {
+        print_report(target, report)?;
     }
     verdict.map_err(|error| Failure::of(&action, &error))?;
     check(target, &change, options, &action).await
@@ -243,7 +261,7 @@ fn print_report(target: &Target, mut report: LayoutReport) -> Result<(), Failure
     if target.wants_json() {
         return print_json(&report);
     }
-    print(text(&report.layout, report.estimate.as_ref()))
+    print(text(&report.layout, &report.workload, report.estimate.as_ref()))
 }
 
 fn estimate_text(estimate: &RebalanceEstimate) -> String {
@@ -253,7 +271,7 @@ fn estimate_text(estimate: &RebalanceEstimate) -> String {
     format!("rebalancing takes about {time}{limit}, longer under load")
 }
 
-fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
+fn text(layout: &Layout, workload: &Workload, estimate: Option<&RebalanceEstimate>) -> String {
     let mut table = Table::new([
         ("NAME", Align::Left),
         ("STATE", Align::Left),
@@ -262,8 +280,12 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
         ("WEIGHT", Align::Right),
         ("REPLICAS", Align::Right),
         ("TARGET", Align::Right),
+        ("LEADS", Align::Right),
+        ("PARTNERS", Align::Right),
+        ("OPS/S", Align::Right),
     ]);
     for node in &layout.nodes {
+        let work = workload.nodes.iter().find(|work| work.id == node.id);
         table.row([
             Cell::from(&node.name),
             Cell::from(&node.state),
@@ -272,10 +294,16 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
             node.weight.into(),
             node.partitions.into(),
             node.wanted.into(),
+            work.map_or("-".into(), |work| work.leads.into()),
+            work.map_or("-".into(), |work| work.partners.into()),
+            work.map_or("-".into(), |work| work.operations.into()),
         ]);
     }
     let Layout { partitions, replication, moves, bytes, .. } = layout;
-    let head = format!("{partitions} partitions, replication {replication}\n");
+    let leaders = workload.leading_centre.as_ref().map(|dc| format!(", leaders in {dc}"));
+    let leaders = leaders.unwrap_or_default();
+    let head = format!("{partitions} partitions, replication {replication}{leaders}\n");
+    let busiest = busiest_node(layout, workload).unwrap_or_default();
     let moving = match moves.len() {
         // Scripts wait for the words "nothing moves".
         0 => "nothing moves: no rebalancing in progress\n".to_owned(),
@@ -285,7 +313,24 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
     };
     let time = estimate.map(|it| wrapped(&estimate_text(it), WIDTH)).unwrap_or_default();
     let warnings = layout.warnings.iter().map(|it| wrapped(&format!("warning: {it}"), WIDTH));
-    format!("{head}{}{moving}{time}{}", table.render(false), warnings.collect::<String>())
+    format!("{head}{}{moving}{time}{busiest}{}", table.render(false), warnings.collect::<String>())
+}
+
+/// Says what a change does to the busiest node, which is the first to be full.
+fn busiest_node(layout: &Layout, Workload { nodes, .. }: &Workload) -> Option<String> {
+    if layout.moves.is_empty() && nodes.iter().all(|node| node.leads == node.wanted_leads) {
+        return None;
+    }
+    let before = nodes.iter().max_by_key(|node| node.permille)?;
+    let after = nodes.iter().max_by_key(|node| node.wanted_permille)?;
+    let line = format!(
+        "the busiest node leads {:.1}% of the requests now ({}), and then {:.1}% ({})",
+        f64::from(before.permille) / 10.0,
+        before.name,
+        f64::from(after.wanted_permille) / 10.0,
+        after.name
+    );
+    Some(wrapped(&line, WIDTH))
 }
 
 /// Formats the number of moves for each source and destination.
@@ -305,14 +350,14 @@ fn moves_by_route(layout: &Layout) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_client::{LayoutNode, ReplicaMove};
+    use kvorum_client::{LayoutNode, NodeWorkload, ReplicaMove};
 
     use super::*;
 
     fn layout() -> Layout {
         let node = |name: &str, partitions, wanted| LayoutNode {
             name: name.into(),
-            id: "00ff".into(),
+            id: name.into(),
             dc: "dc1".into(),
             rack: "rack1".into(),
             weight: 1,
@@ -342,16 +387,28 @@ mod tests {
     fn text_shows_placement_and_pending_moves() {
         let expected = "\
 4 partitions, replication 3
-NAME  STATE  DC   RACK   WEIGHT  REPLICAS  TARGET
-n1    up     dc1  rack1       1         4       3
-n4    up     dc1  rack1       1         0       3
+NAME  STATE  DC   RACK   WEIGHT  REPLICAS  TARGET  LEADS  PARTNERS  OPS/S
+n1    up     dc1  rack1       1         4       3      4         1    250
+n4    up     dc1  rack1       1         0       3      -         -      -
 3 replicas to move, about 3.0 MB
   1 more on n4
   2 from n1 to n4
 rebalancing takes about 1.0 s, longer under load
+the busiest node leads 100.0% of the requests now (n1), and then 50.0% (n1)
 warning: n3 is down
 ";
-        assert_eq!(text(&layout(), RebalanceEstimate::new(&layout(), |_| None).as_ref()), expected);
+        let mut first = NodeWorkload::default();
+        first.name = "n1".into();
+        first.id = "n1".into();
+        first.leads = 4;
+        first.partners = 1;
+        first.operations = 250;
+        first.permille = 1000;
+        first.wanted_permille = 500;
+        let mut workload = Workload::default();
+        workload.nodes.push(first);
+        let estimate = RebalanceEstimate::new(&layout(), |_| None);
+        assert_eq!(text(&layout(), &workload, estimate.as_ref()), expected);
     }
 
     #[test]

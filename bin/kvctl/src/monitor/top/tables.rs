@@ -11,7 +11,7 @@ use crate::output::{Align, Cell, Colour, Table, size};
 
 type Figure = fn(&MemberStats) -> Option<Cell>;
 
-const NODE_FIGURES: [(&str, Figure); 10] = [
+const NODE_FIGURES: [(&str, Figure); 11] = [
     ("READS/S", |node| Some(rate(node.traffic.as_ref()?.reads).into())),
     ("WRITES/S", |node| Some(rate(node.traffic.as_ref()?.writes).into())),
     ("ERRORS/S", |node| Some(errors(node.traffic.as_ref()?.errors))),
@@ -26,10 +26,13 @@ const NODE_FIGURES: [(&str, Figure); 10] = [
     }),
     ("CONNS", |node| Some(node.gauges.as_ref()?.connections.into())),
     ("HINTS", |node| Some(node.gauges.as_ref()?.hints.into())),
+    ("LEADS", |node| Some(node.gauges.as_ref()?.leads?.into())),
 ];
 /// Columns to drop if the table is too wide, least useful first.
-const OPTIONAL_NODE_COLUMNS: [&str; 10] =
-    ["DATA", "CONNS", "MEMORY", "DISK", "HINTS", "CPU", "P99", "WRITES/S", "READS/S", "ERRORS/S"];
+const OPTIONAL_NODE_COLUMNS: [&str; 11] = [
+    "DATA", "CONNS", "MEMORY", "LEADS", "DISK", "HINTS", "CPU", "P99", "WRITES/S", "READS/S",
+    "ERRORS/S",
+];
 
 /// If not all nodes fit, those that did not respond or have errors come first.
 pub(super) fn nodes(members: &[MemberStats], rows: usize, width: usize) -> Table {

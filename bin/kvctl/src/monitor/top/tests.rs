@@ -35,6 +35,7 @@ fn node(name: &str, state: &str, answer: &str) -> MemberStats {
         gauges.disk_bytes = Some(100);
         gauges.connections = 4;
         gauges.hints = 120;
+        gauges.leads = Some(86);
         node.activity.insert(NodeActivity::default()).cpu_cores = Some(1.35);
         node.traffic = Some(traffic());
     }
@@ -76,10 +77,10 @@ no response from n3; older version on n2; totals cover 1 of 3 nodes
 12.3k reads/s, 800 writes/s, 0.4 errors/s, p99 2.10 ms, p50 0.40 ms, in 100.0 kB/s, out 2.0 MB/s
 as seen by n1 at 12:34:56 UTC
 
-NODE  STATE  READS/S  WRITES/S  ERRORS/S      P99   CPU   MEMORY    DATA  DISK  CONNS  HINTS
-n1    up       12.3k       800       0.4  2.10 ms  135%  52.0 MB  1.2 MB   31%      4    120
-n2    up           -         -         -        -     -        -       -     -      -      -
-n3    down         -         -         -        -     -        -       -     -      -      -
+NODE  STATE  READS/S  WRITES/S  ERRORS/S      P99   CPU   MEMORY    DATA  DISK  CONNS  HINTS  LEADS
+n1    up       12.3k       800       0.4  2.10 ms  135%  52.0 MB  1.2 MB   31%      4    120     86
+n2    up           -         -         -        -     -        -       -     -      -      -      -
+n3    down         -         -         -        -     -        -       -     -      -      -      -
 
 KEYSPACE  READS/S  WRITES/S  ERRORS/S  DATA
 carts       12.3k         0         0     -
