@@ -1,5 +1,7 @@
 //! A local cluster in which each node may run a different version of `kvnode`.
 
+pub(crate) mod capacity;
+
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
@@ -17,6 +19,7 @@ pub(crate) struct Cluster {
     directory: PathBuf,
     /// Additional flags for every node.
     flags: Vec<String>,
+    initial_nodes: usize,
     nodes: Vec<Node>,
 }
 
@@ -36,11 +39,23 @@ impl Cluster {
         directory: &Path,
         flags: &[&str],
     ) -> Result<Self> {
+        Self::grow(programs, size, size, directory, flags)
+    }
+
+    /// The same, but the nodes beyond the initial ones join, and may still be getting their data.
+    pub(crate) fn grow(
+        programs: &Programs,
+        initial_nodes: usize,
+        size: usize,
+        directory: &Path,
+        flags: &[&str],
+    ) -> Result<Self> {
         let addresses = PORTS.map(|port| format!("127.0.0.1:{port}"));
         let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
         let mut next = || free.next().with_context(|| format!("no port in {PORTS:?} is free"));
         let flags = flags.iter().copied().map(String::from).collect();
-        let mut cluster = Self { directory: directory.to_owned(), flags, nodes: Vec::new() };
+        let mut cluster =
+            Self { directory: directory.to_owned(), flags, initial_nodes, nodes: Vec::new() };
         for _ in 0..size {
             cluster.nodes.push(Node {
                 client: next()?,
@@ -68,7 +83,7 @@ impl Cluster {
         command.env("KVORUM_REDIS_LISTEN", &node.redis);
         command.arg("--data-dir").arg(&data).args(&self.flags);
         match index {
-            0 => command.args(["--initial-nodes", &self.nodes.len().to_string()]),
+            0 => command.args(["--initial-nodes", &self.initial_nodes.to_string()]),
             _ => command.args(["--seeds", &self.nodes[0].peer]),
         };
         let mut process = Process::start(&mut command, &data)?;

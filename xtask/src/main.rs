@@ -85,6 +85,8 @@ enum Task {
     Examples(examples::Args),
     /// Run the checks that are too slow for CI, such as a rolling upgrade from a released commit.
     Acceptance(acceptance::Args),
+    /// Measure how the capacity of a cluster grows with its nodes, and print a table and a plot.
+    Capacity(cluster::capacity::Args),
     /// Build a Debian package with kvnode, kvctl and the systemd unit, and print its path.
     Package(package::Args),
     /// Build the programs, kvnode with profile-guided optimisation, and print their directory.
@@ -137,6 +139,7 @@ fn main() -> Result<()> {
         Task::Release(args) => release::prepare::run(&root, &args),
         Task::Examples(args) => examples::check(&root, &args),
         Task::Acceptance(args) => acceptance::run(&root, &args),
+        Task::Capacity(args) => cluster::capacity::run(&args),
         Task::Package(args) => {
             package::build(&root, &args).map(|path| println!("{}", path.display()))
         }

@@ -7,6 +7,7 @@
 //! upgraded again.
 
 mod database;
+mod leaders;
 mod placement;
 mod redis;
 
@@ -134,7 +135,11 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     }
     let redis_placement = if before < PLACEMENT_PROTOCOL { "key" } else { "single" };
     database::check(&cluster, new, directory, redis_placement)?;
-    (0..NODES).try_for_each(|node| cluster.stop_node(node))
+    (0..NODES).try_for_each(|node| cluster.stop_node(node))?;
+    if before == PLACEMENT_PROTOCOL {
+        leaders::check(old, new, &directory.join("grown"))?;
+    }
+    Ok(())
 }
 
 fn key(number: usize) -> String {
