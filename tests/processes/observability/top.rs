@@ -86,7 +86,7 @@ fn top_prints_once_in_a_pipe_fits_its_window_survives_its_node_and_restores_the_
             && has(lines, "no response from n1")
             && has(lines, "not healthy")
     });
-    assert_eq!(figures(degraded.iter().map(String::as_str), "n1"), ["-"; 10], "{degraded:#?}");
+    assert_eq!(figures(degraded.iter().map(String::as_str), "n1"), ["-"; 11], "{degraded:#?}");
     // n2 reuses the members' answers for a second.
     let snapshot = wait_for("n2 misses only n1", || {
         Some(cluster.json("n2", &["top"])).filter(|top| top["silent"] == json!(["n1"]))
