@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -31,11 +31,19 @@ pub(crate) fn free_port() -> u16 {
     let first = 12_000 + (std::process::id() % 160) as u16 * 100;
     for _ in 0..18_000 {
         let port = 12_000 + (first - 12_000 + NEXT.fetch_add(1, Ordering::Relaxed)) % 18_000;
-        if !RELEASED_PORTS.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        if !RELEASED_PORTS.contains(&port) && is_free(port) {
             return port;
         }
     }
     panic!("no port from 12,000 to 30,000 is free");
+}
+
+/// The probe does not listen. A child that another test is starting holds a copy of each socket
+/// for a moment, and a listening copy would keep the port taken.
+fn is_free(port: u16) -> bool {
+    let probe = tokio::net::TcpSocket::new_v4().unwrap();
+    probe.set_reuseaddr(true).unwrap();
+    probe.bind(([127, 0, 0, 1], port).into()).is_ok()
 }
 
 /// The first of enough consecutive ports for the nodes of `kvnode dev`. `--base-port 0` would pick
