@@ -8,14 +8,14 @@ mod shares;
 mod sled;
 
 use std::fmt;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_node::{
-    KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, ScanPage, ScanSince, ShardIndex,
-    StoreError, StoredKey,
+    ChangePage, KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, Rows, ScanPage,
+    ScanSince, ShardIndex, StoreError, StoredKey,
 };
 
 pub use figure::{Figure, FigureKind, Number, Unit};
@@ -174,6 +174,38 @@ pub trait Engine: Send + Sync {
     /// Submits a batch. Never blocks on disk I/O.
     fn submit(&self, batch: Batch) -> Submitted;
 
+    /// Durably stores sorted rows without the log, after the batches that are durable already. May
+    /// block. Do not write their keys meanwhile. Returns the positions of the rows that it has left
+    /// out, which include all whose key is stored. The default implementation leaves out all.
+    ///
+    /// # Errors
+    /// The rows may or may not have been stored.
+    fn backfill(&self, rows: &Rows) -> Result<Vec<usize>, StoreError> {
+        Ok((0..rows.len()).collect())
+    }
+
+    /// Keeps the current records for [`Engine::scan_changes`], and returns their sequence number.
+    /// Non-blocking. `None` if the engine cannot do that.
+    fn add_baseline(&self) -> Option<u64> {
+        None
+    }
+
+    /// Releases all baselines but these.
+    fn retain_baselines(&self, _kept: &[u64]) {}
+
+    /// Reads one page of the keys that were written or erased between two baselines. May block.
+    ///
+    /// # Errors
+    /// The read fails, the data is corrupt, or a baseline is released.
+    fn scan_changes(
+        &self,
+        _range: &KeyRange,
+        _between: Range<u64>,
+        _limit_bytes: u32,
+    ) -> Result<ChangePage, StoreError> {
+        Err(StoreError::Io("this storage engine has no baselines".to_owned()))
+    }
+
     /// Deletes all data of a keyspace, and returns whether there was any. May block. Only writes
     /// that were already in flight may still reach the keyspace. On return, the deletion is as
     /// durable as any other write; if interrupted, it may be partial.
@@ -302,6 +334,16 @@ pub struct Opening<'a> {
     pub damaged: &'a [String],
 }
 
+/// Further options for opening the `lsm` engine.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct LsmOptions {
+    /// The number of tables that keep a file descriptor, at least 4; by default, all do.
+    pub open_tables: Option<usize>,
+    /// The [baselines](Engine::add_baseline) of the previous opening to keep.
+    pub baselines: Vec<u64>,
+}
+
 /// Lets an engine decide which expired values can no longer be read, and so can be dropped.
 #[derive(Clone)]
 pub struct Expiry {
@@ -323,10 +365,22 @@ impl EngineKind {
     /// # Errors
     /// The store cannot be opened, or this build does not include the engine.
     pub fn open(self, opening: Opening<'_>) -> Result<Arc<dyn Engine>, StoreError> {
+        self.open_with(opening, LsmOptions::default())
+    }
+
+    /// Like [`Self::open`], with options that the other engines ignore.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn open_with(
+        self,
+        opening: Opening<'_>,
+        lsm: LsmOptions,
+    ) -> Result<Arc<dyn Engine>, StoreError> {
         let subdirectory = opening.directory.join(self.to_string());
         let opening = Opening { directory: &subdirectory, ..opening };
         match self {
-            Self::Lsm => Ok(Arc::new(LsmEngine::open(opening)?)),
+            Self::Lsm => Ok(Arc::new(LsmEngine::open_with(opening, lsm)?)),
             #[cfg(feature = "sled")]
             Self::Sled => Ok(Arc::new(SledEngine::open(opening)?)),
             #[cfg(not(feature = "sled"))]

@@ -18,6 +18,7 @@ mod tests;
 
 use std::cell::LazyCell;
 use std::fmt;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,20 +30,24 @@ use kvorum_lsm::{
     TryGet as Found, Value,
 };
 use kvorum_node::{
-    KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, RequestPhase, ScanPage,
-    ScanSince, ShardIndex, StoreError, StoredKey,
+    ChangePage, KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, RequestPhase, Rows,
+    ScanPage, ScanSince, ShardIndex, StoreError, StoredKey,
 };
 
 use self::hot::HotRecords;
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, Figure, Opening, Submitted, TryGet,
 };
-use crate::{FailureCause, Shares, SnapshotGet, bounds, keyspace_range};
+use crate::{FailureCause, LsmOptions, Shares, SnapshotGet, bounds, keyspace_range};
 
 /// The maximum time between log syncs with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// Per-operation overhead in a log batch: the kind and the lengths.
 const OPERATION_BYTES: usize = 11;
+/// A compaction of the largest tables must fit into the disk's reserve of 32 memtables.
+const FILE_GROWTH: u64 = 4;
+/// Compactions need buffers, so there is at most one for this much of the process's memory.
+const BYTES_PER_WORKER: u64 = 32 << 20;
 const BLOCK_BYTES: u64 = 4 << 10;
 /// A cache miss is served inline if the data is in the page cache. One in this many misses fills
 /// the caches. Frequently read keys are thus cached soon, while one-off reads evict little.
@@ -154,11 +159,16 @@ impl LsmEngine {
     /// # Errors
     /// The store is corrupt, in use, unreadable or unwritable. The message suggests a remedy.
     pub fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
+        Self::open_with(opening, LsmOptions::default())
+    }
+
+    pub(crate) fn open_with(opening: Opening<'_>, lsm: LsmOptions) -> Result<Self, StoreError> {
         let Opening { directory, durability, memory, expiry, completions, damaged } = opening;
         let reports = Arc::new(Reports::new(Arc::clone(&completions)));
         let (failure_reports, group_reports) = (Arc::clone(&reports), Arc::clone(&reports));
         let db = Db::at(directory)
-            .options(options(&memory))
+            .options(options(&memory).open_tables(lsm.open_tables))
+            .baselines(lsm.baselines)
             .compaction_filter(expiry)
             .set_aside(damaged.iter().map(|table| directory.join(table)))
             .on_lost_writes(move |error| completions.accept_lost_writes(&damage(error)))
@@ -231,6 +241,7 @@ fn options(memory: &Shares) -> Options {
     let memtable_bytes = memory.memtable_bytes();
     let l0_compact = 4;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let most_workers = (memory.process / BYTES_PER_WORKER).clamp(2, 32) as usize;
     Options::default()
         .memtable_bytes(memtable_bytes as usize)
         .memtables(memory.memtable_count())
@@ -241,8 +252,9 @@ fn options(memory: &Shares) -> Options {
         .l0_compact(l0_compact)
         .level_base_bytes(memtable_bytes * l0_compact as u64)
         .target_file_bytes(memtable_bytes)
+        .file_growth(FILE_GROWTH)
         .sync_interval(SYNC_INTERVAL)
-        .workers((cores / 2).clamp(1, 2))
+        .workers((cores / 2).clamp(1, most_workers))
 }
 
 impl Engine for LsmEngine {
@@ -365,6 +377,43 @@ impl Engine for LsmEngine {
             self.reports.failed(&error);
         }
         Submitted::Pending
+    }
+
+    fn backfill(&self, rows: &Rows) -> Result<Vec<usize>, StoreError> {
+        let entries =
+            rows.iter().map(|(key, record)| (&key.as_bytes()[..], &record.as_bytes()[..]));
+        self.db.backfill(&entries.collect::<Vec<_>>()).map_err(|error| self.reports.error(&error))
+    }
+
+    fn add_baseline(&self) -> Option<u64> {
+        Some(self.db.add_baseline())
+    }
+
+    fn retain_baselines(&self, kept: &[u64]) {
+        self.db.retain_baselines(kept);
+    }
+
+    fn scan_changes(
+        &self,
+        range: &KeyRange,
+        between: Range<u64>,
+        limit_bytes: u32,
+    ) -> Result<ChangePage, StoreError> {
+        let mut page = ChangePage::default();
+        let Some(range) = bounds(range) else { return Ok(page) };
+        let mut changes = Vec::new();
+        let found =
+            self.db.visit_changes::<[u8]>(range, between, limit_bytes as usize, |key, old, new| {
+                let record = |value: Option<&[u8]>| value.map(|value| parse(key, value.to_vec()));
+                changes.push((parse_key(key.to_vec()), record(old), record(new)));
+            });
+        let found = found.map_err(|error| self.reports.error(&error))?;
+        for (key, old, new) in changes {
+            page.changes.push((key?, old.transpose()?, new.transpose()?));
+        }
+        page.resume_after = found.resume_after.map(parse_key).transpose()?;
+        page.examined_bytes = found.examined_bytes;
+        Ok(page)
     }
 
     fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError> {

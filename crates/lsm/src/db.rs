@@ -19,6 +19,7 @@ use crate::key::Sequence;
 use crate::metrics::Metrics;
 use crate::options::{Durability, Options};
 
+mod backfill;
 mod background;
 mod checkpoint;
 mod commit;
@@ -202,6 +203,7 @@ impl Db {
                 runner: Runner::Threads,
                 filter: None,
                 quarantine: Vec::new(),
+                baselines: Default::default(),
                 on_failure: None,
                 on_group: None,
                 on_lost_writes: None,
@@ -366,9 +368,11 @@ impl Db {
         &self,
         range: impl RangeBounds<K>,
         options: PageOptions,
-        visit: impl FnMut(&[u8], &[u8]) -> bool,
+        mut visit: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<Page> {
-        self.engine().visit_page(&Edges::new(&range), options, visit)
+        let view = self.engine().views.load();
+        let visit = |key: &[u8], value: Option<&[u8]>| value.is_none_or(|value| visit(key, value));
+        view.visit_page(self.sequence(), &Edges::new(&range), options, visit)
     }
 
     /// Returns a function that reads the value that a key has now, for example on another thread.
@@ -523,7 +527,7 @@ impl Db {
     }
 
     /// Returns the free disk space that suffices to flush all memtables and to run the smallest
-    /// regular compaction. It depends only on the options.
+    /// regular compaction. It depends only on the options, unless [`Options::file_growth`] is set.
     #[must_use]
     pub fn scratch_bytes(&self) -> u64 {
         self.engine().scratch_bytes()
@@ -637,6 +641,7 @@ impl Owner {
         if engine.closed.swap(true, Ordering::AcqRel) {
             return Ok(());
         }
+        drop(engine.backfills.write());
         engine.queue.finish(&**engine);
         // Workers must run until this point, because stalled writers may be waiting for them.
         let sealed = engine.seal_log();

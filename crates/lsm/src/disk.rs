@@ -6,6 +6,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+pub(crate) mod descriptors;
 mod lock;
 mod real;
 #[cfg(any(test, feature = "sim"))]

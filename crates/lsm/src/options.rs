@@ -9,7 +9,7 @@ mod tests;
 
 use std::time::Duration;
 
-pub(crate) use levels::{LAST_LEVEL, LEVELS, LevelTargets};
+pub(crate) use levels::{LAST_LEVEL, LEVELS, LevelTargets, TABLES_PER_LEVEL};
 pub(crate) use pace::{Pace, Pressure, TokenBucket};
 
 use crate::error::{Error, Result};
@@ -73,6 +73,8 @@ pub enum Compression {
 /// | `durability` | Always | (weaker) lower latency; a power loss can lose recent writes |
 /// | `sync_interval` | 100 ms | fewer syncs; a power loss can lose more writes |
 /// | `workers` | 2 | more concurrent compactions; less CPU for reads |
+/// | `file_growth` | 1 | fewer files in a large database; compactions need more free space |
+/// | `open_tables` | None | fewer reads that open a file first; more file descriptors |
 ///
 /// ```
 /// use kvorum_lsm::{Durability, Options};
@@ -135,6 +137,13 @@ pub struct Options {
     pub sync_interval: Duration,
     /// Number of flush and compaction threads. 1 to 64.
     pub workers: usize,
+    /// The tables of a level that would have over 512 grow to at most this many times
+    /// [`target_file_bytes`](Self::target_file_bytes). Above 1, thousands of small tables in the
+    /// last level are joined too. 1 to 64.
+    pub file_growth: u64,
+    /// The number of tables that keep a file descriptor between reads, or `None` for all. With a
+    /// limit, a range that outlives the database fails once its files are deleted. At least 4.
+    pub open_tables: Option<usize>,
 }
 
 impl Default for Options {
@@ -161,6 +170,8 @@ impl Default for Options {
             durability: Durability::Always,
             sync_interval: Duration::from_millis(100),
             workers: 2,
+            file_growth: 1,
+            open_tables: None,
         }
     }
 }
@@ -205,6 +216,8 @@ setters! {
     durability: Durability,
     sync_interval: Duration,
     workers: usize,
+    file_growth: u64,
+    open_tables: Option<usize>,
 }
 
 impl Options {
@@ -242,6 +255,8 @@ impl Options {
             ),
             ("sync_interval", self.sync_interval >= Duration::from_millis(1), "be at least 1 ms"),
             ("workers", (1..=64).contains(&self.workers), "be from 1 to 64"),
+            ("file_growth", (1..=64).contains(&self.file_growth), "be from 1 to 64"),
+            ("open_tables", self.open_tables.is_none_or(|limit| limit >= 4), "be at least 4"),
         ];
         match checks.iter().find(|(_, holds, _)| !holds) {
             Some((name, _, must)) => Err(Error::Option { name, must }),

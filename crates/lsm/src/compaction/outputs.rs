@@ -76,6 +76,11 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
         table.add(internal, value)
     }
 
+    /// Returns whether this is another version of the key that was added last.
+    pub(crate) fn repeats(&self, internal: &[u8]) -> bool {
+        self.last == key::split(internal).0
+    }
+
     /// Returns the number of tables started so far.
     pub(crate) fn tables(&self) -> usize {
         self.done.len() + usize::from(self.current.is_some())

@@ -19,7 +19,7 @@
 use std::sync::Arc;
 
 use super::busy::Busy;
-use crate::options::{LAST_LEVEL, LEVELS, LevelTargets, Options};
+use crate::options::{LAST_LEVEL, LEVELS, LevelTargets, Options, TABLES_PER_LEVEL};
 use crate::version::{File, Version, hides};
 
 /// The thresholds that trigger and size compactions.
@@ -31,10 +31,12 @@ pub(crate) struct Limits {
     pub(crate) targets: LevelTargets,
     /// The level that L0 is compacted into. All levels between the two are empty.
     pub(crate) base: usize,
-    /// Target table size.
-    pub(crate) table_bytes: u64,
+    /// Target table size in each level.
+    pub(crate) table_bytes: [u64; LEVELS],
     /// Whether to look for compactions that only reclaim space.
     pub(crate) shrinks: bool,
+    /// Whether small tables in the last level are joined.
+    pub(crate) joins: bool,
     /// The disk space that a compaction may use.
     pub(crate) room: u64,
 }
@@ -45,27 +47,36 @@ impl Limits {
         let targets = options.level_targets(version.bytes(LAST_LEVEL));
         let used =
             (1..LEVELS).find(|level| !version.levels[*level].is_empty()).unwrap_or(LAST_LEVEL);
-        let (flushed_tables, table_bytes) = (options.l0_compact, options.target_file_bytes);
+        let flushed_tables = options.l0_compact;
+        let table_bytes = targets.bytes.map(|bytes| options.level_table_bytes(bytes));
         let base = targets.base.min(used);
-        Self { flushed_tables, targets, base, table_bytes, shrinks: true, room: u64::MAX }
+        Self {
+            flushed_tables,
+            targets,
+            base,
+            table_bytes,
+            shrinks: true,
+            joins: options.file_growth > 1,
+            room: u64::MAX,
+        }
     }
 
     /// Maximum overlap of an output table with the grandparent level, which bounds the cost of
     /// compacting that table later.
-    pub(crate) fn overlap(&self) -> u64 {
-        10 * self.table_bytes
+    pub(crate) fn overlap(&self, output: usize) -> u64 {
+        10 * self.table_bytes[LAST_LEVEL.min(output + 1)]
     }
 
     /// Maximum number of bytes in one L0 compaction.
     fn batch(&self) -> u64 {
         // Less would rewrite the base level repeatedly. Taking all of L0 could exhaust the free
         // disk space.
-        64 * self.table_bytes
+        64 * self.table_bytes[0]
     }
 
     /// Maximum memory for the inputs of one L0 compaction, which holds an entry of each table.
     fn memory(&self) -> u64 {
-        (2 * self.table_bytes).max(8 << 20)
+        (2 * self.table_bytes[0]).max(8 << 20)
     }
 }
 
@@ -145,7 +156,7 @@ pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pi
     });
     let chosen =
         chosen.or_else(|| hidden(version, busy).find(|pick| pick.scratch() <= limits.room));
-    chosen.or_else(|| {
+    chosen.or_else(|| pick_small(version, limits, busy)).or_else(|| {
         let pick = limits.shrinks.then(|| pick_shrinking(version, limits, busy)).flatten();
         let pick = pick.filter(|pick| pick.scratch() <= limits.room && !pick.splits_finely);
         pick.map(|pick| Pick { reclaims_space: true, ..pick })
@@ -212,11 +223,39 @@ fn pick_flushed(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick>
 fn pick_tiny(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let files = &version.levels[0];
     let ((first, last), bytes) = (key_range(files.iter())?, size(files.iter()));
-    let is_tiny = bytes < limits.table_bytes / 4
+    let is_tiny = bytes < limits.table_bytes[0] / 4
         && bytes < size(version.overlapping(limits.base, first, last)) / 16;
     let pick = Pick { inputs: files.to_vec(), ..rewrite(0, files[0].clone()) };
     let may_run = pick.scratch() <= limits.room && !busy.conflicts([0; 2], first, last);
     (is_tiny && files.len() > 1 && may_run).then_some(pick)
+}
+
+/// Joins neighbours in the last level, if it has many more tables than its size needs. Sequential
+/// writes and backfills put tables there that no other compaction reads.
+fn pick_small(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
+    const MIN_JOINED: usize = 4;
+    let files = &version.levels[LAST_LEVEL];
+    let table_bytes = limits.table_bytes[LAST_LEVEL];
+    let needed = TABLES_PER_LEVEL.max(limits.targets.bytes[LAST_LEVEL] / table_bytes);
+    if !limits.joins || files.len() as u64 <= 4 * needed {
+        return None;
+    }
+    let mut bytes = 0;
+    let runs = files.chunk_by(|file, next| {
+        bytes += file.meta.size;
+        let fits = bytes + next.meta.size <= table_bytes;
+        if !fits {
+            bytes = 0;
+        }
+        fits
+    });
+    let join =
+        |run: &[Arc<File>]| Pick { inputs: run.to_vec(), ..rewrite(LAST_LEVEL, run[0].clone()) };
+    let mut picks = runs.filter(|run| run.len() >= MIN_JOINED).map(join);
+    picks.find(|pick| {
+        let (first, last) = pick.key_range();
+        pick.scratch() <= limits.room && !busy.conflicts([LAST_LEVEL; 2], first, last)
+    })
 }
 
 /// Picks the table with the smallest overlap ratio.
@@ -268,7 +307,8 @@ fn downward(
     let overlap: u64 = grandparents.iter().map(|file| file.meta.size).sum();
     let hidden =
         inputs.iter().any(|file| version.dropped.iter().any(|range| hides(range, &file.meta)));
-    let moves = next.is_empty() && inputs.len() == 1 && overlap <= limits.overlap() && !hidden;
+    let moves =
+        next.is_empty() && inputs.len() == 1 && overlap <= limits.overlap(output) && !hidden;
     let action = if moves { Action::Move } else { Action::Merge };
     let plain = rewrite(level, inputs[0].clone());
     Some(Pick { action, output, inputs, next, grandparents, ..plain })

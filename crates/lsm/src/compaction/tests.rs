@@ -323,3 +323,19 @@ fn the_base_level_is_the_highest_non_empty_level() {
     assert_eq!((pick.action, pick.level, pick.output), (Action::Move, 2, 3));
     assert!(pick.output < LEVELS);
 }
+
+#[test]
+fn a_large_level_gets_larger_tables_and_joins_small_ones() {
+    let options = options().file_growth(4);
+    let last_level = |tables: u64, size| {
+        let table = |number| (LAST_LEVEL, meta(number, number, number, size));
+        let version = version(&(1..=tables).map(table).collect::<Vec<_>>());
+        let limits = Limits::new(&options, &version);
+        let joined = pick(&version, &limits, &Busy::default()).map(|pick| pick.inputs.len());
+        (limits.table_bytes[LAST_LEVEL], joined)
+    };
+    assert_eq!(last_level(1024, 1_000), (5_000, None));
+    assert_eq!(last_level(1024, 5_000), (10_000, None));
+    assert_eq!(last_level(4096, 2_500), (20_000, Some(8)));
+    assert_eq!(last_level(4096, 20_000), (20_000, None));
+}

@@ -242,9 +242,9 @@ impl Engine {
         let below: &[_] = &pick.grandparents;
         let cleaned = version.dropped.iter().map(|range| range.id).max().unwrap_or(0);
         let splits = SplitLimits {
-            table_bytes: limits.table_bytes,
+            table_bytes: limits.table_bytes[pick.output],
             below,
-            overlap: if pick.splits_finely { 0 } else { limits.overlap() },
+            overlap: if pick.splits_finely { 0 } else { limits.overlap(pick.output) },
             cleaned,
         };
         let neighbors = (pick.action == Action::Rewrite)

@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Instant;
 
 use super::commit::{GroupTimes, Log};
@@ -71,6 +71,8 @@ pub(crate) struct Engine {
     pub(crate) spare: Mutex<Option<PathBuf>>,
     /// The next file number.
     pub(crate) next_file: AtomicU64,
+    /// Shared by the backfills in progress, for which closing waits.
+    pub(crate) backfills: RwLock<()>,
     pub(crate) closed: AtomicBool,
     /// The directory lock, which excludes other processes.
     pub(crate) guard: Mutex<Option<Box<dyn Send + Sync>>>,

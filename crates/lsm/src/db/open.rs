@@ -43,6 +43,7 @@ pub(crate) struct Opening {
     pub(crate) filter: Option<Arc<dyn CompactionFilter>>,
     /// Tables to quarantine if they are corrupt.
     pub(crate) quarantine: Vec<PathBuf>,
+    pub(crate) baselines: BTreeSet<Sequence>,
     pub(crate) on_failure: Option<OnFailure>,
     pub(crate) on_group: Option<OnGroup>,
     pub(crate) on_lost_writes: Option<OnLostWrites>,
@@ -69,7 +70,7 @@ impl Engine {
             Runner::Threads => Arc::new(QuickCache::new(options.cache_bytes as u64)),
             Runner::Manual => Arc::new(LruCache::new(options.cache_bytes as u64)),
         };
-        let env = TableEnv::new(disk.clone(), &dir, cache);
+        let env = TableEnv::with_limit(disk.clone(), &dir, cache, options.open_tables);
         let quarantine = quarantine::numbers(&quarantine);
         let mut loss = Loss::new(opening.on_lost_writes);
         let found = find(&env, &quarantine, &mut loss)?;
@@ -103,7 +104,7 @@ impl Engine {
             manifest: manifest.into(),
             watermark,
             views: Views::new(view.clone()),
-            snapshots: Snapshots::new(last),
+            snapshots: Snapshots::new(last, opening.baselines),
             jobs: Default::default(),
             health: Health::new(on_failure),
             pressures: Default::default(),
@@ -116,6 +117,7 @@ impl Engine {
             logs: logs.into(),
             spare: Default::default(),
             next_file: next_file.into(),
+            backfills: Default::default(),
             closed: Default::default(),
             guard: Some(guard).into(),
             options,

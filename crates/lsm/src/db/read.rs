@@ -1,6 +1,7 @@
 //! Point and range reads. A lookup searches the memtables, then each level from the top, and stops
 //! at the first version visible to the reader.
 
+mod baselines;
 pub(super) mod cursors;
 pub(super) mod page;
 pub(super) mod snapshots;

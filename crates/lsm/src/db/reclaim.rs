@@ -19,6 +19,7 @@ use crate::compaction::reclaim::profile::{Profile, hint};
 use crate::compaction::reclaim::space::Space;
 use crate::error::{Error, Result};
 use crate::jobs::{Job, State};
+use crate::key::LAST_SEQUENCE;
 use crate::options::LAST_LEVEL;
 use crate::version::{File, Version};
 
@@ -61,7 +62,8 @@ impl Engine {
     pub(crate) fn scratch_bytes(&self) -> u64 {
         let options = &self.options;
         let memtables = (options.memtable_bytes as u64).saturating_mul(options.memtables as u64);
-        let compaction = options.target_file_bytes.saturating_mul(3);
+        let last_level_bytes = self.views.load().version.bytes(LAST_LEVEL);
+        let compaction = options.level_table_bytes(last_level_bytes).saturating_mul(3);
         memtables.saturating_add(compaction).saturating_add(Self::segment_preallocation(options))
     }
 
@@ -91,9 +93,10 @@ impl Engine {
     /// Returns the bytes that a new compaction may write.
     pub(crate) fn room(&self, busy: &Busy) -> u64 {
         let (now, flush) = (self.elapsed(), self.flush_bytes());
+        let scratch = self.scratch_bytes();
         let space = lock(&self.reclaimer.space);
         // Writes continue while the compaction runs.
-        let writes = (space.free() / 4).min(self.scratch_bytes());
+        let writes = (space.free() / 4).min(scratch);
         space.room(now, flush + writes + busy.scratch())
     }
 
@@ -137,7 +140,8 @@ impl Engine {
             };
             let filter_time = self.filter_time();
             let mut policy = lock(&reclaimer.policy);
-            let garbage = policy.garbage(version, filter_time).iter().map(|it| it.bytes).sum();
+            let garbage = policy.garbage(version, filter_time, LAST_SEQUENCE);
+            let garbage = garbage.iter().map(|garbage| garbage.bytes).sum();
             reclaimer.reclaimable_bytes.store(garbage, Ordering::Relaxed);
             if policy.tick(&observed) && !self.views.load().memtable.is_empty() {
                 return Some(Job::Inspect);
@@ -176,7 +180,8 @@ impl Engine {
                 return None;
             }
             let now = self.filter_time();
-            let candidates = lock(&self.reclaimer.policy).candidates(version, now);
+            let baseline = self.snapshots.baselines().first().copied().unwrap_or(LAST_SEQUENCE);
+            let candidates = lock(&self.reclaimer.policy).candidates(version, now, baseline);
             candidates.into_iter().find_map(|garbage| {
                 let (level, meta) = (garbage.level, &garbage.file.meta);
                 let is_free = !busy.conflicts([level; 2], meta.first(), meta.last());

@@ -1,14 +1,17 @@
 //! Estimates the sizes of key ranges from the indexes of the tables.
 
-use super::engine::Engine;
+use super::engine::{Engine, lock};
 use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key::{self, Kind, LAST_SEQUENCE};
 use crate::memtable::Memtable;
+use crate::table::hash;
 use crate::version::File;
 
 /// The number of a memtable's entries that are examined. The older ones are extrapolated.
 const MEMTABLE_SAMPLE: usize = 100_000;
+/// A table remembers the sizes of at most this many ranges.
+const MAX_KNOWN_SIZES: usize = 8192;
 
 impl Engine {
     /// `ranges` are half-open, disjoint and ascending.
@@ -38,12 +41,28 @@ fn add_memtable(memtable: &Memtable, ranges: &[(&[u8], &[u8])], sizes: &mut [u64
     }
 }
 
-/// The share of the file that corresponds to the range's share of the data blocks.
+/// A table never changes, so each range is measured once.
 fn bytes_in_table(file: &File, (start, end): (&[u8], &[u8])) -> Result<u64> {
     let meta = &file.meta;
     if start <= meta.first() && meta.last() < end {
         return Ok(meta.size);
     }
+    let id = hash(start).rotate_left(1) ^ hash(end);
+    let mut known = lock(&file.sizes);
+    if let Some(bytes) = known.get(&id) {
+        return Ok(*bytes);
+    }
+    let bytes = measure(file, start, end)?;
+    if known.len() == MAX_KNOWN_SIZES {
+        known.clear();
+    }
+    known.insert(id, bytes);
+    Ok(bytes)
+}
+
+/// The share of the file that corresponds to the range's share of the data blocks.
+fn measure(file: &File, start: &[u8], end: &[u8]) -> Result<u64> {
+    let meta = &file.meta;
     let table = file.table()?;
     let all = table.data_bytes();
     let from = if start <= meta.first() { 0 } else { table.approximate_offset(start)? };

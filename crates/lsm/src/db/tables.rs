@@ -106,6 +106,7 @@ impl Engine {
                 shadowed += 1;
                 return Ok(());
             }
+            let is_replaced = snapshots.len() > 1 && outputs.repeats(internal);
             outputs.add(internal, value)?;
             if budget.is_some_and(|budget| outputs.bytes() > budget) {
                 return Err(Error::io("compact", &self.dir, ErrorKind::StorageFull.into()));
@@ -115,6 +116,9 @@ impl Engine {
                 collectors.push(Collector::new(filter, filtered_at));
             }
             collectors[table].add(internal, value);
+            if is_replaced {
+                collectors[table].add_replaced(internal.len() + value.len());
+            }
             Ok(())
         })?;
         discarded.hidden += shadowed;

@@ -22,6 +22,10 @@ pub(super) const MAX_FILTER_BITS: u8 = 20;
 /// compaction takes so long that new tables pile up.
 const LONGEST_MERGE: u64 = 4;
 
+/// Every table costs memory, and time at each change of the version. A level with more gets larger
+/// ones.
+pub(crate) const TABLES_PER_LEVEL: u64 = 512;
+
 /// The target sizes of the levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LevelTargets {
@@ -45,6 +49,12 @@ impl Options {
             base -= 1;
         }
         LevelTargets { base, bytes }
+    }
+
+    /// Returns the target size of the tables in a level of this size.
+    pub(crate) fn level_table_bytes(&self, level_bytes: u64) -> u64 {
+        let largest = self.target_file_bytes.saturating_mul(self.file_growth);
+        (level_bytes / TABLES_PER_LEVEL).clamp(self.target_file_bytes, largest)
     }
 
     /// Allocates filter bits per key to each level, to minimise the block reads for an absent key

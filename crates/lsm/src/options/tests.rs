@@ -50,6 +50,8 @@ fn the_documentation_states_the_defaults() {
         durability,
         sync_interval,
         workers,
+        file_growth,
+        open_tables,
     );
     let table: Vec<(&str, &str)> = include_str!("../options.rs")
         .lines()
@@ -69,6 +71,8 @@ fn each_limit_is_checked_and_named() {
     let options = Options::default;
     let wrong = [
         (options().memtable_bytes(4095), "memtable_bytes"),
+        (options().file_growth(0), "file_growth"),
+        (options().open_tables(Some(3)), "open_tables"),
         (options().memtables(1), "memtables"),
         (options().block_bytes(255), "block_bytes"),
         (options().block_bytes((1 << 20) + 1), "block_bytes"),

@@ -10,7 +10,7 @@ use super::footer::{FOOTER, Footer};
 use super::frame::{self, Handle};
 use super::partition::Partition;
 use super::properties::Properties;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::descriptors::TableFile;
 use crate::error::{Error, Result};
 
 /// Number of bytes read from the end of the file on open. This usually includes the directory and
@@ -19,15 +19,14 @@ const TAIL: u64 = 16 << 10;
 
 /// An open table file.
 pub(super) struct Source {
-    file: Arc<dyn DiskFile>,
+    file: Arc<TableFile>,
     path: PathBuf,
     number: u64,
 }
 
 impl Source {
-    pub(super) fn open(disk: &dyn Disk, path: &Path, number: u64) -> Result<Self> {
-        let file = disk.open(path).map_err(|error| Error::io("open", path, error))?;
-        Ok(Self { file, path: path.to_owned(), number })
+    pub(super) fn new(file: TableFile, path: &Path, number: u64) -> Self {
+        Self { file: Arc::new(file), path: path.to_owned(), number }
     }
 
     /// Returns another handle to the same file.
@@ -42,7 +41,8 @@ impl Source {
     /// Reads a byte range that the caller has established should exist.
     pub(super) fn read(&self, offset: u64, len: usize) -> Result<Vec<u8>> {
         let mut bytes = vec![0; len];
-        self.file.read_exact_at(&mut bytes, offset).map_err(|error| match error.kind() {
+        let read = self.file.with(&self.path, |file| file.read_exact_at(&mut bytes, offset))?;
+        read.map_err(|error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
                 Error::corruption(&self.path, offset, "the file ends too early")
             }
@@ -107,7 +107,10 @@ impl Layout {
     }
 
     fn read_with_tail(source: Source, tail_bytes: u64) -> Result<Self> {
-        let len = source.file.len().map_err(|error| Error::io("measure", &source.path, error))?;
+        let len = source
+            .file
+            .with(&source.path, |file| file.len())?
+            .map_err(|error| Error::io("measure", &source.path, error))?;
         let Some(footer_at) = len.checked_sub(FOOTER as u64) else {
             return Err(Error::corruption(&source.path, 0, "the file is too short for a table"));
         };

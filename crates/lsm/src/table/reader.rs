@@ -14,7 +14,8 @@ use super::value::Value;
 use crate::cache::{BlockCache, Cached, ReadTotals, Reads};
 use crate::db::OnMiss;
 use crate::disk::Disk;
-use crate::error::Result;
+use crate::disk::descriptors::TableFile;
+use crate::error::{Error, Result};
 use crate::key::{self, Kind, Sequence};
 
 /// A shared handle to an open table. Dropping the last handle removes the table's entries from the
@@ -77,7 +78,18 @@ impl Table {
         number: u64,
         cache: Arc<dyn BlockCache>,
     ) -> Result<Self> {
-        let layout = Layout::read(Source::open(disk, path, number)?)?;
+        let file = disk.open(path).map_err(|error| Error::io("open", path, error))?;
+        Self::read(TableFile::Owned(file), path, number, cache)
+    }
+
+    /// Like [`Self::open`], for any kind of file.
+    pub(crate) fn read(
+        file: TableFile,
+        path: &Path,
+        number: u64,
+        cache: Arc<dyn BlockCache>,
+    ) -> Result<Self> {
+        let layout = Layout::read(Source::new(file, path, number))?;
         let mut pinned = 0;
         let partitions = match pin(&layout, &*cache)? {
             Some(partitions) => {

@@ -1,12 +1,14 @@
 //! A table file: its manifest entry, its lazily opened reader and its deletion. Once no version or
 //! reader references a removed table, its file is queued for deletion.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::cache::BlockCache;
 use crate::disk::Disk;
+use crate::disk::descriptors::{Descriptors, TableFile};
 use crate::error::Result;
 use crate::key::{self, Sequence};
 use crate::names;
@@ -54,13 +56,25 @@ pub(crate) struct TableEnv {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) cache: Arc<dyn BlockCache>,
+    /// `None` if all tables may stay open.
+    descriptors: Option<Arc<Descriptors>>,
     /// The numbers and total size of obsolete tables that await deletion.
     garbage: Mutex<(Vec<u64>, u64)>,
 }
 
 impl TableEnv {
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, cache: Arc<dyn BlockCache>) -> Arc<Self> {
-        Arc::new(Self { disk, dir: dir.to_owned(), cache, garbage: Mutex::default() })
+        Self::with_limit(disk, dir, cache, None)
+    }
+
+    pub(crate) fn with_limit(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        cache: Arc<dyn BlockCache>,
+        open_tables: Option<usize>,
+    ) -> Arc<Self> {
+        let descriptors = open_tables.map(|limit| Descriptors::new(disk.clone(), limit));
+        Arc::new(Self { disk, dir: dir.to_owned(), cache, descriptors, garbage: Mutex::default() })
     }
 
     /// Takes the numbers and total size of the tables that can be deleted.
@@ -82,6 +96,8 @@ pub(crate) struct File {
     /// is dropped.
     opening: Mutex<()>,
     removed: AtomicBool,
+    /// The estimated sizes of key ranges that cover a part of the table, by a hash of their bounds.
+    pub(crate) sizes: Mutex<BTreeMap<u64, u64>>,
 }
 
 impl File {
@@ -92,6 +108,7 @@ impl File {
             reader: OnceLock::new(),
             opening: Mutex::default(),
             removed: AtomicBool::new(false),
+            sizes: Mutex::default(),
         })
     }
 
@@ -111,8 +128,15 @@ impl File {
         if let Some(table) = self.reader.get() {
             return Ok(table);
         }
-        let TableEnv { disk, cache, .. } = &*self.env;
-        let table = Table::open(&**disk, &self.path(), self.meta.number, cache.clone())?;
+        let TableEnv { disk, cache, descriptors, .. } = &*self.env;
+        let number = self.meta.number;
+        let table = match descriptors.clone() {
+            Some(descriptors) => {
+                let file = TableFile::Cached { descriptors, number };
+                Table::read(file, &self.path(), number, cache.clone())?
+            }
+            None => Table::open(&**disk, &self.path(), number, cache.clone())?,
+        };
         Ok(self.reader.get_or_init(|| table))
     }
 

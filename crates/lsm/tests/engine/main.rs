@@ -5,6 +5,7 @@ mod bits;
 mod crash;
 mod faults;
 mod features;
+mod large;
 mod lost_writes;
 mod model;
 mod pages;

@@ -90,13 +90,21 @@ impl Policy {
         now >= self.flushed.0 + flush_after
     }
 
-    /// Estimates the garbage in each table that has any, at a time of the filter's clock.
-    pub(crate) fn garbage<'a>(&self, version: &'a Version, now: u64) -> Vec<Garbage<'a>> {
+    /// Estimates the garbage in each table that has any, at a time of the filter's clock. Tables
+    /// with writes after `baseline` are left out, because what those have replaced must stay.
+    pub(crate) fn garbage<'a>(
+        &self,
+        version: &'a Version,
+        now: u64,
+        baseline: Sequence,
+    ) -> Vec<Garbage<'a>> {
         let mut shadowed = BTreeMap::<u64, u64>::new();
-        for (number, bytes) in self.profiles.values().flat_map(|profile| &profile.shadowed) {
+        let files = || version.files().filter(|(_, file)| file.meta.newest <= baseline);
+        let profiles = files().filter_map(|(_, file)| self.profiles.get(&file.meta.number));
+        for (number, bytes) in profiles.flat_map(|profile| &profile.shadowed) {
             *shadowed.entry(*number).or_default() += bytes;
         }
-        let garbage = version.files().map(|(level, file)| {
+        let garbage = files().map(|(level, file)| {
             let number = &file.meta.number;
             let own = self.profiles.get(number).map_or(0, |profile| profile.own_garbage(now));
             let bytes = own.saturating_add(shadowed.get(number).copied().unwrap_or(0));
@@ -106,7 +114,12 @@ impl Policy {
     }
 
     /// Returns the tables that are worth rewriting, the best first.
-    pub(crate) fn candidates<'a>(&self, version: &'a Version, now: u64) -> Vec<Garbage<'a>> {
+    pub(crate) fn candidates<'a>(
+        &self,
+        version: &'a Version,
+        now: u64,
+        baseline: Sequence,
+    ) -> Vec<Garbage<'a>> {
         // A rewrite reads at most this many bytes per byte that it reclaims.
         let effort = match self.mode {
             Mode::Busy => 2,
@@ -115,7 +128,7 @@ impl Policy {
         };
         let total: u64 = version.files().map(|(_, file)| file.meta.size).sum();
         let sweeps = self.mode != Mode::Busy && total <= SMALL_BYTES;
-        let mut tables = self.garbage(version, now);
+        let mut tables = self.garbage(version, now, baseline);
         tables.retain(|Garbage { file, bytes, .. }| {
             bytes.saturating_mul(effort) >= file.meta.size
                 || sweeps && file.meta.number < self.sweep.1

@@ -192,6 +192,11 @@ impl<'a> Collector<'a> {
         }
     }
 
+    /// Counts an older version of a key, which only a snapshot or a baseline needs.
+    pub(crate) fn add_replaced(&mut self, bytes: usize) {
+        *self.expiries.entry(0).or_default() += bytes as u64;
+    }
+
     fn add_expiry(&mut self, at: u64, bytes: u64) {
         // The filter has kept this entry although it was due, so another rewrite would not help.
         if self.filtered_at.is_some_and(|then| at <= then)

@@ -6,9 +6,9 @@
 use core::cmp::Ordering;
 
 use super::cursors::{self, Source};
+use super::views::View;
 use crate::cursor::Cursor;
 use crate::db::compact::bounds;
-use crate::db::engine::Engine;
 use crate::error::Result;
 use crate::iter::{EdgeKind, Edges, MergeCursor};
 use crate::key::{self, Kind, LAST_SEQUENCE, Sequence};
@@ -82,23 +82,23 @@ pub struct Page {
     pub examined_bytes: u64,
 }
 
-impl Engine {
+impl View {
+    /// Visits the selected keys as of `visible`. A deleted key has no value.
     pub(crate) fn visit_page(
         &self,
+        visible: Sequence,
         edges: &Edges,
         options: PageOptions,
-        mut visit: impl FnMut(&[u8], &[u8]) -> bool,
+        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool,
     ) -> Result<Page> {
-        let view = self.views.load();
-        let visible = self.snapshots.visible();
         let scan = Scan::new(bounds(edges).1, options.verify);
         scan.stop_after(options.limit_bytes);
         let selects = |sequence| options.selects(sequence);
-        let mut cursor = MergeCursor::new(cursors::memtables(&view, selects));
+        let mut cursor = MergeCursor::new(cursors::memtables(self, selects));
         seek_start(&mut cursor, edges, options)?;
         let mut versions = Versions { cursor, scan: &scan, visible, options, value: Vec::new() };
         // A run is opened only once the page reaches it. The nearest one is last.
-        let mut runs = cursors::runs(&view, edges, selects);
+        let mut runs = cursors::runs(self, edges, selects);
         runs.sort_by(|a, b| options.order(options.first_key(b), options.first_key(a)));
 
         let mut page = Page::default();
@@ -121,10 +121,9 @@ impl Engine {
             user_key.clone_into(&mut current);
             let newest = |trailer: u64, value: &[u8]| {
                 let sequence = trailer >> 8;
-                if trailer as u8 == Kind::Put as u8
-                    && options.selects(sequence)
-                    && !covered(&view.version.dropped, &current, sequence)
+                if options.selects(sequence) && !covered(&self.version.dropped, &current, sequence)
                 {
+                    let value = if trailer as u8 == Kind::Put as u8 { Some(value) } else { None };
                     wants_more = visit(&current, value);
                 }
             };

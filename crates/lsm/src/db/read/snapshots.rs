@@ -1,6 +1,6 @@
-//! Tracks live snapshots. Compaction keeps the versions that they can see.
+//! Tracks live snapshots and baselines. Compaction keeps the versions that they can see.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -13,11 +13,18 @@ pub(crate) struct Snapshots {
     visible: AtomicU64,
     /// Reference count of each snapshot.
     held: Mutex<BTreeMap<Sequence, usize>>,
+    /// Locked after `held`.
+    baselines: Mutex<BTreeSet<Sequence>>,
 }
 
 impl Snapshots {
-    pub(crate) fn new(visible: Sequence) -> Self {
-        Self { visible: AtomicU64::new(visible), held: Mutex::default() }
+    pub(crate) fn new(visible: Sequence, mut baselines: BTreeSet<Sequence>) -> Self {
+        baselines.retain(|baseline| *baseline <= visible);
+        Self {
+            visible: AtomicU64::new(visible),
+            held: Mutex::default(),
+            baselines: baselines.into(),
+        }
     }
 
     /// Returns the last sequence number that readers may see.
@@ -54,12 +61,14 @@ impl Snapshots {
     /// visible one, and the newest live snapshot.
     pub(crate) fn list(&self) -> (Vec<Sequence>, Option<Sequence>) {
         let held = self.held();
-        let mut list: Vec<_> = held.keys().copied().collect();
-        let (newest, visible) = (list.last().copied(), self.visible());
-        if newest != Some(visible) {
-            list.push(visible);
-        }
-        (list, newest)
+        let baselines = self.baselines();
+        let mut list: BTreeSet<_> = held.keys().chain(baselines.iter()).copied().collect();
+        list.insert(self.visible());
+        (list.into_iter().collect(), held.keys().next_back().copied())
+    }
+
+    pub(crate) fn baselines(&self) -> MutexGuard<'_, BTreeSet<Sequence>> {
+        self.baselines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the number of live snapshots.
