@@ -55,8 +55,9 @@ pub(crate) enum Command {
   kvbench load -e n1:7400,n2:7400 --records 10000000 --value-size 1KiB --clients 256 -w all
 
 Keys are user000000000000, user000000000001 and so on. Values are random bytes with a checksum,
-which `run` verifies. If an overloaded cluster rejects a write, it is retried with backoff until
---timeout has passed. With placement tag, 1000 records share a tag, as in {user000000001}234.")]
+which `run` verifies. Once the first record is stored, a write that fails is retried with backoff
+for twelve times --timeout. With placement tag, 1000 records share a tag, as in
+{user000000001}234.")]
     Load(LoadArgs),
     /// Run a workload and measure throughput and latency
     #[command(after_help = "Examples:

@@ -14,6 +14,11 @@ use crate::rate_limit::waited_out;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
+/// Once the cluster has taken a write, later ones are retried for this many timeouts, up to a
+/// limit. That outlasts a stalled disk or a failover.
+const PATIENCE_FACTOR: u32 = 12;
+const MAX_PATIENCE: Duration = Duration::from_secs(60);
+
 /// The concurrency limit that all writes of a bulk operation share. It admits attempts in FIFO
 /// order, and fewer of them while the cluster is overloaded.
 #[derive(Debug)]
@@ -32,6 +37,7 @@ struct State {
     successes: usize,
     /// Number of times the width was halved.
     halvings: u64,
+    has_succeeded: bool,
 }
 
 impl Default for WriteWindow {
@@ -42,34 +48,41 @@ impl Default for WriteWindow {
 
 impl WriteWindow {
     fn new(max_width: usize) -> WriteWindow {
-        let state = State { width: max_width, permits: max_width, successes: 0, halvings: 0 };
+        let state = State {
+            width: max_width,
+            permits: max_width,
+            successes: 0,
+            halvings: 0,
+            has_succeeded: false,
+        };
         WriteWindow { free: Semaphore::new(max_width), state: Mutex::new(state), max_width }
     }
 
     /// Runs an idempotent write, retrying within `timeout` with exponential backoff, so that a
     /// struggling cluster gets fewer writes rather than more. The client's own retry budget is too
     /// small for this many writes in flight. `attempt` gets the remaining time. Time spent waiting
-    /// for the window or for the user's rate limit does not count.
+    /// for the window or for the user's rate limit does not count. After any write of the window
+    /// has succeeded, it retries for twelve timeouts, or for a minute if that is shorter.
     ///
     /// # Errors
-    /// The first permanent failure, or the last one within the timeout.
+    /// The first permanent failure, or the last one within that time.
     pub async fn write<T, F: Future<Output = Result<T, Error>>>(
         &self,
         timeout: Duration,
         mut attempt: impl FnMut(Duration) -> F,
     ) -> Result<T, Error> {
-        let mut left = timeout;
+        let mut spent = Duration::ZERO;
         let mut pause = INITIAL_BACKOFF;
         loop {
             let timed = async {
                 let started = Instant::now();
-                let result = attempt(left).await;
-                left = left.saturating_sub(started.elapsed()).saturating_sub(pause);
+                let result = attempt(timeout.min(self.patience(timeout) - spent)).await;
+                spent += started.elapsed() + pause;
                 result
             };
             let result = self.pass(timed).await;
             if waited_out(&result).await {
-                left = timeout;
+                spent = Duration::ZERO;
                 continue;
             }
             match result {
@@ -78,12 +91,20 @@ impl WriteWindow {
                     | Error::Rejected { .. }
                     | Error::Overloaded { .. }
                     | Error::TimedOut { .. },
-                ) if left.as_millis() > 0 => {
+                ) if self.patience(timeout).saturating_sub(spent).as_millis() > 0 => {
                     tokio::time::sleep(pause).await;
                     pause = (pause * 2).min(MAX_BACKOFF);
                 }
                 result => return result,
             }
+        }
+    }
+
+    fn patience(&self, timeout: Duration) -> Duration {
+        if self.state.lock().unwrap_or_else(PoisonError::into_inner).has_succeeded {
+            timeout.saturating_mul(PATIENCE_FACTOR).min(MAX_PATIENCE).max(timeout)
+        } else {
+            timeout
         }
     }
 
@@ -114,6 +135,7 @@ impl State {
                 self.halvings += 1;
             }
             Ok(_) => {
+                self.has_succeeded = true;
                 self.successes += 1;
                 if self.successes >= self.width && self.width < max_width {
                     (self.width, self.successes) = (self.width + 1, 0);
@@ -127,6 +149,20 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_write_outlasts_its_timeout_only_once_the_cluster_has_taken_one() {
+        let window = WriteWindow::default();
+        let timeout = Duration::from_secs(1);
+        assert_eq!(window.patience(timeout), timeout);
+        window.write(timeout, async |_| Ok(())).await.unwrap();
+        let mut stalls = 0..5;
+        let attempt = |_| {
+            let stalled = Error::Rejected { endpoint: "a:1".into(), message: "stalled".into() };
+            std::future::ready(stalls.next().map_or(Ok(()), |_| Err(stalled)))
+        };
+        window.write(timeout, attempt).await.unwrap();
+    }
 
     fn overloaded() -> Result<(), Error> {
         Err(Error::Overloaded { endpoint: "a:1".into(), message: "too many".into() })

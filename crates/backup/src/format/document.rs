@@ -35,8 +35,8 @@ pub(crate) fn encode(
 ) -> io::Result<Vec<u8>> {
     let mut json = BufWriter::new(zstd::Encoder::new(Vec::new(), COMPRESSION_LEVEL)?);
     serde_json::to_writer(&mut json, content)?;
-    let compressed = json.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;
-    check_expansion(&compressed)?;
+    let mut compressed = json.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;
+    pad(&mut compressed)?;
     let stored = [header(format, seal.key_id()), seal.close(name, compressed)?].concat();
     if stored.len() > MAX_OBJECT_BYTES { Err(too_large()) } else { Ok(stored) }
 }
@@ -66,6 +66,20 @@ pub(crate) fn decode<T: DeserializeOwned>(
     check_expansion(&compressed).map_err(|_| Unreadable::Corrupt)?;
     let json = zstd::Decoder::with_buffer(&compressed[..]).map_err(|_| Unreadable::Corrupt)?;
     serde_json::from_reader(BufReader::new(json)).map_err(|_| Unreadable::Corrupt)
+}
+
+/// Equal values make the block lists of a large backup so regular that readers would refuse them
+/// for their expansion. This adds a frame that zstd skips.
+fn pad(compressed: &mut Vec<u8>) -> io::Result<()> {
+    const SKIPPABLE_FRAME: u32 = 0x184D_2A50;
+    let json_bytes = io::copy(&mut zstd::Decoder::with_buffer(&compressed[..])?, &mut io::sink())?;
+    let missing = json_bytes.div_ceil(MAX_EXPANSION).saturating_sub(compressed.len() as u64);
+    if json_bytes > SMALL_JSON_BYTES && missing > 0 {
+        compressed.extend(SKIPPABLE_FRAME.to_le_bytes());
+        compressed.extend(u32::try_from(missing).map_err(|_| too_large())?.to_le_bytes());
+        compressed.resize(compressed.len() + missing as usize, 0);
+    }
+    Ok(())
 }
 
 /// Measures the JSON without keeping it.
@@ -101,6 +115,30 @@ mod tests {
         let sealed = Seal(None).close("name", zstd::encode_all(json, 1).unwrap()).unwrap();
         let stored = [header(FORMAT, KeyId::default()), sealed].concat();
         assert_eq!(decode::<u32>(&Seal(None), "name", &stored), Err(Unreadable::Corrupt));
+    }
+
+    #[test]
+    fn a_large_and_regular_document_is_padded_so_that_it_can_be_read() {
+        let mut compressed =
+            zstd::encode_all(io::repeat(b' ').take(SMALL_JSON_BYTES + 1), 1).unwrap();
+        pad(&mut compressed).unwrap();
+        check_expansion(&compressed).unwrap();
+    }
+
+    /// A terabyte of small entries has a million value blocks, and as many index blocks.
+    #[test]
+    fn the_block_lists_of_eight_terabytes_fit() {
+        const BLOCKS: usize = 8 * 2_000_000;
+        const SAMPLE: usize = 8000;
+        let block = |number: usize| {
+            let hash = blake3::hash(&number.to_be_bytes());
+            let random = |at: usize| u32::from_le_bytes(hash.as_bytes().as_chunks().0[at]);
+            let pack = format!("20261226T160103Z-1a2b3c4d-{}", 500_000 + number / 2);
+            (pack, random(0) >> 8, 800_000 + (random(1) >> 16), (1 << 20) + (random(2) >> 22))
+        };
+        let blocks: Vec<_> = (0..SAMPLE).map(block).collect();
+        let bytes = encode(&Seal(None), "name", 1, &blocks).unwrap().len() * (BLOCKS / SAMPLE);
+        assert!(bytes < MAX_OBJECT_BYTES, "{bytes}");
     }
 
     #[test]

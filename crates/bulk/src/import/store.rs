@@ -45,7 +45,7 @@ impl Store {
         Some(format!("the value is a {value_type}, but `{keyspace}` is not a strong keyspace"))
     }
 
-    /// Writes a record, retrying within the client's timeout.
+    /// Writes a record, with the retries of [`WriteWindow::write`].
     pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<(), Error> {
         let attempt = |left| async move {
             if self.is_causal {
@@ -73,7 +73,7 @@ impl Store {
         for number in 0..pages.count() {
             let page = pages.get(number).map_err(|error| Error::Config(error.to_string()))?;
             let page = page.expect("a database writes every page of an extent");
-            let mut retries = Retries::default();
+            let mut retries = Retries::for_write();
             while let Err(error) = upload.push(page.clone()).await {
                 retries.wait(error).await?;
             }
@@ -81,7 +81,7 @@ impl Store {
         let root = &record.values[0];
         let value_type = ValueType::from_tag(root.tag);
         let options = self.options(root.expiry);
-        let mut retries = Retries::default();
+        let mut retries = Retries::for_write();
         while let Err(error) = upload.finish(value_type, root.bytes.clone(), None, &options).await {
             retries.wait(error).await?;
         }

@@ -24,6 +24,9 @@ use crate::{Error, Observer};
 
 const TICK: Duration = Duration::from_millis(250);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// Once the cluster has taken a record, each is retried for this many timeouts.
+const PATIENCE_FACTOR: u32 = 12;
 
 /// State shared by all clients.
 struct Job {
@@ -133,7 +136,8 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
         let key = keys.key(record);
         let value = job.values.draw(&key, &mut random);
         let put = || store.put(key.clone(), value.clone(), &job.request_options);
-        if let Err(error) = put_with_backoff(put, job.retry_timeout).await {
+        let has_begun = job.done.load(Ordering::Relaxed) > 0;
+        if let Err(error) = put_with_backoff(put, job.retry_timeout, has_begun).await {
             return Err((String::from_utf8_lossy(&key).into_owned(), error));
         }
         job.done.fetch_add(1, Ordering::Relaxed);
@@ -142,20 +146,30 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
 
 /// Retries a write with exponential backoff while the cluster is overloaded. Clients that back off
 /// reduce the concurrency, so the load settles at the rate that the cluster can sustain. A rate
-/// limit is waited out however long it takes.
+/// limit is waited out however long it takes. A load that `has_begun` also waits out stalled
+/// disks and failovers.
 async fn put_with_backoff<F>(
     put: impl Fn() -> F,
-    retry_timeout: Duration,
+    timeout: Duration,
+    has_begun: bool,
 ) -> Result<(), ClientError>
 where
     F: Future<Output = Result<(), ClientError>>,
 {
+    let retry_timeout = if has_begun { timeout * PATIENCE_FACTOR } else { timeout };
+    let may_pass = |error: &ClientError| match error {
+        ClientError::Overloaded { .. } => true,
+        ClientError::Rejected { .. }
+        | ClientError::Indeterminate { .. }
+        | ClientError::TimedOut { .. } => has_begun,
+        _ => false,
+    };
     let (mut until, mut pause) = (Instant::now() + retry_timeout, INITIAL_BACKOFF);
     loop {
         match put().await {
-            Err(ClientError::Overloaded { .. }) if Instant::now() + pause < until => {
+            Err(error) if may_pass(&error) && Instant::now() + pause < until => {
                 sleep(pause).await;
-                pause *= 2;
+                pause = MAX_BACKOFF.min(2 * pause);
             }
             Err(ClientError::RateLimited { retry_after, .. }) => {
                 sleep(retry_after).await;
@@ -209,11 +223,22 @@ mod tests {
         let put = || async {
             if tries.replace(tries.get() + 1) < refusals { Err(refusal()) } else { Ok(()) }
         };
-        (put_with_backoff(put, retry_timeout).await.is_ok(), tries.get())
+        (put_with_backoff(put, retry_timeout, false).await.is_ok(), tries.get())
     }
 
     #[tokio::test]
-    async fn only_overload_is_retried_and_only_until_the_timeout() {
+    async fn a_load_that_has_begun_waits_for_a_stalled_disk() {
+        for has_begun in [false, true] {
+            let stalled = ClientError::Rejected { endpoint: String::new(), message: String::new() };
+            let next = Cell::new(Err(stalled));
+            let put = || async { next.replace(Ok(())) };
+            let result = put_with_backoff(put, Duration::from_secs(60), has_begun).await;
+            assert_eq!(result.is_ok(), has_begun);
+        }
+    }
+
+    #[tokio::test]
+    async fn at_first_only_overload_is_retried_and_only_until_the_timeout() {
         let overloaded =
             || ClientError::Overloaded { endpoint: String::new(), message: String::new() };
         let invalid = || ClientError::Invalid { endpoint: String::new(), message: String::new() };
