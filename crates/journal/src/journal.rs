@@ -7,6 +7,7 @@ mod flush;
 mod load;
 mod past;
 mod recovery;
+mod sleep;
 mod sweep;
 
 use core::time::Duration;
@@ -30,12 +31,15 @@ use flush::Flush;
 use past::Watcher;
 use sweep::Sweep;
 
+pub use sleep::Sleep;
+
 /// The most pages that are being read, or wait for a batch.
 const MAX_PAGES: usize = 32;
 
 /// One leader's view of a journal, for one term. `C` stands for a request.
 ///
-/// After any input, and about every 100 ms, call [`advance`](Self::advance).
+/// After any input, and about every 100 ms unless it can [`sleep`](Self::sleep), call
+/// [`advance`](Self::advance).
 #[derive(Debug)]
 pub struct Journal<C> {
     config: Config,

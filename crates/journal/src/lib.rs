@@ -20,7 +20,7 @@ pub use extent::Extent;
 pub use feed::{Changes, Cursor, Event, Watch};
 pub use format::{Corrupt, Notice, Row};
 pub use io::{Cache, Conditions, Config, Effect, Found, Io, Ticket, Usage, Wait};
-pub use journal::Journal;
+pub use journal::{Journal, Sleep};
 pub use mutant::Mutant;
 pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};

@@ -17,7 +17,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use kvorum_wire::internal::v1;
 use v1::frame::Message as Wire;
 
-use crate::message::repair::{Details, Since};
+use crate::message::repair::{Details, Since, WindowPage};
 use crate::message::{RangeOrder, batch};
 use crate::{
     ActorId, BadRecord, BadStoredKey, Body, ClientResponse, Digest, HINTS_KEYSPACE, KeptHint,
@@ -200,15 +200,21 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
                 held: held.into(),
                 limit_bytes,
                 since: since.as_ref().map(|since| since.sequence),
+                window_bytes: since.as_ref().map_or(0, |since| since.window_bytes),
                 target: since.and_then(|since| since.target).map(repair::seq_to_wire),
             }))
         }
-        Body::FetchReply { rows, up_to, digest, sum, .. } => {
+        Body::FetchReply { rows, up_to, digest, sum, window, .. } => {
             Wire::FetchReply(Box::new(v1::FetchReply {
                 rows: rows_to_wire(rows),
                 up_to: up_to.map(|key| key.as_bytes().clone()),
                 digest: digest_to_wire(Some(digest)),
                 sum,
+                window: window.map(|page| v1::WindowPage {
+                    start: page.start,
+                    is_last: page.is_last,
+                    delay_micros: page.delay.as_micros() as u64,
+                }),
                 standing: bytes::Bytes::new(),
             }))
         }
@@ -348,7 +354,8 @@ fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
                 None => Listing::from_bytes(fetch.salt, &fetch.held)?,
             }),
             since: fetch.since.map(|sequence| {
-                Box::new(Since { sequence, target: fetch.target.map(repair::seq_from_wire) })
+                let target = fetch.target.map(repair::seq_from_wire);
+                Box::new(Since { sequence, target, window_bytes: fetch.window_bytes })
             }),
             limit_bytes: fetch.limit_bytes,
         },
@@ -358,6 +365,10 @@ fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
             up_to: reply.up_to.map(StoredKey::parse).transpose()?,
             digest: required(digest_from_wire(&reply.digest)?, "digest")?,
             sum: reply.sum,
+            window: reply.window.map(|page| {
+                let delay = core::time::Duration::from_micros(page.delay_micros);
+                Box::new(WindowPage { start: page.start, is_last: page.is_last, delay })
+            }),
         },
         Wire::Forward(request) => {
             Body::Forward { op, request: Box::new(forward::request_from_wire(*request)?) }

@@ -61,6 +61,7 @@ use membership::verify::Verification;
 use membership::{GossipEffect, Membership};
 use publisher::Publisher;
 use reports::{FollowUp, ShardReports};
+use status::forecast::MoveStart;
 use topology::Topology;
 
 pub use consensus::acceptor::Seat;
@@ -82,6 +83,7 @@ pub use membership::verify::VerifyProgress;
 pub use note::Note;
 pub use reports::MergedReports;
 pub use status::figures::Figures;
+pub use status::forecast::MoveForecast;
 pub use status::health::{Health, Problem, ProblemKind};
 pub use status::verify::VerifyStatus;
 pub use status::voters::{ClusterMember, ClusterStatus};
@@ -101,6 +103,7 @@ pub struct Control {
     consensus: Consensus,
     horizon: Horizon,
     imbalance: Imbalance,
+    move_start: Option<MoveStart>,
     reports: ShardReports,
     publisher: Publisher,
 }
@@ -171,6 +174,7 @@ impl Control {
             consensus,
             horizon: Horizon::new(gc_grace, config.shards, config.clock_floor),
             imbalance: Imbalance::default(),
+            move_start: None,
             reports: ShardReports::new(config.shards),
             publisher: Publisher::default(),
         };
@@ -338,7 +342,9 @@ impl Control {
         self.transfer.watch(now.elapsed, &mut self.members, layout, owed_hints);
         self.horizon.watch(now.elapsed, &mut self.members, layout, owed_hints > 0);
         self.verification.announce(now.elapsed, &mut self.members);
-        self.imbalance.watch(Topology::new(&self.members, self.consensus.state(), &self.cx));
+        let topo = Topology::new(&self.members, self.consensus.state(), &self.cx);
+        self.imbalance.watch(topo);
+        MoveStart::watch(&mut self.move_start, topo);
         if !self.identity.incarnation().is_fenced() {
             let effects = self.members.handle_timeout(now.elapsed);
             self.apply_gossip(effects);

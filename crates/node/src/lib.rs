@@ -56,7 +56,7 @@ pub use compat::{
 pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};
 pub use data::context;
 pub use data::key::{BadStoredKey, KeyRange, StoredKey};
-pub use data::openings::{CURSOR_PROTOCOL, Openings};
+pub use data::openings::{CURSOR_PROTOCOL, Openings, Savepoint};
 pub use data::record::{
     BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
     Version, merge,
@@ -83,10 +83,11 @@ pub use request::{
     Explanation, FailureKind, Holding, KeptHint, RangeRead, Replicas, RequestError,
 };
 pub use shard::{
-    Agreement, ClientRef, ConversionReport, DISK_LOW, DiskSpace, Divergence, HINTS_KEYSPACE,
-    HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant,
-    RepairProgress, Report, ScanPage, ScanSince, Shard, ShardConfig, ShardEffect, ShardInput,
-    ShardOptions, Situation, Situations, StoreError, TraceEvent, TraceStep, VerifyReport,
+    Agreement, ChangePage, ClientRef, ConversionReport, DISK_LOW, DiskSpace, Divergence,
+    HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete,
+    RepairMutant, RepairProgress, Report, ScanPage, ScanSince, Shard, ShardConfig, ShardEffect,
+    ShardInput, ShardOptions, Situation, Situations, StoreError, TraceEvent, TraceStep,
+    VerifyReport,
 };
 
 /// A node's network address, as `host:port`.

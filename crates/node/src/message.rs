@@ -239,6 +239,7 @@ pub(crate) enum Body {
         digest: Digest,
         /// The hash of the keyspace's Merkle tree. A requester with the same hash is now in sync.
         sum: Option<u64>,
+        window: Option<Box<repair::WindowPage>>,
     },
     /// Asks the receiver to coordinate a request for a node that is not a replica. A request is
     /// forwarded at most once.

@@ -36,10 +36,10 @@ pub use crate::compat::{Effect, Input, partition_of_message, partition_of_reques
 pub use context::trace::{TraceEvent, TraceStep};
 pub(crate) use io::Progress;
 pub use io::{
-    Agreement, ClientRef, ConversionReport, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue,
-    Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant, RepairProgress,
-    Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, ShardOptions, Situation,
-    Situations, StoreError, VerifyReport,
+    Agreement, ChangePage, ClientRef, ConversionReport, DiskSpace, Divergence, HINTS_KEYSPACE,
+    HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant,
+    RepairProgress, Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput,
+    ShardOptions, Situation, Situations, StoreError, VerifyReport,
 };
 pub use store::disk_space::DISK_LOW;
 
@@ -169,8 +169,30 @@ impl Shard {
     /// The Merkle trees and the index of garbage, for [`Openings::seal`](crate::Openings::seal). It
     /// is valid only if all appends reach the store, and no input follows.
     pub fn save(&mut self) -> Vec<u8> {
-        gc::purge::abandon(&mut self.parts.gc());
-        store::saved::save(&self.parts.cx, &self.parts.store)
+        if let Some(tree) = self.parts.store.backfill_place() {
+            // The rows may yet reach the store, but not this tree.
+            self.parts.store.trees_mut().discard(tree);
+        }
+        store::saved::save(&self.parts.cx, &self.parts.store, |partition, index| {
+            gc::purge::put_back(self.parts.gc.state(), partition, index);
+        })
+    }
+
+    /// The same for a shard that goes on, to be used after a crash. If it is `None`, call again
+    /// soon, because some writes are slower until then.
+    ///
+    /// The state belongs to a sequence number of the store that follows all appends so far, and
+    /// precedes the next. Discard it before a [`Backfill`](crate::ShardEffect::Backfill) or a
+    /// [`DeleteRanges`](crate::ShardEffect::DeleteRanges), which no scan of changes shows.
+    pub fn try_save(&mut self) -> Option<Vec<u8>> {
+        if store::saved::prepare(&mut self.parts.store) { Some(self.save()) } else { None }
+    }
+
+    /// A tree in use that does not have exactly its share of `rows`. Only for simulations.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wrong_tree(&self, rows: &crate::Rows) -> Option<(crate::KeyspaceId, PartitionId)> {
+        self.parts.store.trees().find_wrong(rows)
     }
 
     /// Whether [`Self::save`] would omit trees, because they depend on outstanding loads.

@@ -75,6 +75,12 @@ pub struct Coverage {
     pub messages: u64,
     /// Writes that were sent through a relay, or by one.
     pub relayed: u64,
+    /// Records that streams have stored without the log.
+    pub backfilled: u64,
+    /// Those that the engine has left out, because their key was written or deleted.
+    pub left_out_of_backfills: u64,
+    /// Changes that were replayed into saved trees after a crash.
+    pub replayed: u64,
     /// Watches whose cursor had expired.
     pub expired_feeds: u64,
     /// Snapshots that were assembled from pages and the feed.

@@ -205,6 +205,10 @@ impl Disk {
         log.pending.push_back(Append { shard, seq, key, record });
     }
 
+    pub(crate) fn has_queued_appends(&self) -> bool {
+        !self.log.pending.is_empty()
+    }
+
     /// Starts a group commit of all queued appends. Returns whether one was started.
     pub(crate) fn begin_flush(&mut self) -> bool {
         let log = &mut self.log;

@@ -15,7 +15,6 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 
-use bytes::Bytes;
 use kvorum_gossip as gossip;
 use kvorum_node::control::{ClusterChange, Founding, Load, Proposal};
 use kvorum_node::strong::history::JournalCopy;
@@ -31,6 +30,7 @@ use kvorum_wire::internal::v1;
 
 use crate::config::sabotage::{IoSabotage, Sabotage};
 use crate::coverage::{Observer, reads_failed};
+use crate::disk::store::savepoints::SavedShard;
 use crate::disk::{Disk, SaveOutcome};
 use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
@@ -113,6 +113,7 @@ pub(crate) struct Process {
     worker: Arc<Worker>,
     heard: mpsc::Receiver<Heard>,
     topics: Arc<Topics>,
+    saved_at: Duration,
     /// The current turn's newest report, and its range delete. They leave when the turn ends.
     gc_report: Option<GcReport>,
     range_delete: Option<RangeDelete>,
@@ -207,7 +208,7 @@ impl Process {
             seed: env.identities.next(),
         };
         let configs: Vec<ShardConfig> = (0..settings.shards).map(shard).collect();
-        let saved = disk.store.saved_states();
+        let saved = disk.store.take_saved();
         env.coverage.saved_states_loaded += u64::from(saved.is_some());
         let mut saved = saved.into_iter().flatten();
         let worker = Arc::new(Worker::new(disk.store.reader()));
@@ -246,6 +247,7 @@ impl Process {
             worker,
             heard,
             topics,
+            saved_at: Duration::ZERO,
             gc_report: None,
             range_delete: None,
             journal_copies: Vec::new(),
@@ -480,6 +482,7 @@ impl Process {
                 self.turn(shard, ShardInput::ScannedSince { op, result }, disk, env);
             }
             Local::RangeDelete { shard, delete } => self.delete_ranges(shard, &delete, disk, env),
+            Local::Backfill { shard, rows } => self.backfill(shard, &rows, disk, env),
             Local::LogFlushed => self.log_flushed(disk, env),
             Local::EngineWorks => self.engine_works(disk, env),
             Local::FileWritten => {
@@ -641,7 +644,7 @@ impl Process {
 
 fn new_shard(
     config: ShardConfig,
-    saved: Option<Bytes>,
+    saved: Option<SavedShard>,
     view: &Arc<View>,
     worker: &Arc<Worker>,
     subscribers: Subscribers,
@@ -656,7 +659,11 @@ fn new_shard(
     options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);
     options.range_deletes &= env.gc.is_some();
     options.openings.clone_from(&disk.store.openings);
-    options.saved = saved;
+    if let Some((state, unsaved)) = saved {
+        options.saved = Some(state);
+        options.unsaved = unsaved;
+    }
+    options.window_bytes = env.repair.window_bytes;
     options.verify_rate = env.repair.verify_rate;
     options.verify_interval = env.repair.verify_interval;
     options.resume_bytes = env.repair.resume_bytes;

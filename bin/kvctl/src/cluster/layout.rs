@@ -268,7 +268,12 @@ fn estimate_text(estimate: &RebalanceEstimate) -> String {
     let time = age(estimate.duration.as_millis() as u64);
     let limit = |rate| format!(" at {}/s to {}", size(rate), estimate.node);
     let limit = estimate.bytes_per_second.map(limit).unwrap_or_default();
-    format!("rebalancing takes about {time}{limit}, longer under load")
+    match &estimate.held_up_by {
+        Some(cause) => {
+            format!("rebalancing takes about {time}{limit}, at its pace so far: {cause}")
+        }
+        None => format!("rebalancing takes about {time}{limit}, longer under load"),
+    }
 }
 
 fn text(layout: &Layout, workload: &Workload, estimate: Option<&RebalanceEstimate>) -> String {

@@ -120,6 +120,7 @@ shape!(LayoutReport, |it| {
     moves: it.layout.moves,
     bytes: it.layout.bytes,
     estimate_ms: it.estimate.as_ref().map(|estimate| millis(estimate.duration)),
+    held_up_by: it.estimate.as_ref().and_then(|estimate| estimate.held_up_by.as_ref()),
     stuck: it.is_stuck,
     warnings: it.layout.warnings,
     leading_centre: it.workload.leading_centre,

@@ -51,10 +51,18 @@ fn io_of<C>(
     journal: &mut Journal<C>,
     evaluate: fn(&mut C, &mut Transaction<'_>) -> Result<(), Miss>,
 ) -> Vec<Io> {
+    io_at(0, journal, evaluate)
+}
+
+fn io_at<C>(
+    unix_ms: u64,
+    journal: &mut Journal<C>,
+    evaluate: fn(&mut C, &mut Transaction<'_>) -> Result<(), Miss>,
+) -> Vec<Io> {
     let mut effects = Vec::new();
     let mut all = Vec::new();
     loop {
-        journal.advance(Conditions::new(Duration::ZERO, 0), evaluate, &mut effects);
+        journal.advance(Conditions::new(Duration::ZERO, unix_ms), evaluate, &mut effects);
         let Some(effect) = effects.pop() else { return all };
         if let Effect::Io(ticket, io) = effect {
             if !is_page(&io) {
@@ -100,6 +108,25 @@ fn a_short_lived_lock_leaves_no_tombstone_in_the_expiry_index() {
         .into_iter()
         .flat_map(|io| if let Io::Write { records, .. } = io { records } else { Vec::new() });
     assert_eq!(written.filter(|(key, _)| key.ends_with(b"lock")).count(), 1);
+}
+
+#[test]
+fn a_flushed_journal_sleeps_until_its_next_trim_or_sweep() {
+    let mut journal = Journal::new(Config::default());
+    for (expires_at_ms, until_ms) in [(None, 301_000), (Some(5000), 5000)] {
+        journal.submit(Request::new(expires_at_ms));
+        assert_eq!(journal.sleep(), None);
+        io_at(1000, &mut journal, |expires_at_ms, rows| {
+            let mut row = Row::new("value");
+            row.expires_at_ms = *expires_at_ms;
+            rows.put("key", row);
+            Ok(())
+        });
+        assert_eq!(journal.sleep(), None);
+        journal.flush(None);
+        io_at(1000, &mut journal, |_, _| Ok(()));
+        assert_eq!(journal.sleep().unwrap().until_ms(), until_ms);
+    }
 }
 
 #[test]

@@ -209,7 +209,6 @@ macro_rules! convert_message {
             HintsReply { op, hints }
             ScanReply { op, rows, more, digest }
             Compare { op, partition, questions }
-            FetchReply { op, rows, up_to, digest, sum }
         ] $($others)*)
     };
 }
@@ -242,6 +241,9 @@ impl Message {
     /// The message as an older peer's frame would deliver it.
     pub(super) fn into_typed(self) -> Body {
         convert_message!(self, Message => Body,
+            Self::FetchReply { op, rows, up_to, digest, sum } => {
+                Body::FetchReply { op, rows, up_to, digest, sum, window: None }
+            }
             Self::Write { op, key, record, minted, stand_in_for, relay } => {
                 Body::Write { op, key, record, minted, fallback_for: stand_in_for, relay }
             }
@@ -269,6 +271,9 @@ impl Message {
 
     pub(super) fn from_typed(body: Body) -> Self {
         convert_message!(body, Body => Message,
+            Body::FetchReply { op, rows, up_to, digest, sum, .. } => {
+                Message::FetchReply { op, rows, up_to, digest, sum }
+            }
             Body::Write { op, key, record, minted, fallback_for, relay } => {
                 Self::Write { op, key, record, minted, stand_in_for: fallback_for, relay }
             }

@@ -314,6 +314,8 @@ impl Adapter {
             | ShardEffect::ScanSince { .. }
             | ShardEffect::ConversionReport(_)
             | ShardEffect::HistoryReport(_)
+            | ShardEffect::Backfill(_)
+            | ShardEffect::ScanChanges { .. }
             | ShardEffect::VerifyReport(_) => {
                 unreachable!("placements and later `ShardOptions` need `Shard::step`")
             }

@@ -11,8 +11,8 @@ use super::consensus::layout_requests::plan_layout;
 use super::status::Inspector;
 use super::topology::Topology;
 use super::{
-    ChangeError, ClusterStatus, Control, EventLog, Figures, Health, LayoutRequest, NodeChange,
-    NodeWorkload, Problem, Status, VerifyStatus,
+    ChangeError, ClusterStatus, Control, EventLog, Figures, Health, LayoutRequest, MoveForecast,
+    NodeChange, NodeWorkload, Problem, Status, VerifyStatus,
 };
 use crate::{Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress};
 
@@ -121,6 +121,12 @@ impl Control {
     /// Fails for the same reasons as the request itself.
     pub fn plan_layout(&self, request: &LayoutRequest) -> Result<Arc<Layout>, ChangeError> {
         plan_layout(self.topology(), request)
+    }
+
+    /// When the rebalancing in progress will end; `None` during its first seconds.
+    #[must_use]
+    pub fn move_forecast(&self) -> Option<MoveForecast> {
+        self.inspector().move_forecast(self.move_start.as_ref()?)
     }
 
     /// What the members of a current or planned layout lead, as far as they hold data.

@@ -3,6 +3,7 @@
 mod addresses;
 mod contact;
 pub(super) mod figures;
+pub(super) mod forecast;
 mod gc;
 pub(super) mod health;
 mod histories;

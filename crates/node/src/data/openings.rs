@@ -16,6 +16,7 @@ const MAX_OPENINGS: usize = 64;
 
 /// Another layout of the saved state needs another text, so that older files fail the checksum.
 const SAVED_FORMAT: &str = "kvorum saved trees 1";
+const SAVEPOINT_FORMAT: &str = "kvorum savepoint 1";
 
 /// A sequence number of a store, in one of its openings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -99,14 +100,70 @@ impl Openings {
     /// Unpacks such a file, unless it is damaged or the store has been written since. Do not use it
     /// if the store may have lost data, or with another number of shards.
     #[must_use]
-    pub fn unseal(&self, mut file: Bytes) -> Option<Vec<Bytes>> {
-        let checksum = file.split_off(file.len().checked_sub(blake3::OUT_LEN)?);
-        let is_intact = checksum[..] == blake3::derive_key(SAVED_FORMAT, &file);
-        let closed = StoreSeq::decode(&mut file).filter(|_| is_intact)?;
+    pub fn unseal(&self, file: Bytes) -> Option<Vec<Bytes>> {
+        let mut file = checked(file, SAVED_FORMAT)?;
+        let closed = StoreSeq::decode(&mut file)?;
         let is_current = self.starts.get(1)?.opening == closed.opening
             && self.start().sequence == closed.sequence;
         is_current.then(|| core::iter::from_fn(|| take_bytes(&mut file)).collect())
     }
+}
+
+/// The [states of running shards](crate::Shard::try_save), from which they recover after a crash.
+#[derive(Clone, Debug)]
+pub struct Savepoint {
+    opening: u64,
+    shards: Vec<(u64, Bytes)>,
+}
+
+impl Savepoint {
+    /// Takes each shard's state, with the sequence number that it belongs to.
+    #[must_use]
+    pub fn new(openings: &Openings, shards: Vec<(u64, Bytes)>) -> Self {
+        Self { opening: openings.start().opening, shards }
+    }
+
+    /// The sequence numbers whose records the store must keep for as long as this may be used.
+    #[must_use]
+    pub fn baselines(&self) -> Vec<u64> {
+        self.shards.iter().map(|(sequence, _)| *sequence).collect()
+    }
+
+    /// Encodes it with a checksum.
+    #[must_use]
+    pub fn into_file(self) -> Vec<u8> {
+        let mut file = self.opening.to_be_bytes().to_vec();
+        for (sequence, state) in self.shards {
+            file.put_u64(sequence);
+            put_bytes(&mut file, &state);
+        }
+        file.extend(blake3::derive_key(SAVEPOINT_FORMAT, &file));
+        file
+    }
+
+    /// Returns `None` if the file is damaged, or of another kind.
+    #[must_use]
+    pub fn from_file(file: Bytes) -> Option<Self> {
+        let mut file = checked(file, SAVEPOINT_FORMAT)?;
+        let opening = file.try_get_u64().ok()?;
+        let next = || Some((file.try_get_u64().ok()?, take_bytes(&mut file)?));
+        Some(Self { opening, shards: core::iter::from_fn(next).collect() })
+    }
+
+    /// Returns the states, if they are from the previous opening and the store still has their
+    /// writes. Do not use them if it may have lost other data, or with another number of shards.
+    #[must_use]
+    pub fn into_states(self, openings: &Openings) -> Option<Vec<(u64, Bytes)>> {
+        let is_past = |(sequence, _): &(u64, _)| *sequence <= openings.start().sequence;
+        let is_previous = openings.starts.get(1)?.opening == self.opening;
+        Some(self.shards).filter(|shards| is_previous && shards.iter().all(is_past))
+    }
+}
+
+/// Returns a file without its checksum, if that is right.
+fn checked(mut file: Bytes, format: &str) -> Option<Bytes> {
+    let checksum = file.split_off(file.len().checked_sub(blake3::OUT_LEN)?);
+    Some(file).filter(|file| checksum[..] == blake3::derive_key(format, file))
 }
 
 /// Appends bytes with their length.
@@ -126,6 +183,19 @@ mod tests {
 
     fn reopen(before: &Openings, id: u64, sequence: u64) -> Openings {
         Openings::new(Some(&before.record()), id, sequence)
+    }
+
+    #[test]
+    fn a_savepoint_fits_only_the_next_opening_and_only_with_its_writes() {
+        let first = Openings::new(None, 1, 0);
+        let states = vec![(40, Bytes::from("a")), (50, Bytes::from("b"))];
+        let file = Bytes::from(Savepoint::new(&first, states.clone()).into_file());
+        let load = |openings| Savepoint::from_file(file.clone())?.into_states(&openings);
+        assert_eq!(load(reopen(&first, 2, 70)), Some(states));
+        assert_eq!(load(reopen(&first, 2, 49)), None);
+        assert_eq!(load(reopen(&reopen(&first, 2, 70), 3, 80)), None);
+        assert!(Savepoint::from_file(file.slice(1..)).is_none());
+        assert!(Savepoint::from_file(first.seal(50, &[]).into()).is_none());
     }
 
     #[test]

@@ -134,7 +134,8 @@ impl HoldupReason {
             }
             Self::Unresponsive => {
                 "it is a replica that does not respond in checkpoints; check its log, its disk and \
-                 its connections to the other replicas"
+                 its connections to the other replicas, unless it is rebuilding its Merkle trees \
+                 after a crash, which `kvctl repair` speeds up"
             }
         };
         format!("{node} is holding garbage collection back: {cause}")

@@ -1,5 +1,8 @@
 //! What pulls with cursors add to the messages of repair.
 
+use core::time::Duration;
+
+use bytes::Bytes;
 use kvorum_ring::PartitionId;
 
 use crate::data::openings::StoreSeq;
@@ -48,6 +51,18 @@ pub(crate) struct Since {
     pub(crate) sequence: u64,
     /// The source refuses if it has lost writes up to here.
     pub(crate) target: Option<StoreSeq>,
+    /// Further pages follow unasked, until together they have this size.
+    pub(crate) window_bytes: u32,
+}
+
+/// The place of a page in its window.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct WindowPage {
+    /// The start of the requested range, or the last key that the previous page has examined.
+    pub(crate) start: Bytes,
+    pub(crate) is_last: bool,
+    /// For how long the source's own requests have been late since the window began.
+    pub(crate) delay: Duration,
 }
 
 /// What a source with sequence numbers adds to its answers in a comparison.

@@ -4,6 +4,7 @@
 mod batches;
 pub(crate) mod clock;
 mod deadlines;
+mod delays;
 pub(crate) mod errors;
 pub(crate) mod journals;
 mod keyspaces;
@@ -19,6 +20,7 @@ use kvorum_register::Place;
 use kvorum_ring::PartitionId;
 
 use crate::broadcast::BroadcastMutant;
+use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::data::record::Pruned;
 use crate::message::batch::BATCH_PROTOCOL;
 use crate::message::strong::Reply;
@@ -32,6 +34,7 @@ use crate::{
 use batches::Batches;
 use clock::Clock;
 use deadlines::Deadlines;
+use delays::Delays;
 use peers::Peers;
 use queue::{Queue, Ticket, Tickets};
 use trace::Traces;
@@ -53,6 +56,7 @@ pub(crate) struct Context {
     newer_set_reported_at: Duration,
     deadlines: Deadlines,
     served: u64,
+    pub(crate) delays: Delays,
     phases: Phases,
     traces: Traces,
     mutants: Mutants,
@@ -152,6 +156,7 @@ impl Context {
             newer_set_reported_at: Duration::ZERO,
             deadlines: Deadlines::default(),
             served: 0,
+            delays: Delays::default(),
             phases: Phases::default(),
             traces: Traces::default(),
             mutants: Mutants::default(),
@@ -234,6 +239,13 @@ impl Context {
 
     pub(crate) fn uses_cursors(&self) -> bool {
         self.openings().is_some()
+    }
+
+    /// Whether streams request several pages at once, and are paced apart from other repair.
+    pub(crate) fn uses_windows(&self) -> bool {
+        self.options.window_bytes > 0
+            && self.uses_cursors()
+            && self.view.protocol() >= SCALE_PROTOCOL
     }
 
     pub(crate) fn phases(&mut self) -> &mut Phases {

@@ -103,6 +103,13 @@ impl Shard {
             ShardInput::RangesDeleted { op, result } => {
                 dispatch!(self, op, on_ranges_deleted(result));
             }
+            ShardInput::ScannedChanges { op, result } => dispatch!(self, op, on_changes(result)),
+            ShardInput::Backfilled { left_out } => self.backfilled(left_out),
+            ShardInput::VerifyRate(rate) => {
+                if cx.options().verify_rate > 0 {
+                    cx.options_mut().verify_rate = rate.get();
+                }
+            }
             ShardInput::Durable(seq) => self.durable(seq),
             ShardInput::LogFailed(error) => self.log_failed(&error),
             ShardInput::Timeout => self.on_timeout(),
@@ -181,6 +188,8 @@ impl Shard {
                 loading.insert((load.key.partition(), load.key.keyspace()));
             }
         }
+        let backfill = self.parts.store.backfill_place();
+        loading.extend(backfill.map(|(keyspace, partition)| (partition, keyspace)));
         histories::advance(&mut self.parts.histories(), &loading);
     }
 
@@ -383,7 +392,7 @@ impl Shard {
         self.hints.adopt_view(&mut parts.hints());
         self.advance_conversion();
         let parts = &mut self.parts;
-        journals::tick(&mut parts.leader());
+        journals::adopt_view(&mut parts.leader());
         self.collector.wake(&parts.cx);
         if parts.cx.view().catalog.has_strong() {
             parts.store.load_all_marks(&mut parts.cx);

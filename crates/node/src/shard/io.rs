@@ -5,6 +5,8 @@ mod progress;
 mod scan;
 mod situations;
 
+use core::num::NonZeroU64;
+use core::ops::Range;
 use core::time::Duration;
 use std::sync::Arc;
 
@@ -27,7 +29,7 @@ pub use progress::{
     Agreement, ConversionReport, Divergence, HintQueue, PullProgress, RepairProgress, VerifyReport,
 };
 pub(crate) use scan::oldest_tombstone;
-pub use scan::{ScanPage, ScanSince};
+pub use scan::{ChangePage, ScanPage, ScanSince};
 pub use situations::{Situation, Situations};
 
 /// The internal keyspace that stores hints. The catalog never assigns this id.
@@ -189,6 +191,20 @@ pub enum ShardInput {
     View(Arc<View>),
     /// An operator has decided about copies of journals.
     History(HistoryChoice),
+    /// A [`ShardEffect::Backfill`] is durable and visible to reads, or has failed.
+    Backfilled {
+        /// The positions of the rows that were left out, in order.
+        left_out: Result<Vec<usize>, StoreError>,
+    },
+    /// A [`ShardEffect::ScanChanges`] has completed.
+    ScannedChanges {
+        /// The operation that requested the scan.
+        op: Op,
+        /// The page that was read.
+        result: Result<ChangePage, StoreError>,
+    },
+    /// Changes [`ShardOptions::verify_rate`], unless that is 0.
+    VerifyRate(NonZeroU64),
 }
 
 /// An action that a shard asks the I/O layer to perform.
@@ -290,6 +306,22 @@ pub enum ShardEffect {
     ConversionReport(ConversionReport),
     /// Pass the state of the journals' copies to the control plane.
     HistoryReport(HistoryReport),
+    /// Store sorted rows without the log, and answer with [`ShardInput::Backfilled`]. Leave out
+    /// those whose key is stored, and any others. The shard writes none of the new keys meanwhile.
+    /// No crash may keep the rows without the appends that were reported as durable before.
+    Backfill(Arc<Rows>),
+    /// Read one page of the keys that were appended or erased in [`ShardOptions::unsaved`].
+    #[non_exhaustive]
+    ScanChanges {
+        /// The operation id to return in [`ShardInput::ScannedChanges`].
+        op: Op,
+        /// The range.
+        range: KeyRange,
+        /// The sequence numbers at which to read the old and the new records.
+        between: Range<u64>,
+        /// The page ends once entries of this size have been examined.
+        limit_bytes: u32,
+    },
 }
 
 // Larger values are moved by calls to `memcpy`.
@@ -496,6 +528,12 @@ pub struct ShardOptions {
     pub openings: Option<Openings>,
     /// This shard's state at a clean stop, from [`Openings::unseal`].
     pub saved: Option<Bytes>,
+    /// If `saved` is from [`Shard::try_save`](crate::Shard::try_save) instead: the store's sequence
+    /// numbers then and now. It switches on [`ShardEffect::ScanChanges`].
+    pub unsaved: Option<Range<u64>>,
+    /// The most that a stream requests at once, which it holds in memory. Unless this is 0, the
+    /// default, it switches on [`ShardEffect::Backfill`].
+    pub window_bytes: u32,
     /// The bytes per second that this shard reads to verify partitions, and to rebuild Merkle trees
     /// after a crash: 4 MiB. With 0, nothing is verified, and trees are built at the repair rate.
     pub verify_rate: u64,
@@ -524,6 +562,8 @@ impl ShardOptions {
             batches: false,
             openings: None,
             saved: None,
+            unsaved: None,
+            window_bytes: 0,
             verify_rate: 4 << 20,
             verify_interval: Duration::from_secs(7 * 24 * 3600),
             resume_bytes: 64 << 20,

@@ -12,7 +12,8 @@ use crate::shard::context::queue::{Queue, Ticket};
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::store::Store;
 use crate::{
-    Body, FailureKind, KeyspaceId, NodeId, Op, Page, Record, RequestError, ScanPage, StoreError,
+    Body, ChangePage, FailureKind, KeyspaceId, NodeId, Op, Page, Record, RequestError, Rows,
+    ScanPage, StoreError,
 };
 
 /// The state that the operations of one layer share.
@@ -158,6 +159,12 @@ pub(crate) trait InFlight<L: Layer>:
 
     /// Called with the result of a scan that may have a bound.
     fn on_page(&mut self, _env: &mut LayerEnv<'_, L>, _page: Result<ScanPage, StoreError>) {}
+
+    /// Called with the result of a scan of changes.
+    fn on_changes(&mut self, _env: &mut LayerEnv<'_, L>, _page: Result<ChangePage, StoreError>) {}
+
+    /// Called with the rows that a backfill has left out.
+    fn on_backfilled(&mut self, _env: &mut LayerEnv<'_, L>, _left_out: Result<Rows, StoreError>) {}
 
     /// Called once the store has noted its last sequence number.
     fn on_sequence(&mut self, _env: &mut LayerEnv<'_, L>) {}

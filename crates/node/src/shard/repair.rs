@@ -7,7 +7,8 @@
 //! | startup, or a peer comes back | compare all shared partitions (`scheduler`) |
 //! | stops being a replica | erase the partition's data (`cleanup`) |
 //! | a checkpoint, or a new leader | fetch all differences from one replica (`checkpoint_pulls`) |
-//! | a crash, or a partition's weekly turn | read it from the disk, and rebuild its trees (`verify`) |
+//! | a crash | apply the last changes to the saved trees (`replay`) |
+//! | no saved trees, or its weekly turn | read a partition, and rebuild its trees (`verify`) |
 //! | otherwise | compare the partitions with each peer (`refresh`) |
 //!
 //! A *pull* compares one partition with one peer, and fetches the differences since a cursor. Where
@@ -22,8 +23,10 @@ mod divergence;
 mod exchange;
 mod fetch;
 mod meter;
+mod pace;
 mod pull;
 mod refresh;
+mod replay;
 mod scheduler;
 mod serve;
 mod session;
@@ -33,15 +36,13 @@ mod sweep;
 mod targets;
 mod verify;
 
-use core::convert::Infallible;
 use core::time::Duration;
 
 use kvorum_ring::PartitionId;
 
 use crate::message::repair::{Targets, TreeNeed};
 use crate::shard::context::Context;
-use crate::shard::io::PAGE_BYTES;
-use crate::shard::operation::{Layer, LayerEnv};
+use crate::shard::operation::LayerEnv;
 use crate::shard::store::Source;
 use crate::shard::store::saved::adopt_trees;
 use crate::{NodeId, RepairProgress, ScanPage};
@@ -57,6 +58,7 @@ use scheduler::Scheduler;
 use streaming::Streaming;
 use verify::Verification;
 
+pub(crate) use pace::Pace;
 pub(crate) use serve::ReplicaFetch;
 pub(crate) use targets::ReplicaTargets;
 
@@ -65,43 +67,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A longer pause after another task's step counts as rate limiting of streaming.
 const LONG_PAUSE: Duration = Duration::from_secs(5);
 
-/// Page size under request load. A page is stored in one go, which delays requests. Full pages are
-/// used again after `IDLE_AFTER` without requests.
-const SMALL_PAGE_BYTES: u32 = 4 << 10;
-/// That delay depends on the number of records, so a page of large ones still has this many.
-const SMALL_PAGE_ROWS: u64 = 32;
-/// Page size under request load when an explicit rate is set.
-const PACED_PAGE_BYTES: u32 = 16 << 10;
-const IDLE_AFTER: Duration = Duration::from_millis(200);
-/// Under heavy load, the pause after a step is this multiple of the step's duration, unless the
-/// step read and fetched almost nothing.
-const BACKOFF_FACTOR: u32 = 2;
-/// The multiple for rebalancing, which runs on several nodes concurrently and is not urgent,
-/// because no replica is missing.
-const REBALANCE_BACKOFF_FACTOR: u32 = 5;
-const NEGLIGIBLE_BYTES: u64 = 1 << 10;
-
 pub(crate) type Env<'a> = LayerEnv<'a, Pace>;
-
-/// The layer of the steps of repair.
-#[derive(Debug, Default)]
-pub(crate) struct Pace {
-    /// The bytes that one step fetches, unless the shard is calm enough for full pages.
-    small_page: Option<u32>,
-    /// The mean size of the records that were fetched last.
-    row_bytes: u64,
-}
-
-impl Layer for Pace {
-    type Child = Infallible;
-    type Event = Outcome;
-}
-
-impl Pace {
-    fn page_bytes(&self) -> u32 {
-        self.small_page.unwrap_or(PAGE_BYTES)
-    }
-}
 
 /// The result of a repair step.
 #[derive(Debug)]
@@ -181,9 +147,14 @@ pub(crate) struct Repair {
     current: Option<Step>,
     /// The task that ran the last step.
     last: Option<Task>,
+    /// The last one other than a stream with windows, which has every second turn.
+    last_in_turn: Option<Task>,
+    owes_turn: bool,
     /// When the next step is due. `paused` is the earliest time that the rate limit allows.
     next: Duration,
     paused: Duration,
+    /// The same for streaming.
+    stream_paused: Duration,
     /// The request count when the last step ended. `last_served` is when it last increased.
     served: u64,
     last_served: Option<Duration>,
@@ -194,6 +165,8 @@ pub(crate) struct Repair {
 struct Step {
     since: Duration,
     of: Task,
+    /// The shard's total delay of requests at the start.
+    delay_before: Duration,
 }
 
 /// The tasks that share the repair schedule.
@@ -206,6 +179,7 @@ enum Task {
     Scheduler,
     Refresh,
     Verification,
+    Replay,
 }
 
 impl Repair {
@@ -258,12 +232,13 @@ impl Repair {
 
     /// Schedules the next step as early as the rate limit allows.
     fn wake(&mut self, cx: &Context) {
-        self.next = self.next.min(cx.now().elapsed.max(self.paused));
+        self.next = self.next.min(cx.now().elapsed.max(self.paused.min(self.stream_paused)));
     }
 
     /// Applies a new rate limit immediately.
     pub(crate) fn on_rate_change(&mut self, env: &mut Env<'_>) {
         self.paused = env.cx.now().elapsed;
+        self.stream_paused = self.paused;
         self.wake(env.cx);
         self.advance(env);
     }
@@ -277,7 +252,9 @@ impl Repair {
     pub(crate) fn advance(&mut self, env: &mut Env<'_>) {
         let now = env.cx.now().elapsed;
         if self.current.is_none() && self.next <= now {
-            let has_failed = env.store.log().failure().is_some();
+            // The backfill of an aborted step must not land behind a cleanup or another stream.
+            let is_blocked =
+                env.store.log().failure().is_some() || env.store.backfill_place().is_some();
             let is_low = env.store.space().is_low();
             let mut turns = [
                 Task::Cleanup,
@@ -285,11 +262,12 @@ impl Repair {
                 Task::Scheduler,
                 Task::Refresh,
                 Task::Verification,
+                Task::Replay,
             ];
-            let last = turns.iter().position(|task| Some(*task) == self.last && !is_low);
+            let last = turns.iter().position(|task| Some(*task) == self.last_in_turn && !is_low);
             turns.rotate_left(last.map_or(0, |at| at + 1));
             self.next = Duration::MAX;
-            if has_failed || is_low {
+            if is_blocked || is_low {
                 self.next = now.saturating_add(RETRY_DELAY);
                 self.scheduler.disagree();
                 if !env.store.trees().deferred().is_empty() {
@@ -300,11 +278,16 @@ impl Repair {
             // begun collects writes in memory until its next page.
             let begun = self.verification.is_reading() && self.last == Some(Task::Streaming);
             let first = [Task::Cursors].into_iter().chain(begun.then_some(Task::Verification));
-            for of in first.chain([Task::Streaming]).chain(turns) {
+            // A stream can take days, during which leaders and checkpoints need their pulls.
+            let (before, after) = turns.split_at(if self.owes_turn { turns.len() } else { 0 });
+            for of in first.chain([before, &[Task::Streaming], after].concat()) {
+                let paused = if of == Task::Streaming { self.stream_paused } else { self.paused };
                 let next = match of {
-                    _ if has_failed => break,
+                    _ if is_blocked => break,
                     Task::Cursors => self.load_cursors(env),
-                    // These two run even on an almost full disk, because they free space.
+                    _ if now < paused => Turn::Wait(paused),
+                    // These three run even on an almost full disk, because they free space.
+                    Task::Replay => replay::advance(env),
                     Task::Cleanup => self.cleanup.advance(env),
                     Task::Checkpoints => self.pulls.advance(env),
                     _ if is_low => continue,
@@ -318,7 +301,15 @@ impl Repair {
                 };
                 match next {
                     Turn::Started => {
-                        (self.current, self.last) = (Some(Step { since: now, of }), Some(of));
+                        let delay_before = env.cx.delays.total();
+                        self.current = Some(Step { since: now, of, delay_before });
+                        self.last = Some(of);
+                        if of == Task::Streaming && env.cx.uses_windows() {
+                            self.owes_turn = true;
+                        } else if !(self.owes_turn && begun && of == Task::Verification) {
+                            self.owes_turn = false;
+                            self.last_in_turn = Some(of);
+                        }
                         break;
                     }
                     Turn::Wait(until) => self.next = self.next.min(until),
@@ -365,6 +356,7 @@ impl Repair {
             outcome => outcome.bytes(),
         };
         self.done.bytes += bytes.unwrap_or(0);
+        let mut peer_delay = Duration::ZERO;
         match &outcome {
             Outcome::Compared(Some(_)) => self.done.compared += 1,
             Outcome::Targets(Some(targets)) => {
@@ -372,22 +364,33 @@ impl Repair {
             }
             Outcome::Fetched(Some(fetched)) => {
                 self.done.rows += fetched.rows;
+                peer_delay = fetched.peer_delay;
                 if self.refresh.is_verifying() {
                     self.verification.charge(env.cx, fetched.bytes);
                 }
             }
             _ => {}
         }
-        let pause = self.pause(env, bytes);
-        if pause > LONG_PAUSE || self.current.is_some_and(|step| step.of == Task::Streaming) {
-            self.meter.record(env.cx.now().elapsed, bytes.unwrap_or(0), pause);
+        let pause = self.pause(env, bytes, peer_delay);
+        let now = env.cx.now().elapsed;
+        let is_stream = self.current.is_some_and(|step| step.of == Task::Streaming);
+        // An explicit repair rate is one budget for all tasks.
+        let is_shared = !env.cx.uses_windows() || env.cx.limits().repair_rate.is_some();
+        if is_stream || is_shared && pause > LONG_PAUSE {
+            self.meter.record(now, bytes.unwrap_or(0), pause);
         }
-        self.paused = env.cx.now().elapsed.saturating_add(pause);
-        self.next = self.paused;
+        if is_stream || is_shared {
+            self.stream_paused = now.saturating_add(pause);
+        }
+        if !is_stream || is_shared {
+            self.paused = self.paused.max(now.saturating_add(pause));
+        }
+        self.next = self.paused.min(self.stream_paused);
         match (self.current.take().map(|step| step.of), outcome) {
             (_, Outcome::Cleared(cleared)) => {
                 cleared.into_iter().for_each(|cleared| self.cleanup.done(cleared));
             }
+            (Some(Task::Replay), _) => {}
             (Some(Task::Streaming), outcome) => self.streaming.done(env, outcome),
             (Some(Task::Checkpoints), outcome) => self.pulls.done(env, outcome),
             (Some(Task::Refresh), outcome) => self.refresh.done(env, &mut self.scheduler, outcome),
@@ -395,41 +398,5 @@ impl Repair {
             (_, outcome) => self.scheduler.done(env.cx, outcome),
         }
         self.advance(env);
-    }
-
-    /// The pause after a step. An explicit rate is followed exactly. Otherwise, request load makes
-    /// pauses longer and steps smaller.
-    fn pause(&mut self, env: &mut Env<'_>, bytes: Option<u64>) -> Duration {
-        let now = env.cx.now().elapsed;
-        let requests = env.cx.served() - self.served;
-        self.served = env.cx.served();
-        if requests > 0 {
-            self.last_served = Some(now);
-        }
-        let is_calm = self.last_served.is_none_or(|at| now >= at.saturating_add(IDLE_AFTER));
-        let Some(bytes) = bytes else { return RETRY_DELAY };
-        let limits = env.cx.limits();
-        let fills = self.current.is_some_and(|step| step.of == Task::Streaming);
-        let asked = limits.transfer_rate.filter(|_| fills).or(limits.repair_rate);
-        let rate = asked.unwrap_or(limits.pull_bytes_per_second).max(1);
-        let pause = Duration::from_micros(bytes.saturating_mul(1_000_000) / rate);
-        let by_rows = (SMALL_PAGE_ROWS * env.state.row_bytes).min(PAGE_BYTES.into()) as u32;
-        let small_page =
-            if asked.is_some() { PACED_PAGE_BYTES } else { SMALL_PAGE_BYTES.max(by_rows) };
-        env.state.small_page = (!is_calm).then_some(small_page);
-        if asked.is_some() || bytes < NEGLIGIBLE_BYTES {
-            return pause;
-        }
-        let took = self.current.map_or(Duration::ZERO, |step| now.saturating_sub(step.since));
-        // Back off less at under one request per millisecond.
-        let requests = u32::try_from(requests).unwrap_or(u32::MAX);
-        let cap = Duration::from_millis(1).saturating_mul(requests);
-        let moves = match self.current.map(|step| step.of) {
-            Some(Task::Streaming) => !self.streaming.is_urgent(env.cx),
-            // Cleanup is urgent on a node that rejects writes for lack of space.
-            Some(Task::Cleanup) => !env.store.space().is_low(),
-            _ => false,
-        };
-        pause.max(took.min(cap) * if moves { REBALANCE_BACKOFF_FACTOR } else { BACKOFF_FACTOR })
     }
 }

@@ -6,6 +6,7 @@
 //! The write-ahead log is ordered, so one acknowledgement makes all earlier appends durable.
 //! Actions that depend on durability wait there as [`AfterDurable`].
 
+pub(crate) mod backfill;
 mod changes;
 mod checkpoints;
 pub(crate) mod cursors;
@@ -33,6 +34,7 @@ use crate::{
     DiskSpace, FailureKind, GcReport, KeyspaceId, LogSeq, NodeId, Op, Record, RequestError,
     ShardConfig, ShardEffect, StoreError, StoredKey,
 };
+use backfill::Backfill;
 use changes::Changes;
 use cursors::Cursors;
 use histories::Histories;
@@ -59,6 +61,7 @@ pub(crate) struct Store {
     partitions: Partitions,
     space: DiskSpace,
     range_deletes: RangeDeletes,
+    backfill: Option<Backfill>,
     /// The counters of garbage collection since startup.
     totals: GcReport,
     events: Queue<StoreEvent>,
@@ -119,6 +122,7 @@ impl Store {
             partitions: Partitions::default(),
             space: DiskSpace::default(),
             range_deletes: RangeDeletes::default(),
+            backfill: None,
             totals: GcReport::default(),
             events: Queue::default(),
         }

@@ -9,8 +9,7 @@ use std::os::fd::{AsFd, AsRawFd, RawFd};
 
 use tokio::net::TcpStream;
 
-/// A limit below this is considered low: a busy node has thousands of connections, plus one file
-/// per table.
+/// A limit below this is considered low: a busy node has thousands of connections and tables.
 pub const FEW: u64 = 4096;
 
 /// Divisor for the part of the limit that is reserved for the store, clamped to `STORE`.
@@ -38,8 +37,7 @@ pub(crate) struct Bound(u64);
 impl Bounds {
     /// Divides the open-file limit.
     pub(crate) fn of(limit: u64) -> Self {
-        let http =
-            limit.saturating_sub((limit / STORE_DIVISOR).clamp(*STORE.start(), *STORE.end()));
+        let http = limit.saturating_sub(store_reserve(limit));
         let peers = http.saturating_sub((limit / HTTP_DIVISOR).min(HTTP_MAX));
         let clients = peers.saturating_sub((limit / PEERS_DIVISOR).min(PEERS_MAX));
         Self { clients: Bound(clients), peers: Bound(peers), http: Bound(http) }
@@ -64,6 +62,15 @@ impl Bound {
     /// Allows any number.
     #[cfg(test)]
     pub(crate) const NONE: Self = Self(RawFd::MAX as u64);
+}
+
+fn store_reserve(limit: u64) -> u64 {
+    (limit / STORE_DIVISOR).clamp(*STORE.start(), *STORE.end())
+}
+
+/// The tables that stay open. The rest of the reserve is for logs, new tables and reads in flight.
+pub(crate) fn open_tables(limit: u64) -> usize {
+    store_reserve(limit) as usize / 2
 }
 
 /// The open-file limit of this process.

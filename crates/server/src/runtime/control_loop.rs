@@ -25,6 +25,7 @@ use crate::runtime::load::LoadMeter;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::tickets::Tickets;
 use crate::runtime::transfer_rate::TransferLimit;
+use crate::runtime::verify_rate::VerifyRate;
 use crate::storage::data_dir::{DataDirError, Run};
 use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
@@ -66,6 +67,7 @@ pub(crate) struct ControlLoop {
     pub(crate) transfer: TransferLimit,
     /// The last logged reason why this node has not joined.
     pub(crate) admission_logged: Option<String>,
+    pub(crate) verify_rate: VerifyRate,
     pub(crate) verifier: Verifier,
     pub(crate) load: LoadMeter,
     /// When a save failure was last logged.
@@ -103,6 +105,11 @@ impl ControlLoop {
                         control.handle_gc_report(self.clock.now(), report, &mut effects);
                     }
                     Received::VerifyReport(report) => {
+                        let rates = self.verify_rate.update(report.shard.0.into(), report.due > 0);
+                        let rates = rates.unwrap_or_default();
+                        for (mailbox, rate) in self.mailboxes.iter().zip(rates) {
+                            mailbox.post([Mail::Input(ShardInput::VerifyRate(rate))]);
+                        }
                         for found in control.handle_verify_report(*report) {
                             log::divergence(&self.snapshot.borrow().view, &found);
                         }
@@ -191,6 +198,7 @@ impl ControlLoop {
             ControlEvent::Workloads { layout, reply } => {
                 drop(reply.send(control.workloads(&layout)));
             }
+            ControlEvent::MoveForecast(reply) => drop(reply.send(control.move_forecast())),
             ControlEvent::Health(reply) => drop(reply.send(control.health())),
             ControlEvent::Stalls { layout, reply } => {
                 drop(reply.send(control.stalls(&layout)));

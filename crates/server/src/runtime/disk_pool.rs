@@ -1,19 +1,29 @@
 //! A thread pool for reads that may block on disk I/O. Shard admission bounds the queue, since each
 //! operation has at most a few reads in flight. Reads whose deadline has passed are skipped.
 //!
-//! Range deletes, at most one per shard, have their own thread, so that they never delay reads.
+//! Range deletes and backfills, at most one per shard, have their own threads, so that they never
+//! delay reads.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+mod threads;
+
+use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_engine::SnapshotGet;
-use kvorum_node::{KeyRange, Op, Page, ScanPage, ScanSince, ShardInput, StoreError, StoredKey};
+use kvorum_node::{
+    KeyRange, Op, Page, Rows, ScanPage, ScanSince, ShardInput, StoreError, StoredKey,
+};
 
 use crate::engine::Engine;
 use crate::host::clock::Clock;
 use crate::runtime::disk_progress::DiskProgress;
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::storage::saved_trees::Savepoints;
+use threads::Threads;
+
+/// The ratio between the most threads for gets, and for scans.
+const GETS_PER_SCAN: usize = 6;
 
 /// Disk work on behalf of an operation.
 pub(crate) struct Job {
@@ -30,66 +40,49 @@ pub(crate) enum Work {
     SnapshotGet(SnapshotGet),
     Scan(KeyRange, u32),
     ScanSince(Box<ScanSince>),
+    ScanChanges { range: KeyRange, between: Range<u64>, limit_bytes: u32 },
     DropRanges(Vec<KeyRange>),
+    Backfill(Arc<Rows>),
 }
 
-#[derive(Default)]
-struct Queue {
-    jobs: Mutex<(VecDeque<Job>, bool)>,
-    filled: Condvar,
-}
-
-impl Queue {
-    fn jobs(&self) -> MutexGuard<'_, (VecDeque<Job>, bool)> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The threads, which exit when the pool is dropped.
+/// The threads, which exit when the pool is dropped. Waiting work is dropped with it: the next run
+/// of the node finds leftover partitions again, and may by then be their replica.
 pub(crate) struct DiskPool {
-    reads: Arc<Queue>,
-    deletes: Arc<Queue>,
+    gets: Threads<Job>,
+    /// Each thread's allocator keeps the memory of its last pages, so scans get fewer threads.
+    scans: Threads<Job>,
+    writes: Threads<Job>,
     pub(crate) progress: Arc<DiskProgress>,
 }
 
 impl DiskPool {
     pub(crate) fn start(
         engine: &Arc<dyn Engine>,
+        savepoints: Arc<Savepoints>,
         clock: Clock,
-        threads: usize,
+        max_reads: usize,
     ) -> std::io::Result<Self> {
-        let pool =
-            Self { reads: Arc::default(), deletes: Arc::default(), progress: Arc::default() };
-        let queues = std::iter::repeat_n(&pool.reads, threads).chain([&pool.deletes]);
-        for (number, queue) in queues.enumerate() {
-            let (engine, queue) = (Arc::clone(engine), Arc::clone(queue));
-            let progress = Arc::clone(&pool.progress);
-            std::thread::Builder::new()
-                .name(format!("kvorum-disk-{number}"))
-                .spawn(move || serve(&*engine, clock, &queue, &progress))?;
-        }
-        Ok(pool)
+        let progress = Arc::<DiskProgress>::default();
+        let run = {
+            let engine = Arc::clone(engine);
+            let progress = Arc::clone(&progress);
+            move |job| run(job, &*engine, &savepoints, clock, &progress)
+        };
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let max_scans = cores.max(max_reads / GETS_PER_SCAN).max(2).min(max_reads);
+        Ok(Self {
+            gets: Threads::start("kvorum-disk", cores.max(4), max_reads, run.clone())?,
+            scans: Threads::start("kvorum-scan", cores, max_scans, run.clone())?,
+            writes: Threads::start("kvorum-bulk", cores, cores, run)?,
+            progress,
+        })
     }
 
     pub(crate) fn submit(&self, job: Job) {
-        let queue = match job.work {
-            Work::Get(_) | Work::SnapshotGet(_) | Work::Scan(..) | Work::ScanSince(_) => {
-                &self.reads
-            }
-            Work::DropRanges(_) => &self.deletes,
-        };
-        queue.jobs().0.push_back(job);
-        queue.filled.notify_one();
-    }
-}
-
-impl Drop for DiskPool {
-    fn drop(&mut self) {
-        // The next run of the node finds the partitions again, and may by then be their replica.
-        self.deletes.jobs().0.clear();
-        for queue in [&self.reads, &self.deletes] {
-            queue.jobs().1 = true;
-            queue.filled.notify_all();
+        match job.work {
+            Work::DropRanges(_) | Work::Backfill(_) => self.writes.submit(job),
+            Work::Get(_) | Work::SnapshotGet(_) => self.gets.submit(job),
+            _ => self.scans.submit(job),
         }
     }
 }
@@ -106,57 +99,56 @@ fn weight(input: &ShardInput) -> usize {
     }
 }
 
-fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgress) {
-    loop {
-        let job = {
-            let mut jobs = queue.jobs();
-            loop {
-                if let Some(job) = jobs.0.pop_front() {
-                    break job;
-                }
-                if jobs.1 {
-                    return;
-                }
-                jobs = queue.filled.wait(jobs).unwrap_or_else(PoisonError::into_inner);
-            }
-        };
-        let Job { op, work, until, to } = job;
-        to.transit.wait();
-        if matches!(work, Work::Get(_) | Work::SnapshotGet(_)) {
-            progress.reads.start(clock.elapsed());
-        }
-        let input = match work {
-            Work::Get(_) | Work::SnapshotGet(_) if until <= clock.now().elapsed => {
-                ShardInput::Loaded { op, result: Err(StoreError::TooLate) }
-            }
-            Work::Scan(..) if until <= clock.now().elapsed => {
-                ShardInput::Scanned { op, result: Err(StoreError::TooLate) }
-            }
-            Work::ScanSince(_) if until <= clock.now().elapsed => {
-                ShardInput::ScannedSince { op, result: Err(StoreError::TooLate) }
-            }
-            Work::Get(key) => ShardInput::Loaded { op, result: engine.get(&key) },
-            Work::SnapshotGet(get) => ShardInput::Loaded { op, result: get() },
-            Work::Scan(range, limit_bytes) => {
-                ShardInput::Scanned { op, result: engine.scan(&range, limit_bytes) }
-            }
-            Work::ScanSince(scan) => {
-                ShardInput::ScannedSince { op, result: engine.scan_since(&scan) }
-            }
-            Work::DropRanges(ranges) => {
-                let result = engine.drop_ranges(&ranges).inspect_err(|error| {
-                    tracing::warn!("cannot remove partitions that have moved away yet: {error}");
-                });
-                ShardInput::RangesDeleted { op, result: result.map(drop) }
-            }
-        };
-        match input {
-            ShardInput::Loaded { .. } => progress.reads.finish(clock.elapsed()),
-            _ => progress.reads.advance(clock.elapsed()),
-        }
-        let charge = to.transit.charge(weight(&input));
-        to.post([Mail::Input(input), charge]);
+fn run(
+    job: Job,
+    engine: &dyn Engine,
+    savepoints: &Savepoints,
+    clock: Clock,
+    progress: &DiskProgress,
+) {
+    let Job { op, work, until, to } = job;
+    to.transit.wait();
+    if matches!(work, Work::Get(_) | Work::SnapshotGet(_)) {
+        progress.reads.start(clock.elapsed());
     }
+    let input = match work {
+        Work::Get(_) | Work::SnapshotGet(_) if until <= clock.now().elapsed => {
+            ShardInput::Loaded { op, result: Err(StoreError::TooLate) }
+        }
+        Work::Scan(..) if until <= clock.now().elapsed => {
+            ShardInput::Scanned { op, result: Err(StoreError::TooLate) }
+        }
+        Work::ScanSince(_) if until <= clock.now().elapsed => {
+            ShardInput::ScannedSince { op, result: Err(StoreError::TooLate) }
+        }
+        Work::Get(key) => ShardInput::Loaded { op, result: engine.get(&key) },
+        Work::SnapshotGet(get) => ShardInput::Loaded { op, result: get() },
+        Work::Scan(range, limit_bytes) => {
+            ShardInput::Scanned { op, result: engine.scan(&range, limit_bytes) }
+        }
+        Work::ScanSince(scan) => ShardInput::ScannedSince { op, result: engine.scan_since(&scan) },
+        Work::ScanChanges { range, between, limit_bytes } => ShardInput::ScannedChanges {
+            op,
+            result: engine.scan_changes(&range, between, limit_bytes),
+        },
+        Work::Backfill(rows) => {
+            let left_out = savepoints.invalidate().and_then(|()| engine.backfill(&rows));
+            ShardInput::Backfilled { left_out }
+        }
+        Work::DropRanges(ranges) => {
+            let result = savepoints.invalidate().and_then(|()| engine.drop_ranges(&ranges));
+            let result = result.inspect_err(|error| {
+                tracing::warn!("cannot remove partitions that have moved away yet: {error}");
+            });
+            ShardInput::RangesDeleted { op, result: result.map(drop) }
+        }
+    };
+    match input {
+        ShardInput::Loaded { .. } => progress.reads.finish(clock.elapsed()),
+        _ => progress.reads.advance(clock.elapsed()),
+    }
+    let charge = to.transit.charge(weight(&input));
+    to.post([Mail::Input(input), charge]);
 }
 
 #[cfg(test)]
@@ -169,7 +161,7 @@ mod tests {
     #[test]
     fn expired_reads_are_skipped() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
-        let pool = DiskPool::start(&engine, Clock::start(), 1).unwrap();
+        let pool = DiskPool::start(&engine, Arc::default(), Clock::start(), 1).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let key = || StoredKey::new(KeyspaceId(1), PartitionId(0), b"k");
         let range = || KeyRange::of_partition(KeyspaceId(1), PartitionId(0), b"", None);

@@ -16,7 +16,8 @@ use crate::storage::sizes::partition_usage;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Measures at intervals, and when the catalog changes. Runs until the task is aborted.
+/// Measures at intervals unless the store is unchanged, and when the catalog changes.
+/// Runs until the task is aborted.
 pub(crate) async fn measure(
     engine: Weak<dyn Engine>,
     mut snapshot: watch::Receiver<Snapshot>,
@@ -24,20 +25,29 @@ pub(crate) async fn measure(
     control: mpsc::Sender<ControlEvent>,
 ) {
     let mut announced_at: Option<Instant> = None;
+    let mut measured_for = None;
     while let Some(engine) = engine.upgrade() {
         let view = Arc::clone(&snapshot.borrow().view);
         let version = view.catalog.version();
         let is_due = announced_at.is_none_or(|at| at.elapsed() >= INTERVAL);
-        let measured = tokio::task::spawn_blocking(move || {
-            let keyspaces = sizes(&*engine, &view.catalog);
-            let due = keyspaces.as_ref().filter(|_| is_due);
-            (due.and_then(|keyspaces| partition_usage(&*engine, &view, keyspaces)), keyspaces)
-        });
-        let (partitions, keyspaces) = measured.await.unwrap_or_default();
-        usage.set_keyspace_bytes(keyspaces);
-        if let Some(partitions) = partitions {
-            announced_at = Some(Instant::now());
-            drop(control.send(ControlEvent::Usage(UsageUnit::Bytes, partitions)).await);
+        let epoch = view.layout.as_ref().map(|layout| layout.epoch());
+        let state =
+            engine.sequence().map(|sequence| (sequence, engine.size_bytes(), version, epoch));
+        if state.is_none() || state != measured_for {
+            let measured = tokio::task::spawn_blocking(move || {
+                let keyspaces = sizes(&*engine, &view.catalog);
+                let due = keyspaces.as_ref().filter(|_| is_due);
+                (due.and_then(|keyspaces| partition_usage(&*engine, &view, keyspaces)), keyspaces)
+            });
+            let (partitions, keyspaces) = measured.await.unwrap_or_default();
+            usage.set_keyspace_bytes(keyspaces);
+            if let Some(partitions) = partitions {
+                announced_at = Some(Instant::now());
+                measured_for = state;
+                drop(control.send(ControlEvent::Usage(UsageUnit::Bytes, partitions)).await);
+            }
+        } else {
+            drop(engine);
         }
         let changed = snapshot.wait_for(|it| it.view.catalog.version() != version);
         if let Ok(Err(_)) = tokio::time::timeout(INTERVAL, changed).await {

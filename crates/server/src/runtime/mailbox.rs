@@ -35,6 +35,9 @@ pub(crate) enum Mail {
     HotKeys(oneshot::Sender<HotKeysReport>),
     /// Asks for the sampled requests by partition, and the time that they cover.
     BusyPartitions(oneshot::Sender<(PartitionSummary, Duration)>),
+    /// Asks for a new baseline of the engine, and the shard's state there. It is dropped if the
+    /// shard cannot be saved now.
+    Save(oneshot::Sender<(u64, bytes::Bytes)>),
     /// Follows the mail that it counts.
     Charge(Charge),
     /// Finish in-flight requests and accept no new ones.

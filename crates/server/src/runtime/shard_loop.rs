@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    DEFAULT_PAIR_BYTES, LogSeq, NodeId, Now, PeerShard, RequestPhase, Shard, ShardEffect,
-    ShardIndex, ShardInput, View,
+    DEFAULT_PAIR_BYTES, LogSeq, NodeId, Now, Op, PeerShard, RequestPhase, Shard, ShardEffect,
+    ShardIndex, ShardInput, View, row_weight,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
@@ -34,11 +34,13 @@ mod counting;
 mod hot_keys;
 mod next_batch;
 mod peers;
+mod saving;
 mod sessions;
 mod unread;
 
 use next_batch::NextBatch;
 use peers::Peers;
+use saving::Saving;
 use sessions::Sessions;
 pub(crate) use sessions::{
     CallReply, Destination, RefusalKind, Reply, ReplyObserver, ReplySink, RequestKind, SessionId,
@@ -73,6 +75,8 @@ pub(crate) struct ShardLoop {
     inputs: VecDeque<ShardInput>,
     effects: Vec<ShardEffect>,
     next_batch: NextBatch,
+    /// No batch is submitted while this waits for its baseline.
+    saving: Option<Saving>,
     /// Mail for other threads, posted at the end of the turn.
     mail: BTreeMap<ShardIndex, Vec<Mail>>,
     pub(crate) sessions: Sessions,
@@ -114,6 +118,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
         inputs: VecDeque::new(),
         effects: Vec::new(),
         next_batch: NextBatch::new(index, Arc::clone(&changed)),
+        saving: None,
         mail: BTreeMap::new(),
         sessions,
         peers,
@@ -154,7 +159,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
 /// Submits each batch to the engine when it is due.
 async fn submit_batches(changed: Arc<Notify>, disk_space: Arc<DiskSpace>) {
     loop {
-        match with(|this| this.next_batch.wait(Instant::now())) {
+        match with(|this| this.next_batch.wait(Instant::now()).filter(|_| this.saving.is_none())) {
             None => changed.notified().await,
             Some(Duration::ZERO) => {
                 // Let writes to peers go out first, since they take longer. Appends that arrive
@@ -247,6 +252,7 @@ impl ShardLoop {
                     drop(reply.send(self.sessions.keys.partitions.recent(now.elapsed)));
                 }
                 Mail::HotKeys(reply) => drop(reply.send(self.sessions.keys.report(now.elapsed))),
+                Mail::Save(reply) => self.begin_savepoint(reply),
                 Mail::Charge(charge) => drop(charge),
                 Mail::Drain => {
                     self.draining = true;
@@ -348,6 +354,15 @@ impl ShardLoop {
                 ShardEffect::DeleteRanges(delete) => {
                     self.use_disk(delete.op, Work::DropRanges(delete.ranges), Duration::MAX);
                 }
+                ShardEffect::Backfill(rows) => {
+                    let sizes = rows.iter().map(|(key, record)| row_weight(key, record) as u64);
+                    self.shared.disk_space.budget.spend(sizes.sum());
+                    self.use_disk(Op::from_bits(0), Work::Backfill(rows), Duration::MAX);
+                }
+                ShardEffect::ScanChanges { op, range, between, limit_bytes, .. } => {
+                    let work = Work::ScanChanges { range, between, limit_bytes };
+                    self.use_disk(op, work, Duration::MAX);
+                }
                 ShardEffect::GcReport(report) => {
                     self.shared.reports.set_gc(self.index.0.into(), report);
                 }
@@ -364,13 +379,16 @@ impl ShardLoop {
         self.effects = effects;
     }
 
-    fn use_disk(&self, op: kvorum_node::Op, work: Work, until: Duration) {
+    fn use_disk(&self, op: Op, work: Work, until: Duration) {
         let to = Arc::clone(self.mailbox());
         self.shared.disks.submit(Job { op, work, until, to });
     }
 
     /// Submits the pending batch to the engine.
     pub(crate) fn submit(&mut self) {
+        if self.saving.is_some() {
+            return;
+        }
         let Some((batch, waited)) = self.next_batch.take() else { return };
         self.shard.phases().add(RequestPhase::LogBatch, waited);
         let sizes = batch.changes.iter().map(|(key, record)| {
@@ -384,20 +402,9 @@ impl ShardLoop {
         }
     }
 
-    pub(crate) fn awaits_loads(&self) -> bool {
-        self.shard.awaits_loads()
-    }
-
-    /// Submits the last appends, and returns the shard's state for the next start, if the engine
-    /// has a sequence number to tie it to. No input may follow.
-    pub(crate) fn save(&mut self) -> Option<Vec<u8>> {
-        self.shared.engine.sequence()?;
-        self.submit();
-        Some(self.shard.save())
-    }
-
     fn durable(&mut self, seq: LogSeq) {
         self.next_batch.durable(seq);
+        self.finish_savepoint();
         self.shared.disks.progress.log.advance(self.shared.clock.elapsed());
         self.inputs.push_back(ShardInput::Durable(seq));
     }

@@ -6,6 +6,7 @@ use kvorum_node::StoreError;
 use tokio::sync::{Mutex, Semaphore, oneshot};
 
 use crate::engine::Engine;
+use crate::storage::saved_trees::Savepoints;
 
 /// The maximum number of requests that are running or waiting.
 const MAX_REQUESTS: usize = 4;
@@ -20,13 +21,19 @@ pub(crate) struct Compacted {
 /// Compacts the store during one run of a node. It does not keep the store open.
 pub(crate) struct Compactor {
     engine: Weak<dyn Engine>,
+    savepoints: Arc<Savepoints>,
     requests: Arc<Semaphore>,
     running: Arc<Mutex<()>>,
 }
 
 impl Compactor {
-    pub(crate) fn new(engine: Weak<dyn Engine>) -> Self {
-        Self { engine, requests: Arc::new(Semaphore::new(MAX_REQUESTS)), running: Arc::default() }
+    pub(crate) fn new(engine: Weak<dyn Engine>, savepoints: Arc<Savepoints>) -> Self {
+        Self {
+            engine,
+            savepoints,
+            requests: Arc::new(Semaphore::new(MAX_REQUESTS)),
+            running: Arc::default(),
+        }
     }
 
     /// Requests a compaction, or returns `None` if too many are waiting. It starts after the
@@ -37,11 +44,12 @@ impl Compactor {
     ) -> Option<impl Future<Output = Result<Compacted, StoreError>> + use<>> {
         let request = Arc::clone(&self.requests).try_acquire_owned().ok()?;
         let (engine, running) = (Weak::clone(&self.engine), Arc::clone(&self.running));
+        let savepoints = Arc::clone(&self.savepoints);
         Some(async move {
             let turn = running.lock_owned().await;
             let (sender, result) = oneshot::channel();
             let run = move || {
-                let compacted = compact(&engine);
+                let compacted = compact(&engine, &savepoints);
                 drop((turn, request));
                 let _ = sender.send(compacted);
             };
@@ -52,9 +60,10 @@ impl Compactor {
     }
 }
 
-fn compact(engine: &Weak<dyn Engine>) -> Result<Compacted, StoreError> {
+fn compact(engine: &Weak<dyn Engine>, savepoints: &Savepoints) -> Result<Compacted, StoreError> {
     let engine = engine.upgrade().ok_or_else(|| StoreError::Io("it is closed".to_owned()))?;
     let bytes_before = engine.size_bytes();
+    savepoints.discard(&*engine)?;
     engine.compact()?;
     let bytes_after = engine.size_bytes();
     tracing::info!(bytes_before, bytes_after, "compacted the store on request");
@@ -69,7 +78,7 @@ mod tests {
     #[tokio::test]
     async fn requests_are_bounded_and_a_finished_or_withdrawn_one_makes_room() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
-        let compactor = Compactor::new(Arc::downgrade(&engine));
+        let compactor = Compactor::new(Arc::downgrade(&engine), Arc::default());
         let mut requests: Vec<_> = std::iter::from_fn(|| compactor.request()).take(99).collect();
         assert_eq!(requests.len(), MAX_REQUESTS);
         assert!(requests.pop().unwrap().await.is_ok());

@@ -1,14 +1,17 @@
-//! The file `trees.cache`, which carries the shards' Merkle trees from a clean stop to the next
-//! start. It is disposable: without it, they are rebuilt from the store.
+//! The file `trees.cache`, which carries the shards' Merkle trees from a clean stop or a
+//! savepoint to the next start. Without it, they are rebuilt from the store.
 //!
 //! The file ends with the node's boot count. An older version may change the store without
 //! recording an opening or removing the file, but it does raise that count.
 
 use std::fs::{self, File};
 use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
+use kvorum_node::{Savepoint, StoreError};
 
+use crate::engine::Engine;
 use crate::storage::bounded_file;
 use crate::storage::data_dir::{DataDir, replace_in};
 use crate::storage::disk_space::Reading;
@@ -54,12 +57,103 @@ pub(crate) fn take(data_dir: &DataDir, limit_bytes: u64) -> Result<Bytes, Unusab
         return Err(Unusable::Absent);
     }
     let read = bounded_file::read(&path, limit_bytes);
-    fs::remove_file(path)?;
-    File::open(directory)?.sync_all()?;
+    remove(data_dir)?;
     let file = Bytes::from(read?);
     let previous_boot = boot(data_dir)?.wrapping_sub(1).to_be_bytes();
     let content = file.strip_suffix(&previous_boot).ok_or(Unusable::Stale)?;
     Ok(file.slice_ref(content))
+}
+
+fn remove(data_dir: &DataDir) -> io::Result<()> {
+    match fs::remove_file(data_dir.path().join(NAME)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => File::open(data_dir.path())?.sync_all(),
+    }
+}
+
+/// Keeps the file of a running node in step with the baselines of its engine: whichever savepoint
+/// a crash may leave, the engine still has its records. All methods block.
+#[derive(Default)]
+pub(crate) struct Savepoints(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// Weak, so that it does not keep the directory locked.
+    data_dir: Weak<DataDir>,
+    may_exist: bool,
+    /// Whether a savepoint is being collected, and nothing has invalidated it.
+    is_begun: bool,
+}
+
+impl Savepoints {
+    pub(crate) fn new(data_dir: &Arc<DataDir>) -> Self {
+        Self(Mutex::new(State { data_dir: Arc::downgrade(data_dir), ..State::default() }))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Call before the first shard saves its state.
+    pub(crate) fn begin(&self) {
+        self.state().is_begun = true;
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.state().may_exist
+    }
+
+    /// Replaces the file, unless [`Self::invalidate`] has come in between.
+    pub(crate) fn commit(&self, engine: &dyn Engine, savepoint: Savepoint) -> io::Result<()> {
+        let mut state = self.state();
+        let Some(data_dir) = state.data_dir.upgrade().filter(|_| state.is_begun) else {
+            return state.discard(engine);
+        };
+        state.may_exist = true;
+        let baselines = savepoint.baselines();
+        if let Err(error) = write(&data_dir, savepoint.into_file()) {
+            return state.discard(engine).and(Err(error));
+        }
+        engine.retain_baselines(&baselines);
+        Ok(())
+    }
+
+    /// Call before a change that no scan of changes shows. The baselines stay until the next
+    /// attempt to save, because the shards may still be replaying their changes.
+    pub(crate) fn invalidate(&self) -> Result<(), StoreError> {
+        self.state().invalidate().map_err(cannot_remove)
+    }
+
+    /// Also frees the space of the old records.
+    pub(crate) fn discard(&self, engine: &dyn Engine) -> Result<(), StoreError> {
+        self.state().discard(engine).map_err(cannot_remove)
+    }
+
+    /// Leaves the file to the clean stop, or to the next run. The engine must be closed.
+    pub(crate) fn close(&self) {
+        self.state().data_dir = Weak::new();
+    }
+}
+
+impl State {
+    fn discard(&mut self, engine: &dyn Engine) -> io::Result<()> {
+        self.invalidate()?;
+        engine.retain_baselines(&[]);
+        Ok(())
+    }
+
+    fn invalidate(&mut self) -> io::Result<()> {
+        self.is_begun = false;
+        if let Some(data_dir) = self.data_dir.upgrade().filter(|_| self.may_exist) {
+            remove(&data_dir)?;
+        }
+        self.may_exist = false;
+        Ok(())
+    }
+}
+
+fn cannot_remove(error: io::Error) -> StoreError {
+    StoreError::Io(format!("cannot remove {NAME}: {error}"))
 }
 
 fn boot(data_dir: &DataDir) -> io::Result<u64> {
@@ -71,6 +165,22 @@ mod tests {
     use kvorum_node::NodeId;
 
     use super::*;
+
+    #[test]
+    fn a_discard_removes_the_savepoint_and_the_one_that_is_being_collected() {
+        let temp = tempfile::tempdir().unwrap();
+        let data_dir = Arc::new(DataDir::open(temp.path()).unwrap());
+        let engine = crate::engine::MemoryEngine::default();
+        let savepoint = Savepoint::new(&kvorum_node::Openings::new(None, 1, 0), Vec::new());
+        let savepoints = Savepoints::new(&data_dir);
+        savepoints.begin();
+        savepoints.commit(&engine, savepoint.clone()).unwrap();
+        assert!(temp.path().join(NAME).exists());
+        savepoints.begin();
+        savepoints.discard(&engine).unwrap();
+        savepoints.commit(&engine, savepoint).unwrap();
+        assert!(!temp.path().join(NAME).exists());
+    }
 
     #[test]
     fn only_the_next_start_gets_the_file_and_any_start_removes_it() {

@@ -42,11 +42,13 @@ use crate::runtime::load::{LoadMeter, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::monitor::{self, Monitor};
 use crate::runtime::readiness;
+use crate::runtime::savepoints::Saver;
 use crate::runtime::seed_names;
 use crate::runtime::shard_loop::Shared;
 use crate::runtime::tickets::Tickets;
 use crate::runtime::transfer_rate::TransferLimit;
 use crate::runtime::usage::Usage;
+use crate::runtime::verify_rate::VerifyRate;
 use crate::storage::compaction::Compactor;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, Run};
@@ -71,6 +73,9 @@ use crate::wiring::store::Store;
 
 /// The retry interval for recording a store failure.
 const RECORD_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The most that a source sends for one request of a stream.
+const MAX_WINDOW_BYTES: usize = 4 << 20;
 
 /// Why a run ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -215,6 +220,7 @@ impl Running {
             verified_clock: Arc::clone(&store.verified_clock),
             repair: (0, tuning.repair_rate),
             transfer: TransferLimit::new(tuning.transfer_rate),
+            verify_rate: VerifyRate::new(verify.bytes_per_second, config.shards),
             admission_logged: None,
             verifier: Verifier::new(Arc::clone(&store.engine), Arc::clone(&store.corrupt_tables)),
             load: LoadMeter::new(Arc::clone(&disk_space), config.memory, Arc::clone(&shard_stats)),
@@ -258,7 +264,7 @@ impl Running {
             certificate: certificate.clone(),
             last_event: last_event_receiver.clone(),
             monitor: monitor.clone(),
-            compactor: Compactor::new(Arc::downgrade(&store.engine)),
+            compactor: Compactor::new(Arc::downgrade(&store.engine), Arc::clone(&store.savepoints)),
             stopped: stopped.clone(),
             redis: redis_usage,
             redis_placement: redis_settings.placement,
@@ -305,6 +311,20 @@ impl Running {
             requests.clone(),
         );
         tasks.push(tokio::spawn(sizes));
+        if let Some(openings) = store.openings.clone() {
+            let saver = Saver {
+                engine: Arc::downgrade(&store.engine),
+                openings,
+                savepoints: Arc::clone(&store.savepoints),
+                mailboxes: Arc::clone(&mailboxes),
+                disk_space: Arc::clone(&disk_space),
+                rebuild_rate: match verify.bytes_per_second {
+                    0 => limits.pull_bytes_per_second,
+                    rate => rate,
+                },
+            };
+            tasks.push(tokio::spawn(saver.run()));
+        }
         tasks.push(tokio::spawn(duplicate::record(snapshots.clone(), saves.clone(), duplicate_of)));
         tasks.push(tokio::spawn(audit::warn_if_exposed(Arc::clone(&gate), snapshots.clone())));
         tasks.extend(audit_log.clone().map(audit::reopen_on_hangup).map(tokio::spawn));
@@ -486,13 +506,14 @@ impl Running {
         if let Some(log) = self.audit_log {
             let _ = tokio::task::spawn_blocking(move || log.flush()).await;
         }
-        let Store { engine, disks, failure, corrupt_tables, openings, .. } = self.store;
+        let Store { engine, disks, failure, corrupt_tables, openings, savepoints, .. } = self.store;
         drop(disks);
         let closing = Arc::clone(&engine);
         let closed =
             tokio::task::spawn_blocking(move || closing.close()).await.map_err(|error| {
                 ServerError::System { what: "a thread to close the store", why: error.to_string() }
             })?;
+        savepoints.close();
         // Closing may report a corrupt table again, which is not a new failure.
         let has_failed = failure.has_failed() || ended != Ended::Corrupt && closed.is_err();
         let noted = match has_failed {
@@ -565,7 +586,11 @@ fn shard_options(
         options.version_cache_bytes = version_bytes / config.shards;
         options.evaluator = Some(crate::frontend::redis::evaluate);
         options.openings.clone_from(&store.openings);
-        options.saved = saved.next();
+        if let Some(saved) = saved.next() {
+            options.saved = Some(saved.state);
+            options.unsaved = saved.unsaved;
+        }
+        options.window_bytes = (limits.undurable_bytes / 3).min(MAX_WINDOW_BYTES) as u32;
         options.verify_rate = verify.bytes_per_second.div_ceil(config.shards as u64);
         options.verify_interval = verify.active_interval().unwrap_or(Duration::MAX);
         Ok(options)

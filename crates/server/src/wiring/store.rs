@@ -1,6 +1,7 @@
 //! Opens the store for one run of a node, and forwards its completions to the shards.
 
 use std::fs::{self, Permissions};
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,11 +9,13 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
-use kvorum_node::{MAX_DRIFT, Openings, ShardIndex, ShardInput, StoreError};
+use kvorum_engine::LsmOptions;
+use kvorum_node::{MAX_DRIFT, Openings, Savepoint, ShardIndex, ShardInput, StoreError};
 
 use crate::config::Config;
 use crate::engine::{Completions, Damage, Engine, EngineKind, Expiry, FailureCause, Opening};
 use crate::host::clock::{Clock, VerifiedClock};
+use crate::host::descriptors;
 use crate::memory::Shares;
 use crate::runtime::disk_pool::DiskPool;
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -20,12 +23,23 @@ use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::DataDir;
 use crate::storage::disk_space::{self, Reading};
 use crate::storage::lost_writes;
-use crate::storage::saved_trees::{self, Unusable};
+use crate::storage::saved_trees::{self, Savepoints, Unusable};
 use crate::storage::store_failure::StoreFailure;
 use crate::wiring::identity::random;
 use crate::wiring::server::ServerError;
 
-const DISK_THREADS: usize = 4;
+/// A blocking read holds a page or a large record, so there is at most one for this much of the
+/// process's memory.
+const BYTES_PER_READ: u64 = 2 << 20;
+const MAX_READS: usize = 256;
+
+/// A shard's state from the previous run.
+#[derive(Clone)]
+pub(crate) struct SavedShard {
+    pub(crate) state: Bytes,
+    /// After a crash, the sequence numbers of the changes that it lacks.
+    pub(crate) unsaved: Option<Range<u64>>,
+}
 
 #[derive(Clone)]
 pub(crate) struct Store {
@@ -39,8 +53,9 @@ pub(crate) struct Store {
     pub(crate) verified_clock: Arc<VerifiedClock>,
     /// `None` if the engine has no sequence numbers, or this opening could not be recorded.
     pub(crate) openings: Option<Openings>,
-    /// The shards' states from the last clean stop, until the shards take them.
-    pub(crate) saved: Vec<Bytes>,
+    /// The shards' states from the previous run, until the shards take them.
+    pub(crate) saved: Vec<SavedShard>,
+    pub(crate) savepoints: Arc<Savepoints>,
 }
 
 impl Store {
@@ -69,14 +84,20 @@ impl Store {
             has_lost_data: AtomicBool::new(!damaged.is_empty()),
         });
         let mut trees_file = saved_trees::take(data_dir, memory.process);
-        let engine = config.engine.open(Opening {
+        let savepoint = trees_file.as_ref().ok().cloned().and_then(Savepoint::from_file);
+        let open_tables = descriptors::open_tables(descriptors::limit());
+        let mut lsm = LsmOptions::default();
+        lsm.open_tables = Some(open_tables);
+        lsm.baselines = savepoint.as_ref().map(Savepoint::baselines).unwrap_or_default();
+        let opening = Opening {
             directory: data_dir.path(),
             durability: config.durability,
             memory,
             expiry: Expiry { unix_ms: Arc::new(move || expiring.unix_ms()), grace_ms },
             completions: Arc::<PostCompletions>::clone(&completions),
             damaged,
-        })?;
+        };
+        let engine = config.engine.open_with(opening, lsm)?;
         // The engine also reports the cause, which the running node handles like any other.
         let openings = engine.record_opening(random()?).unwrap_or_else(|error| {
             tracing::error!("cannot record the opening of the store: {error}");
@@ -85,11 +106,20 @@ impl Store {
         if completions.has_lost_data.load(Ordering::Relaxed) {
             trees_file = Err(Unusable::LostData);
         }
-        let saved =
-            openings.as_ref().map(|openings| saved_states(openings, trees_file, config.shards));
+        let saved = openings.as_ref().and_then(|openings| {
+            let states = trees_file.map(|file| unpack(&*engine, openings, file, savepoint));
+            usable(states, config.shards)
+        });
+        if saved.is_none() {
+            engine.retain_baselines(&[]);
+        }
         close_to_others(&data_dir.path().join(config.engine.to_string()));
         lost_writes::clear_consent(data_dir)?;
-        let disks = DiskPool::start(&engine, clock, DISK_THREADS)
+        let savepoints = Arc::new(Savepoints::new(data_dir));
+        // A read may hold the descriptor of a table that is no longer among the open ones.
+        let max_reads =
+            MAX_READS.min((memory.process / BYTES_PER_READ) as usize).min(open_tables / 2);
+        let disks = DiskPool::start(&engine, Arc::clone(&savepoints), clock, max_reads)
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
         Ok(Self {
             engine,
@@ -100,24 +130,46 @@ impl Store {
             disk_bytes,
             verified_clock,
             openings,
+            savepoints,
             saved: saved.unwrap_or_default(),
         })
     }
 }
 
+/// The states in the file of a savepoint or of a clean stop, if they fit the store.
+fn unpack(
+    engine: &dyn Engine,
+    openings: &Openings,
+    file: Bytes,
+    savepoint: Option<Savepoint>,
+) -> Option<Vec<SavedShard>> {
+    let Some(savepoint) = savepoint else {
+        let states = openings.unseal(file)?.into_iter();
+        return Some(states.map(|state| SavedShard { state, unsaved: None }).collect());
+    };
+    let states = savepoint.into_states(openings)?.into_iter();
+    let now = engine.add_baseline()?;
+    Some(states.map(|(then, state)| SavedShard { state, unsaved: Some(then..now) }).collect())
+}
+
 /// The state of each shard, or of none. Logs which.
-fn saved_states(openings: &Openings, file: Result<Bytes, Unusable>, shards: usize) -> Vec<Bytes> {
-    let why = match file.map(|file| openings.unseal(file)) {
+fn usable(
+    states: Result<Option<Vec<SavedShard>>, Unusable>,
+    shards: usize,
+) -> Option<Vec<SavedShard>> {
+    let why = match states {
         Ok(Some(states)) if states.len() == shards => {
-            tracing::info!("using the Merkle trees saved at the last stop");
-            return states;
+            let has_crashed = states.iter().any(|state| state.unsaved.is_some());
+            let when = if has_crashed { "before the crash" } else { "at the last stop" };
+            tracing::info!("using the Merkle trees saved {when}");
+            return Some(states);
         }
         Ok(Some(_)) => Unusable::Resharded,
         Ok(None) => Unusable::Stale,
         Err(why) => why,
     };
     tracing::info!("building the Merkle trees in the background: {why}");
-    Vec::new()
+    None
 }
 
 /// The engines' files follow the umask, and a store that was copied, or created by an older

@@ -15,6 +15,9 @@ pub(crate) struct RepairConfig {
     pub(crate) page_bytes: u32,
     /// The share of killed processes that stop cleanly instead.
     pub(crate) clean_stops_permille: u16,
+    pub(crate) window_bytes: u32,
+    /// The time between two savepoints, at each of which the trees are checked.
+    pub(crate) save_interval: Option<Duration>,
 }
 
 impl RepairConfig {
@@ -25,6 +28,8 @@ impl RepairConfig {
         resume_bytes: 1,
         page_bytes: u32::MAX,
         clean_stops_permille: 0,
+        window_bytes: 2 << 10,
+        save_interval: None,
     };
 
     pub(crate) fn draw(simulation: &Simulation, random: &mut Random) -> Self {
@@ -36,6 +41,7 @@ impl RepairConfig {
         // Verification would stand in for anti-entropy, and correct the trees of that sabotage.
         let verifies =
             simulation.config.repairs && simulation.io_sabotage != Some(IoSabotage::SnapshotsFaked);
+        let seed = simulation.config.seed;
         let interval = random.millis(5_000, 40_000);
         Self {
             verify_rate: [0, 4 << 10, 4 << 10, 8 << 10, 32 << 10, 4 << 20][random.index(6)],
@@ -43,6 +49,9 @@ impl RepairConfig {
             resume_bytes: [1, 8 << 10][random.index(2)],
             page_bytes: [1 << 10, 8 << 10, u32::MAX][random.index(3)],
             clean_stops_permille: 500,
+            window_bytes: [1 << 10, 8 << 10, 4 << 20][(seed % 3) as usize],
+            // Without savepoints, as in a small store, the trees are rebuilt after a crash.
+            save_interval: Some(Duration::from_secs(2)).filter(|_| seed % 5 < 2),
         }
     }
 }

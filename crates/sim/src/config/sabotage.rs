@@ -88,6 +88,10 @@ pub enum IoSabotage {
     RelayVouches,
     /// Replica sets keep their first version when their order changes.
     OrderUnversioned,
+    /// A backfill also replaces the records that were written since the stream listed its keys.
+    BackfillOverwrites,
+    /// After a crash, the changes since the savepoint are not found.
+    ReplaySkipped,
 }
 
 impl Sabotage {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
 use kvorum_lsm::{Batch, Db, Durability, Error, Metrics, Options, Runner, Ticket};
 use kvorum_node::{
-    HINTS_KEYSPACE, KeyRange, Openings, Page, Record, StoreError, StoredKey, row_weight,
+    HINTS_KEYSPACE, KeyRange, Openings, Page, Record, Savepoint, StoreError, StoredKey, row_weight,
 };
 use kvorum_ring::PartitionId;
 
@@ -25,6 +25,7 @@ const DATABASE: &str = "db";
 /// Per-mille share of WAL recoveries that a power loss interrupts.
 const INTERRUPTED_OPENS: u16 = 100;
 
+pub(crate) mod savepoints;
 mod sequences;
 mod trouble;
 
@@ -59,6 +60,7 @@ pub(crate) struct Store {
     pub(crate) openings: Option<Openings>,
     /// The file of the last clean stop. It outlives crashes and restores, and is stale then.
     saved: Option<Bytes>,
+    savepoint: Option<Savepoint>,
     is_full: bool,
     /// Whether an I/O failure has been scheduled.
     fails_soon: bool,
@@ -87,6 +89,7 @@ impl Store {
             db: None,
             openings: None,
             saved: None,
+            savepoint: None,
             is_full: false,
             fails_soon: false,
             has_failed: false,
@@ -131,6 +134,7 @@ impl Store {
                 has_lost_writes.store(true, Ordering::Relaxed);
                 was_cut
             })
+            .baselines(self.savepoint.iter().flat_map(Savepoint::baselines))
             .disk(self.medium.clone())
             .options(self.options.clone())
             .runner(Runner::Manual)
@@ -187,6 +191,7 @@ impl Store {
     }
 
     pub(crate) fn drop_range(&mut self, range: &KeyRange) -> Result<(), StoreError> {
+        self.savepoint = None;
         self.db().drop_range::<[u8]>(bounds(range)).map_err(|error| self.failure(&error))
     }
 

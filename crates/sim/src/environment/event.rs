@@ -127,6 +127,8 @@ pub(crate) enum Local {
     ScanSince { shard: usize, op: Op, scan: Box<ScanSince>, until: Duration },
     /// A range delete executes.
     RangeDelete { shard: usize, delete: RangeDelete },
+    /// A backfill executes.
+    Backfill { shard: usize, rows: std::sync::Arc<kvorum_node::Rows> },
     /// A WAL group commit completes.
     LogFlushed,
     /// The engine runs a step of background work.

@@ -17,6 +17,7 @@ impl Process {
                 for (shard, seq) in durable {
                     self.turn(shard, ShardInput::Durable(seq), disk, env);
                 }
+                self.save_if_due(disk, env);
                 self.schedule_engine_work(disk, env);
             }
             Err(error) => self.fail(&error, disk, env),

@@ -15,7 +15,7 @@ use kvorum_wire::internal::v1;
 
 use super::broadcast::{PUBLISHER, SUBSCRIBER};
 use super::centres::{vouch, without_versions};
-use super::repair::scan_since;
+use super::repair::{scan_changes, scan_since};
 use super::{BATCH_PROTOCOL, Process, Trigger};
 use crate::config::sabotage::{IoSabotage, Sabotage};
 use crate::disk::{Disk, File};
@@ -180,6 +180,16 @@ impl Process {
                         None => inputs.push_back(input),
                         Some(delay) => env.local(self.host, delay, Local::Shard { shard, input }),
                     }
+                }
+                ShardEffect::Backfill(rows) => {
+                    let delay = env.disk_random.millis(1, 20);
+                    env.local(self.host, delay, Local::Backfill { shard, rows });
+                }
+                ShardEffect::ScanChanges { op, range, between, limit_bytes, .. } => {
+                    let result = scan_changes(&range, between, limit_bytes, disk, env);
+                    let input = ShardInput::ScannedChanges { op, result };
+                    let delay = self.disk_delay(env).unwrap_or(self.hop);
+                    env.local(self.host, delay, Local::Shard { shard, input });
                 }
                 ShardEffect::VerifyReport(report) => self.verify_reported(*report, env),
                 ShardEffect::ConversionReport(report) => {

@@ -1,7 +1,12 @@
-//! The simulated I/O for repair with cursors: scans of changes, verification reports, and clean
-//! stops.
+//! The simulated I/O for repair with cursors: scans of changes, verification reports, backfills,
+//! savepoints and clean stops.
 
-use kvorum_node::{NodeId, ScanPage, ScanSince, Shard, StoreError, VerifyReport};
+use core::ops::Range;
+
+use kvorum_node::{
+    ChangePage, KeyRange, NodeId, Rows, ScanPage, ScanSince, Shard, ShardInput, StoreError,
+    StoredKey, VerifyReport,
+};
 use kvorum_ring::PartitionId;
 
 use super::Process;
@@ -9,6 +14,7 @@ use super::perform::unreadable;
 use crate::config::sabotage::IoSabotage;
 use crate::disk::Disk;
 use crate::environment::Environment;
+use crate::environment::event::Local;
 use crate::verdict::repair::{Kind, RepairViolation};
 
 impl Process {
@@ -29,6 +35,65 @@ impl Process {
         }
     }
 
+    /// Takes a savepoint, and checks that the trees in it are those of the store.
+    pub(super) fn save_if_due(&mut self, disk: &mut Disk, env: &mut Environment) {
+        let is_due = env.repair.save_interval.is_some_and(|pause| env.now >= self.saved_at + pause);
+        // The other sabotages break the store on purpose, and have their own checkers.
+        if !is_due
+            || disk.has_queued_appends()
+            || disk.store.openings.is_none()
+            || env.sabotage.is_some()
+        {
+            return;
+        }
+        let states: Vec<_> = self.shards.iter_mut().map(Shard::try_save).collect();
+        let Some(states) = states.into_iter().collect() else { return };
+        disk.store.save(states);
+        self.saved_at = env.now;
+        let everything = KeyRange { start: Default::default(), after_start: false, end: None };
+        let Ok(stored) = disk.store.scan(&everything, u32::MAX) else { return };
+        let wrong = self.shards.iter().find_map(|shard| shard.wrong_tree(&stored.rows));
+        if let Some((keyspace, partition)) = wrong {
+            let key = StoredKey::new(keyspace, partition, &[]);
+            let violation = RepairViolation {
+                kind: Kind::Tree,
+                at: env.now,
+                node: self.host,
+                peer: self.host,
+                key,
+            };
+            violation.add_to(&mut env.watch.repair);
+        }
+    }
+
+    pub(super) fn backfill(
+        &mut self,
+        shard: usize,
+        rows: &Rows,
+        disk: &mut Disk,
+        env: &mut Environment,
+    ) {
+        let overwrites = env.io_sabotage == Some(IoSabotage::BackfillOverwrites);
+        for (key, record) in rows {
+            if disk.newest(key).is_none() {
+                self.observe_change(shard, key, Some(record), disk, env);
+            }
+        }
+        let left_out = disk.store.backfill(rows, overwrites);
+        if let Ok(left_out) = &left_out {
+            env.coverage.backfilled += (rows.len() - left_out.len()) as u64;
+            env.coverage.left_out_of_backfills += left_out.len() as u64;
+        }
+        // Reads and crashes may come between the backfill and its result.
+        let delay = env.disk_random.millis(0, 10);
+        env.local(
+            self.host,
+            delay,
+            Local::Shard { shard, input: ShardInput::Backfilled { left_out } },
+        );
+        self.schedule_engine_work(disk, env);
+    }
+
     /// Passes a report on, and checks that a fault explains any divergence in it.
     pub(super) fn verify_reported(&mut self, report: VerifyReport, env: &mut Environment) {
         // A restore may go unnoticed, and a pruned context lets a replaced sibling return.
@@ -46,6 +111,25 @@ impl Process {
             }
         }
     }
+}
+
+pub(super) fn scan_changes(
+    range: &KeyRange,
+    between: Range<u64>,
+    limit_bytes: u32,
+    disk: &mut Disk,
+    env: &mut Environment,
+) -> Result<ChangePage, StoreError> {
+    if env.fails_load() {
+        return Err(unreadable());
+    }
+    if env.io_sabotage == Some(IoSabotage::ReplaySkipped) {
+        return Ok(ChangePage::default());
+    }
+    let limit_bytes = limit_bytes.min(env.repair.page_bytes) as usize;
+    let page = disk.store.scan_changes(range, between, limit_bytes)?;
+    env.coverage.replayed += page.changes.len() as u64;
+    Ok(page)
 }
 
 pub(super) fn scan_since(

@@ -7,7 +7,8 @@ use kvorum_node::StoredKey;
 
 use crate::environment::event::HostIndex;
 
-/// A repair cursor that has passed a missing record, or a divergence that no fault explains.
+/// A repair cursor that has passed a missing record, a divergence that no fault explains, or a
+/// wrong Merkle tree.
 #[derive(Clone, Debug)]
 pub struct RepairViolation {
     pub(crate) kind: Kind,
@@ -21,6 +22,7 @@ pub struct RepairViolation {
 pub(crate) enum Kind {
     Cursor,
     Divergence,
+    Tree,
 }
 
 impl Kind {
@@ -29,6 +31,7 @@ impl Kind {
         match self {
             Self::Cursor => "cursor",
             Self::Divergence => "verification",
+            Self::Tree => "trees",
         }
     }
 }
@@ -48,6 +51,7 @@ impl fmt::Display for RepairViolation {
         let what = match kind {
             Kind::Cursor => "is missing a record below its cursor on",
             Kind::Divergence => "reported an unexplained divergence from",
+            Kind::Tree => "has a Merkle tree that differs from the store of",
         };
         write!(f, "{}: at {:.6} s, n{node} {what} n{peer}: {key:?}", kind.name(), at.as_secs_f64())
     }

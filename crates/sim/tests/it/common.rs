@@ -63,7 +63,9 @@ pub(crate) fn assert_detected(
     let found = (0..seeds)
         .map(|seed| run(break_it(SimConfig::from_seed(seed))))
         .find(|report| report.violations.iter().any(|violation| by.contains(&violation.kind())));
-    found.unwrap_or_else(|| panic!("{seeds} seeds did not expose the injected bug"))
+    let report = found.unwrap_or_else(|| panic!("{seeds} seeds did not expose the injected bug"));
+    println!("seed {} exposes the injected bug", report.config.seed);
+    report
 }
 
 /// Asserts that one of the checkers in `by` detects a sabotage, in a run that is clean without it.

@@ -113,6 +113,13 @@ fn no_deleted_value_returns_while_partitions_move() {
     assert_reaches(0, Mode::Lww, GcScenario::Moves, |it| it.range_deletes > 0);
 }
 
+#[test]
+fn no_deleted_value_returns_through_a_backfill() {
+    assert_reaches(0, Mode::Lww, GcScenario::Moves, |run| {
+        run.backfilled.min(run.left_out_of_backfills).min(run.versions_purged).min(run.replayed) > 0
+    });
+}
+
 /// Seeds that are multiples of four wait for ten minutes after the faults.
 #[test]
 fn garbage_with_retry_ids_stays_for_ten_minutes() {

@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use kvorum_node::Consistency;
 use kvorum_quorum::Level;
-use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, Simulation, Stats, run};
+use kvorum_sim::{
+    FaultRates, IoSabotage, Levels, Mix, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
+};
 
 use crate::common::{
-    assert_clean, assert_detected, assert_reaches, clean_outcome, clean_runs, inject,
+    assert_clean, assert_detected, assert_io_detected, assert_reaches, clean_outcome, clean_runs,
+    inject,
 };
 
 fn config(seed: u64) -> SimConfig {
@@ -25,6 +28,12 @@ fn partitions_move_and_no_write_is_lost() {
     }
     assert!(batches_across_layouts > 0);
     assert!(total.layouts > 100 && total.crashes > 100 && total.acknowledged > 5000, "{total}");
+}
+
+#[test]
+fn a_backfill_that_replaces_a_concurrent_write_is_detected() {
+    let checkers = ["trees", "cursor", "convergence"];
+    assert_io_detected(IoSabotage::BackfillOverwrites, &checkers, |seed| config(15 * seed));
 }
 
 /// In this run, all machines repeatedly lose power before nodes have raised their clock high-water

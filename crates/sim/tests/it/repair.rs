@@ -48,6 +48,15 @@ fn a_cursor_that_passes_a_missing_record_is_detected() {
     });
 }
 
+#[test]
+fn saved_trees_that_lack_the_changes_before_a_crash_are_detected() {
+    assert_io_detected(IoSabotage::ReplaySkipped, &["trees"], |seed| SimConfig {
+        faults: FaultRates::ORDINARY,
+        ticks: 15_000,
+        ..config(5 * seed)
+    });
+}
+
 /// The Merkle trees include the dropped records, so floors pass them until a verification.
 #[test]
 fn verification_reports_records_that_were_dropped_below_the_floor() {

@@ -16,7 +16,10 @@ const MISSED: usize = 50;
 
 /// Three nodes with incompressible data in their tables, and cursors beyond it.
 fn loaded_cluster() -> Cluster {
-    let cluster = Cluster::start(3, FLAGS);
+    load(Cluster::start(3, FLAGS))
+}
+
+fn load(cluster: Cluster) -> Cluster {
     let mut load = binary("kvbench");
     load.args(["load", "-e", &cluster.node("n1").client, "-w", "all", "--timeout", "60s"]);
     load.args(["--records", &(DATA_BYTES / VALUE_BYTES).to_string()]);
@@ -130,6 +133,29 @@ fn a_killed_node_catches_up_without_trees_and_rebuilds_them_at_the_verify_rate()
     let before = read_bytes(&cluster);
     repair(&cluster);
     assert_little_read_since(&cluster, before);
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn purging_goes_on_after_the_crash_of_a_node_that_would_take_hours_to_read() {
+    let cluster =
+        Cluster::start(3, &[FLAGS, &["--verify-rate", "1KiB", "--gc-grace", "10s"]].concat());
+    let mut cluster = load(cluster);
+    let savepoint = cluster.node("n3").data().join("trees.cache");
+    wait_for("n3 has a savepoint", || savepoint.metadata().ok());
+    write(&cluster, "unsaved");
+    cluster.run("n1", &["del", &key(0), "-w", "all"]);
+    cluster.node_mut("n3").kill();
+    cluster.node_mut("n3").restart();
+    cluster.run("n1", &["del", &key(1)]);
+    for node in &cluster.nodes {
+        wait_for("both tombstones are purged", || {
+            Some(node.metric("kvorum_gc_purged_entries_total")).filter(|purged| *purged >= 2.0)
+        });
+    }
+    let read = cluster.node_mut("n3").process().read_bytes();
+    assert!(read < DATA_BYTES / 3, "n3 has read {read} bytes");
 }
 
 #[cfg(feature = "slow")]

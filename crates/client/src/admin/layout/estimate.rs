@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kvorum_wire::internal::v1;
+
 use crate::{Client, Layout, NodeRepair, RepairOptions};
 
 /// Typical transfer rate for small values, in bytes per second, on an idle node without a limit.
@@ -10,7 +12,7 @@ const TYPICAL_RATE: u64 = 16 << 20;
 /// Timeout for fetching the nodes' rates, so that a hung node does not delay the layout report.
 const RATES_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The expected duration of rebalancing on an otherwise idle cluster.
+/// The expected duration of rebalancing: at its pace so far, or else on an idle cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RebalanceEstimate {
@@ -20,11 +22,17 @@ pub struct RebalanceEstimate {
     pub node: String,
     /// That node's rate limit, if it has one.
     pub bytes_per_second: Option<u64>,
+    /// What that node is doing or waiting for, if the estimate follows real progress.
+    pub held_up_by: Option<String>,
 }
 
 impl RebalanceEstimate {
     /// Returns `None` if no data needs to move, or the nodes do not report their rates in time.
-    pub(super) async fn ask(client: &Client, layout: &Layout) -> Option<Self> {
+    pub(super) async fn ask(
+        client: &Client,
+        layout: &Layout,
+        forecast: Option<v1::MoveForecast>,
+    ) -> Option<Self> {
         if layout.moves.is_empty() {
             return None;
         }
@@ -33,7 +41,14 @@ impl RebalanceEstimate {
         let rate = |it: &NodeRepair| {
             [it.transfer_bytes_per_second, it.bytes_per_second].into_iter().find(|rate| *rate > 0)
         };
-        Self::new(layout, |name| nodes.iter().find(|node| node.name == name).and_then(rate))
+        let rate_of = |name: &str| nodes.iter().find(|node| node.name == name).and_then(rate);
+        let Some(forecast) = forecast else { return Self::new(layout, rate_of) };
+        Some(Self {
+            duration: Duration::from_millis(forecast.remaining_ms.max(1000)),
+            bytes_per_second: rate_of(&forecast.node),
+            node: forecast.node,
+            held_up_by: Some(forecast.held_up_by),
+        })
     }
 
     /// Estimates from each node's rate limit in bytes per second, which `rate_of` looks up by name;
@@ -51,6 +66,7 @@ impl RebalanceEstimate {
                 duration: Duration::from_millis(ms.max(1000)),
                 node: node.to_owned(),
                 bytes_per_second: rate,
+                held_up_by: None,
             }
         };
         coming.into_iter().map(estimate).max_by_key(|estimate| estimate.duration)

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use kvorum_wire::internal::v1;
 use tokio::time::Instant;
 
 use crate::admin::calls;
@@ -49,7 +50,8 @@ impl Client {
         let current = calls::layout(&self.core().routes, self.timeout()).await.ok();
         let current = current.filter(|response| response.epoch >= layout.epoch);
         let workload = current.as_ref().map(Workload::of).unwrap_or_default();
-        LayoutReport { workload, ..self.report(layout, is_stuck).await }
+        let forecast = current.and_then(|response| response.forecast);
+        LayoutReport { workload, ..self.report(layout, is_stuck, forecast).await }
     }
 
     /// What a change would do to the data and to the nodes' work, without applying it.
@@ -69,7 +71,7 @@ impl Client {
     /// Adds a forecast to a layout from [`Client::plan_nodes`].
     pub async fn plan_report(&self, layout: Layout) -> LayoutReport {
         let is_stuck = needs_a_down_node(&layout);
-        self.report(layout, is_stuck).await
+        self.report(layout, is_stuck, None).await
     }
 
     /// Waits until no replica moves and all decommissions are complete, and returns that layout.
@@ -109,8 +111,14 @@ impl Client {
         Ok(layout)
     }
 
-    async fn report(&self, layout: Layout, is_stuck: bool) -> LayoutReport {
-        let estimate = if is_stuck { None } else { RebalanceEstimate::ask(self, &layout).await };
+    async fn report(
+        &self,
+        layout: Layout,
+        is_stuck: bool,
+        forecast: Option<v1::MoveForecast>,
+    ) -> LayoutReport {
+        let estimate =
+            if is_stuck { None } else { RebalanceEstimate::ask(self, &layout, forecast).await };
         LayoutReport { layout, estimate, is_stuck, workload: Workload::default() }
     }
 

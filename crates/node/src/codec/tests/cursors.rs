@@ -38,7 +38,7 @@ fn frames_round_trip_and_keep_zero_apart_from_absent() {
                 range: KeyRange::of_partition(KeyspaceId(1), partition, b"", None),
                 parts: [Part::WHOLE].into(),
                 held: Box::new(Listing::from_wide_bytes(5, &[0xab; 24]).unwrap()),
-                since: Some(Box::new(Since { sequence, target })),
+                since: Some(Box::new(Since { sequence, target, window_bytes: sequence as u32 })),
                 limit_bytes: 100,
             },
         ] {

@@ -176,6 +176,7 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
             up_to: Some(key.clone()),
             digest: Digest(draws.array()),
             sum: Some(0),
+            window: None,
         },
         Body::FetchReply {
             op,
@@ -183,6 +184,7 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
             up_to: None,
             digest: Digest(draws.array()),
             sum: None,
+            window: None,
         },
         Body::Forward { op, request: request(put) },
         Body::Forward {

@@ -18,6 +18,7 @@ use kvorum_gossip::State;
 use kvorum_ring::PartitionId;
 
 use super::incarnation::IncarnationGuard;
+use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::control::Note;
 use crate::control::agreed::AgreedState;
 use crate::control::context::Context;
@@ -174,6 +175,10 @@ impl DataLoss {
         let is_all = layout.to_fill(topo.me).count() == filled.len();
         // Recovering replicas affect reads, so they are urgent. Moves are not.
         let is_urgent = layout.silent(topo.me).next().is_some();
+        // The next moves wait for this commit, so the bytes to stream set the pace.
+        if is_all && topo.current().is_some_and(|current| current.protocol >= SCALE_PROTOCOL) {
+            return true;
+        }
         (is_all || now >= waiting + BATCH_WINDOW) && (is_urgent || self.may_commit_moves(topo))
     }
 

@@ -53,14 +53,14 @@ pub struct Hotspot {
 
 /// The cluster's requests or data, as far as gossip tells.
 #[derive(Debug, Default)]
-struct Spread {
+pub(super) struct Spread {
     largest: BTreeMap<(PartitionId, KeyspaceId), f64>,
     /// The rest, which is taken to be even, for each partition.
     typical: f64,
 }
 
 impl Spread {
-    fn of(&self, partition: PartitionId) -> f64 {
+    pub(super) fn of(&self, partition: PartitionId) -> f64 {
         let all = (partition, KeyspaceId(0))..=(partition, KeyspaceId(u32::MAX));
         self.typical + self.largest.range(all).map(|(_, amount)| amount).sum::<f64>()
     }
@@ -196,7 +196,7 @@ impl Inspector<'_> {
         member.and_then(|member| PartitionUsage::announced_by(member, unit)).unwrap_or_default()
     }
 
-    fn spread(&self, layout: &Layout, unit: UsageUnit) -> Spread {
+    pub(super) fn spread(&self, layout: &Layout, unit: UsageUnit) -> Spread {
         let mut total = 0.0;
         let mut largest = BTreeMap::new();
         for (member, _) in self.topo.remaining() {

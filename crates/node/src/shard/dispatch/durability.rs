@@ -85,7 +85,16 @@ impl Shard {
         if self.parts.store.range_deletes().covers(&load.key) {
             return self.resume_waiters(&load.key, &Err(StoreError::TooLate));
         }
-        self.spawn(Pending::BaseLoad(load));
+        if !self.parts.store.delays_load(&load.key) {
+            self.spawn(Pending::BaseLoad(load));
+        }
+    }
+
+    pub(super) fn backfilled(&mut self, left_out: Result<Vec<usize>, StoreError>) {
+        let Parts { cx, store, .. } = &mut self.parts;
+        if let Some((op, left_out)) = store.finish_backfill(cx, left_out) {
+            dispatch!(self, op, on_backfilled(left_out));
+        }
     }
 
     /// Lets a write go ahead of the slow load of its base record, if it is certain to replace that.

@@ -193,7 +193,11 @@ impl Operations {
     pub(super) fn spawn(&mut self, parts: &mut Parts, pending: Pending) {
         self.held_bytes += pending.held_bytes();
         self.background += usize::from(pending.is_background());
+        let is_request = matches!(pending, Pending::Coordinator(_) | Pending::Leader(_));
         let op = self.slab.insert(pending);
+        if is_request {
+            parts.cx.delays.start(op, parts.cx.now().elapsed);
+        }
         self.run(parts, op, |pending, parts| call!(pending, on_start(op), parts));
     }
 
@@ -225,7 +229,10 @@ impl Operations {
             }
             match parts.cx.take_disposition() {
                 Disposition::Continue => return,
-                Disposition::End => return drop(self.remove(op)),
+                Disposition::End => {
+                    parts.cx.delays.end(op, parts.cx.now().elapsed);
+                    return drop(self.remove(op));
+                }
                 Disposition::Restart => op = self.slab.rename(op),
             }
             before = after;

@@ -18,7 +18,7 @@ use crate::shard::leader::partitions::request_strong_checkpoint;
 use crate::shard::operation::{InFlight, LayerEnv};
 use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::shard::store::Store;
-use crate::shard::store::index::Due;
+use crate::shard::store::index::{Due, Index};
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::{Change, Rules};
 use crate::{
@@ -170,18 +170,14 @@ impl Purge {
     }
 }
 
-/// Returns the unfinished work to the indexes, so that they can be saved.
-pub(crate) fn abandon(env: &mut Env<'_>) {
-    let (keys, scan) = core::mem::take(&mut env.state.taken);
-    for key in keys {
-        if let Some((index, _)) = env.store.index_mut(key.partition()) {
-            index.put_back(&key);
-        }
+/// Adds the work in progress to a copy of a partition's index, which is about to be saved.
+pub(crate) fn put_back(state: &Purging, partition: PartitionId, index: &mut Index) {
+    let (keys, scan) = &state.taken;
+    for key in keys.iter().filter(|key| key.partition() == partition) {
+        index.put_back(key);
     }
-    for scan in scan.into_iter().chain(env.state.scan.take()) {
-        if let Some((index, _)) = env.store.index_mut(scan.partition) {
-            index.request_scan(scan.keyspace);
-        }
+    for scan in scan.iter().chain(&state.scan).filter(|scan| scan.partition == partition) {
+        index.request_scan(scan.keyspace);
     }
 }
 

@@ -77,6 +77,18 @@ pub struct ScanPage {
     pub examined_bytes: u64,
 }
 
+/// The result of a [`ShardEffect::ScanChanges`]. It can be empty although the range continues.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct ChangePage {
+    /// Each key, with its old and its new record.
+    pub changes: Vec<(StoredKey, Option<Record>, Option<Record>)>,
+    /// The last key examined; `None` if the range is finished.
+    pub resume_after: Option<StoredKey>,
+    /// The size of all entries examined.
+    pub examined_bytes: u64,
+}
+
 /// Stands for a key without a record to show, at which a page may end. Any record supersedes it.
 pub(crate) fn oldest_tombstone() -> Record {
     Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, None, None)

@@ -8,19 +8,16 @@ mod evaluate;
 mod link;
 mod quorum;
 mod timeouts;
+mod upkeep;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kvorum_journal::{Conditions, Effect, Found, Io, Journal, Mutant, Reply, Ticket, Usage};
-use kvorum_merkle::Tree;
+use kvorum_journal::{Conditions, Effect, Found, Io, Journal, Mutant, Reply, Sleep, Ticket, Usage};
 use kvorum_register::Term;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Timestamp;
 
-use super::election::{
-    Destination, campaign, destination, hand_over_if_lagging, has_quorum_up, obstacle_to_leading,
-};
 use super::round::{Job, JobResult};
 use super::{ChildResult, Env, Leader};
 use crate::shard::context::Context;
@@ -35,13 +32,9 @@ use evaluate::Evaluator;
 use link::Chain;
 use quorum::Quorum;
 pub(super) use timeouts::timed_out;
+pub(crate) use upkeep::{adopt_view, tick};
 
 const TICK: Duration = Duration::from_millis(100);
-/// How often a shard looks for journals without a leader, and how many it then opens.
-const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_ADOPTED: usize = 64;
-/// A journal with nothing left to do is closed this long after its last request.
-const CLOSE_AFTER: Duration = Duration::from_secs(60);
 /// The entries that a shard's journals retain together, and the same on a full disk.
 const RETAINED_BYTES: u64 = 256 << 20;
 const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
@@ -51,8 +44,8 @@ const MAX_MEMORY_BYTES: usize = 64 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Journals {
     open: BTreeMap<Name, Box<Led>>,
-    /// Those that were closed in this term for being idle.
-    idle: BTreeSet<Name>,
+    /// Those that were closed in this term while they slept.
+    asleep: BTreeMap<Name, Sleep>,
     /// Those with new input.
     scheduled: BTreeSet<Name>,
     /// Those whose last evaluation has not finished.
@@ -65,6 +58,8 @@ pub(super) struct Journals {
     stats: JournalStats,
     next_tick: Option<Duration>,
     next_survey: Duration,
+    /// The partition at which the last survey reached its limit. The next starts after it.
+    surveyed: Option<PartitionId>,
 }
 
 #[derive(Debug)]
@@ -77,6 +72,8 @@ struct Led {
     /// What it counts in the shard's total.
     usage: Usage,
     used_at: Duration,
+    /// Set if it has been at rest since the last tick.
+    sleep: Option<Sleep>,
     /// Whether it has started any I/O.
     has_started: bool,
     /// The quorum of its last commit or confirmation.
@@ -142,6 +139,9 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) 
 
 /// Advances a journal once no further input is ready, so that the inputs share an entry and a sync.
 fn schedule(env: &mut Env<'_>, name: Name) {
+    if let Some(led) = env.state.journals.open.get_mut(&name) {
+        led.sleep = None;
+    }
     env.state.journals.scheduled.insert(name);
     if !env.cx.options().batches {
         run_scheduled(env);
@@ -170,16 +170,19 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
     if env.state.journals.open.get(&name).is_some_and(|led| led.handle.term != term) {
         close(env, name, None);
     }
-    let Journals { open, openings, next_tick, idle, .. } = &mut env.state.journals;
+    let Journals { open, openings, next_tick, asleep, .. } = &mut env.state.journals;
     open.entry(name).or_insert_with(|| {
         let soon = env.cx.now().elapsed + TICK;
         *next_tick = Some(next_tick.map_or(soon, |at| at.min(soon)));
         *openings += 1;
-        idle.remove(&name);
         let catalog = &env.cx.view().catalog;
         let keyspace = catalog.by_storage_id(name.1).map(|keyspace| keyspace.id);
         Box::new(Led {
-            journal: Journal::new(config(env.cx, name)),
+            journal: match asleep.remove(&name) {
+                Some(sleep) => Journal::wake(config(env.cx, name), sleep),
+                None => Journal::new(config(env.cx, name)),
+            },
+            sleep: None,
             handle: Handle { name, term, opening: *openings },
             owner: keyspace.map(|id| (id, catalog.placement_of_storage(name.1))),
             chain: Chain::Unread,
@@ -257,12 +260,16 @@ fn has_space(cx: &Context, store: &Store, partition: PartitionId) -> bool {
                 .is_some_and(|register| register.group().is_quorum(roomy())))
 }
 
+fn memory_bytes(cx: &Context) -> u64 {
+    (cx.limits().operation_bytes / 8).min(MAX_MEMORY_BYTES) as u64
+}
+
 /// A journal may use what the others leave of the shard's limits, and always an equal share.
 fn limits(env: &Env<'_>, own: Usage, has_space: bool) -> Usage {
     let Journals { open, stats: JournalStats { usage: total, .. }, .. } = &env.state.journals;
     let share =
         |limit: u64, others: u64| limit.saturating_sub(others).max(limit / open.len() as u64);
-    let memory = (env.cx.limits().operation_bytes / 8).min(MAX_MEMORY_BYTES) as u64;
+    let memory = memory_bytes(env.cx);
     let retained = if has_space { RETAINED_BYTES } else { RETAINED_BYTES_IF_FULL };
     let mut limits = Usage::default();
     limits.unflushed_bytes = share(memory, total.unflushed_bytes - own.unflushed_bytes);
@@ -370,82 +377,10 @@ fn complete(
 /// Closes the journals of a partition whose term has ended.
 pub(super) fn on_new_leader(env: &mut Env<'_>, partition: PartitionId) {
     let all = (partition, KeyspaceId(0))..=(partition, KeyspaceId(u32::MAX));
-    env.state.journals.idle.extract_if(all.clone(), |_| true).for_each(drop);
+    env.state.journals.asleep.extract_if(all.clone(), |_, _| true).for_each(drop);
     env.store.histories.torn.retain(|name, _| name.0 != partition);
     let ended = env.state.journals.open.range(all).filter(|(_, led)| !led.handle.is_current(env));
     for name in ended.map(|(name, _)| *name).collect::<Vec<_>>() {
         close(env, name, None);
-    }
-}
-
-/// Lets the journals flush and expire, and closes those that have ended. Also applies a new view.
-pub(crate) fn tick(env: &mut Env<'_>) {
-    let now = env.cx.now().elapsed;
-    let mut longest_flush = Duration::ZERO;
-    if !env.state.journals.sweepers.is_empty() {
-        env.state.journals.sweepers.rotate_left(1);
-    }
-    for name in env.state.journals.open.keys().copied().collect::<Vec<_>>() {
-        advance(env, name);
-        hand_over_if_lagging(env, name.0);
-        let Some(led) = env.state.journals.open.get(&name) else { continue };
-        longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
-        if led.journal.is_idle() && now >= led.used_at + CLOSE_AFTER {
-            close(env, name, None);
-            env.state.journals.idle.insert(name);
-        }
-    }
-    let catalog = &env.cx.view().catalog;
-    let journals = &mut env.state.journals;
-    journals.stats.longest_flush = longest_flush;
-    let has_any = !journals.open.is_empty()
-        || catalog.has_strong() && catalog.storage_ids().any(|id| catalog.has_journals(id));
-    journals.next_tick =
-        has_any.then_some(now + if journals.open.is_empty() { SURVEY_INTERVAL } else { TICK });
-    if has_any && now >= journals.next_survey && !omits(env.cx, Mutant::NoElectionUnasked) {
-        journals.next_survey = now + SURVEY_INTERVAL;
-        journals.idle.retain(|(_, id)| catalog.by_storage_id(*id).is_some());
-        journals.links.retain(|(_, id), _| catalog.by_storage_id(*id).is_some());
-        survey(env);
-    }
-}
-
-/// Takes on the journals that this node should lead. Rows expire, and entries are flushed and
-/// trimmed, even if no request comes.
-fn survey(env: &mut Env<'_>) {
-    if obstacle_to_leading(env, false).is_some() {
-        return;
-    }
-    let catalog = &env.cx.view().catalog;
-    let Journals { open: led, idle, .. } = &env.state.journals;
-    let ids: Vec<_> = catalog
-        .storage_ids()
-        .filter(|id| catalog.has_journals(*id))
-        .map(|id| (id, catalog.placement_of_storage(id)))
-        .collect();
-    let mut unled = Vec::new();
-    for partition in env.cx.held().filter(|partition| has_quorum_up(env, *partition)) {
-        let term = match destination(env, partition, false, |_| false) {
-            Some(Destination::Here(term)) => Some(term),
-            Some(Destination::Campaign) => None,
-            _ => continue,
-        };
-        let stored = ids.iter().filter(|(id, placement)| {
-            [Placement::Tag, Placement::Single(partition)].contains(placement)
-                && !env.store.trees().tree((*id, partition)).is_some_and(Tree::is_empty)
-        });
-        let names = stored
-            .map(|(id, _)| (partition, *id))
-            .filter(|name| !led.contains_key(name) && !idle.contains(name))
-            .filter(|name| env.store.histories.obstacle(env.cx, *name).is_none());
-        unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, term)));
-    }
-    for (name, term) in unled {
-        if let Some(term) = term {
-            open(env, name, term);
-            advance(env, name);
-        } else {
-            campaign(env, name.0, None);
-        }
     }
 }

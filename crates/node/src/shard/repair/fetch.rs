@@ -4,8 +4,12 @@
 //! To mirror a peer, the keys with settled versions are left out of the listing. The peer then
 //! sends its records for them, and those that it does not send have been purged.
 
+mod window;
+
+use core::cmp::Ordering;
 use core::time::Duration;
 
+use kvorum_journal::history::Stamp;
 use kvorum_merkle::{KeyHash, Listing, Part};
 use kvorum_ring::PartitionId;
 
@@ -25,6 +29,7 @@ use crate::{
     RepairMutant, RowVersion, Rows, ScanPage, ScanSince, ShardEffect, StoreError, StoredKey,
     row_weight,
 };
+use window::Window;
 
 /// Timeout for one fetch.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -69,6 +74,13 @@ pub(crate) struct Fetch {
     is_dense: bool,
     deadline: Duration,
     stage: Stage,
+    fetched: Fetched,
+    /// The root hash of the peer's tree, and its journal's stamp, as of the last page.
+    sum: Option<u64>,
+    stamp: Option<Stamp>,
+    /// The changes that are not durable yet.
+    storing: usize,
+    window: Option<Window>,
 }
 
 #[derive(Debug)]
@@ -76,10 +88,9 @@ enum Stage {
     /// The local keys are being listed.
     Reading { held: Listing, read: u64 },
     /// The request is outstanding. It covers keys up to `up_to`.
-    Asking { up_to: Option<StoredKey>, read: u64 },
-    /// Waiting for this many entries to become durable. The last field is the root hash of the
-    /// peer's tree.
-    Storing(usize, Fetched, Option<u64>),
+    Asking { up_to: Option<StoredKey> },
+    /// No further page is expected.
+    Storing,
 }
 
 /// The result of a fetch.
@@ -96,6 +107,8 @@ pub(crate) struct Fetched {
     pub(super) divergence: Option<Divergence>,
     /// Whether the range was left out, because the peer has another history of that journal.
     pub(super) is_skipped: bool,
+    /// For how long the peer's own requests were late meanwhile.
+    pub(super) peer_delay: Duration,
 }
 
 impl Fetch {
@@ -139,12 +152,20 @@ impl Fetch {
             is_dense,
             deadline,
             stage,
+            fetched: Fetched::default(),
+            sum: None,
+            stamp: None,
+            storing: 0,
+            window: None,
         }
     }
 
     /// Makes the fetch part of a pull with cursors.
     pub(super) fn bounded(mut self, env: &Env<'_>, since: Since, listed_since: u64) -> Self {
         self.since = Some(since);
+        if since.window_bytes > 0 {
+            self.window = Some(Window::default());
+        }
         if since.sequence > 0 {
             self.listed_since = listed_since;
         } else if self.range.place().is_some_and(|(id, _)| !env.cx.view().catalog.is_staged(id)) {
@@ -156,10 +177,15 @@ impl Fetch {
     fn ask(&mut self, env: &mut Env<'_>, up_to: Option<StoredKey>, read: u64, held: Listing) {
         // Small pages would never catch up with writes of rising keys.
         let is_last = up_to.is_none() && self.range.after_start && !self.is_dense;
-        self.stage = Stage::Asking { up_to, read };
+        self.stage = Stage::Asking { up_to };
+        self.fetched.bytes = read;
         let op = self.op;
         let range = self.range.clone();
-        let limit_bytes = if is_last { PAGE_BYTES } else { env.state.page_bytes() };
+        let limit_bytes = match self.window {
+            Some(_) => env.state.window_page_bytes,
+            None if is_last => PAGE_BYTES,
+            None => env.state.page_bytes(),
+        };
         let message = match &self.wanted {
             Selection::Everything => {
                 Body::Scan { op, range, limit_bytes, is_streaming: true, order: None }
@@ -184,44 +210,36 @@ impl Fetch {
         if let Some(after) = after {
             (range.start, range.after_start) = (after.as_bytes().clone(), true);
         }
-        let limit_bytes = if self.is_dense { READ_IF_DENSE } else { PAGE_BYTES };
+        let limit_bytes =
+            if self.is_dense && self.window.is_none() { READ_IF_DENSE } else { PAGE_BYTES };
         cx.emit(ScanSince::new(range, self.listed_since, limit_bytes).effect(op, until));
     }
 
-    /// Whether the local tree for the range has this root hash.
-    fn has_sum(&self, env: &Env<'_>, sum: Option<u64>) -> bool {
-        let tree = self.range.place().and_then(|place| env.store.trees().tree(place));
-        sum.is_some() && tree.and_then(|tree| tree.sum(Part::WHOLE)) == sum
-    }
-
-    /// Returns the page in a response, unless its records may belong to another history.
-    fn admit(&self, env: &mut Env<'_>, response: Body) -> Option<Body> {
+    /// Whether the peer's records may enter, because they belong to no other history.
+    fn admit(&self, env: &mut Env<'_>) -> bool {
         let name = (self.partition, self.keyspace);
-        let (stamp, page) = match response {
-            Body::Stamped { standing, page, .. } => (standing.stamp, *page),
-            page => (None, page),
-        };
         // A complete replica ignores the strong records of an incomplete one.
         let is_ignored = env.cx.is_complete(self.partition, env.cx.me().node)
             && !env.cx.is_complete(self.partition, self.from);
         let takes = if is_ignored { Takes::Nothing } else { Takes::Registers };
-        if is_stamped(env.cx, name)
-            && !stamps::admit(env.cx, env.store, name, stamp.as_ref(), takes)
-        {
-            return None;
-        }
-        Some(page)
+        !is_stamped(env.cx, name)
+            || stamps::admit(env.cx, env.store, name, self.stamp.as_ref(), takes)
     }
 
-    /// Verifies and stores received entries. `next` is the resume key, and `sum` the root hash of
-    /// the peer's tree.
+    /// The partition may have moved away, and cleanup would miss entries stored now. Or the peer
+    /// may have lost data since it responded.
+    fn is_current(&self, cx: &Context) -> bool {
+        cx.view().row_version(self.partition) == self.row && cx.holds(self.partition)
+    }
+
+    /// Verifies and stores a page. `next` is the resume key.
     fn store(
         &mut self,
         env: &mut Env<'_>,
         mut rows: Rows,
         next: Option<StoredKey>,
         digest: Digest,
-        sum: Option<u64>,
+        is_last: bool,
     ) {
         let is_within = |key: &StoredKey| self.range.contains(key.as_bytes());
         let is_intact = digest == Digest::of_rows(&rows)
@@ -232,7 +250,7 @@ impl Fetch {
         if !is_intact || has_no_space || env.store.log().failure().is_some() {
             return self.end(env, None);
         }
-        let Stage::Asking { up_to, read } = &mut self.stage else { return };
+        let Stage::Asking { up_to } = &mut self.stage else { return };
         let next = next.or_else(|| up_to.take());
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
         env.state.row_bytes = came / rows.len().max(1) as u64;
@@ -240,33 +258,87 @@ impl Fetch {
         let divergence =
             self.floor_check.take().and_then(|check| check.finish(env.cx, &rules, &rows));
         // Each replica deletes the data of a retired id in its own time.
-        let divergence =
+        self.fetched.divergence =
             divergence.filter(|found| !env.cx.view().catalog.is_retired(found.first.keyspace()));
-        let mut purged = self.settled.take().unwrap_or_else(|| {
-            let merges_all = env.cx.omits_repair(RepairMutant::MergeBelowFloor);
+        let mut purged = Vec::new();
+        if let Some(settled) = &mut self.settled {
+            let covered =
+                settled.partition_point(|key| next.as_ref().is_none_or(|last| key <= last));
+            purged.extend(settled.drain(..covered).filter(|key| {
+                rows.binary_search_by(|(sent, _)| sent.cmp(key)).is_err()
+                    && !env.cx.omits_gc(GcMutant::NoMirror)
+            }));
+        } else if !env.cx.omits_repair(RepairMutant::MergeBelowFloor) {
             rows.retain(|(_, record)| {
-                merges_all || !rules.is_settled_record(record) || rules.awaits_purge(record)
+                !rules.is_settled_record(record) || rules.awaits_purge(record)
             });
-            Vec::new()
-        });
-        purged.retain(|key| {
-            next.as_ref().is_none_or(|last| key <= last)
-                && rows.binary_search_by(|(sent, _)| sent.cmp(key)).is_err()
-                && !env.cx.omits_gc(GcMutant::NoMirror)
-        });
-        let (bytes, count) = (*read + came, rows.len() + purged.len());
-        let fetched =
-            Fetched { bytes, rows: rows.len() as u64, next, divergence, ..Fetched::default() };
-        if count == 0 {
-            let is_same = self.has_sum(env, sum);
-            return self.end(env, Some(Fetched { is_same, ..fetched }));
         }
-        self.stage = Stage::Storing(count, fetched, sum);
+        self.fetched.bytes += came;
+        self.fetched.rows += rows.len() as u64;
+        self.fetched.next = next;
         for (key, record) in rows {
-            env.store.change(env.cx, &key, (self.change)(record), Merged::Notify(self.op));
+            let change = (self.change)(record);
+            if !self.window.as_mut().is_some_and(|window| window.collect(env, &key, &change)) {
+                self.apply(env, &key, change);
+            }
         }
         for key in purged {
-            env.store.change(env.cx, &key, Change::Mirror(None), Merged::Notify(self.op));
+            self.apply(env, &key, Change::Mirror(None));
+        }
+        match &self.fetched.next {
+            Some(last) if !is_last => {
+                self.range.start = last.as_bytes().clone();
+                self.range.after_start = true;
+                self.deadline = env.cx.now().elapsed.saturating_add(FETCH_TIMEOUT);
+            }
+            _ => self.stop_receiving(env),
+        }
+    }
+
+    fn apply(&mut self, env: &mut Env<'_>, key: &StoredKey, change: Change) {
+        self.storing += 1;
+        env.store.change(env.cx, key, change, Merged::Notify(self.op));
+    }
+
+    fn stop_receiving(&mut self, env: &mut Env<'_>) {
+        self.stage = Stage::Storing;
+        if self.storing == 0 && self.fetched.rows == 0 {
+            return self.succeed(env);
+        }
+        // A crash must not keep a backfill without its marks and its journal's stamp.
+        if self.window.is_some() && !env.store.all_is_durable(self.op) {
+            self.storing += 1;
+        }
+        self.proceed(env);
+    }
+
+    /// Goes on once all pages have come, and all changes so far are durable.
+    fn proceed(&mut self, env: &mut Env<'_>) {
+        if self.storing > 0 || !matches!(self.stage, Stage::Storing) {
+            return;
+        }
+        if self.window.as_ref().is_some_and(Window::has_rows) {
+            return self.store_window(env);
+        }
+        if self.since.is_some() {
+            // So that later listings can start after these records.
+            env.cx.emit(ShardEffect::ReadSequence { op: self.op });
+        }
+        self.succeed(env);
+    }
+
+    fn succeed(&mut self, env: &mut Env<'_>) {
+        let tree = env.store.trees().tree((self.keyspace, self.partition));
+        let is_same = self.sum.is_some() && tree.and_then(|tree| tree.sum(Part::WHOLE)) == self.sum;
+        let fetched = Fetched { is_same, ..core::mem::take(&mut self.fetched) };
+        self.end(env, Some(fetched));
+    }
+
+    /// Gives up on the missing pages, and keeps those before them.
+    fn cut_short(&mut self, env: &mut Env<'_>) {
+        match self.stage {
+            Stage::Asking { .. } if self.fetched.next.is_some() => self.stop_receiving(env),
+            _ => self.end(env, None),
         }
     }
 }
@@ -303,6 +375,9 @@ impl InFlight<Pace> for Fetch {
             {
                 continue;
             }
+            if let Some(window) = &mut self.window {
+                window.listed.push(key.clone());
+            }
             if let Some(check) = &mut self.floor_check {
                 check.add_own(key, record);
             }
@@ -338,26 +413,40 @@ impl InFlight<Pace> for Fetch {
         if !self.waits_for(from) {
             return;
         }
-        // The partition may have moved away, and cleanup would miss entries stored now. Or the peer
-        // may have lost data since it responded.
-        if env.cx.view().row_version(self.partition) != self.row || !env.cx.holds(self.partition) {
+        if !self.is_current(env.cx) {
             return self.end(env, None);
         }
-        let Some(answer) = self.admit(env, answer) else {
+        let answer = match answer {
+            Body::Stamped { standing, page, .. } => {
+                self.stamp = standing.stamp;
+                *page
+            }
+            page => page,
+        };
+        if !self.admit(env) {
             // Anti-entropy goes on with the other keyspaces. All other pulls need this one too.
             let skipped = Fetched { is_skipped: true, ..Fetched::default() };
             return self.end(env, Some(skipped).filter(|_| self.purpose == Purpose::Routine));
-        };
+        }
         match answer {
             Body::ScanReply { rows, more, digest: Some(digest), .. } => {
                 let next = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
                 if more && rows.is_empty() {
                     return self.end(env, None);
                 }
-                self.store(env, rows, next, digest, None);
+                self.store(env, rows, next, digest, true);
             }
-            Body::FetchReply { rows, up_to, digest, sum, .. } => {
-                self.store(env, rows, up_to, digest, sum);
+            Body::FetchReply { rows, up_to, digest, sum, window, .. } => {
+                if let Some(page) = &window {
+                    match page.start.cmp(&self.range.start) {
+                        Ordering::Less => return, // It has come twice.
+                        // The keys of a missing page would count as fetched, and as purged.
+                        Ordering::Greater => return self.cut_short(env),
+                        Ordering::Equal => self.fetched.peer_delay = page.delay,
+                    }
+                }
+                self.sum = sum;
+                self.store(env, rows, up_to, digest, window.is_none_or(|page| page.is_last));
             }
             _ => self.end(env, None),
         }
@@ -371,30 +460,29 @@ impl InFlight<Pace> for Fetch {
             env.raise(Outcome::TargetLost);
             return env.cx.end();
         }
-        self.end(env, None);
+        self.cut_short(env);
     }
 
     /// Handles the result of storing one entry.
     fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
-        let Stage::Storing(rows, fetched, sum) = &mut self.stage else { return };
-        *rows -= 1;
-        if result.is_err() {
-            self.end(env, None);
-        } else if *rows == 0 {
-            let fetched = core::mem::take(fetched);
-            let sum = *sum;
-            if self.since.is_some() {
-                // So that later listings can start after these records.
-                env.cx.emit(ShardEffect::ReadSequence { op: self.op });
-            }
-            let is_same = self.has_sum(env, sum);
-            self.end(env, Some(Fetched { is_same, ..fetched }));
+        self.storing -= 1;
+        match result {
+            Ok(()) => self.proceed(env),
+            Err(_) => self.end(env, None),
         }
+    }
+
+    fn on_backfilled(&mut self, env: &mut Env<'_>, left_out: Result<Rows, StoreError>) {
+        let (Ok(rows), Some(window)) = (left_out, &mut self.window) else {
+            return self.end(env, None);
+        };
+        window.to_merge.extend(rows);
+        self.proceed(env);
     }
 
     /// Times out the fetch. Local writes are awaited without a deadline.
     fn on_timeout(&mut self, env: &mut Env<'_>) {
-        if matches!(self.stage, Stage::Storing(..)) {
+        if matches!(self.stage, Stage::Storing) {
             return;
         }
         if env.cx.now().elapsed < self.deadline {
@@ -403,7 +491,7 @@ impl InFlight<Pace> for Fetch {
         if self.waits_for(self.from) {
             env.cx.report_failed(self.from);
         }
-        self.end(env, None);
+        self.cut_short(env);
     }
 }
 

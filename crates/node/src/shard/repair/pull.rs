@@ -186,7 +186,10 @@ impl Pull {
                     after,
                     gap.is_dense,
                 );
-                let since = Since { sequence: gap.since, ..self.since };
+                let is_new =
+                    self.reason.is_stream() && !env.cx.is_complete(partition, env.cx.me().node);
+                let window_bytes = if is_new { env.state.window_bytes } else { 0 };
+                let since = Since { sequence: gap.since, window_bytes, ..self.since };
                 env.spawn(fetch.bounded(env, since, self.listed_since));
             }
             (Stage::Target | Stage::Fetch, _) => {
@@ -253,7 +256,7 @@ impl Pull {
         {
             return self.back_off(env.cx);
         }
-        self.since = Since { sequence: since, target: targets.target };
+        self.since = Since { sequence: since, target: targets.target, window_bytes: 0 };
         self.changed.clone_from(&theirs.changed);
         self.own = env.store.sequence();
         self.listed_since = env.store.cursors().cursor(partition, self.node).map_or(0, |at| at.own);

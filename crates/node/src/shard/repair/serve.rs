@@ -2,11 +2,12 @@
 
 use core::time::Duration;
 
+use bytes::Bytes;
 use kvorum_merkle::{Held, Listing, Part};
 
 use super::fetch::{MAX_READ_BYTES, is_in};
 use super::targets::cap;
-use crate::message::repair::Since;
+use crate::message::repair::{Since, WindowPage};
 use crate::shard::context::{Context, Requester};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
@@ -17,6 +18,9 @@ use crate::{
     Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Op, Record, RepairMutant, Rows, ScanPage,
     ScanSince, StoreError, StoredKey, row_weight,
 };
+
+/// A quarter of what the queue to a peer takes.
+const MAX_WINDOW_BYTES: u32 = 4 << 20;
 
 /// Scans a range for entries that the peer is missing.
 #[derive(Debug)]
@@ -35,6 +39,11 @@ pub(crate) struct ReplicaFetch {
     found: Rows,
     found_bytes: u64,
     read: u64,
+    /// Where the current page begins, and the size of the earlier ones.
+    page_start: Bytes,
+    sent_bytes: u64,
+    /// The shard's total delay when the request arrived.
+    delay_before: Duration,
     /// Number of keys that the peer has too. `is_behind` is set if one of them is newer there.
     shared: usize,
     is_behind: bool,
@@ -52,6 +61,9 @@ impl ReplicaFetch {
         Self {
             op: Op::UNNAMED,
             requester,
+            page_start: range.start.clone(),
+            sent_bytes: 0,
+            delay_before: Duration::ZERO,
             range,
             parts,
             held,
@@ -69,9 +81,26 @@ impl ReplicaFetch {
 
     fn read(&self, cx: &mut Context) {
         // If the peer is missing many keys, the first page fills the response.
-        let limit_bytes = if self.read == 0 { self.limit_bytes as u32 } else { PAGE_BYTES };
+        let is_dense = self.read == 0 || self.since.window_bytes > 0;
+        let limit_bytes = if is_dense { self.limit_bytes as u32 } else { PAGE_BYTES };
         let since = if cx.uses_cursors() { self.since.sequence } else { 0 };
         cx.emit(ScanSince::new(self.range.clone(), since, limit_bytes).effect(self.op, self.until));
+    }
+
+    fn send(&mut self, env: &mut Env<'_>, up_to: Option<StoredKey>, is_last: bool) {
+        let rows = core::mem::take(&mut self.found);
+        self.sent_bytes += core::mem::take(&mut self.found_bytes);
+        let digest = Digest::of_rows(&rows);
+        let tree = self.range.place().and_then(|place| env.store.trees().tree(place));
+        let sum = tree.and_then(|tree| tree.sum(Part::WHOLE));
+        let mut window = None;
+        if self.since.window_bytes > 0 {
+            env.cx.delays.on_stream(env.cx.now().elapsed);
+            let delay = env.cx.delays.total() - self.delay_before;
+            window = Some(Box::new(WindowPage { start: self.page_start.clone(), is_last, delay }));
+        }
+        let page = Body::FetchReply { op: self.requester.op, rows, up_to, digest, sum, window };
+        send_page(env.cx, env.store, self.requester, self.range.place(), page);
     }
 
     /// Whether the peer is missing this version of the key.
@@ -90,6 +119,7 @@ impl ReplicaFetch {
 impl InFlight<Serving> for ReplicaFetch {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
+        self.delay_before = env.cx.delays.total();
         let now = env.cx.now().elapsed;
         self.half_time = now.saturating_add(self.until.saturating_sub(now) / 2);
         let place = self.range.place().filter(|(keyspace, _)| *keyspace != HINTS_KEYSPACE);
@@ -130,17 +160,22 @@ impl InFlight<Serving> for ReplicaFetch {
             if self.is_lacking(env, &key, &record) {
                 self.found_bytes += row_weight(&key, &record) as u64;
                 self.found.push((key.clone(), record));
-                if self.found_bytes >= self.limit_bytes {
+                if self.found_bytes >= self.limit_bytes && self.since.window_bytes == 0 {
                     last = Some(key);
                     break;
                 }
             }
         }
+        let window_bytes = self.since.window_bytes.min(MAX_WINDOW_BYTES).into();
         if let Some(last) = &last
-            && self.found_bytes < self.limit_bytes
+            && self.sent_bytes + self.found_bytes < self.limit_bytes.max(window_bytes)
             && self.read < MAX_READ_BYTES
             && env.cx.now().elapsed < self.half_time
         {
+            if window_bytes > 0 && self.found_bytes > self.limit_bytes / 2 {
+                self.send(env, Some(last.clone()), false);
+                self.page_start = last.as_bytes().clone();
+            }
             (self.range.start, self.range.after_start) = (last.as_bytes().clone(), true);
             return self.read(env.cx);
         }
@@ -152,12 +187,7 @@ impl InFlight<Serving> for ReplicaFetch {
         {
             env.store.raise(env.cx, StoreEvent::Differs(self.requester.shard.node, partition));
         }
-        let (rows, op) = (core::mem::take(&mut self.found), self.requester.op);
-        let digest = Digest::of_rows(&rows);
-        let tree = self.range.place().and_then(|place| env.store.trees().tree(place));
-        let sum = tree.and_then(|tree| tree.sum(Part::WHOLE));
-        let page = Body::FetchReply { op, rows, up_to: last, digest, sum };
-        send_page(env.cx, env.store, self.requester, self.range.place(), page);
+        self.send(env, last, true);
         env.cx.end();
     }
 }

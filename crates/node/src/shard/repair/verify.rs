@@ -1,6 +1,7 @@
 //! Background verification, because neither cursors nor trees in memory see what happens to data on
-//! the disk. A *pass* reads one partition from its files and rebuilds its trees. Thorough pulls
-//! from all other replicas follow. After a crash, the same passes bring the trees back.
+//! the disk. A *pass* reads one partition from its files and rebuilds its trees beside the old
+//! ones. Thorough pulls from all other replicas follow. After a crash, the same passes bring back
+//! the trees that were not saved.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,6 +120,7 @@ impl Verification {
         let due = schedule(env).into_iter().filter(|(id, verified_ms)| {
             is_due(env, *id, *verified_ms)
                 && !self.streamed.contains(id)
+                && !trees.is_behind(*id)
                 && !env.store.needs_marks(env.cx, *id)
                 && self.retry_at.get(id).is_none_or(|at| *at <= env.cx.now().elapsed)
         });
@@ -170,7 +172,7 @@ impl Verification {
             let name = (keyspace, partition);
             let trees = env.store.trees_mut();
             let is_read = |tree: &Tree| pass.has_begun || pass.is_rebuild && tree.is_empty();
-            if trees.tree(name).is_some_and(is_read)
+            if trees.tree(name).is_some_and(is_read) && !trees.is_reread(name)
                 || env.cx.view().catalog.by_storage_id(keyspace).is_none()
             {
                 pass.left.pop();
@@ -179,7 +181,7 @@ impl Verification {
                 self.end_pass(env, false);
             } else {
                 if !core::mem::replace(&mut pass.has_begun, true) {
-                    trees.discard(name);
+                    trees.reread(name);
                 }
                 env.spawn(Sweep::verifying(name));
                 return Turn::Started;
@@ -225,8 +227,9 @@ impl Verification {
             }
         }
         let schedule = schedule(env);
-        let due =
-            schedule.iter().filter(|(id, at)| is_due(env, *id, *at) || self.comparing.contains(id));
+        let due = schedule.iter().filter(|(id, at)| {
+            is_due(env, *id, *at) || self.comparing.contains(id) || env.store.trees().is_behind(*id)
+        });
         let report = VerifyReport {
             shard: env.cx.me().shard,
             partitions: schedule.len() as u32,

@@ -54,7 +54,7 @@ impl Garbage {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     /// The garbage that waits for the floor.
     purges: List,
@@ -68,7 +68,7 @@ pub(crate) struct Index {
     pub(crate) clean_up_to: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct List {
     keys: BTreeSet<(u64, StoredKey)>,
     bytes: usize,
@@ -77,7 +77,7 @@ struct List {
 }
 
 /// The garbage of one keyspace. The counts are approximate, because scans race with writes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Tally {
     tombstones: u64,
     expiring: u64,

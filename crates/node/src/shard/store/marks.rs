@@ -362,7 +362,7 @@ impl Store {
         has_data: bool,
     ) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
-        let is_clean = !state.may_have_garbage();
+        let is_clean = !state.may_have_garbage() && !self.trees.is_behind(partition);
         if is_clean {
             state.index = Index::default();
         }

@@ -27,6 +27,10 @@ impl RangeDeletes {
         RangeDelete { op, ranges }
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_flight.is_none()
+    }
+
     pub(crate) fn finish(&mut self) {
         self.in_flight = None;
     }

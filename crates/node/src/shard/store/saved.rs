@@ -1,4 +1,4 @@
-//! The state that a clean stop saves, so that the next start reads no data: each partition's Merkle
+//! The state that a shard saves, so that the next start reads no old data: each partition's Merkle
 //! trees and its index of garbage. `Openings` checks that it fits the store.
 
 use bytes::{Buf, BufMut, Bytes};
@@ -9,9 +9,22 @@ use super::index::Index;
 use crate::data::openings::{put_bytes, take_bytes};
 use crate::gc::millis;
 use crate::shard::context::Context;
-use crate::{LogSeq, RowVersion};
+use crate::{KeyspaceId, LogSeq, RowVersion};
 
-pub(crate) fn save(cx: &Context, store: &Store) -> Vec<u8> {
+/// Returns whether the state would be complete, and would account for all changes to the store.
+pub(crate) fn prepare(store: &mut Store) -> bool {
+    store.backfill.is_none()
+        && store.range_deletes.is_idle()
+        && store.log.failure().is_none()
+        && store.trees.prepare_save()
+}
+
+/// `put_back` returns the purge in progress to a copy of its partition's index.
+pub(crate) fn save(
+    cx: &Context,
+    store: &Store,
+    put_back: impl Fn(PartitionId, &mut Index),
+) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_u64(grace_ms(cx));
     store.trees.save_keyspaces(&mut out);
@@ -20,7 +33,11 @@ pub(crate) fn save(cx: &Context, store: &Store) -> Vec<u8> {
         out.put_u64(cx.view().row_version(partition).0);
         put_bytes(&mut out, &store.trees.save(partition));
         let index = store.partitions.index_to_save(partition);
-        put_bytes(&mut out, &index.map(Index::encode).unwrap_or_default());
+        let mut index = index.filter(|_| !store.trees.is_behind(partition)).cloned();
+        if let Some(index) = &mut index {
+            put_back(partition, index);
+        }
+        put_bytes(&mut out, &index.as_ref().map(Index::encode).unwrap_or_default());
     }
     out
 }
@@ -33,28 +50,50 @@ pub(crate) fn adopt_trees(cx: &mut Context, store: &mut Store) {
     if !is_first || !store.trees.are_kept() {
         return;
     }
-    if let Some(saved) = cx.options_mut().saved.take()
+    let mut old_ids: Vec<_> = cx.view().catalog.storage_ids().collect();
+    let mut new_ids = Vec::new();
+    if let Some(mut saved) = cx.options_mut().saved.take()
         && store.log.appended() == LogSeq(0)
+        && let Ok(saved_grace_ms) = saved.try_get_u64()
+        && let Some(saved_ids) = store.trees.restore_keyspaces(&mut saved)
     {
-        restore(cx, store, saved);
+        // The times in an index depend on the grace period.
+        let has_indexes = saved_grace_ms == grace_ms(cx) && cx.view().gc().is_some();
+        restore(cx, store, saved, &saved_ids, has_indexes);
+        // These were created or truncated since the savepoint, so they are quickly read.
+        let is_new = |id: &mut _| cx.options().unsaved.is_some() && !saved_ids.contains(id);
+        new_ids.extend(old_ids.extract_if(.., is_new));
     }
     let may_have_data = cx.openings().is_some_and(|openings| openings.start().sequence > 0);
     if may_have_data && cx.options().verify_rate > 0 {
-        store.trees.defer_missing();
+        store.trees.defer_missing(&old_ids);
+    }
+    if cx.options().unsaved.is_some() {
+        // An index gets the changes that its partition's trees get.
+        store.partitions.restored.retain(|partition, _| store.trees.has_all(&old_ids, *partition));
+        for (_, index) in store.partitions.restored.values_mut() {
+            for id in &new_ids {
+                index.request_scan(*id);
+            }
+        }
+        store.trees.fall_behind();
     }
 }
 
-fn restore(cx: &Context, store: &mut Store, mut input: Bytes) -> Option<()> {
-    // The times in an index depend on the grace period.
-    let has_indexes = input.try_get_u64().ok()? == grace_ms(cx) && cx.view().gc().is_some();
-    let keyspaces = store.trees.restore_keyspaces(&mut input)?;
+fn restore(
+    cx: &Context,
+    store: &mut Store,
+    mut input: Bytes,
+    keyspaces: &[KeyspaceId],
+    has_indexes: bool,
+) -> Option<()> {
     loop {
         let partition = PartitionId(input.try_get_u16().ok()?);
         let row = RowVersion(input.try_get_u64().ok()?);
         let trees = take_bytes(&mut input)?;
         let index = take_bytes(&mut input)?;
         if cx.owns(partition) && cx.holds(partition) && cx.view().row_version(partition) == row {
-            store.trees.restore(partition, &keyspaces, trees);
+            store.trees.restore(partition, keyspaces, trees);
             let index = Index::decode(index).filter(|_| has_indexes);
             store.partitions.restored.extend(index.map(|index| (partition, (row, index))));
         }

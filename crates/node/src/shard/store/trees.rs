@@ -1,14 +1,15 @@
 //! Merkle trees over this node's data, for comparison with other replicas (`kvorum-merkle`). There
 //! is one per keyspace and partition.
 //!
-//! A tree is updated on every append. Unless a clean stop has saved it, the data of an earlier
-//! process is scanned once, page by page, while writes continue. Until then there is no tree.
+//! A tree is updated on every append. Unless it was saved, the data of an earlier process
+//! is scanned once, page by page, while writes continue. Until then there is no tree.
 //!
 //! Only the dots of a record's versions are hashed. Other differences between replicas that are in
 //! sync, such as expired values that one has already removed, are ignored.
 
 mod deferred;
 mod overwrites;
+mod replay;
 mod saved;
 mod slots;
 
@@ -55,6 +56,8 @@ pub(crate) struct Trees {
     overwrites: Overwrites,
     /// Trees that have outgrown their buckets, or contain a replaced record that could not be read.
     outdated: BTreeSet<TreeName>,
+    /// Saved trees that lack the last changes before a crash. They take appends, but are not used.
+    behind: BTreeSet<TreeName>,
     /// Total size of all buckets. `finest` is the highest level that keeps it within the limit.
     bytes: usize,
     finest: u8,
@@ -64,6 +67,8 @@ pub(crate) struct Trees {
 #[derive(Debug)]
 struct Unfinished {
     tree: Tree,
+    /// The tree that stays in use while verification reads its data.
+    old: Option<Tree>,
     /// The last key that was read.
     after: Option<StoredKey>,
     /// Appends to keys beyond `after` that the scan may not see. An erasure has no item.
@@ -93,6 +98,7 @@ impl Trees {
             deferred: Deferred::default(),
             overwrites: Overwrites::default(),
             outdated: BTreeSet::new(),
+            behind: BTreeSet::new(),
             bytes: 0,
             finest: FINEST,
         }
@@ -128,6 +134,7 @@ impl Trees {
             view.catalog.by_storage_id(*id).is_some() && after.contains(partition)
         };
         self.outdated.retain(is_known);
+        self.behind.retain(is_known);
         self.overwrites.ids_until_ms.retain(|id, _| self.slots.contains_key(id));
         self.overwrites.discard(|name| !is_known(&name));
         for id in keyspaces() {
@@ -158,21 +165,22 @@ impl Trees {
 
     /// The tree, if it is complete.
     pub(crate) fn tree(&self, (keyspace, partition): TreeName) -> Option<&Tree> {
-        self.tree_in(self.slots.get(&keyspace)?, self.index(partition))
+        self.tree_in(self.slots.get(&keyspace)?, (keyspace, partition))
     }
 
-    fn tree_in<'a>(&'a self, slots: &'a Slots, index: usize) -> Option<&'a Tree> {
+    fn tree_in<'a>(&'a self, slots: &'a Slots, name: TreeName) -> Option<&'a Tree> {
+        let index = self.index(name.1);
         match slots.get(index) {
+            _ if self.behind.contains(&name) => None,
             Some(Slot::Complete(tree)) => Some(tree),
-            Some(Slot::Unfinished(_)) => None,
+            Some(Slot::Unfinished(reading)) => reading.old.as_ref(),
             None => slots.is_empty(index).then_some(&self.empty),
         }
     }
 
     /// A partition's trees, by keyspace.
     pub(crate) fn of(&self, partition: PartitionId) -> impl Iterator<Item = Option<&Tree>> {
-        let index = self.index(partition);
-        self.slots.values().map(move |slots| self.tree_in(slots, index))
+        self.slots.iter().map(move |(id, slots)| self.tree_in(slots, (*id, partition)))
     }
 
     /// The sum over all trees of a partition, if they are complete.
@@ -218,31 +226,57 @@ impl Trees {
         if let Some(record) = record {
             self.overwrites.note(key, record);
         }
-        let name = (key.keyspace(), key.partition());
-        let finest = self.finest;
-        let tree = match self.slot(name) {
-            None => return,
-            Some(Slot::Unfinished(reading))
-                if reading.after.as_ref().is_none_or(|after| key > after) =>
-            {
+        self.update((key.keyspace(), key.partition()), |slot| {
+            if let Some(reading) = slot.replace(key, before, item) {
                 reading.recent.insert(key.detached(), (seq, item));
-                return;
             }
-            Some(Slot::Unfinished(reading)) => &mut reading.tree,
-            Some(Slot::Complete(tree)) => tree,
-        };
-        if let Some(before) = before {
-            tree.remove(before);
-            return item.into_iter().for_each(|item| tree.insert(item));
+            before.is_none() && item.is_some()
+        });
+    }
+
+    /// Returns the item of a record that may be about to be backfilled.
+    pub(crate) fn expect(&mut self, key: &StoredKey, record: &Record) -> Option<Item> {
+        self.overwrites.note(key, record);
+        self.item(key, record)
+    }
+
+    /// Adds keys that were absent, and are durable. No page of a tree is being read meanwhile.
+    pub(crate) fn backfilled<'a>(
+        &mut self,
+        name: TreeName,
+        items: impl Iterator<Item = (&'a StoredKey, Item)>,
+    ) {
+        let items: Vec<_> = items.collect();
+        let level = level_for(items.len() as u64).min(self.finest);
+        self.update(name, |slot| {
+            // Otherwise it would outgrow its buckets at once, and its data would be read again.
+            if let Slot::Complete(tree) = slot
+                && tree.is_empty()
+                && tree.sum(Part::WHOLE) == Some(0)
+                && tree.level() < level
+            {
+                *tree = Tree::new(level);
+            }
+            for (key, item) in items {
+                if let Some(reading) = slot.replace(key, None, Some(item)) {
+                    reading.recent.remove(key);
+                }
+            }
+            true
+        });
+    }
+
+    /// Changes a tree, if it is followed. `change` returns whether it has added keys.
+    fn update(&mut self, name: TreeName, change: impl FnOnce(&mut Slot) -> bool) {
+        let finest = self.finest;
+        let Some(slot) = self.slot(name) else { return };
+        let bytes_before = slot.newest().heap_bytes();
+        if !change(slot) {
+            return;
         }
-        let Some(item) = item else { return };
-        let was_empty = tree.heap_bytes() == 0;
-        tree.insert(item);
+        let tree = slot.newest();
         let needs_buckets = is_outgrown(tree) && tree.level() < finest;
-        let bytes = tree.heap_bytes();
-        if was_empty {
-            self.bytes += bytes;
-        }
+        self.bytes += tree.heap_bytes() - bytes_before;
         if needs_buckets {
             self.outdated.insert(name);
         }
@@ -291,7 +325,8 @@ impl Trees {
 
     /// The trees that should be built again.
     pub(crate) fn outdated(&self) -> impl Iterator<Item = TreeName> {
-        self.outdated.iter().copied().filter(|name| !self.deferred.contains(*name))
+        let outdated = self.outdated.difference(&self.behind).copied();
+        outdated.filter(|name| !self.deferred.contains(*name))
     }
 
     pub(crate) fn is_unreadable(&self, name: TreeName) -> bool {
@@ -329,7 +364,9 @@ impl Trees {
     /// earlier appends must become durable first.
     pub(crate) fn begin(&mut self, name: TreeName) -> bool {
         self.outdated.remove(&name);
-        self.overwrites.discard(|other| other == name);
+        if !self.is_reread(name) {
+            self.overwrites.discard(|other| other == name);
+        }
         let finest = self.finest;
         let index = self.index(name.1);
         let Some(slots) = self.slots.get_mut(&name.0) else { return false };
@@ -337,12 +374,29 @@ impl Trees {
             return reading.after.is_none();
         }
         let tree = Tree::new(finest);
-        let reading = Unfinished { tree, after: None, recent: BTreeMap::new() };
+        let reading = Unfinished { tree, old: None, after: None, recent: BTreeMap::new() };
         slots.set(index, Slot::Unfinished(Box::new(reading)));
         // From now on, an outgrown tree is found like any other unbuilt tree.
         self.unread_from = self.unread_from.map_or(Some(name), |from| Some(from.min(name)));
         self.measure();
         true
+    }
+
+    /// Has a tree built again. One that is right stays in use until then.
+    pub(crate) fn reread(&mut self, name: TreeName) {
+        let old = self.tree(name).filter(|old| !old.is_empty() && !self.outdated.contains(&name));
+        let Some(old) = old.cloned() else { return self.discard(name) };
+        let tree = Tree::new(self.finest);
+        let reading = Unfinished { tree, old: Some(old), after: None, recent: BTreeMap::new() };
+        if let Some(slot) = self.slot(name) {
+            *slot = Slot::Unfinished(Box::new(reading));
+        }
+    }
+
+    /// Whether a tree is being built beside the one in use.
+    pub(crate) fn is_reread(&self, (keyspace, partition): TreeName) -> bool {
+        let slot = self.slots.get(&keyspace).and_then(|slots| slots.get(self.index(partition)));
+        matches!(slot, Some(Slot::Unfinished(reading)) if reading.old.is_some())
     }
 
     /// Discards a tree whose data cannot be read, and retries at `again`.
@@ -352,6 +406,7 @@ impl Trees {
     }
 
     pub(crate) fn discard(&mut self, name: TreeName) {
+        self.behind.remove(&name);
         self.overwrites.discard(|other| other == name);
         let index = self.index(name.1);
         if let Some(slots) = self.slots.get_mut(&name.0) {
@@ -397,6 +452,11 @@ impl Trees {
         }
         let mut tree = core::mem::take(&mut reading.tree);
         tree.coarsen(level_for(tree.len()));
+        if reading.old.take().is_some() {
+            // The new tree has never contained the records that those loads will take out.
+            self.overwrites.discard(|other| other == name);
+            self.measure();
+        }
         let index = self.index(name.1);
         let Some(slots) = self.slots.get_mut(&name.0) else { return };
         if tree.is_empty() {

@@ -6,8 +6,8 @@
 //! record needs no value either. A version takes 64 bytes, however large its value.
 //!
 //! Every change to the store passes through [`Store::append`] or [`Store::erase`], which keep the
-//! cache current. The exceptions are range deletes, which clear it, and the engine's removal of
-//! expired values, whose entries are not used.
+//! cache current. The exceptions are range deletes, which clear it, backfills, which add only new
+//! keys, and the engine's removal of expired values, whose entries are not used.
 
 use core::fmt;
 use core::hash::BuildHasher;

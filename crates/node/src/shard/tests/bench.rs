@@ -44,6 +44,7 @@ pub(super) struct Bench {
     pub(super) queues: Vec<HintQueue>,
     pub(super) gc_report: Option<GcReport>,
     pub(super) range_delete: Option<RangeDelete>,
+    pub(super) backfill: Option<std::sync::Arc<crate::Rows>>,
 }
 
 impl Bench {
@@ -93,6 +94,7 @@ impl Bench {
             queues: Vec::new(),
             gc_report: None,
             range_delete: None,
+            backfill: None,
         }
     }
 
@@ -145,7 +147,12 @@ impl Bench {
                 ShardEffect::Report(report) => self.reports.push(report),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),
                 ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
-                other => unreachable!("{other:?} needs openings"),
+                ShardEffect::Backfill(rows) => self.backfill = Some(rows),
+                ShardEffect::ReadSequence { op } => {
+                    inputs.push_back(ShardInput::Sequence { op, sequence: 0 });
+                }
+                ShardEffect::VerifyReport(_) => {}
+                other => unreachable!("{other:?} needs a store with sequence numbers"),
             }
         }
     }

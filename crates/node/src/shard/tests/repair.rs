@@ -4,3 +4,4 @@ mod anti_entropy;
 mod range_delete;
 pub(super) mod streaming;
 mod streaming_sources;
+mod windows;

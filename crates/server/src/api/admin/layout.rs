@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::{
-    ClusterChange, LayoutRequest, MemberStatus, NodeWorkload, Proposal, Status,
+    ClusterChange, LayoutRequest, MemberStatus, MoveForecast, NodeWorkload, Proposal, Status,
 };
 use kvorum_node::{Layout, NodeId};
 use kvorum_ring::Replication;
@@ -21,6 +21,7 @@ pub(crate) struct LayoutReport {
     pub(crate) workloads: BTreeMap<NodeId, NodeWorkload>,
     /// Estimated number of bytes that rebalancing will copy.
     pub(crate) bytes_to_move: u64,
+    pub(crate) forecast: Option<MoveForecast>,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -61,7 +62,8 @@ impl Admin {
 impl NodeHandle {
     async fn current_layout(&self) -> Result<LayoutReport, AdminError> {
         let layout = Arc::clone(layout_of(&self.view())?);
-        self.report_layout(layout).await
+        let forecast = self.ask(ControlEvent::MoveForecast).await?;
+        Ok(LayoutReport { forecast, ..self.report_layout(layout).await? })
     }
 
     async fn report_layout(&self, layout: Arc<Layout>) -> Result<LayoutReport, AdminError> {
@@ -73,6 +75,7 @@ impl NodeHandle {
         Ok(LayoutReport {
             workloads: self.ask(workloads).await?,
             bytes_to_move: copies * partition_bytes(&status),
+            forecast: None,
             members: status.members,
             warnings: stalls.chain(warnings(&layout)).collect(),
             layout,

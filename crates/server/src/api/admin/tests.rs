@@ -62,7 +62,10 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         warnings: vec![],
         certificate: None,
         last_event,
-        compactor: Compactor::new(std::sync::Weak::<crate::engine::MemoryEngine>::new()),
+        compactor: Compactor::new(
+            std::sync::Weak::<crate::engine::MemoryEngine>::new(),
+            Arc::default(),
+        ),
         monitor: crate::runtime::monitor::Monitor::new().0,
         stopped,
         redis_placement: None,

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, ConversionStatus, Figures, Health, LayoutRequest,
-    MemberEvent, NodeWorkload, PartitionUsage, Problem, ProblemKind, Proposal, Status, UsageUnit,
-    VerifyStatus,
+    MemberEvent, MoveForecast, NodeWorkload, PartitionUsage, Problem, ProblemKind, Proposal,
+    Status, UsageUnit, VerifyStatus,
 };
 use kvorum_node::strong::history::{HistoryChoice, JournalCopy};
 use kvorum_node::{
@@ -32,6 +32,7 @@ pub(crate) enum ControlEvent {
     },
     /// This node's largest or busiest partitions.
     Usage(UsageUnit, PartitionUsage),
+    MoveForecast(oneshot::Sender<Option<MoveForecast>>),
     Workloads {
         layout: Arc<Layout>,
         reply: oneshot::Sender<BTreeMap<NodeId, NodeWorkload>>,

@@ -57,6 +57,11 @@ impl NextBatch {
         Some((Batch { shard: self.shard, seq: self.seq, changes }, self.since.elapsed()))
     }
 
+    /// Whether all submitted batches are durable.
+    pub(super) fn is_settled(&self) -> bool {
+        self.in_flight.is_none()
+    }
+
     /// Records that the log is durable up to `seq`.
     pub(super) fn durable(&mut self, seq: LogSeq) {
         if self.in_flight.take_if(|last| *last <= seq).is_some() && !self.changes.is_empty() {

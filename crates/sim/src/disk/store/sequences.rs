@@ -17,6 +17,7 @@ impl Store {
         self.open()?;
         if self.has_lost_writes.load(Ordering::Relaxed) {
             self.saved = None;
+            self.savepoint = None;
         }
         self.record_opening(id).inspect_err(|_| self.die(CrashKind::Killed, Vec::new()))
     }
@@ -40,6 +41,7 @@ impl Store {
         let db = self.db.take().expect("a running process has an open store");
         self.count(&db.metrics());
         db.close().map_err(|error| self.failure(&error))?;
+        self.savepoint = None;
         self.saved =
             self.openings.as_ref().map(|openings| openings.seal(db.sequence(), states).into());
         Ok(())

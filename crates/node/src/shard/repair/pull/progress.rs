@@ -16,7 +16,7 @@ impl Pull {
             Some(Stream::Finished) => self.stage = Stage::Confirm,
             Some(Stream::At { last, target, moves_cursor }) => {
                 self.stage = Stage::Fetch;
-                self.since = Since { sequence: 0, target: Some(*target) };
+                self.since = Since { sequence: 0, target: Some(*target), window_bytes: 0 };
                 self.moves_cursor = *moves_cursor;
                 self.retakes_target |= env.cx.omits_repair(RepairMutant::ResumeWithNewTarget);
                 for id in env.cx.view().catalog.storage_ids().filter(|id| *id >= last.keyspace()) {

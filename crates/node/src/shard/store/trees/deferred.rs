@@ -41,10 +41,16 @@ impl Trees {
         matches!(self.deferred.reading, Some((_, true)))
     }
 
-    pub(crate) fn defer_missing(&mut self) {
-        let missing = self.partitions.iter().filter(|partition| self.sum(**partition).is_none());
+    /// Defers the partitions that lack a tree of these keyspaces.
+    pub(crate) fn defer_missing(&mut self, keyspaces: &[KeyspaceId]) {
+        let missing = self.partitions.iter().filter(|id| !self.has_all(keyspaces, **id));
         self.deferred.partitions = missing.copied().collect();
-        self.deferred.keyspaces = self.slots.keys().copied().collect();
+        self.deferred.keyspaces = keyspaces.iter().copied().collect();
+    }
+
+    pub(crate) fn has_all(&self, keyspaces: &[KeyspaceId], partition: PartitionId) -> bool {
+        self.partitions.binary_search(&partition).is_ok()
+            && keyspaces.iter().all(|keyspace| self.tree((*keyspace, partition)).is_some())
     }
 
     pub(crate) fn defer(&mut self, partition: PartitionId) {
@@ -57,6 +63,11 @@ impl Trees {
     pub(crate) fn release(&mut self, partition: PartitionId) {
         self.deferred.wanted.remove(&partition);
         self.deferred.reading.take_if(|(reading, _)| *reading == partition);
+        // The new tree of a pass that was given up would collect appends forever.
+        let index = self.index(partition);
+        for slots in self.slots.values_mut() {
+            slots.keep_old(index);
+        }
         if self.deferred.partitions.remove(&partition) && self.sum(partition).is_none() {
             self.unread_from = Some((KeyspaceId(0), PartitionId(0)));
         }

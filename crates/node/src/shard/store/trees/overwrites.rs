@@ -26,6 +26,8 @@ pub(super) struct Overwrites {
     pub(super) ids_until_ms: BTreeMap<KeyspaceId, u64>,
     /// The reads of replaced records, with their trees unless those have been discarded.
     reads: BTreeMap<Op, Option<TreeName>>,
+    /// Whether no more such reads may start, because a save waits for the last one.
+    pub(super) is_paused: bool,
 }
 
 impl Overwrites {
@@ -61,9 +63,15 @@ impl Overwrites {
 impl Trees {
     /// A timestamp above which an `lww` write needs nothing of the key's stored record.
     pub(crate) fn bound(&self, key: &StoredKey) -> Option<Timestamp> {
-        self.tree((key.keyspace(), key.partition()))
-            .filter(|_| self.overwrites.reads.len() < MAX_READS)?;
-        let Overwrites { bounds, ids_until_ms, .. } = &self.overwrites;
+        let name = (key.keyspace(), key.partition());
+        let Overwrites { bounds, ids_until_ms, reads, is_paused } = &self.overwrites;
+        if self.tree(name).is_none()
+            || self.is_reread(name)
+            || *is_paused
+            || reads.len() >= MAX_READS
+        {
+            return None;
+        }
         let ids_until_ms = ids_until_ms.get(&key.keyspace()).copied().unwrap_or(0);
         bounds.get(index(key)).copied().max(Some(Timestamp::from_parts(ids_until_ms, u16::MAX)))
     }
@@ -89,11 +97,12 @@ impl Trees {
         match (name, found) {
             (Some(name), Ok(Some(record))) => {
                 if let Some(item) = self.item(key, record)
-                    && let Some(Slot::Complete(tree)) = self.slot(name)
+                    && let Some(tree) = self.slot(name).and_then(Slot::in_use)
                 {
                     tree.remove(item);
                 }
             }
+            (Some(name), Err(_)) if self.is_reread(name) => self.discard(name),
             (Some(name), Err(_)) => drop(self.outdated.insert(name)),
             _ => {}
         }

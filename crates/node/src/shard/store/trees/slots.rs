@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_merkle::Tree;
+use kvorum_merkle::{Item, Tree};
 
 use super::Unfinished;
+use crate::StoredKey;
 
 #[derive(Debug, Default)]
 pub(super) struct Slots {
@@ -18,6 +19,48 @@ pub(super) struct Slots {
 pub(super) enum Slot {
     Unfinished(Box<Unfinished>),
     Complete(Tree),
+}
+
+impl Slot {
+    /// Replaces a key's item. Returns the tree under construction if it has yet to reach the key.
+    pub(super) fn replace(
+        &mut self,
+        key: &StoredKey,
+        before: Option<Item>,
+        after: Option<Item>,
+    ) -> Option<&mut Unfinished> {
+        let replace_in = |tree: &mut Tree| {
+            if let Some(item) = before {
+                tree.remove(item);
+            }
+            if let Some(item) = after {
+                tree.insert(item);
+            }
+        };
+        if let Some(tree) = self.in_use() {
+            replace_in(tree);
+        }
+        let Self::Unfinished(reading) = self else { return None };
+        if reading.after.as_ref().is_none_or(|last| key > last) {
+            return Some(reading);
+        }
+        replace_in(&mut reading.tree);
+        None
+    }
+
+    pub(super) fn in_use(&mut self) -> Option<&mut Tree> {
+        match self {
+            Self::Complete(tree) => Some(tree),
+            Self::Unfinished(reading) => reading.old.as_mut(),
+        }
+    }
+
+    pub(super) fn newest(&self) -> &Tree {
+        match self {
+            Self::Complete(tree) => tree,
+            Self::Unfinished(reading) => &reading.tree,
+        }
+    }
 }
 
 /// Overhead of a tree besides its buckets, including its map entry.
@@ -63,15 +106,21 @@ impl Slots {
         self.held.insert(index, slot);
     }
 
+    /// Stops building a tree beside the one in use.
+    pub(super) fn keep_old(&mut self, index: usize) {
+        if let Some(Slot::Unfinished(reading)) = self.held.get_mut(&index)
+            && let Some(old) = reading.old.take()
+        {
+            self.set(index, Slot::Complete(old));
+        }
+    }
+
     pub(super) fn is_known(&self, index: usize) -> bool {
         self.is_empty(index) || matches!(self.held.get(&index), Some(Slot::Complete(_)))
     }
 
     pub(super) fn complete(&mut self) -> impl Iterator<Item = &mut Tree> {
-        self.held.values_mut().filter_map(|slot| match slot {
-            Slot::Complete(tree) => Some(tree),
-            Slot::Unfinished(_) => None,
-        })
+        self.held.values_mut().filter_map(Slot::in_use)
     }
 
     /// Number of complete trees.

@@ -12,7 +12,7 @@ use crate::api::admin::{Admin, AdminError, LayoutReport};
 use crate::config::is_name;
 
 pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResponse {
-    let LayoutReport { layout, members, workloads, bytes_to_move, warnings } = report;
+    let LayoutReport { layout, members, workloads, bytes_to_move, forecast, warnings } = report;
     let members: BTreeMap<NodeId, &MemberStatus> =
         members.iter().map(|member| (member.id, member)).collect();
     let name = |id: Option<NodeId>| {
@@ -65,6 +65,11 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         nodes,
         moves: moves.collect(),
         bytes: bytes_to_move,
+        forecast: forecast.map(|forecast| v1::MoveForecast {
+            node: forecast.node,
+            remaining_ms: forecast.remaining.as_millis() as u64,
+            held_up_by: forecast.held_up_by,
+        }),
         warnings,
         leading_centre: layout.leading_centre().unwrap_or_default().to_owned(),
         answered_by: admin.node_name(),

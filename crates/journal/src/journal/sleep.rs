@@ -1,0 +1,58 @@
+//! A journal without requests needs no attention until a row expires or an entry is trimmed.
+
+use super::{Journal, Stage};
+use crate::Config;
+
+/// When a journal that is at rest has work again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sleep {
+    expiry_ms: u64,
+    trim_ms: u64,
+}
+
+impl Sleep {
+    /// That time in milliseconds since the Unix epoch; `u64::MAX` for never.
+    #[must_use]
+    pub fn until_ms(self) -> u64 {
+        self.expiry_ms.min(self.trim_ms)
+    }
+}
+
+impl<C> Journal<C> {
+    /// Like [`new`](Self::new), for a journal that was closed during this sleep, in the same term.
+    /// It need not look for expired rows, which would commit an entry.
+    #[must_use]
+    pub fn wake(config: Config, sleep: Sleep) -> Self {
+        let mut journal = Self::new(config);
+        journal.sweep.due_ms = sleep.expiry_ms;
+        journal
+    }
+
+    /// `None` unless it has no requests and is flushed. It then needs no [`advance`](Self::advance)
+    /// before the sleep ends, an input comes or its limits fall, and may be closed.
+    #[must_use]
+    pub fn sleep(&self) -> Option<Sleep> {
+        let head = &self.head;
+        let is_at_rest = self.stage != Stage::Recovering
+            && self.outstanding() == 0
+            && self.adoption().is_none()
+            && !self.batch.awaits_slots()
+            && !self.flush.is_running()
+            && !self.has_expiry_backlog()
+            && head.flushed.position == self.applied.position
+            && head.deleted == head.trimmed.position;
+        if !is_at_rest {
+            return None;
+        }
+        let mut sleep = Sleep { expiry_ms: u64::MAX, trim_ms: u64::MAX };
+        if self.state.expiring + self.state.unowned > 0 {
+            sleep.expiry_ms = self.sweep.due_ms;
+        }
+        if head.trimmed.position < head.flushed.position {
+            let times = head.marks.iter().map(|mark| mark.state.unix_ms);
+            let oldest_ms = times.fold(head.flushed.state.unix_ms, u64::min);
+            sleep.trim_ms = oldest_ms.saturating_add(self.config.retention.as_millis() as u64);
+        }
+        Some(sleep)
+    }
+}

@@ -1,0 +1,150 @@
+//! The work of journals that no request asks for. One at rest *sleeps* until a row expires or an
+//! entry is due to be trimmed. After a while it is closed, and only that time is kept.
+
+use core::time::Duration;
+
+use kvorum_journal::{Mutant, Sleep};
+use kvorum_merkle::Tree;
+use kvorum_ring::Placement;
+
+use super::{Env, Journals, RETAINED_BYTES, TICK, advance, close, memory_bytes, omits, open};
+use crate::gc::millis;
+use crate::shard::context::Context;
+use crate::shard::leader::election::{
+    Destination, campaign, destination, hand_over_if_lagging, has_quorum_up, obstacle_to_leading,
+};
+
+/// How often a shard looks for journals without a leader, and how many it then opens.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_ADOPTED: usize = 64;
+/// A journal that sleeps is closed this long after its last request.
+const CLOSE_AFTER: Duration = Duration::from_secs(60);
+/// A closed journal must be open again by the end of its sleep.
+const WAKE_EARLY_MS: u64 = 2000;
+/// The memory of an open journal, besides its commits. Together they get twice as much as those.
+const OPEN_BYTES: u64 = 16 << 10;
+/// A journal that retains more stays open, where that counts against the shard's limit.
+const MAX_CLOSED_BYTES: u64 = 64 << 10;
+
+fn lasts(cx: &Context, sleep: Sleep) -> bool {
+    sleep.until_ms() > cx.unix_ms().saturating_add(WAKE_EARLY_MS)
+}
+
+/// Applies a new view, which may end any journal or lower its limits.
+pub(crate) fn adopt_view(env: &mut Env<'_>) {
+    wake_all(&mut env.state.journals);
+    tick(env);
+}
+
+fn wake_all(journals: &mut Journals) {
+    for led in journals.open.values_mut() {
+        led.sleep = None;
+    }
+}
+
+/// Lets the journals flush and expire, and closes those that have ended.
+pub(crate) fn tick(env: &mut Env<'_>) {
+    let now = env.cx.now().elapsed;
+    let journals = &mut env.state.journals;
+    if !journals.sweepers.is_empty() {
+        journals.sweepers.rotate_left(1);
+    }
+    // Each gives back what it holds beyond its share.
+    if env.store.space().is_low()
+        || !env.cx.view().conditions.full_disks.is_empty()
+        || journals.stats.usage.retained_bytes > RETAINED_BYTES
+        || journals.stats.usage.cached_bytes > memory_bytes(env.cx)
+    {
+        wake_all(journals);
+    }
+    let mut longest_flush = Duration::ZERO;
+    let awake =
+        journals.open.values().filter(|led| !led.sleep.is_some_and(|sleep| lasts(env.cx, sleep)));
+    for name in awake.map(|led| led.handle.name).collect::<Vec<_>>() {
+        advance(env, name);
+        hand_over_if_lagging(env, name.0);
+        let Some(led) = env.state.journals.open.get_mut(&name) else { continue };
+        longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
+        led.sleep = led.journal.sleep().filter(|sleep| lasts(env.cx, *sleep));
+    }
+    close_unused(env);
+    let catalog = &env.cx.view().catalog;
+    let journals = &mut env.state.journals;
+    journals.stats.longest_flush = longest_flush;
+    let has_any = !journals.open.is_empty()
+        || catalog.has_strong() && catalog.storage_ids().any(|id| catalog.has_journals(id));
+    journals.next_tick =
+        has_any.then_some(now + if journals.open.is_empty() { SURVEY_INTERVAL } else { TICK });
+    if has_any && now >= journals.next_survey && !omits(env.cx, Mutant::NoElectionUnasked) {
+        journals.next_survey = now + SURVEY_INTERVAL;
+        journals.asleep.retain(|(_, id), _| catalog.by_storage_id(*id).is_some());
+        journals.links.retain(|(_, id), _| catalog.by_storage_id(*id).is_some());
+        survey(env);
+    }
+}
+
+/// Closes sleeping journals: after a while, or the least recently used if too many are open.
+fn close_unused(env: &mut Env<'_>) {
+    let open = &env.state.journals.open;
+    let excess = open.len().saturating_sub((2 * memory_bytes(env.cx) / OPEN_BYTES) as usize);
+    let now = env.cx.now().elapsed;
+    let is_unused = |used_at: Duration| now >= used_at + CLOSE_AFTER;
+    let mut sleeping: Vec<_> = open
+        .values()
+        .filter(|led| excess > 0 || is_unused(led.used_at))
+        .filter(|led| led.usage.retained_bytes <= MAX_CLOSED_BYTES)
+        .filter_map(|led| Some((led.used_at, led.handle.name, led.sleep?)))
+        .collect();
+    sleeping.sort_by_key(|(used_at, ..)| *used_at);
+    for (rank, (used_at, name, sleep)) in sleeping.into_iter().enumerate() {
+        let is_long = sleep.until_ms() > env.cx.unix_ms() + millis(CLOSE_AFTER);
+        if rank < excess || is_unused(used_at) && is_long {
+            close(env, name, None);
+            env.state.journals.asleep.insert(name, sleep);
+        }
+    }
+}
+
+/// Takes on the journals that this node should lead. Rows expire, and entries are flushed and
+/// trimmed, even if no request comes.
+fn survey(env: &mut Env<'_>) {
+    if obstacle_to_leading(env, false).is_some() {
+        return;
+    }
+    let catalog = &env.cx.view().catalog;
+    let Journals { open: led, asleep, .. } = &env.state.journals;
+    let ids: Vec<_> = catalog
+        .storage_ids()
+        .filter(|id| catalog.has_journals(*id))
+        .map(|id| (id, catalog.placement_of_storage(id)))
+        .collect();
+    let mut unled = Vec::new();
+    let mut partitions: Vec<_> = env.cx.held().filter(|id| has_quorum_up(env, *id)).collect();
+    partitions.sort_by_key(|partition| Some(*partition) <= env.state.journals.surveyed);
+    for partition in partitions {
+        let term = match destination(env, partition, false, |_| false) {
+            Some(Destination::Here(term)) => Some(term),
+            Some(Destination::Campaign) => None,
+            _ => continue,
+        };
+        let stored = ids.iter().filter(|(id, placement)| {
+            [Placement::Tag, Placement::Single(partition)].contains(placement)
+                && !asleep.get(&(partition, *id)).is_some_and(|sleep| lasts(env.cx, *sleep))
+                && !env.store.trees().tree((*id, partition)).is_some_and(Tree::is_empty)
+        });
+        let names = stored
+            .map(|(id, _)| (partition, *id))
+            .filter(|name| !led.contains_key(name))
+            .filter(|name| env.store.histories.obstacle(env.cx, *name).is_none());
+        unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, term)));
+    }
+    env.state.journals.surveyed = unled.get(MAX_ADOPTED - 1).map(|(name, _)| name.0);
+    for (name, term) in unled {
+        if let Some(term) = term {
+            open(env, name, term);
+            advance(env, name);
+        } else {
+            campaign(env, name.0, None);
+        }
+    }
+}

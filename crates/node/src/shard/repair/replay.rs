@@ -1,0 +1,56 @@
+//! After a crash, applies the changes since the last save to the trees and the index of garbage.
+
+use core::time::Duration;
+
+use super::{Env, Outcome, Pace, Turn};
+use crate::shard::io::PAGE_BYTES;
+use crate::shard::operation::InFlight;
+use crate::shard::store::index::Index;
+use crate::shard::store::trees::TreeName;
+use crate::{ChangePage, KeyRange, Op, ShardEffect, StoreError, StoredKey};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Starts the next step.
+pub(super) fn advance(env: &mut Env<'_>) -> Turn {
+    let Some(tree) = env.store.trees().next_behind() else { return Turn::Wait(Duration::MAX) };
+    // The index comes with the marks.
+    if env.store.needs_marks(env.cx, tree.1) {
+        env.store.load_all_marks(env.cx);
+        return Turn::Wait(env.cx.now().elapsed + POLL_INTERVAL);
+    }
+    env.spawn(Replay(tree));
+    Turn::Started
+}
+
+#[derive(Debug)]
+struct Replay(TreeName);
+
+impl InFlight<Pace> for Replay {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        let Self((keyspace, partition)) = *self;
+        let is_own = |key: &StoredKey| (key.keyspace(), key.partition()) == self.0;
+        let after = env.state.replayed.take().filter(is_own).map(|key| key.key());
+        let range = KeyRange::of_partition(keyspace, partition, &[], after.as_deref());
+        let between = env.cx.options().unsaved.clone().expect("only then are trees behind");
+        env.cx.emit(ShardEffect::ScanChanges { op, range, between, limit_bytes: PAGE_BYTES });
+    }
+
+    fn on_changes(&mut self, env: &mut Env<'_>, page: Result<ChangePage, StoreError>) {
+        let Self(tree) = *self;
+        env.cx.end();
+        env.raise(Outcome::Swept(Some(page.as_ref().map_or(0, |page| page.examined_bytes))));
+        let Some(page) = page.ok().filter(|_| env.store.log().failure().is_none()) else {
+            if let Some((index, _)) = env.store.index_mut(tree.1) {
+                *index = Index::unknown();
+            }
+            return env.store.trees_mut().give_up(tree, env.cx.now().elapsed);
+        };
+        env.store.trees_mut().replay(tree, &page);
+        for (key, old, new) in &page.changes {
+            let before = env.store.garbage_in(env.cx, old.as_ref());
+            env.store.track_garbage(env.cx, key, before, new.as_ref());
+        }
+        env.state.replayed = page.resume_after;
+    }
+}
