@@ -7,6 +7,7 @@ mod backup;
 mod churn;
 mod docker_context;
 mod install;
+mod large;
 mod packages;
 mod upgrade;
 
@@ -40,6 +41,9 @@ pub(crate) struct Args {
     /// [default: target/verify]
     #[arg(long, value_name = "DIR")]
     target_dir: Option<PathBuf>,
+    /// For `large`: the size, where 1 is 5 GB per node and then 10 million Redis keys.
+    #[arg(long, default_value_t = 0.1)]
+    scale: f64,
     /// For `upgrade`: flags for the nodes of both versions, such as `--shards 4`.
     #[arg(last = true)]
     node_flags: Vec<String>,
@@ -55,6 +59,8 @@ enum Part {
     Backup,
     /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
     Churn,
+    /// Overwrites, crashes, replaces and grows nodes with far more data than memory.
+    Large,
     /// Compiles each crate alone, and runs its example project against its package.
     Crates,
     /// Installs the Debian package and runs the image, in a private root directory; needs root.
@@ -114,6 +120,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Tests => tests,
             Part::Backup => backup::run,
             Part::Churn => churn::run,
+            Part::Large => large::run,
             Part::Crates => crates,
             Part::Packages => packages::run,
             Part::DockerContext => docker_context::run,

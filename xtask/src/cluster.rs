@@ -2,7 +2,8 @@
 
 pub(crate) mod capacity;
 
-use std::net::TcpListener;
+use std::io::{self, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -20,6 +21,8 @@ pub(crate) struct Cluster {
     /// Additional flags for every node.
     flags: Vec<String>,
     initial_nodes: usize,
+    /// The ports that have not been tried yet.
+    ports: std::ops::Range<u16>,
     nodes: Vec<Node>,
 }
 
@@ -50,26 +53,51 @@ impl Cluster {
         directory: &Path,
         flags: &[&str],
     ) -> Result<Self> {
-        let addresses = PORTS.map(|port| format!("127.0.0.1:{port}"));
-        let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
-        let mut next = || free.next().with_context(|| format!("no port in {PORTS:?} is free"));
         let flags = flags.iter().copied().map(String::from).collect();
-        let mut cluster =
-            Self { directory: directory.to_owned(), flags, initial_nodes, nodes: Vec::new() };
+        let mut cluster = Self {
+            directory: directory.to_owned(),
+            flags,
+            initial_nodes,
+            ports: PORTS,
+            nodes: Vec::new(),
+        };
         for _ in 0..size {
-            cluster.nodes.push(Node {
-                client: next()?,
-                peer: next()?,
-                http: next()?,
-                redis: next()?,
-                process: None,
-            });
-        }
-        for node in 0..size {
-            cluster.start_node(node, programs)?;
+            cluster.add_node(programs)?;
         }
         cluster.wait_until_settled(programs)?;
         Ok(cluster)
+    }
+
+    /// Starts one more node.
+    pub(crate) fn add_node(&mut self, programs: &Programs) -> Result<()> {
+        let addresses = self.ports.by_ref().map(|port| format!("127.0.0.1:{port}"));
+        let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
+        let mut next = || free.next().with_context(|| format!("no port in {PORTS:?} is free"));
+        let node =
+            Node { client: next()?, peer: next()?, http: next()?, redis: next()?, process: None };
+        self.nodes.push(node);
+        self.start_node(self.nodes.len() - 1, programs)
+    }
+
+    pub(crate) fn kill_node(&mut self, index: usize) {
+        self.nodes[index].process = None;
+    }
+
+    pub(crate) fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.nodes.iter().flat_map(|node| &node.process)
+    }
+
+    /// The sum of a metric without labels over all nodes.
+    pub(crate) fn metric(&self, name: &str) -> Result<f64> {
+        let mut sum = 0.0;
+        for node in &self.nodes {
+            let mut stream = TcpStream::connect(&node.http)?;
+            write!(stream, "GET /metrics HTTP/1.0\r\nHost: {}\r\n\r\n", node.http)?;
+            let text = io::read_to_string(stream)?;
+            let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+            sum += value.with_context(|| format!("{} has no {name}", node.http))?.parse::<f64>()?;
+        }
+        Ok(sum)
     }
 
     /// Starts the node at this index on its ports and data, and waits until it is ready.
@@ -77,8 +105,11 @@ impl Cluster {
         let (name, node) = (format!("n{}", index + 1), &self.nodes[index]);
         let data = self.directory.join(&name);
         let mut command = programs.command("kvnode");
-        command.args(["run", "--name", &name, "--memory", "256MiB", "--listen", &node.client]);
+        command.args(["run", "--name", &name, "--listen", &node.client]);
         command.args(["--peer-listen", &node.peer, "--http-listen", &node.http]);
+        if !self.flags.iter().any(|flag| flag == "--memory") {
+            command.args(["--memory", "256MiB"]);
+        }
         // A version without a Redis port would refuse the flag.
         command.env("KVORUM_REDIS_LISTEN", &node.redis);
         command.arg("--data-dir").arg(&data).args(&self.flags);

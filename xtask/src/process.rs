@@ -125,6 +125,15 @@ impl Process {
         Ok(ticks.sum::<Result<f64, _>>()? / TICKS_PER_SECOND)
     }
 
+    /// A number in one of the process's files in `/proc`, such as `rchar` in `io`.
+    pub(crate) fn counter(&self, file: &str, name: &str) -> Result<f64> {
+        let path = format!("/proc/{}/{file}", self.child.id());
+        let text = fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
+        let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        let number = line.and_then(|line| line.split_whitespace().next());
+        Ok(number.with_context(|| format!("{path} has no {name}"))?.parse()?)
+    }
+
     pub(crate) fn ensure_running(&mut self) -> Result<()> {
         match self.child.try_wait()? {
             Some(status) => bail!("{}.log: the process ended with {status}", self.files.display()),

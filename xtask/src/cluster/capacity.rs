@@ -60,9 +60,8 @@ fn measure(programs: &Programs, size: usize) -> Result<Vec<f64>> {
         command.current_dir(directory.path());
         cargo::output(command.args("--records 50000 --value-size 100 --timeout 30s".split(' ')))
     };
-    let cpu_seconds = || -> Result<Vec<f64>> {
-        cluster.nodes.iter().flat_map(|node| &node.process).map(Process::cpu_seconds).collect()
-    };
+    let cpu_seconds =
+        || -> Result<Vec<f64>> { cluster.processes().map(Process::cpu_seconds).collect() };
     cluster.kvctl(programs, 0, &["keyspace", "create", "strong", "--mode", "strong"])?;
     kvbench("load -k default")?;
     kvbench("load -k strong")?;
