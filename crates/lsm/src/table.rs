@@ -76,4 +76,6 @@ pub(crate) struct TableOptions {
     pub(crate) compression: Compression,
     /// Filter bits per user key, or 0 for no filter.
     pub(crate) filter_bits: u8,
+    /// The size of the index at which a partition ends.
+    pub(crate) partition_bytes: usize,
 }

@@ -38,6 +38,7 @@ pub(super) fn table_options(options: &Options, version: &Version, level: usize) 
         restart_interval: options.restart_interval,
         compression: options.level_compression(level, &targets),
         filter_bits: options.level_filter_bits(&targets)[level],
+        partition_bytes: options.partition_bytes(version.bytes(LAST_LEVEL)),
     }
 }
 

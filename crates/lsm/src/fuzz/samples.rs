@@ -145,7 +145,13 @@ pub(super) fn manifest() -> Vec<u8> {
 /// Builds a table in which some keys have several versions.
 fn table(compression: Compression, entries: u64, filter_bits: u8, block_bytes: usize) -> Vec<u8> {
     let (disk, path) = (SimDisk::new(1), names::table(Path::new(""), NUMBER));
-    let options = TableOptions { block_bytes, restart_interval: 4, compression, filter_bits };
+    let options = TableOptions {
+        block_bytes,
+        restart_interval: 4,
+        compression,
+        filter_bits,
+        partition_bytes: 16 << 10,
+    };
     let mut builder = TableBuilder::new(&disk, &path, NUMBER, options).expect(WORKS);
     for number in 0..entries {
         let (user_key, kind) = (

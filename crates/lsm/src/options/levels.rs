@@ -26,6 +26,12 @@ const LONGEST_MERGE: u64 = 4;
 /// ones.
 pub(crate) const TABLES_PER_LEVEL: u64 = 512;
 
+/// The size of a partition's index, which has about 12 bytes for each block.
+const MIN_PARTITION_BYTES: u64 = 1 << 10;
+const MAX_PARTITION_BYTES: u64 = 16 << 10;
+/// Up to this multiple of the cache, even the indexes of small, compressed entries are all pinned.
+const PINNED_MULTIPLE: u64 = 4;
+
 /// The target sizes of the levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LevelTargets {
@@ -55,6 +61,20 @@ impl Options {
     pub(crate) fn level_table_bytes(&self, level_bytes: u64) -> u64 {
         let largest = self.target_file_bytes.saturating_mul(self.file_growth);
         (level_bytes / TABLES_PER_LEVEL).clamp(self.target_file_bytes, largest)
+    }
+
+    /// Returns the size of the index at which a table's partition ends.
+    ///
+    /// Large partitions are quicker to search while they are pinned. But a lookup has to decode all
+    /// of one that is not in memory, so a database that outgrows its cache writes small ones.
+    pub(crate) fn partition_bytes(&self, last_level_bytes: u64) -> usize {
+        let multiple = last_level_bytes / (self.cache_bytes as u64).max(1);
+        if multiple < PINNED_MULTIPLE {
+            return MAX_PARTITION_BYTES as usize;
+        }
+        // An open table keeps up to 300 bytes for each partition. At this size, those stay below a
+        // quarter of the cache.
+        multiple.saturating_mul(4).clamp(MIN_PARTITION_BYTES, MAX_PARTITION_BYTES) as usize
     }
 
     /// Allocates filter bits per key to each level, to minimise the block reads for an absent key

@@ -24,8 +24,6 @@ const CHUNK: usize = 256 << 10;
 /// The table is synced after every this many bytes, because a WAL sync waits behind all data
 /// already queued to the disk.
 const SYNC_BYTES: u64 = 2 << 20;
-/// Index size at which a partition ends: about 1,000 blocks of 4 KiB.
-const PARTITION_BYTES: usize = 16 << 10;
 
 /// The cache's free space is checked once for this many blocks.
 const BLOCKS_PER_CACHE_CHECK: u64 = 16;
@@ -41,7 +39,6 @@ pub(crate) struct TableBuilder {
     /// Receives the new blocks while it has free space.
     cache: Option<Arc<dyn BlockCache>>,
     cache_has_space: bool,
-    partition_bytes: usize,
     block: BlockBuilder,
     /// The internal key of the last entry, or empty before the first. `last_hash` is the hash of
     /// its user key.
@@ -98,7 +95,6 @@ impl TableBuilder {
             options,
             cache: None,
             cache_has_space: false,
-            partition_bytes: PARTITION_BYTES,
             block: BlockBuilder::new(options.restart_interval),
             last: Vec::new(),
             last_hash: 0,
@@ -115,13 +111,6 @@ impl TableBuilder {
     /// read soon.
     pub(crate) fn cached_by(self, cache: Arc<dyn BlockCache>) -> Self {
         Self { cache: Some(cache), ..self }
-    }
-
-    /// Sets the index size at which a partition ends, so that small test tables can have several.
-    #[cfg(test)]
-    pub(super) fn with_partitions_of(mut self, bytes: usize) -> Self {
-        self.partition_bytes = bytes;
-        self
     }
 
     /// Appends an entry. Internal keys must be strictly ascending.
@@ -248,7 +237,7 @@ impl TableBuilder {
             }
         };
         self.index.push(&self.separator, trailer, &[u64::from(handle.len)]);
-        if self.index.bytes() >= self.partition_bytes {
+        if self.index.bytes() >= self.options.partition_bytes {
             self.end_partition(trailer);
         }
         Ok(())

@@ -16,6 +16,10 @@ use crate::error::{Error, Result};
 /// Number of bytes read from the end of the file on open. This usually includes the directory and
 /// properties.
 const TAIL: u64 = 16 << 10;
+/// A read that must not block decodes at most this much, which takes microseconds. An index takes
+/// longer for each byte.
+const MAX_NOWAIT_BYTES: usize = 16 << 10;
+const MAX_NOWAIT_INDEX_BYTES: usize = 2 << 10;
 
 /// An open table file.
 pub(super) struct Source {
@@ -64,13 +68,13 @@ impl Source {
     /// Like `read_frame`, but only if the frame is in the page cache and small enough to take
     /// microseconds.
     pub(super) fn read_frame_nowait(&self, handle: Handle) -> Result<Option<Vec<u8>>> {
-        const MAX_BYTES: usize = 16 << 10;
-        if handle.frame_bytes() > MAX_BYTES {
+        if handle.frame_bytes() > MAX_NOWAIT_BYTES {
             return Ok(None);
         }
         let mut bytes = vec![0; handle.frame_bytes()];
         let is_read = self.file.read_exact_at_once(&mut bytes, handle.offset);
-        let is_small = is_read && frame::claimed_len(&bytes).is_some_and(|len| len <= MAX_BYTES);
+        let is_small =
+            is_read && frame::claimed_len(&bytes).is_some_and(|len| len <= MAX_NOWAIT_BYTES);
         is_small.then(|| self.unframe(bytes, handle.offset)).transpose()
     }
 
@@ -144,6 +148,23 @@ impl Layout {
         let range = location.range();
         let bytes = self.source.read(range.start, (range.end - range.start) as usize)?;
         self.decode_partition(location, &bytes)
+    }
+
+    /// Like `read_partition`, but only if the partition is small and in the page cache.
+    pub(super) fn read_partition_nowait(
+        &self,
+        location: &PartitionLocation,
+    ) -> Result<Option<Partition>> {
+        let range = location.range();
+        let len = (range.end - range.start) as usize;
+        if len > MAX_NOWAIT_BYTES || location.index.frame_bytes() > MAX_NOWAIT_INDEX_BYTES {
+            return Ok(None);
+        }
+        let mut bytes = vec![0; len];
+        if !self.source.file.read_exact_at_once(&mut bytes, range.start) {
+            return Ok(None);
+        }
+        self.decode_partition(location, &bytes).map(Some)
     }
 
     /// Validates a partition's filter and index that have already been read.

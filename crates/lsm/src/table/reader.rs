@@ -220,10 +220,19 @@ impl Search<'_> {
         let partition = match held {
             Held::Pinned(partition) => &**partition,
             Held::Cached(slot) => {
-                loaded = match opened.partition_in_memory(number, slot) {
-                    Some(partition) => partition,
-                    None if !reach.may_block() => return Ok(Lookup::OnDisk),
-                    None => opened.read_partition(number, slot)?,
+                loaded = match (opened.partition_in_memory(number, slot), reach) {
+                    (Some(partition), _) => partition,
+                    (None, Reach::Disk) => opened.read_partition(number, slot)?,
+                    (None, Reach::Memory(on_miss)) => {
+                        if on_miss() == OnMiss::Return {
+                            return Ok(Lookup::OnDisk);
+                        }
+                        let location = &opened.layout.directory.locations[number];
+                        match opened.layout.read_partition_nowait(location)? {
+                            Some(partition) => opened.keep_partition(number, slot, partition),
+                            None => return Ok(Lookup::OnDisk),
+                        }
+                    }
                 };
                 &*loaded
             }
@@ -343,11 +352,22 @@ impl Opened {
     #[inline(never)]
     fn read_partition(&self, number: usize, slot: &Slot<Partition>) -> Result<Arc<Partition>> {
         let location = &self.layout.directory.locations[number];
-        let partition = Arc::new(self.layout.read_partition(location)?);
+        Ok(self.keep_partition(number, slot, self.layout.read_partition(location)?))
+    }
+
+    /// Adds a partition that has been read to the cache.
+    fn keep_partition(
+        &self,
+        number: usize,
+        slot: &Slot<Partition>,
+        partition: Partition,
+    ) -> Arc<Partition> {
+        let partition = Arc::new(partition);
         slot.set(&partition, core::ptr::null());
-        let (file, offset) = (self.layout.source.number(), location.range().start);
+        let file = self.layout.source.number();
+        let offset = self.layout.directory.locations[number].range().start;
         self.cache.insert(file, offset, Cached::Partition(partition.clone()));
-        Ok(partition)
+        partition
     }
 
     /// Returns a block if it is cached.

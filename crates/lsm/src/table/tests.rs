@@ -26,7 +26,6 @@ const PATH: &str = "table";
 #[derive(Clone, Copy, Debug)]
 struct Form {
     options: TableOptions,
-    partition_bytes: usize,
     number: u64,
 }
 
@@ -37,8 +36,8 @@ const SMALL: Form = Form {
         restart_interval: 4,
         compression: Compression::None,
         filter_bits: 10,
+        partition_bytes: 64,
     },
-    partition_bytes: 64,
     number: 7,
 };
 
@@ -52,8 +51,7 @@ fn compressions() -> Vec<Compression> {
 }
 
 fn write(disk: &MemoryDisk, entries: &Entries, form: Form) -> TableMeta {
-    let builder = TableBuilder::new(disk, Path::new(PATH), form.number, form.options).unwrap();
-    let mut builder = builder.with_partitions_of(form.partition_bytes);
+    let mut builder = TableBuilder::new(disk, Path::new(PATH), form.number, form.options).unwrap();
     for (internal, value) in entries {
         builder.add(internal, value).unwrap();
     }
@@ -92,12 +90,8 @@ pub(crate) fn some_block(bytes: usize) -> Arc<Block> {
 pub(crate) fn some_table(entries: u64) -> (impl crate::disk::Disk, &'static str) {
     let disk = MemoryDisk::default();
     let entry = |number: u64| (internal(&number.to_be_bytes(), 1, Kind::Put), vec![0; 100]);
-    let options = TableOptions { block_bytes: 4096, ..SMALL.options };
-    write(
-        &disk,
-        &(0..entries).map(entry).collect(),
-        Form { options, partition_bytes: 4096, number: 7 },
-    );
+    let options = TableOptions { block_bytes: 4096, partition_bytes: 4096, ..SMALL.options };
+    write(&disk, &(0..entries).map(entry).collect(), Form { options, number: 7 });
     (disk, PATH)
 }
 

@@ -181,3 +181,23 @@ fn the_size_of_a_range_is_read_once() {
     assert!(0 < first[0] && first[0] < first[1], "{first:?}");
     assert!(table_reads(&disk, || assert_eq!(sizes(), first)).is_empty());
 }
+
+#[test]
+fn a_lookup_far_beyond_the_cache_reads_little_of_the_index() {
+    let disk = SimDisk::new(1);
+    let options = tiny().cache_bytes(16 << 10).block_bytes(256).target_file_bytes(1 << 20);
+    let db = Db::open_on(disk.clone(), "db", options, Runner::Manual).unwrap();
+    let mut random = Random(1);
+    for first in [0, 5000] {
+        let mut new = entries(first, 5000, &mut random);
+        for value in new.values_mut() {
+            value.resize_with(100, || random.next() as u8);
+        }
+        db.backfill(&slices(&new)).unwrap();
+    }
+    // This opens the second table.
+    assert!(db.get("key/5000").unwrap().is_some());
+    let reads = table_reads(&disk, || assert!(db.get("key/7500").unwrap().is_some()));
+    let bytes: u64 = reads.iter().sum();
+    assert!(bytes < 2 << 10, "{reads:?}");
+}

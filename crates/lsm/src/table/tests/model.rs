@@ -69,8 +69,8 @@ fn random_form(random: &mut Random) -> Form {
             restart_interval: random.pick(&[1, 2, 3, 16, 200]),
             compression: random.pick(&compressions()),
             filter_bits: random.pick(&[0, 1, 10, 20]),
+            partition_bytes: random.pick(&[1, 40, 200, 1 << 20]),
         },
-        partition_bytes: random.pick(&[1, 40, 200, 1 << 20]),
         number: random.next(),
     }
 }
@@ -295,7 +295,8 @@ fn concurrent_reads_are_correct_during_eviction() {
     let value = |number: u64| number.to_le_bytes().repeat(9);
     let entries: Entries =
         (0..20_000).map(|number| (internal(&key(number), 1, Kind::Put), value(number))).collect();
-    write(&disk, &entries, Form { partition_bytes: 512, ..SMALL });
+    let options = TableOptions { partition_bytes: 512, ..SMALL.options };
+    write(&disk, &entries, Form { options, ..SMALL });
     let caches: [Arc<dyn BlockCache>; 2] =
         [Arc::new(crate::cache::QuickCache::new(500_000)), Arc::new(LruCache::new(500_000))];
     for cache in caches {

@@ -19,9 +19,14 @@ fn key_of(number: u64) -> [u8; 16] {
 }
 
 fn form(compression: Compression) -> Form {
-    let options =
-        TableOptions { block_bytes: 4096, restart_interval: 16, compression, filter_bits: 10 };
-    Form { options, partition_bytes: 16 << 10, number: 7 }
+    let options = TableOptions {
+        block_bytes: 4096,
+        restart_interval: 16,
+        compression,
+        filter_bits: 10,
+        partition_bytes: 16 << 10,
+    };
+    Form { options, number: 7 }
 }
 
 /// Prints both CPU time and wall time, since the machine may be shared.
