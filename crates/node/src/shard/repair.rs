@@ -270,6 +270,8 @@ impl Repair {
             if is_blocked || is_low {
                 self.next = now.saturating_add(RETRY_DELAY);
                 self.scheduler.disagree();
+                // A failed or nearly full store gets no savepoint.
+                env.store.trees_mut().cancel_save();
                 if !env.store.trees().deferred().is_empty() {
                     self.verification.adopt(env);
                 }

@@ -42,7 +42,7 @@ use log::{AfterDurable, Log};
 use marks::Partitions;
 use overlay::{Base, Missed, Overlay, Waiter};
 use range_delete::RangeDeletes;
-use trees::Trees;
+use trees::{TreeName, Trees};
 use versions::Versions;
 use write::Before;
 
@@ -200,6 +200,10 @@ impl Store {
 
     pub(crate) fn space(&self) -> DiskSpace {
         self.space
+    }
+
+    pub(crate) fn backfill_place(&self) -> Option<TreeName> {
+        self.backfill.as_ref().map(|backfill| backfill.place)
     }
 
     pub(crate) fn set_space(&mut self, space: DiskSpace) {

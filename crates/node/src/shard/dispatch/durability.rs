@@ -9,9 +9,9 @@ use super::operations::{BaseLoad, Parts, Pending};
 use crate::shard::context::{Context, Requester};
 use crate::shard::hints::reject_missed;
 use crate::shard::replica::respond_to_read;
-use crate::shard::store::Newest;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Waiter};
+use crate::shard::store::{Newest, backfill};
 use crate::{
     Body, FailureKind, LogSeq, Op, Record, Report, RequestError, Shard, StoreError, StoredKey,
 };
@@ -85,14 +85,14 @@ impl Shard {
         if self.parts.store.range_deletes().covers(&load.key) {
             return self.resume_waiters(&load.key, &Err(StoreError::TooLate));
         }
-        if !self.parts.store.delays_load(&load.key) {
+        if !backfill::delays_load(&mut self.parts.store, &load.key) {
             self.spawn(Pending::BaseLoad(load));
         }
     }
 
     pub(super) fn backfilled(&mut self, left_out: Result<Vec<usize>, StoreError>) {
         let Parts { cx, store, .. } = &mut self.parts;
-        if let Some((op, left_out)) = store.finish_backfill(cx, left_out) {
+        if let Some((op, left_out)) = backfill::finish(store, cx, left_out) {
             dispatch!(self, op, on_backfilled(left_out));
         }
     }

@@ -48,8 +48,13 @@ impl InFlight<Pace> for Replay {
         };
         env.store.trees_mut().replay(tree, &page);
         for (key, old, new) in &page.changes {
-            let before = env.store.garbage_in(env.cx, old.as_ref());
-            env.store.track_garbage(env.cx, key, before, new.as_ref());
+            // The old record's listing stays, because a write since the start may have the same.
+            if let Some(garbage) = env.store.garbage_in(env.cx, old.as_ref())
+                && let Some((index, _)) = env.store.index_mut(tree.1)
+            {
+                index.uncount(key.keyspace(), garbage);
+            }
+            env.store.track_garbage(env.cx, key, None, new.as_ref());
         }
         env.state.replayed = page.resume_after;
     }

@@ -166,7 +166,9 @@ impl InFlight<Serving> for ReplicaFetch {
                 }
             }
         }
-        let window_bytes = self.since.window_bytes.min(MAX_WINDOW_BYTES).into();
+        // The window is queued here, and the receiver may have far more memory than this node.
+        let own_limit = env.cx.options().window_bytes.clamp(1, MAX_WINDOW_BYTES);
+        let window_bytes = self.since.window_bytes.min(own_limit).into();
         if let Some(last) = &last
             && self.sent_bytes + self.found_bytes < self.limit_bytes.max(window_bytes)
             && self.read < MAX_READ_BYTES

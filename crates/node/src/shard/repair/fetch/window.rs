@@ -3,7 +3,7 @@
 
 use super::Fetch;
 use crate::shard::repair::Env;
-use crate::shard::store::backfill::NewRow;
+use crate::shard::store::backfill::{self, NewRow};
 use crate::shard::store::rules::Change;
 use crate::{Rows, StoredKey, row_weight};
 
@@ -28,7 +28,7 @@ impl Window {
         if self.listed.binary_search(key).is_ok() {
             return false;
         }
-        let Some(row) = env.store.prepare_row(env.cx, key, change) else { return false };
+        let Some(row) = backfill::prepare_row(env.store, env.cx, key, change) else { return false };
         self.new_bytes += row_weight(key, &row.record);
         self.new.push(row);
         true
@@ -59,7 +59,7 @@ impl Fetch {
             && !env.cx.is_complete(self.partition, env.cx.me().node)
         {
             let place = (self.keyspace, self.partition);
-            window.to_merge = env.store.start_backfill(env.cx, self.op, place, new);
+            window.to_merge = backfill::start(env.store, env.cx, self.op, place, new);
             return;
         }
         window.to_merge.extend(new.into_iter().map(|row| (row.key, row.record)));

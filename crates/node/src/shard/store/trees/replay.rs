@@ -77,4 +77,9 @@ impl Trees {
             self.behind.is_empty() && self.awaiting_loads().next().is_some();
         self.are_kept() && self.behind.is_empty() && !self.overwrites.is_paused
     }
+
+    /// Admits the loads again that [`Self::prepare_save`] has held back.
+    pub(crate) fn cancel_save(&mut self) {
+        self.overwrites.is_paused = false;
+    }
 }
