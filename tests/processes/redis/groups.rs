@@ -8,6 +8,8 @@ mod blocking;
 mod collections;
 mod commands;
 mod messages;
+#[cfg(feature = "slow")]
+mod moves;
 
 use super::harness::{Raw, Value, words};
 use super::server::fields;

@@ -57,8 +57,9 @@ struct Run<'a> {
 impl Run<'_> {
     fn check(&mut self, directory: &Path) -> Result<()> {
         let Dataset { keyspace, value_bytes, .. } = *self.dataset;
-        let mode = if self.is_redis() { "strong" } else { "lww" };
-        self.kvctl(&["keyspace", "create", keyspace, "--mode", mode])?;
+        let [flag, kind] =
+            if self.is_redis() { ["--placement", "single"] } else { ["--mode", "lww"] };
+        self.kvctl(&["keyspace", "create", keyspace, flag, kind])?;
         println!("\n{} values of {value_bytes} bytes in `{keyspace}`, all nodes:\n", self.records);
         println!("| step | s | CPU s | read, MB | written, MB | stored, MB | peak, MiB |");
         println!("|---|---|---|---|---|---|---|");
