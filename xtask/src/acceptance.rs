@@ -44,6 +44,9 @@ pub(crate) struct Args {
     /// For `large`: the size, where 1 is 5 GB per node and then 10 million Redis keys.
     #[arg(long, default_value_t = 0.1)]
     scale: f64,
+    /// For `large`: the data sets to run.
+    #[arg(long, value_parser = ["large", "db0"], default_values = ["large", "db0"])]
+    keyspace: Vec<String>,
     /// For `upgrade`: flags for the nodes of both versions, such as `--shards 4`.
     #[arg(last = true)]
     node_flags: Vec<String>,

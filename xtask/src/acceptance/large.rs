@@ -36,6 +36,9 @@ const DATASETS: [Dataset; 2] = [
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let programs = context.optimised_programs()?;
     for dataset in &DATASETS {
+        if !context.args.keyspace.iter().any(|name| name == dataset.keyspace) {
+            continue;
+        }
         let directory = context.directory.join(dataset.keyspace);
         fs::create_dir(&directory)?;
         let flags = ["--memory", &format!("{BUDGET_MIB}MiB")];
@@ -57,9 +60,12 @@ struct Run<'a> {
 impl Run<'_> {
     fn check(&mut self, directory: &Path) -> Result<()> {
         let Dataset { keyspace, value_bytes, .. } = *self.dataset;
-        let [flag, kind] =
-            if self.is_redis() { ["--placement", "single"] } else { ["--mode", "lww"] };
-        self.kvctl(&["keyspace", "create", keyspace, flag, kind])?;
+        let mut create = vec!["keyspace", "create", keyspace];
+        if self.is_redis() {
+            // As the Redis port would create it.
+            create.extend(["--mode", "strong", "--placement", "single"]);
+        }
+        self.kvctl(&create)?;
         println!("\n{} values of {value_bytes} bytes in `{keyspace}`, all nodes:\n", self.records);
         println!("| step | s | CPU s | read, MB | written, MB | stored, MB | peak, MiB |");
         println!("|---|---|---|---|---|---|---|");
