@@ -71,7 +71,7 @@ fn remove(data_dir: &DataDir) -> io::Result<()> {
     }
 }
 
-/// Keeps the file of a running node in step with the baselines of its engine: whichever savepoint
+/// Keeps the file of a running node consistent with its engine's baselines: whichever savepoint
 /// a crash may leave, the engine still has its records. All methods block.
 #[derive(Default)]
 pub(crate) struct Savepoints(Mutex<State>);

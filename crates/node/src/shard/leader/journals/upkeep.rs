@@ -49,7 +49,7 @@ pub(crate) fn tick(env: &mut Env<'_>) {
     if !journals.sweepers.is_empty() {
         journals.sweepers.rotate_left(1);
     }
-    // Each gives back what it holds beyond its share.
+    // Only a journal that is awake trims its entries and its cache to its share of the limits.
     if env.store.space().is_low()
         || !env.cx.view().conditions.full_disks.is_empty()
         || journals.stats.usage.retained_bytes > RETAINED_BYTES
