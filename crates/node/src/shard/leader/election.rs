@@ -195,15 +195,18 @@ pub(super) fn stop_waiting(env: &mut Env<'_>, partition: PartitionId, waiter: Op
 
 /// On the preferred replica: takes the partition back from a leader that has stood in for long.
 pub(super) fn take_back(env: &mut Env<'_>, partition: PartitionId) {
+    if is_due_to_take_back(env, partition) {
+        depose_leader(env, partition);
+    }
+}
+
+pub(super) fn is_due_to_take_back(env: &Env<'_>, partition: PartitionId) -> bool {
     let now = env.cx.now().elapsed;
     let is_due = |election: &Election| now >= election.stable_since.saturating_add(TAKE_BACK_AFTER);
     let preferred =
         env.cx.view().replicas(partition).find(|replica| replica.up && replica.is_complete());
-    if preferred.is_some_and(|replica| replica.id == env.cx.me().node)
+    preferred.is_some_and(|replica| replica.id == env.cx.me().node)
         && env.state.partitions.get(partition).is_some_and(|state| is_due(&state.election))
-    {
-        depose_leader(env, partition);
-    }
 }
 
 /// On a journal's leader: asks the replica that it is far behind to replace it. Until it has caught

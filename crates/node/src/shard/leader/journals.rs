@@ -377,7 +377,10 @@ fn complete(
 /// Closes the journals of a partition whose term has ended.
 pub(super) fn on_new_leader(env: &mut Env<'_>, partition: PartitionId) {
     let all = (partition, KeyspaceId(0))..=(partition, KeyspaceId(u32::MAX));
-    env.state.journals.asleep.extract_if(all.clone(), |_, _| true).for_each(drop);
+    let asleep = &mut env.state.journals.asleep;
+    while let Some((&name, _)) = asleep.range(all.clone()).next() {
+        asleep.remove(&name);
+    }
     env.store.histories.torn.retain(|name, _| name.0 != partition);
     let ended = env.state.journals.open.range(all).filter(|(_, led)| !led.handle.is_current(env));
     for name in ended.map(|(name, _)| *name).collect::<Vec<_>>() {

@@ -97,7 +97,7 @@ impl Repair {
         let by_rows = (SMALL_PAGE_ROWS * env.state.row_bytes).min(PAGE_BYTES.into()) as u32;
         let small_page =
             if asked.is_some() { PACED_PAGE_BYTES } else { SMALL_PAGE_BYTES.max(by_rows) };
-        env.state.small_page = (!is_calm).then_some(small_page);
+        env.state.small_page = if is_calm { None } else { Some(small_page) };
         if let Some(step) = self.current.filter(|_| fills && env.cx.uses_windows()) {
             let took = now.saturating_sub(step.since);
             let delay = peer_delay.max(env.cx.delays.total() - step.delay_before).min(took);

@@ -11,7 +11,8 @@ use super::{Env, Journals, RETAINED_BYTES, TICK, advance, close, memory_bytes, o
 use crate::gc::millis;
 use crate::shard::context::Context;
 use crate::shard::leader::election::{
-    Destination, campaign, destination, hand_over_if_lagging, has_quorum_up, obstacle_to_leading,
+    Destination, campaign, destination, hand_over_if_lagging, has_quorum_up, is_due_to_take_back,
+    obstacle_to_leading, take_back,
 };
 
 /// How often a shard looks for journals without a leader, and how many it then opens.
@@ -73,9 +74,12 @@ pub(crate) fn tick(env: &mut Env<'_>) {
     journals.stats.longest_flush = longest_flush;
     let has_any = !journals.open.is_empty()
         || catalog.has_strong() && catalog.storage_ids().any(|id| catalog.has_journals(id));
-    journals.next_tick =
-        has_any.then_some(now + if journals.open.is_empty() { SURVEY_INTERVAL } else { TICK });
-    if has_any && now >= journals.next_survey && !omits(env.cx, Mutant::NoElectionUnasked) {
+    if !has_any {
+        journals.next_tick = None;
+        return;
+    }
+    journals.next_tick = Some(now + if journals.open.is_empty() { SURVEY_INTERVAL } else { TICK });
+    if now >= journals.next_survey && !omits(env.cx, Mutant::NoElectionUnasked) {
         journals.next_survey = now + SURVEY_INTERVAL;
         journals.asleep.retain(|(_, id), _| catalog.by_storage_id(*id).is_some());
         journals.links.retain(|(_, id), _| catalog.by_storage_id(*id).is_some());
@@ -122,11 +126,10 @@ fn survey(env: &mut Env<'_>) {
     let mut partitions: Vec<_> = env.cx.held().filter(|id| has_quorum_up(env, *id)).collect();
     partitions.sort_by_key(|partition| Some(*partition) <= env.state.journals.surveyed);
     for partition in partitions {
-        let term = match destination(env, partition, false, |_| false) {
-            Some(Destination::Here(term)) => Some(term),
-            Some(Destination::Campaign) => None,
-            _ => continue,
-        };
+        let Some(leader) = destination(env, partition, false, |_| false) else { continue };
+        if matches!(leader, Destination::Node(_)) && !is_due_to_take_back(env, partition) {
+            continue;
+        }
         let stored = ids.iter().filter(|(id, placement)| {
             [Placement::Tag, Placement::Single(partition)].contains(placement)
                 && !asleep.get(&(partition, *id)).is_some_and(|sleep| lasts(env.cx, *sleep))
@@ -136,15 +139,19 @@ fn survey(env: &mut Env<'_>) {
             .map(|(id, _)| (partition, *id))
             .filter(|name| !led.contains_key(name))
             .filter(|name| env.store.histories.obstacle(env.cx, *name).is_none());
-        unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, term)));
+        unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, leader)));
     }
     env.state.journals.surveyed = unled.get(MAX_ADOPTED - 1).map(|(name, _)| name.0);
-    for (name, term) in unled {
-        if let Some(term) = term {
-            open(env, name, term);
-            advance(env, name);
-        } else {
-            campaign(env, name.0, None);
+    for (name, leader) in unled {
+        match leader {
+            Destination::Here(term) => {
+                open(env, name, term);
+                advance(env, name);
+            }
+            Destination::Campaign => campaign(env, name.0, None),
+            // That node may have given up its campaign after this one's promise. Each then waits
+            // for the other, and without a request nothing else reveals it.
+            Destination::Node(_) => take_back(env, name.0),
         }
     }
 }

@@ -4,7 +4,7 @@ use super::cluster::*;
 use super::load::Load;
 use crate::shard::ShardInput;
 use crate::strong::Condition;
-use crate::{Cause, ClientResponse, ClockFault, DiskSpace, FailureKind};
+use crate::{Cause, ClientResponse, ClockFault, DiskSpace, FailureKind, KeyspaceChange, Placement};
 
 /// The virtual time that a write at `node` takes after the leader has failed.
 fn failover_ms(node: u64, fail: impl Fn(&mut Cluster)) -> u128 {
@@ -64,6 +64,34 @@ fn the_preferred_replica_takes_a_busy_partition_back_after_30_s() {
     load.run(&mut cluster, ms(200));
     load.finish(&mut cluster);
     assert_eq!((cluster.leaders(), cluster.register(A).promised().round), (vec![A], round + 1));
+}
+
+/// In a simulated run, two candidates had promised each other, and no row expired any more.
+#[test]
+fn the_preferred_replica_takes_a_journal_back_without_a_request() {
+    let mut cluster = Cluster::new();
+    let create =
+        KeyspaceChange::CreateStrong { name: "jobs".into(), ttl_ms: None, pair_bytes: None };
+    let change = KeyspaceChange::Place { create: Box::new(create), placement: Placement::Tag };
+    cluster.spec.catalog = cluster.spec.catalog.apply(&change).unwrap().0.into();
+    let jobs = cluster.spec.catalog.by_name("jobs").unwrap().id;
+    cluster.publish();
+    let put_through = |cluster: &mut Cluster, node| {
+        let ticket = cluster.ask_in(node, jobs, put("k", "v"));
+        let response = cluster.finish(ticket);
+        assert!(!matches!(response, ClientResponse::Failed(_)), "{response:?}");
+    };
+    put_through(&mut cluster, A);
+    cluster.kill(A);
+    put_through(&mut cluster, B);
+    cluster.restart(A);
+    cluster.wait(ms(2000));
+    put_through(&mut cluster, B);
+    cluster.wait(ms(20_000));
+    assert_eq!(cluster.leaders(), [B]);
+
+    cluster.wait(ms(20_000));
+    assert_eq!(cluster.leaders(), [A]);
 }
 
 #[test]
