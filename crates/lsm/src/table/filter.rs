@@ -2,6 +2,8 @@
 //! cache miss (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters",
 //! 2007). Filters operate on key hashes.
 
+use std::sync::OnceLock;
+
 use super::corruption::{Checked, Corruption};
 use super::hash;
 use super::prefetch::prefetch;
@@ -28,8 +30,11 @@ impl Filter {
     /// Builds a filter from key hashes, with about `bits_per_key` bits for each.
     pub(super) fn build(hashes: &[u64], bits_per_key: u8) -> Self {
         let lines = (hashes.len() * usize::from(bits_per_key)).div_ceil(LINE).max(1);
+        // The search takes longer than filling a small filter does.
+        static BEST_PROBES: [OnceLock<u32>; 256] = [const { OnceLock::new() }; 256];
+        let best = &BEST_PROBES[usize::from(bits_per_key)];
         let mut filter = Self {
-            probes: best_probes(f64::from(bits_per_key)),
+            probes: *best.get_or_init(|| best_probes(f64::from(bits_per_key))),
             lines: vec![Line([0; LINE / 64]); lines].into_boxed_slice(),
         };
         for hash in hashes {
