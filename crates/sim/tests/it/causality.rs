@@ -81,7 +81,8 @@ fn an_actor_that_outlives_its_process_loses_a_write() {
         let report = run(config(*seed));
         report.violations.iter().any(|violation| violation.kind() == "causality")
     };
-    assert!((0..100).any(|seed| loses(&seed)), "100 runs did not lose a write");
+    let exposing = (0..100).find(loses).expect("100 runs did not lose a write");
+    println!("seed {exposing} exposes the injected bug");
     for seed in 0..5 {
         let healthy = run(SimConfig { sabotage: None, ..config(seed) });
         assert_clean(&healthy);

@@ -60,7 +60,17 @@ pub(crate) fn assert_detected(
     by: &[&str],
     break_it: impl Fn(SimConfig) -> SimConfig,
 ) -> Report {
-    let found = (0..seeds)
+    assert_detected_from(0, seeds, by, break_it)
+}
+
+/// Like [`assert_detected`], for a bug that few seeds expose. `first_seed` is one that does.
+pub(crate) fn assert_detected_from(
+    first_seed: u64,
+    seeds: u64,
+    by: &[&str],
+    break_it: impl Fn(SimConfig) -> SimConfig,
+) -> Report {
+    let found = (first_seed..first_seed + seeds)
         .map(|seed| run(break_it(SimConfig::from_seed(seed))))
         .find(|report| report.violations.iter().any(|violation| by.contains(&violation.kind())));
     let report = found.unwrap_or_else(|| panic!("{seeds} seeds did not expose the injected bug"));

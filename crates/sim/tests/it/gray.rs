@@ -27,7 +27,9 @@ fn assert_found(
     };
     let seeds = first_seed..first_seed + SEEDS;
     let found = seeds.map(|seed| standard(seed).with_strong_scenario(scenario)).find(is_detected);
-    clean_outcome(found.unwrap_or_else(|| panic!("no seed from {first_seed} exposes the sabotage")))
+    let found = found.unwrap_or_else(|| panic!("no seed from {first_seed} exposes the sabotage"));
+    println!("exposed by {}", found.replay());
+    clean_outcome(found)
 }
 
 fn mutate(mutant: StrongMutant) -> impl Fn(Simulation) -> Simulation {

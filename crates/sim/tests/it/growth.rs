@@ -10,8 +10,8 @@ use kvorum_sim::{
 };
 
 use crate::common::{
-    assert_clean, assert_detected, assert_io_detected, assert_reaches, clean_outcome, clean_runs,
-    inject,
+    assert_clean, assert_detected, assert_detected_from, assert_io_detected, assert_reaches,
+    clean_outcome, clean_runs, inject,
 };
 
 fn config(seed: u64) -> SimConfig {
@@ -117,10 +117,7 @@ fn stale_reads_of_one(config: SimConfig) -> SimConfig {
 
 #[test]
 fn ignoring_replica_set_versions_is_detected() {
-    // Few seeds expose it, so the search starts at one that does.
-    const FIRST_SEED: u64 = 125;
-    let found = assert_detected(200, &["durability", "quorum", "causality"], |config| {
-        let config = SimConfig::from_seed(FIRST_SEED + config.seed);
+    let found = assert_detected_from(125, 200, &["durability", "quorum", "causality"], |config| {
         inject(Sabotage::RowsIgnored)(stale_reads_of_one(config))
     });
     assert_clean(&run(SimConfig { sabotage: None, ..found.config }));
