@@ -2,18 +2,16 @@
 
 pub(crate) mod advice;
 pub(crate) mod ask;
-mod table;
 pub(crate) mod terminal;
 
-use std::io::{self, IsTerminal};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvorum_cli::{Failure, one_line};
 use kvorum_client::{Replicas, Written, json};
 use serde::Serialize;
 
+pub(crate) use kvorum_cli::internal::{Align, Cell, Table, quoted, size, supports_colour};
 pub(crate) use kvorum_cli::print;
-pub(crate) use table::{Align, Cell, Colour, Table};
 
 use crate::KVCTL;
 use crate::output::terminal::print_json_text;
@@ -95,34 +93,6 @@ pub(crate) fn amended(failure: Failure, amend: impl FnOnce(String) -> String) ->
     }
 }
 
-/// Quotes a key for a message. Invalid UTF-8 is escaped, and long keys are truncated.
-pub(crate) fn quoted(key: &[u8]) -> String {
-    const LONGEST: usize = 60;
-    let text = match str::from_utf8(key) {
-        Ok(text) => text.to_owned(),
-        Err(_) => key.escape_ascii().to_string(),
-    };
-    let cut: String = text.chars().take(LONGEST).collect();
-    let dots = if cut.len() < text.len() { "..." } else { "" };
-    format!("`{cut}`{dots}")
-}
-
-/// Formats a size: `13.6 MB`.
-pub(crate) fn size(bytes: u64) -> String {
-    const UNITS: [&str; 6] = ["kB", "MB", "GB", "TB", "PB", "EB"];
-    if bytes < 1000 {
-        return format!("{bytes} B");
-    }
-    let mut value = bytes as f64 / 1000.0;
-    let mut unit = 0;
-    // A value that would round to 1000.0 moves to the next unit.
-    while value >= 999.95 && unit + 1 < UNITS.len() {
-        value /= 1000.0;
-        unit += 1;
-    }
-    format!("{value:.1} {}", UNITS[unit])
-}
-
 /// Formats a duration: `3 ms`, `2.1 s`, `5 min`.
 pub(crate) fn age(milliseconds: u64) -> String {
     match milliseconds {
@@ -151,13 +121,6 @@ pub(crate) fn wrapped(text: &str, width: usize) -> String {
         length += letters;
     }
     lines + "\n"
-}
-
-/// Whether standard output supports colour.
-pub(crate) fn supports_colour() -> bool {
-    let unset = |name| std::env::var_os(name).is_none_or(|value| value.is_empty());
-    let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-    io::stdout().is_terminal() && unset("NO_COLOR") && !dumb
 }
 
 /// Formats a count of keys: `1 key`, `2 keys`.

@@ -7,6 +7,8 @@ mod credentials;
 pub mod duration;
 pub mod endpoint;
 mod exit;
+#[doc(hidden)]
+pub mod internal;
 mod progress;
 mod slips;
 mod usage;

@@ -5,14 +5,13 @@ mod scale_down;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use kvorum_cli::internal::state_colour;
 use kvorum_cli::{Failure, one_line};
 use kvorum_client::{Member, RedisIncompatibility, RedisStatus, Status, VerifyProgress};
 
 use crate::cluster::centres::fetch_majority_warning;
 use crate::inspect::states::meaning;
-use crate::output::{
-    Align, Cell, Colour, Table, age, print, print_json, size, supports_colour, wrapped,
-};
+use crate::output::{Align, Cell, Table, age, print, print_json, size, supports_colour, wrapped};
 use crate::target::Target;
 
 /// Default terminal width.
@@ -105,7 +104,7 @@ type Column = (&'static str, Align, fn(&Member) -> Cell);
 /// The columns of the member table.
 const COLUMNS: [Column; 11] = [
     ("NAME", Align::Left, |member| Cell::from(&member.name)),
-    ("STATE", Align::Left, |member| Cell::coloured(&member.state, colour(&member.state))),
+    ("STATE", Align::Left, |member| Cell::coloured(&member.state, state_colour(&member.state))),
     ("DC", Align::Left, |member| Cell::from(&member.dc)),
     ("RACK", Align::Left, |member| Cell::from(&member.rack)),
     ("WEIGHT", Align::Right, |member| Cell::from(member.weight)),
@@ -176,14 +175,6 @@ fn members(status: &Status, width: usize) -> Table {
             return table;
         }
         dropped += 1;
-    }
-}
-
-pub(crate) fn colour(state: &str) -> Colour {
-    match state {
-        "up" => Colour::Green,
-        "unreachable" | "down" | "left" => Colour::Red,
-        _ => Colour::Yellow,
     }
 }
 

@@ -1,12 +1,12 @@
 //! Lays out one screen of `top`: a summary, then as much of each table as fits.
 
+use kvorum_cli::internal::{Colour, Table};
 use kvorum_client::{HealthReport, Respondent, Stats, Traffic};
 use kvorum_inspect::Snapshot;
 
 use super::tables;
 use crate::inspect::health;
 use crate::monitor::figures::{ABSENT, byte_rate, cut, escaped, latency, rate};
-use crate::output::{Colour, Table};
 
 /// The space to fill. `usize::MAX` means no limit.
 #[derive(Debug, Clone, Copy)]

@@ -2,12 +2,11 @@
 
 use std::cmp::Reverse;
 
+use kvorum_cli::internal::{Align, Cell, Colour, Table, size, state_colour};
 use kvorum_client::{HotKey, KeyspaceStats, MemberStats};
 
-use crate::inspect::status::colour;
 use crate::monitor::figures::{ABSENT, cut, escaped, latency, percent, rate};
 use crate::monitor::hot_keys;
-use crate::output::{Align, Cell, Colour, Table, size};
 
 type Figure = fn(&MemberStats) -> Option<Cell>;
 
@@ -47,7 +46,8 @@ pub(super) fn nodes(members: &[MemberStats], rows: usize, width: usize) -> Table
     let mut table = Table::new(columns.collect::<Vec<_>>());
     for node in members.into_iter().take(rows) {
         let state = &node.member.state;
-        let mut cells = vec![name(&node.member.name, width), Cell::coloured(state, colour(state))];
+        let mut cells =
+            vec![name(&node.member.name, width), Cell::coloured(state, state_colour(state))];
         cells.extend(NODE_FIGURES.iter().map(|(_, figure)| figure(node).unwrap_or(ABSENT.into())));
         table.row(cells);
     }

@@ -1,0 +1,7 @@
+//! Definitions that only Kvorum's own programs and libraries use. Not a stable interface.
+
+mod table;
+mod text;
+
+pub use table::{Align, Cell, Colour, Table, state_colour, supports_colour};
+pub use text::{quoted, size};
