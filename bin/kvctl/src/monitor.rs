@@ -2,6 +2,5 @@
 
 pub(crate) mod args;
 pub(crate) mod bundle;
-mod figures;
 pub(crate) mod hot_keys;
 pub(crate) mod top;

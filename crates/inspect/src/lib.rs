@@ -3,6 +3,8 @@
 
 mod bundle;
 mod connector;
+#[doc(hidden)]
+pub mod internal;
 mod watcher;
 
 pub use bundle::destination::{Destination, WriteError};

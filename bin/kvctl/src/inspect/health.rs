@@ -1,6 +1,7 @@
 //! `kvctl health`: prints a node's verdict on the cluster, for scripts and probes.
 
 use kvorum_cli::{Exit, Failure};
+use kvorum_inspect::internal::health::summary;
 
 use crate::KVCTL;
 use crate::output::{print, print_json};
@@ -24,15 +25,4 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let problems = report.problems.join("; ");
     let message = format!("not healthy, as seen by {seen_by}: {problems}; see kvctl status");
     Err(Failure::new(Exit::Nothing, message))
-}
-
-pub(crate) fn summary(nodes: usize, partitions: u32, is_moving: bool) -> String {
-    let nodes = match nodes {
-        1 => "the node is up".to_owned(),
-        _ => format!("all {nodes} nodes are up"),
-    };
-    if is_moving {
-        return format!("healthy: {nodes}, rebalancing in progress; see kvctl layout show\n");
-    }
-    format!("healthy: {nodes}, all {partitions} partitions are fully replicated\n")
 }

@@ -6,7 +6,7 @@ use kvorum_client::{
 };
 
 use super::*;
-use crate::monitor::hot_keys::tests::hot_key;
+use crate::internal::hot_keys::tests::hot_key;
 
 fn traffic() -> Traffic {
     let mut latency = Latency::default();

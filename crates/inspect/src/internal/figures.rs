@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::output::size;
+use kvorum_cli::internal::size;
 
 /// Stands for missing data, which is never shown as 0.
 pub(super) const ABSENT: &str = "-";

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use kvorum_cli::internal::{Align, Cell, Colour, Table, size, state_colour};
 use kvorum_client::{HotKey, KeyspaceStats, MemberStats};
 
-use crate::monitor::figures::{ABSENT, cut, escaped, latency, percent, rate};
-use crate::monitor::hot_keys;
+use crate::internal::figures::{ABSENT, cut, escaped, latency, percent, rate};
+use crate::internal::hot_keys;
 
 type Figure = fn(&MemberStats) -> Option<Cell>;
 

@@ -2,11 +2,11 @@
 
 use kvorum_cli::internal::{Colour, Table};
 use kvorum_client::{HealthReport, Respondent, Stats, Traffic};
-use kvorum_inspect::Snapshot;
 
 use super::tables;
-use crate::inspect::health;
-use crate::monitor::figures::{ABSENT, byte_rate, cut, escaped, latency, rate};
+use crate::Snapshot;
+use crate::internal::figures::{ABSENT, byte_rate, cut, escaped, latency, rate};
+use crate::internal::health;
 
 /// The space to fill. `usize::MAX` means no limit.
 #[derive(Debug, Clone, Copy)]
