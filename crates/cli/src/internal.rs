@@ -1,5 +1,6 @@
 //! Definitions that only Kvorum's own programs and libraries use. Not a stable interface.
 
+pub mod supervisor;
 mod table;
 mod text;
 

@@ -1,8 +1,7 @@
 //! Turns Ctrl-C, SIGTERM and SIGHUP into stop requests, for commands that print how to resume.
 
-use std::io::{self, IsTerminal};
-
 use kvorum_bulk::StopSignal;
+use kvorum_cli::internal::supervisor::is_hangup_ignored;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Installs the handlers, after which the signals no longer terminate the process. Requires a tokio
@@ -21,13 +20,4 @@ pub(crate) fn on_signals() -> StopSignal {
         });
     }
     stop
-}
-
-/// Whether SIGHUP is ignored, as under `nohup`; installing a handler would undo that. Without
-/// `/proc`, this is inferred from standard error not being a terminal, since `nohup` redirects it.
-pub(crate) fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
-    mask.map_or_else(|| !io::stderr().is_terminal(), |mask| mask & 1 == 1)
 }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::guard::{self, Guard};
 use super::process::{self, POLL, Signals};
-use crate::KVCTL;
+use crate::Program;
 
 /// The longest time between SIGTERM and SIGKILL.
 pub(super) const GRACE: Duration = Duration::from_secs(2);
@@ -23,6 +23,7 @@ pub(super) const GRACE: Duration = Duration::from_secs(2);
 const NOTE_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) struct Job {
+    program: Program,
     guard: Guard,
     signals: Signals,
     command: Pid,
@@ -39,7 +40,12 @@ pub(super) struct Job {
 
 impl Job {
     /// Starts `command`, which is not empty. From then on, signals no longer terminate the holder.
-    pub(super) fn start(command: &[OsString], token: u64, guard: Guard) -> io::Result<Job> {
+    pub(super) fn start(
+        program: Program,
+        command: &[OsString],
+        token: u64,
+        guard: Guard,
+    ) -> io::Result<Job> {
         let signals = Signals::install()?;
         process::adopt_orphans();
         let has_terminal =
@@ -52,6 +58,7 @@ impl Job {
         }
         let command = Pid::from_child(&builder.env_remove(guard::VARIABLE).spawn()?);
         let job = Job {
+            program,
             guard,
             signals,
             command,
@@ -90,8 +97,9 @@ impl Job {
                 None => (),
             }
             if self.note_at.take_if(|note_at| *note_at <= now).is_some() {
+                let program = self.program;
                 // A blocked standard error must not hold up renewals.
-                tokio::task::spawn_blocking(note_remaining);
+                tokio::task::spawn_blocking(move || note_remaining(program));
             }
             if let Ok(Some(signal)) = timeout_at(wake, self.signals.next()).await {
                 self.forward(signal);
@@ -174,9 +182,9 @@ impl Drop for Job {
     }
 }
 
-fn note_remaining() {
+fn note_remaining(program: Program) {
     let first = process::descendants(&[]).first().map(|first| format!(", such as {}", first.pid));
-    KVCTL.complain(&format!(
+    program.complain(&format!(
         "note: the command has ended; waiting for the processes that it left{}",
         first.unwrap_or_default()
     ));

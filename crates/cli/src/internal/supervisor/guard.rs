@@ -5,22 +5,22 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::{env, io};
 
-use kvorum_cli::{Exit, Failure};
 use rustix::process::{Pid, Signal, WaitStatus, getpid, getppid};
 use tokio::time::sleep;
 
 use super::process::{self, FORWARDED, POLL, Process, Signals};
+use crate::{Exit, Failure};
 
 /// Marks a process as the holder. Its value is the guard's process id.
 pub(super) const VARIABLE: &str = "KVCTL_LOCK_GUARD";
 
 /// The guard, as its holder sees it.
-#[derive(Clone, Copy)]
-pub(super) struct Guard(Pid);
+#[derive(Debug, Clone, Copy)]
+pub struct Guard(Pid);
 
 impl Guard {
     /// Returns `None` unless this process is a holder.
-    pub(super) fn find() -> Option<Guard> {
+    pub fn find() -> Option<Guard> {
         process::parse_pid(&env::var(VARIABLE).ok()?).map(Guard)
     }
 
@@ -28,7 +28,8 @@ impl Guard {
         getppid() == Some(self.0)
     }
 
-    pub(super) async fn died(self) {
+    /// Waits until the guard has ended.
+    pub async fn died(self) {
         while self.is_alive() {
             sleep(POLL).await;
         }
@@ -40,7 +41,11 @@ impl Guard {
     }
 }
 
-pub(super) async fn run() -> Result<ExitCode, Failure> {
+/// Acts as the guard until the holder has ended, and returns the holder's exit code.
+///
+/// # Errors
+/// The holder cannot be started, or is killed.
+pub async fn run_guard() -> Result<ExitCode, Failure> {
     // A shell's `exec` passes on children that are no part of the job.
     let inherited = process::descendants(&[]);
     process::adopt_orphans();

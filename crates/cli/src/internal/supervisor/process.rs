@@ -1,15 +1,14 @@
 //! Signals, child processes and the process tree. Only Linux lets a process adopt and list its
 //! descendants; elsewhere it appears to have none.
 
+use std::fs;
 use std::future::poll_fn;
+use std::io::{self, IsTerminal};
 use std::task::Poll;
 use std::time::Duration;
-use std::{fs, io};
 
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, wait};
 use tokio::signal::unix::{self, SignalKind};
-
-use crate::transfer::interrupt::is_hangup_ignored;
 
 pub(super) const FORWARDED: [Signal; 6] =
     [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
@@ -42,6 +41,15 @@ impl Signals {
         })
         .await
     }
+}
+
+/// Whether SIGHUP is ignored, as under `nohup`; installing a handler would undo that. Without
+/// `/proc`, this is inferred from standard error not being a terminal, since `nohup` redirects it.
+pub fn is_hangup_ignored() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
+    mask.map_or_else(|| !io::stderr().is_terminal(), |mask| mask & 1 == 1)
 }
 
 /// An entry of the process table.
