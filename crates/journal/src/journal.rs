@@ -60,11 +60,11 @@ pub struct Journal<C> {
     /// The committed changes since the last flush began, and those of the flush in progress.
     dirty: Table,
     flushing: Arc<Table>,
-    queue: VecDeque<Job<C>>,
+    queue: VecDeque<BatchJob<C>>,
     /// Writes that wait for a flush to make room. Reads overtake them.
-    deferred: VecDeque<Job<C>>,
+    deferred: VecDeque<BatchJob<C>>,
     /// Jobs whose range waits for its turn.
-    ranges: VecDeque<(Job<C>, Range)>,
+    ranges: VecDeque<(BatchJob<C>, Range)>,
     batch: Batch<C>,
     flush: Flush<C>,
     announcer: Announcer<C>,
@@ -99,19 +99,19 @@ enum Pending<C> {
     /// The rows or the deletes of a flush.
     FlushStep,
     FlushHead,
-    Page(Job<C>),
+    Page(BatchJob<C>),
     /// A page for the queued job with this ticket, for which the batch waits.
     PageOfQueued,
     /// The announcement of the commit that ends at this position.
     Announce(u64),
     /// A search for a receipt, and whether the attempt may run if it finds none.
-    Search(Job<C>, Reader, bool),
+    Search(BatchJob<C>, Reader, bool),
     Feed(Watcher<C>, Reader),
 }
 
 /// Work for a batch.
 #[derive(Debug)]
-struct Job<C> {
+struct BatchJob<C> {
     /// `None` for a sweep of the expiry index.
     call: Option<C>,
     keys: Vec<Bytes>,
@@ -126,7 +126,7 @@ struct Job<C> {
     /// Rows expire up to the time of its first evaluation, so that later ones see the same.
     expired_ms: Option<u64>,
     limit_bytes: Option<usize>,
-    /// That of `scan`, if the evaluator has asked for it.
+    /// The ticket of the read that fills `scan`, if the evaluator has asked for that range.
     ticket: Option<Ticket>,
     /// How often it has waited for a page of an extent.
     page_loads: u32,
@@ -140,7 +140,7 @@ struct Ready {
     bytes: usize,
 }
 
-impl<C> Job<C> {
+impl<C> BatchJob<C> {
     fn new(call: Option<C>) -> Self {
         Self {
             call,
@@ -222,7 +222,7 @@ impl<C> Journal<C> {
         keys.sort_unstable();
         keys.dedup();
         keys.iter_mut().for_each(|key| *key = Row::register(key));
-        let job = Job { keys, attempt, limit_bytes, ..Job::new(Some(call)) };
+        let job = BatchJob { keys, attempt, limit_bytes, ..BatchJob::new(Some(call)) };
         match range {
             Some(range) => self.ranges.push_back((job, range)),
             None => self.queue.push_back(job),
@@ -437,9 +437,9 @@ impl<C> Journal<C> {
         }
     }
 
-    fn start_scan(&mut self, job: Job<C>, scan: Scan) {
+    fn start_scan(&mut self, job: BatchJob<C>, scan: Scan) {
         let io = Io::Scan(scan.registers([&self.flushing, &self.dirty]));
-        self.start(io, Pending::Page(Job { scan: Some(Box::new(scan)), ..job }));
+        self.start(io, Pending::Page(BatchJob { scan: Some(Box::new(scan)), ..job }));
     }
 
     fn write(&mut self, records: Vec<(Bytes, Option<Bytes>)>, pending: Pending<C>) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::evaluate::Evaluator;
-use super::{Job, Journal, Pending, Ready, Stage};
+use super::{BatchJob, Journal, Pending, Ready, Stage};
 use crate::format::{Change, Commit, Entry, Kind, encode, entry_key};
 use crate::log::Logged;
 use crate::table::{Rows, Table};
@@ -110,7 +110,7 @@ impl<C> Journal<C> {
                     Some((job, Need::Page(range))) => self.load_page(job, *range),
                     Some((job, Need::Room)) => {
                         self.next_turn();
-                        let job = Job { ready: Ready::default(), expired_ms: None, ..job };
+                        let job = BatchJob { ready: Ready::default(), expired_ms: None, ..job };
                         self.deferred.push_back(job);
                     }
                     Some((job, Need::Caller)) => {

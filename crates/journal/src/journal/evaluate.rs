@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::batch::Batch;
-use super::{Job, Journal, Ready};
+use super::{BatchJob, Journal, Ready};
 use crate::extent::{id_of_page, unowned_key};
 use crate::format::{Change, Kind, Receipt};
 use crate::table::{Rows, Table, weight};
@@ -30,9 +30,9 @@ impl<C> Journal<C> {
     /// Returns the job if it has to wait.
     pub(super) fn run(
         &mut self,
-        job: Job<C>,
+        job: BatchJob<C>,
         evaluate: &mut Evaluator<'_, C>,
-    ) -> Option<(Job<C>, Need)> {
+    ) -> Option<(BatchJob<C>, Need)> {
         if let Some(watch) = &job.watch {
             let next = watch.from.unwrap_or(self.cursor());
             let reply = if next <= self.cursor() {
@@ -116,12 +116,12 @@ impl<C> Journal<C> {
         }
     }
 
-    pub(super) fn limit_bytes(&self, job: &Job<C>) -> usize {
+    pub(super) fn limit_bytes(&self, job: &BatchJob<C>) -> usize {
         job.limit_bytes.unwrap_or(self.config.transaction_bytes)
     }
 
     /// Ends a job with its batch.
-    pub(super) fn answer<T>(&mut self, job: Job<C>, reply: Reply) -> Option<T> {
+    pub(super) fn answer<T>(&mut self, job: BatchJob<C>, reply: Reply) -> Option<T> {
         self.batch.bytes += JOB_BYTES;
         self.batch.replies.extend(job.call.map(|call| (call, reply)));
         None
@@ -136,7 +136,7 @@ impl<C> Journal<C> {
         Cursor::new(self.position + 1, offset)
     }
 
-    pub(super) fn page(&self, job: &Job<C>) -> Page {
+    pub(super) fn page(&self, job: &BatchJob<C>) -> Page {
         let Some(scan) = &job.scan else { return Page::default() };
         if self.config.omits(Mutant::BypassJournal) {
             return scan.page([&Table::default(); 3], self.config.entry_bytes);
@@ -150,7 +150,7 @@ impl<C> Journal<C> {
 
     fn run_call(
         &mut self,
-        job: &mut Job<C>,
+        job: &mut BatchJob<C>,
         evaluate: &mut Evaluator<'_, C>,
     ) -> Result<Reply, Miss> {
         let expired_ms = job.expired_ms;

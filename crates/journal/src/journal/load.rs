@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::batch::Batch;
-use super::{Job, Journal, Pending};
+use super::{BatchJob, Journal, Pending};
 use crate::extent::pages_around;
 use crate::format::Kind;
 use crate::table::Scan;
@@ -19,7 +19,7 @@ const SINGLE_PAGE_LOADS: u32 = 3;
 
 impl<C> Journal<C> {
     /// Loads the rows of a job, and those of the jobs behind it.
-    pub(super) fn load(&mut self, mut job: Job<C>) {
+    pub(super) fn load(&mut self, mut job: BatchJob<C>) {
         let Batch { has_jobs, loaded_bytes, loads, .. } = self.batch;
         let ready = job.ready.keys;
         let is_full = loaded_bytes >= self.config.entry_bytes;
@@ -40,7 +40,7 @@ impl<C> Journal<C> {
 
     /// The neighbours of the page that a job lacks, four times as many with each load. Without a
     /// cache, every page of a large value would otherwise take a round trip.
-    fn read_ahead(&self, job: &mut Job<C>) -> Vec<Bytes> {
+    fn read_ahead(&self, job: &mut BatchJob<C>) -> Vec<Bytes> {
         let Some(page) = job.keys.get(job.ready.keys).filter(|key| Kind::Page.holds(key)) else {
             return Vec::new();
         };
@@ -52,7 +52,7 @@ impl<C> Journal<C> {
         pages_around(page, count.min(self.config.load_keys as u32))
     }
 
-    pub(super) fn load_page(&mut self, job: Job<C>, range: Range) {
+    pub(super) fn load_page(&mut self, job: BatchJob<C>, range: Range) {
         if self.batch.has_jobs && self.batch.loads >= MAX_LOADS {
             self.queue.push_front(job);
             return self.close_batch();
@@ -60,7 +60,7 @@ impl<C> Journal<C> {
         self.batch.loads += 1;
         let scan = Scan::new(range.kind(), range);
         self.start(Io::Scan(scan.registers([&self.flushing, &self.dirty])), Pending::PageOfQueued);
-        self.queue.push_front(Job {
+        self.queue.push_front(BatchJob {
             scan: Some(Box::new(scan)),
             ticket: Some(self.last_ticket),
             ..job

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::{Job, Journal, Pending, Stage};
+use super::{BatchJob, Journal, Pending, Stage};
 use crate::format::Commit;
 use crate::log::{Logged, Reader};
 use crate::{Attempt, Changes, Corrupt, Cursor, Found, Mutant, Reply, Watch};
@@ -78,9 +78,9 @@ impl<C> Journal<C> {
             }
         }
         // This leader may be deposed, which a batch finds out.
-        self.queue.push_back(Job {
+        self.queue.push_back(BatchJob {
             watch: Some(Box::new(watcher.watch)),
-            ..Job::new(Some(watcher.call))
+            ..BatchJob::new(Some(watcher.call))
         });
     }
 
@@ -115,7 +115,7 @@ impl<C> Journal<C> {
     }
 
     /// Returns the job if no other attempt of it can have run.
-    pub(super) fn admit(&mut self, job: Job<C>) -> Option<Job<C>> {
+    pub(super) fn admit(&mut self, job: BatchJob<C>) -> Option<BatchJob<C>> {
         let Some(Attempt { id, anchor, is_retry }) = job.attempt else { return Some(job) };
         if let Some(position) = self.receipts.position(id) {
             match receipt_in(&self.batch.commit, job.attempt) {
@@ -145,7 +145,7 @@ impl<C> Journal<C> {
     }
 
     /// Looks for a receipt from a position on. Other jobs overtake this one meanwhile.
-    fn search(&mut self, job: Job<C>, position: u64, may_run: bool) {
+    fn search(&mut self, job: BatchJob<C>, position: u64, may_run: bool) {
         let found = self
             .tail
             .since(position)
@@ -153,7 +153,7 @@ impl<C> Journal<C> {
         match found {
             Some(Some(reply)) => self.reply(job.call, reply),
             Some(None) if may_run => {
-                self.queue.push_front(Job { searched: Some(self.applied.position), ..job });
+                self.queue.push_front(BatchJob { searched: Some(self.applied.position), ..job });
             }
             None if position > self.head.trimmed.position => {
                 let reader = Reader::new(position, self.head.flushed.position);
@@ -165,7 +165,7 @@ impl<C> Journal<C> {
 
     pub(super) fn on_search(
         &mut self,
-        job: Job<C>,
+        job: BatchJob<C>,
         mut reader: Reader,
         may_run: bool,
         found: Found,

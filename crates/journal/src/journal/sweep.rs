@@ -8,7 +8,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::evaluate::disown;
-use super::{Job, Journal, Pending};
+use super::{BatchJob, Journal, Pending};
 use crate::extent::page_key;
 use crate::format::{Change, Kind, due_item, due_time};
 use crate::range::successor;
@@ -70,7 +70,7 @@ impl<C> Journal<C> {
         sweep.not_before = Duration::MAX;
         let start = sweep.start.clone();
         let range = Range { start, limit: Some(rows as u32), ..Range::default() };
-        self.start_scan(Job::new(None), Scan::new(Kind::Due, range));
+        self.start_scan(BatchJob::new(None), Scan::new(Kind::Due, range));
     }
 
     /// Follows clocks that were set back. New items would otherwise wait for the wrong time.
@@ -81,10 +81,11 @@ impl<C> Journal<C> {
         self.sweep.not_before = Duration::ZERO;
         self.queue.retain(|job| job.call.is_some());
         self.deferred.retain(|job| job.call.is_some());
-        self.pending.retain(|_, pending| !matches!(pending, Pending::Page(Job { call: None, .. })));
+        self.pending
+            .retain(|_, pending| !matches!(pending, Pending::Page(BatchJob { call: None, .. })));
     }
 
-    pub(super) fn run_sweep(&mut self, mut job: Job<C>) -> Option<Job<C>> {
+    pub(super) fn run_sweep(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
         let expired_ms = self.conditions.expired_ms;
         let is_due = |item: &Bytes| Some(due_time(item)) <= expired_ms;
         let Page { rows, resume_after, .. } = self.page(&job);

@@ -56,7 +56,7 @@ impl Kind {
             Body::StrongKey { request: KeyRequest::Accept(_), .. } => Self::Accept,
             Body::StrongKey { request: KeyRequest::Vote, .. } => Self::Vote,
             Body::StrongKey { request: KeyRequest::Confirm(_), .. } => Self::Confirm,
-            Body::Forward { request, .. } if call::Call::of(request).is_some() => Self::Call,
+            Body::Forward { request, .. } if call::PackedCall::of(request).is_some() => Self::Call,
             _ => return None,
         };
         (request.weight() <= MAX_WEIGHT).then_some(kind)
@@ -132,7 +132,7 @@ impl Requests {
 fn put_request(out: &mut Vec<u8>, partition: PartitionId, request: &Body) -> usize {
     let key = match request {
         Body::Write { key, .. } | Body::Read { key, .. } | Body::StrongKey { key, .. } => key,
-        Body::Forward { request, .. } if let Some(call) = call::Call::of(request) => {
+        Body::Forward { request, .. } if let Some(call) = call::PackedCall::of(request) => {
             return call.put(out, partition);
         }
         _ => unreachable!("only requests with a kind are packed"),

@@ -73,7 +73,7 @@ pub(crate) enum ChildResult {
 
 /// A command, and the recipient of its outcome.
 #[derive(Clone, Debug)]
-struct Call {
+struct StrongRequest {
     origin: Origin,
     /// Converts the outcome into the response that the origin expects.
     respond: fn(Outcome) -> ClientResponse,
@@ -89,7 +89,7 @@ struct Call {
     deadline: Duration,
 }
 
-impl Call {
+impl StrongRequest {
     fn start(self, env: &mut Env<'_>) {
         let register = env.store.register(self.partition);
         let is_complete = register.is_some_and(|register| register.group().is_complete());
@@ -188,8 +188,19 @@ pub(crate) fn start_strong(
             first_asked: None,
         });
     }
-    Call { origin, respond, keyspace, partition, placement, key, command, attempt, hops, deadline }
-        .start(env);
+    StrongRequest {
+        origin,
+        respond,
+        keyspace,
+        partition,
+        placement,
+        key,
+        command,
+        attempt,
+        hops,
+        deadline,
+    }
+    .start(env);
     Ok(())
 }
 
@@ -203,7 +214,7 @@ pub(crate) fn settle(
 ) -> Box<dyn InFlight<Leader>> {
     let keyspace = cx.view().catalog.by_storage_id(key.keyspace());
 
-    let call = Call {
+    let request = StrongRequest {
         origin: Origin::Parent(parent),
         respond: Outcome::into_value,
         keyspace: keyspace.map_or(key.keyspace(), |keyspace| keyspace.id),
@@ -215,7 +226,7 @@ pub(crate) fn settle(
         hops: 0,
         deadline,
     };
-    let mut route = Route::new(call, cx.now().elapsed);
+    let mut route = Route::new(request, cx.now().elapsed);
     route.is_background = is_background;
     Box::new(route)
 }

@@ -20,7 +20,7 @@ use crate::strong::{KeyCommand, Outcome, Update};
 use crate::{Attempt, ClientOperation, ClientRequest, KeyspaceId, Replicas, StoredKey};
 
 /// The first attempt of an anchored call.
-pub(super) struct Call<'a> {
+pub(super) struct PackedCall<'a> {
     keyspace: KeyspaceId,
     key: &'a [u8],
     id: u64,
@@ -30,7 +30,7 @@ pub(super) struct Call<'a> {
     input: &'a [u8],
 }
 
-impl<'a> Call<'a> {
+impl<'a> PackedCall<'a> {
     pub(super) fn of(request: &'a ClientRequest) -> Option<Self> {
         let ClientOperation::Command(KeyCommand {
             ref key,

@@ -5,7 +5,7 @@ use kvorum_vclock::Timestamp;
 
 use super::Env;
 use super::retries::{Seen, remember_receipts, seen_before};
-use super::round::Job;
+use super::round::LeaderJob;
 use crate::data::record::{History, Receipt, Receipts};
 use crate::shard::context::Context;
 use crate::shard::context::errors::READ_FIRST;
@@ -119,7 +119,7 @@ impl Batch {
     }
 
     /// Runs a command. A rejection means that this node cannot run it, but another one may.
-    pub(super) fn run(&mut self, env: &Env<'_>, job: &Job) -> Evaluated {
+    pub(super) fn run(&mut self, env: &Env<'_>, job: &LeaderJob) -> Evaluated {
         let unchanged = |result| Evaluated { result, is_change: false };
         match &job.command {
             Command::Resolve { storage_id, proposal } => {
@@ -205,7 +205,7 @@ impl Batch {
         Ok(decision)
     }
 
-    fn update(&mut self, decision: Decision, job: &Job) -> Evaluated {
+    fn update(&mut self, decision: Decision, job: &LeaderJob) -> Evaluated {
         let anchor = job.command.anchor();
         if let Some(anchor) = anchor {
             self.next_version = self.next_version.max(anchor.version.next());

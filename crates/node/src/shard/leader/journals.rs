@@ -18,7 +18,7 @@ use kvorum_register::Term;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Timestamp;
 
-use super::round::{Job, JobResult};
+use super::round::{JobResult, LeaderJob};
 use super::{ChildResult, Env, Leader};
 use crate::shard::context::Context;
 use crate::shard::context::journals::{Name, config, mutant};
@@ -27,7 +27,7 @@ use crate::shard::store::registers::places;
 use crate::strong::JournalStats;
 use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey};
 use announce::Announce;
-use call::Call;
+use call::JournalCall;
 use evaluate::Evaluator;
 use link::Chain;
 use quorum::Quorum;
@@ -64,7 +64,7 @@ pub(super) struct Journals {
 
 #[derive(Debug)]
 struct Led {
-    journal: Journal<Call>,
+    journal: Journal<JournalCall>,
     handle: Handle,
     /// Its keyspace and placement, which the catalog forgets with the storage id.
     owner: Option<(KeyspaceId, Placement)>,
@@ -123,7 +123,7 @@ impl Leader {
 }
 
 /// Queues a command on the leader.
-pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) {
+pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: LeaderJob) {
     let name = (key.partition(), key.keyspace());
     let torn = link::refuse_if_torn(env, name).map(Err);
     if let Some(result) = torn.or_else(|| call::refuse_anchor(env, name, &job)) {

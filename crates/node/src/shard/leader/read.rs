@@ -13,7 +13,7 @@ use super::election::has_quorum_up;
 use super::partitions::call_register;
 use super::probe::{probe, responds};
 use super::route::Route;
-use super::{Call, Env, Leader};
+use super::{Env, Leader, StrongRequest};
 use crate::compat::peer::strong_reply;
 use crate::message::strong::{KeyRequest, Reply, Vote};
 use crate::shard::context::NoResponse;
@@ -34,7 +34,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(crate) struct Read {
-    call: Call,
+    request: StrongRequest,
     poll: Option<Poll>,
     /// Whether the leader's record has turned out to need votes.
     needs_votes: bool,
@@ -59,8 +59,8 @@ struct Poll {
 }
 
 impl Read {
-    pub(super) fn new(call: Call) -> Self {
-        Self { call, poll: None, needs_votes: false }
+    pub(super) fn new(request: StrongRequest) -> Self {
+        Self { request, poll: None, needs_votes: false }
     }
 
     fn count(&mut self, env: &mut Env<'_>, place: Place, vote: Vote) {
@@ -83,7 +83,7 @@ impl Read {
             && !is_surely_live(
                 env.cx,
                 env.store,
-                (poll.key.keyspace(), self.call.partition),
+                (poll.key.keyspace(), self.request.partition),
                 record,
             )
         {
@@ -92,12 +92,12 @@ impl Read {
         let replicas = counted(&poll.group, poll.agreed);
         let outcome = Outcome { replicas, ..Outcome::unchanged(Status::Applied, found) };
         env.cx.time(crate::RequestPhase::Read, poll.started_at);
-        self.call.finish(env.cx, Ok(outcome));
+        self.request.finish(env.cx, Ok(outcome));
     }
 
     fn ask_leader(&mut self, env: &mut Env<'_>) {
-        let call = Call { command: Command::ReadAtLeader, ..self.call.clone() };
-        env.spawn(Route::new(call, env.cx.now().elapsed));
+        let request = StrongRequest { command: Command::ReadAtLeader, ..self.request.clone() };
+        env.spawn(Route::new(request, env.cx.now().elapsed));
         env.cx.end();
     }
 }
@@ -166,7 +166,7 @@ impl Poll {
 
 impl InFlight<Leader> for Read {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
-        let Call { keyspace, partition, deadline, .. } = self.call;
+        let StrongRequest { keyspace, partition, deadline, .. } = self.request;
         let group = env.store.register(partition).map(|register| *register.group());
         let (Ok(storage_id), Some(mut group)) = (env.cx.storage_id(keyspace), group) else {
             return self.ask_leader(env);
@@ -178,7 +178,7 @@ impl InFlight<Leader> for Read {
             return self.ask_leader(env);
         }
         let now = env.cx.now().elapsed;
-        let key = StoredKey::new(storage_id, partition, &self.call.key);
+        let key = StoredKey::new(storage_id, partition, &self.request.key);
         let poll = self.poll.insert(Poll {
             op,
             key: key.clone(),
@@ -208,7 +208,7 @@ impl InFlight<Leader> for Read {
         let (Ok(record), Some(poll)) = (found, &mut self.poll) else {
             return self.ask_leader(env);
         };
-        env.cx.trace(Some(self.call.origin), TraceEvent::Read, env.cx.me().node);
+        env.cx.trace(Some(self.request.origin), TraceEvent::Read, env.cx.me().node);
         let vote = poll.voter.vote(env.cx, env.store, record.as_ref());
         if poll.term.is_some_and(|term| !is_committed(env, poll, term, vote)) {
             self.needs_votes = true;
@@ -224,13 +224,13 @@ impl InFlight<Leader> for Read {
         let Some(place) = poll.place_of(from) else { return };
         let took = env.cx.now().elapsed.saturating_sub(poll.started_at);
         env.cx.peers_mut().latency_of(from).sample(took);
-        env.cx.trace(Some(self.call.origin), TraceEvent::Answered, from);
+        env.cx.trace(Some(self.request.origin), TraceEvent::Answered, from);
         match (poll.term, response) {
             (Some(_), Body::ReadSame { .. }) => self.agree(env, place),
             (_, response) => match strong_reply(response) {
                 Some(Reply::Vote(vote)) => self.count(env, place, vote),
                 Some(Reply::Refused(term)) => {
-                    call_register(env, self.call.partition, |register, out| {
+                    call_register(env, self.request.partition, |register, out| {
                         register.promise(term, out)
                     });
                     self.ask_leader(env);
@@ -243,7 +243,7 @@ impl InFlight<Leader> for Read {
     fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, _: NoResponse) {
         let Some(poll) = &mut self.poll else { return };
         let failed = poll.place_of(from);
-        poll.ask(env, self.call.deadline, |_| false);
+        poll.ask(env, self.request.deadline, |_| false);
         let others = poll.asked.iter().map(|(place, _)| *place).filter(|at| Some(*at) != failed);
         if !poll.group.is_quorum(others.chain(poll.group.me).collect()) {
             self.ask_leader(env);
@@ -270,21 +270,21 @@ impl InFlight<Leader> for Read {
     }
 
     fn on_over_budget(&mut self, env: &mut Env<'_>, failure: RequestError) {
-        self.call.finish(env.cx, Err(failure));
+        self.request.finish(env.cx, Err(failure));
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
         let Some(poll) = &mut self.poll else { return };
         let now = env.cx.now().elapsed;
-        let patience = GIVE_UP_AFTER + allowance(env.cx, self.call.partition);
-        let until = self.call.deadline.min(poll.started_at.saturating_add(patience));
+        let patience = GIVE_UP_AFTER + allowance(env.cx, self.request.partition);
+        let until = self.request.deadline.min(poll.started_at.saturating_add(patience));
         if now >= until {
             return self.ask_leader(env);
         }
         for (_, node) in poll.asked.iter().filter(|(place, _)| !poll.agreed.contains(*place)) {
-            probe(env, *node, self.call.partition);
+            probe(env, *node, self.request.partition);
         }
-        poll.ask(env, self.call.deadline, |_| false);
+        poll.ask(env, self.request.deadline, |_| false);
         env.cx.wake_at(until, poll.op);
     }
 }

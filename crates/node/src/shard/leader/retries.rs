@@ -10,7 +10,7 @@ use kvorum_register::Term;
 use kvorum_vclock::Timestamp;
 
 use super::Env;
-use super::round::{Job, highest_version};
+use super::round::{LeaderJob, highest_version};
 use crate::data::record::{Receipt, Receipts, UNPURGED_RECEIPTS_MS};
 use crate::gc::millis;
 use crate::shard::context::Context;
@@ -53,7 +53,7 @@ pub(super) enum Seen {
 
 pub(super) fn seen_before(
     env: &Env<'_>,
-    job: &Job,
+    job: &LeaderJob,
     key: &StoredKey,
     term: Term,
     kept: &Receipts,

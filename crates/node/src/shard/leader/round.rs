@@ -44,11 +44,12 @@ const RESEND_AFTER: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(super) struct Queue {
     pub(super) round: Op,
-    jobs: VecDeque<Job>,
+    jobs: VecDeque<LeaderJob>,
 }
 
+/// One attempt of a command, queued on its leader.
 #[derive(Debug)]
-pub(super) struct Job {
+pub(super) struct LeaderJob {
     /// The operation that receives the [`JobResult`].
     pub(super) op: Op,
     pub(super) origin: Origin,
@@ -89,7 +90,7 @@ pub(crate) struct Round {
     prepared: Option<Option<Record>>,
     /// Whether the next batch is written even if it changes nothing.
     must_write: bool,
-    batch: Vec<(Job, Evaluated)>,
+    batch: Vec<(LeaderJob, Evaluated)>,
     /// `None` while the own record is loaded.
     poll: Option<Poll>,
 }
@@ -114,7 +115,7 @@ enum Stage {
 }
 
 /// Queues a command on the leader, and starts a round if the key has none.
-pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) {
+pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: LeaderJob) {
     if env.cx.view().catalog.has_journals(key.keyspace()) {
         return journals::enqueue(env, key, term, job);
     }
@@ -179,7 +180,7 @@ fn queue_of<'a>(env: &'a mut Env<'_>, key: &StoredKey) -> Option<&'a mut Queue> 
     env.state.partitions.get_mut(key.partition())?.queues.get_mut(key)
 }
 
-fn notify_job(env: &mut Env<'_>, job: &Job, result: JobResult) {
+fn notify_job(env: &mut Env<'_>, job: &LeaderJob, result: JobResult) {
     env.notify(job.op, ChildResult::Job(result));
 }
 

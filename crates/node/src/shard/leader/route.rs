@@ -16,8 +16,8 @@ use super::election::{
 use super::journals::timed_out;
 use super::probe::{PROBE_AFTER, is_suspected, probe, probe_suspects};
 use super::retries::anchor;
-use super::round::{Job, JobResult, Unresolved, enqueue, withdraw};
-use super::{Call, ChildResult, Env, Leader};
+use super::round::{JobResult, LeaderJob, Unresolved, enqueue, withdraw};
+use super::{ChildResult, Env, Leader, StrongRequest};
 use crate::compat::command::decode_outcome;
 use crate::shard::context::errors::{READ_FIRST, facts, shorten_timeout};
 use crate::shard::context::{Context, NoResponse, Origin};
@@ -44,7 +44,7 @@ const MAX_ANCHORS: u8 = 2;
 #[derive(Debug)]
 pub(crate) struct Route {
     op: Op,
-    call: Call,
+    request: StrongRequest,
     pub(crate) is_background: bool,
     started_at: Duration,
     stage: Stage,
@@ -75,13 +75,13 @@ enum Stage {
 }
 
 impl Route {
-    pub(super) fn new(call: Call, now: Duration) -> Self {
+    pub(super) fn new(request: StrongRequest, now: Duration) -> Self {
         let needs_anchor =
-            matches!((call.origin, &call.command), (Origin::Client(_), Command::Update(_)))
-                && call.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_none());
+            matches!((request.origin, &request.command), (Origin::Client(_), Command::Update(_)))
+                && request.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_none());
         Self {
             op: Op::UNNAMED,
-            call,
+            request,
             is_background: false,
             started_at: now,
             stage: Stage::Searching,
@@ -102,16 +102,16 @@ impl Route {
             return (Command::Resolve { storage_id: *storage_id, proposal: *proposal }, None);
         }
         let waited_ms = crate::gc::millis(cx.now().elapsed.saturating_sub(self.started_at));
-        let attempt = self.call.attempt.map(|attempt| {
+        let attempt = self.request.attempt.map(|attempt| {
             let age_ms = attempt.retried_after_ms.or(self.may_be_applied.then_some(0));
             Attempt { retried_after_ms: age_ms.map(|age| age.saturating_add(waited_ms)), ..attempt }
         });
-        (self.call.command.clone(), attempt)
+        (self.request.command.clone(), attempt)
     }
 
     /// Checks that no conversion has frozen or moved the keys since the command was admitted.
     fn check_placement(&self, cx: &Context, storage_id: KeyspaceId) -> Result<(), RequestError> {
-        let Call { keyspace, partition, command, .. } = &self.call;
+        let StrongRequest { keyspace, partition, command, .. } = &self.request;
         let catalog = &cx.view().catalog;
         if command.update().is_some() || matches!(command, Command::Resolve { .. }) {
             cx.admit_write(*keyspace)?;
@@ -128,7 +128,7 @@ impl Route {
                 catalog.storage_id(*keyspace) == Some(storage_id)
                     && catalog.has_journals(storage_id)
             }
-            _ => catalog.placement(*keyspace) == self.call.placement,
+            _ => catalog.placement(*keyspace) == self.request.placement,
         };
         if is_in_place && cx.owns(*partition) {
             return Ok(());
@@ -147,23 +147,27 @@ impl Route {
     fn anchor(&mut self, env: &Env<'_>, key: &StoredKey) {
         if self.anchors_left > 0
             && !self.is_in_doubt()
-            && self.call.command.anchor().is_none_or(|anchor| anchor.storage_id != key.keyspace())
-            && let Some(update) = self.call.command.update()
+            && self
+                .request
+                .command
+                .anchor()
+                .is_none_or(|anchor| anchor.storage_id != key.keyspace())
+            && let Some(update) = self.request.command.update()
             && let Some(anchor) = anchor(env, key, update)
         {
-            self.call.command = Command::Anchored(update.clone(), anchor);
+            self.request.command = Command::Anchored(update.clone(), anchor);
         }
     }
 
     /// Handles a first attempt that has not run. Only whoever chose its anchor knows that there has
     /// been no retry, and may choose another.
     fn on_stale_anchor(&mut self, cx: &mut Context, version: Timestamp) {
-        let (Command::Anchored(update, anchor), 1..) = (&self.call.command, self.anchors_left)
+        let (Command::Anchored(update, anchor), 1..) = (&self.request.command, self.anchors_left)
         else {
-            return self.call.finish(cx, Ok(Outcome::stale_anchor(version)));
+            return self.request.finish(cx, Ok(Outcome::stale_anchor(version)));
         };
         self.anchors_left -= 1;
-        self.call.command = match self.anchors_left {
+        self.request.command = match self.anchors_left {
             0 => Command::Update(update.clone()),
             _ => Command::Anchored(update.clone(), Anchor { version, ..*anchor }),
         };
@@ -172,14 +176,15 @@ impl Route {
 
     /// Ends an update whose anchor has a storage id that is not in use any more.
     fn on_truncated(&self, cx: &mut Context) {
-        let is_retry = self.call.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
+        let is_retry =
+            self.request.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
         if is_retry || self.is_in_doubt() {
             let why = "the keyspace may have been truncated since the first attempt";
             return self.give_up(cx, why);
         }
         cx.situations.insert(Situation::FirstAttemptMeetsTruncation);
-        if let Origin::Client(_) = self.call.origin {
-            self.call.finish(cx, Ok(Outcome::stale_anchor(version_before(cx.unix_ms()))));
+        if let Origin::Client(_) = self.request.origin {
+            self.request.finish(cx, Ok(Outcome::stale_anchor(version_before(cx.unix_ms()))));
         } else {
             let why = "the keyspace was truncated meanwhile. Try again";
             self.fail(cx, RequestError::new(FailureKind::Rejected, why));
@@ -188,12 +193,12 @@ impl Route {
 
     /// Whether the command that was sent last changes nothing.
     fn is_harmless(&self) -> bool {
-        self.unresolved.is_some() || self.call.command.update().is_none()
+        self.unresolved.is_some() || self.request.command.update().is_none()
     }
 
     fn wake(&self, cx: &mut Context, after: Duration) {
         let now = cx.now().elapsed;
-        cx.wake_at(self.call.deadline.min(now.saturating_add(after)), self.op);
+        cx.wake_at(self.request.deadline.min(now.saturating_add(after)), self.op);
     }
 
     /// Handles the lack of a replica to turn to.
@@ -201,7 +206,7 @@ impl Route {
         env.store.load_all_marks(env.cx);
         self.reason = self.reason.take().or(obstacle);
         self.rounds += u8::from(self.reason.is_some());
-        if self.call.hops > 0 || self.rounds >= MAX_ROUNDS {
+        if self.request.hops > 0 || self.rounds >= MAX_ROUNDS {
             return self.fail_without_leader(env.cx);
         }
         self.declined.clear();
@@ -224,24 +229,24 @@ impl Route {
             let why = format!("indeterminate: the leader changed, and then: {why}. {READ_FIRST}");
             failure = RequestError::new(FailureKind::Indeterminate, why);
         }
-        self.call.finish(cx, Err(failure));
+        self.request.finish(cx, Err(failure));
     }
 
     /// Fails a command that may have run, because of `cause`.
     fn give_up(&self, cx: &mut Context, cause: &str) {
-        let failure = match self.call.command.update() {
+        let failure = match self.request.command.update() {
             Some(_) => RequestError::new(
                 FailureKind::Indeterminate,
                 format!("indeterminate: {cause}. {READ_FIRST}"),
             ),
             None => RequestError::new(FailureKind::TimedOut, format!("{cause}. Try again")),
         };
-        self.call.finish(cx, Err(failure));
+        self.request.finish(cx, Err(failure));
     }
 
     /// Sends a command that may have run again, and returns whether that is safe.
     fn repeat(&mut self, cx: &mut Context) -> bool {
-        let is_safe = self.is_harmless() || self.call.attempt.is_some();
+        let is_safe = self.is_harmless() || self.request.attempt.is_some();
         if is_safe {
             self.may_be_applied |= !self.is_harmless();
             cx.restart();
@@ -264,15 +269,15 @@ impl Route {
             (None, Ok(Outcome { status: Status::StaleAnchor, version, .. })) => {
                 self.on_stale_anchor(cx, version);
             }
-            (None, Ok(outcome)) => self.call.finish(cx, Ok(outcome)),
+            (None, Ok(outcome)) => self.request.finish(cx, Ok(outcome)),
             (None, Err(failure)) => self.fail(cx, failure),
             (Some(unresolved), Ok(Outcome { status: Status::Applied, version: floor, .. }))
                 if unresolved.outcome.version <= floor =>
             {
-                self.call.finish(cx, Err(below_floor()));
+                self.request.finish(cx, Err(below_floor()));
             }
             (Some(unresolved), Ok(Outcome { status: Status::Applied, replicas, .. })) => {
-                self.call.finish(cx, Ok(Outcome { replicas, ..unresolved.outcome }));
+                self.request.finish(cx, Ok(Outcome { replicas, ..unresolved.outcome }));
             }
             (Some(_), Ok(_)) => cx.restart(),
             (Some(_), Err(_)) if self.repeat(cx) => {}
@@ -285,30 +290,34 @@ impl Route {
 
 impl InFlight<Leader> for Route {
     fn is_background(&self) -> bool {
-        self.is_background || self.call.command.is_watch()
+        self.is_background || self.request.command.is_watch()
     }
 
     /// Takes the next step. Each one has its own id, so that late responses are ignored.
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         self.stage = Stage::Searching;
-        let Call { origin, keyspace, partition, hops, deadline, .. } = self.call;
+        let StrongRequest { origin, keyspace, partition, hops, deadline, .. } = self.request;
         let storage_id = match env.cx.storage_id(keyspace) {
-            Ok(current) => match &self.call.command {
+            Ok(current) => match &self.request.command {
                 Command::Partition(command) => KeyspaceId(command.storage_id),
                 _ => current,
             },
             Err(failure) => return self.fail(env.cx, failure),
         };
-        if self.call.command.is_watch() && !env.cx.view().catalog.may_follow(keyspace, storage_id) {
-            return self.call.finish(env.cx, Ok(Outcome::unchanged(Status::ConditionUnmet, None)));
+        if self.request.command.is_watch()
+            && !env.cx.view().catalog.may_follow(keyspace, storage_id)
+        {
+            return self
+                .request
+                .finish(env.cx, Ok(Outcome::unchanged(Status::ConditionUnmet, None)));
         }
         if let Err(failure) = self.check_placement(env.cx, storage_id) {
             return self.fail(env.cx, failure);
         }
-        let key = StoredKey::new(storage_id, partition, &self.call.key);
+        let key = StoredKey::new(storage_id, partition, &self.request.key);
         self.anchor(env, &key);
-        if let Some(Anchor { storage_id: anchored, .. }) = self.call.command.anchor()
+        if let Some(Anchor { storage_id: anchored, .. }) = self.request.command.anchor()
             && anchored != storage_id
         {
             if anchored == NO_STORAGE_ID || env.cx.view().catalog.is_retired(anchored) {
@@ -323,7 +332,7 @@ impl InFlight<Leader> for Route {
             return self.fail_without_leader(env.cx);
         }
         if !has_quorum_up(env, partition) {
-            return self.fail(env.cx, too_few_replicas(env.cx, &self.call));
+            return self.fail(env.cx, too_few_replicas(env.cx, &self.request));
         }
         probe_suspects(env, partition);
         let (command, attempt) = self.command(env.cx);
@@ -345,7 +354,7 @@ impl InFlight<Leader> for Route {
         };
         match destination(env, partition, hops > 0, is_excluded) {
             Some(Destination::Here(term)) => {
-                enqueue(env, &key, term, Job { op, origin, command, attempt, deadline });
+                enqueue(env, &key, term, LeaderJob { op, origin, command, attempt, deadline });
                 self.stage = Stage::Queued(key);
                 self.wake(env.cx, Duration::MAX);
             }
@@ -358,7 +367,7 @@ impl InFlight<Leader> for Route {
                 // The receiver shortens it again, and so may a relay.
                 self.forward_expires_at = env.cx.now().elapsed + (timeout - timeout / 8);
                 let command =
-                    KeyCommand { key: self.call.key.clone(), command, attempt, hops: hops + 1 };
+                    KeyCommand { key: self.request.key.clone(), command, attempt, hops: hops + 1 };
                 let request =
                     ClientRequest::new(keyspace, timeout, ClientOperation::Command(command));
                 let message = Body::Forward { op, request: Box::new(request) };
@@ -378,7 +387,7 @@ impl InFlight<Leader> for Route {
     }
 
     fn held_bytes(&self) -> usize {
-        self.call.key.len() + self.call.command.bytes()
+        self.request.key.len() + self.request.command.bytes()
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
@@ -387,7 +396,7 @@ impl InFlight<Leader> for Route {
 
     fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
         if let (ChildResult::Job(JobResult::NotRun), Stage::Queued(key)) = (&result, &self.stage)
-            && env.cx.now().elapsed >= self.call.deadline
+            && env.cx.now().elapsed >= self.request.deadline
         {
             return self.fail(env.cx, timed_out(env, key));
         }
@@ -395,7 +404,7 @@ impl InFlight<Leader> for Route {
             result
         {
             // This node is deposed. The next leader may be any other, even the sender.
-            self.call.hops = 0;
+            self.request.hops = 0;
         }
         match result {
             ChildResult::LeaderChanged if matches!(self.stage, Stage::Searching) => {
@@ -428,12 +437,15 @@ impl InFlight<Leader> for Route {
                 self.decline(env.cx, from, failure);
             }
             result => {
-                if let (Ok(outcome), Some(anchor)) = (&result, self.call.command.anchor())
+                if let (Ok(outcome), Some(anchor)) = (&result, self.request.command.anchor())
                     && outcome.status == Status::Applied
                     && self.unresolved.is_none()
                 {
-                    let key =
-                        StoredKey::new(anchor.storage_id, self.call.partition, &self.call.key);
+                    let key = StoredKey::new(
+                        anchor.storage_id,
+                        self.request.partition,
+                        &self.request.key,
+                    );
                     env.state.retries.remember_version(key, outcome.version);
                 }
                 self.on_outcome(env.cx, result);
@@ -458,14 +470,14 @@ impl InFlight<Leader> for Route {
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
-        let is_late = env.cx.now().elapsed >= self.call.deadline;
+        let is_late = env.cx.now().elapsed >= self.request.deadline;
         match &self.stage {
             Stage::Searching => {
-                stop_waiting(env, self.call.partition, self.op);
+                stop_waiting(env, self.request.partition, self.op);
                 env.cx.restart();
             }
             Stage::Queued(key) if !is_late => {
-                if is_bypassed(env, self.call.partition, env.cx.me().node)
+                if is_bypassed(env, self.request.partition, env.cx.me().node)
                     && withdraw(env, key, self.op)
                 {
                     return env.cx.restart();
@@ -488,13 +500,13 @@ impl InFlight<Leader> for Route {
                 self.give_up(env.cx, &format!("{name}, the key's leader, did not respond in time"));
             }
             &Stage::Forwarded(node) => {
-                probe(env, node, self.call.partition);
+                probe(env, node, self.request.partition);
                 let is_given_up =
-                    is_suspected(env, node) || is_bypassed(env, self.call.partition, node);
+                    is_suspected(env, node) || is_bypassed(env, self.request.partition, node);
                 if !(is_given_up && self.repeat(env.cx)) {
                     self.wake(
                         env.cx,
-                        if self.call.command.is_watch() { PROBE_AFTER } else { POLL_INTERVAL },
+                        if self.request.command.is_watch() { PROBE_AFTER } else { POLL_INTERVAL },
                     );
                 }
             }
@@ -502,8 +514,8 @@ impl InFlight<Leader> for Route {
     }
 }
 
-fn too_few_replicas(cx: &Context, call: &Call) -> RequestError {
-    let replicas = cx.view().replicas(call.partition);
+fn too_few_replicas(cx: &Context, request: &StrongRequest) -> RequestError {
+    let replicas = cx.view().replicas(request.partition);
     let down: Vec<_> =
         replicas.clone().filter(|replica| !replica.up).map(|replica| replica.id).collect();
     let names: Vec<_> = down.iter().map(|id| cx.view().name_of(*id)).collect();

@@ -15,18 +15,19 @@ use crate::shard::context::Context;
 use crate::shard::leader::Env;
 use crate::shard::leader::batch::{below_floor, highest_unacknowledged, indeterminate};
 use crate::shard::leader::retries::{NO_ANCHOR, TOO_OLD, latest_anchor};
-use crate::shard::leader::round::{Job, JobResult, highest_version};
+use crate::shard::leader::round::{JobResult, LeaderJob, highest_version};
 use crate::strong::command::{Command, Outcome};
 use crate::strong::journal::{Action, decode_output, record_of};
 use crate::strong::update::Status;
 use crate::strong::{Interpreter, Procedure, Transaction};
 use crate::{FailureKind, KeyspaceId, Replicas, RequestError};
 
+/// A job, as a journal holds it until its reply.
 #[derive(Debug)]
-pub(super) struct Call {
-    pub(super) job: Job,
+pub(super) struct JournalCall {
+    pub(super) job: LeaderJob,
     pub(super) key: Bytes,
-    /// That of the last evaluation.
+    /// The result of the last evaluation.
     pub(super) result: JobResult,
     /// The lock only makes it `Sync` and unwind safe, as a shard is.
     pub(super) procedure: Option<Mutex<Box<dyn Procedure>>>,
@@ -68,7 +69,7 @@ impl Receipt {
 pub(super) fn refuse_anchor(
     env: &Env<'_>,
     (partition, storage_id): Name,
-    job: &Job,
+    job: &LeaderJob,
 ) -> Option<Result<Outcome, RequestError>> {
     let current = highest_version(env, (storage_id, partition));
     job.command
@@ -79,15 +80,16 @@ pub(super) fn refuse_anchor(
 }
 
 pub(super) fn submit(
-    journal: &mut Journal<Call>,
+    journal: &mut Journal<JournalCall>,
     key: Bytes,
-    job: Job,
+    job: LeaderJob,
     now: Duration,
     interpreter: Option<&dyn Interpreter>,
 ) {
     let result = JobResult::Done(Ok(Outcome::unchanged(Status::Applied, None)));
-    let mut request = Request::new(Call { job, key, result, procedure: None, is_truncated: false });
-    let Call { job, key, procedure, .. } = &mut request.call;
+    let mut request =
+        Request::new(JournalCall { job, key, result, procedure: None, is_truncated: false });
+    let JournalCall { job, key, procedure, .. } = &mut request.call;
     match (job.command.action(), job.command.transaction()) {
         (Some(Action::Watch(watch)), _) => {
             let mut watch = watch.clone();
@@ -133,12 +135,17 @@ pub(super) fn submit(
 ///
 /// That proves that no later leader has shown the old entry to anyone, and that a quorum has the
 /// truncation, so none ever will. The command has then not run, and its sender can repeat it.
-pub(super) fn submit_truncated(journal: &mut Journal<Call>, call: Call) {
+pub(super) fn submit_truncated(journal: &mut Journal<JournalCall>, call: JournalCall) {
     let result = JobResult::NotRun;
-    journal.submit(Request::new(Call { result, procedure: None, is_truncated: true, ..call }));
+    journal.submit(Request::new(JournalCall {
+        result,
+        procedure: None,
+        is_truncated: true,
+        ..call
+    }));
 }
 
-impl Call {
+impl JournalCall {
     pub(super) fn finish(
         self,
         cx: &Context,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvorum_journal::{self as journal, Miss, PageRow, Row};
 use prost::Message;
 
-use super::call::{Call, Receipt};
+use super::call::{JournalCall, Receipt};
 use super::{Name, has_space};
 use crate::shard::context::Context;
 use crate::shard::io::PAGE_BYTES;
@@ -89,7 +89,7 @@ impl<'a> Evaluator<'a> {
 
     pub(super) fn run(
         &self,
-        call: &mut Call,
+        call: &mut JournalCall,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<(), Miss> {
         if call.is_truncated {
@@ -118,7 +118,7 @@ impl<'a> Evaluator<'a> {
 
     fn evaluate(
         &self,
-        Call { job, key, procedure, .. }: &mut Call,
+        JournalCall { job, key, procedure, .. }: &mut JournalCall,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
         if job.deadline <= self.cx.now().elapsed {
