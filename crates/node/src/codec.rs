@@ -5,6 +5,7 @@ pub mod client;
 mod command;
 pub mod error_text;
 mod forward;
+mod journal;
 mod repair;
 mod strong;
 #[cfg(test)]

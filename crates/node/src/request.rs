@@ -230,7 +230,7 @@ impl ClientOperation {
     pub fn is_write(&self) -> bool {
         match self {
             Self::Command(KeyCommand {
-                command: Command::Inspect(_) | Command::Partition(_),
+                command: Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_),
                 ..
             }) => false,
             _ => matches!(self, Self::Put { .. } | Self::Delete { .. } | Self::Command(_)),

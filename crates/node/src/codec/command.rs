@@ -11,8 +11,8 @@ use v1::command::Action;
 use v1::update::Change;
 
 use super::client::{attempt_from_wire, attempt_to_wire, replicas_from_wire, replicas_to_wire};
-use super::strong::{ballot_from_wire, encoded, nested};
-use super::{BadFrame, narrow, required};
+use super::strong::{ballot_from_wire, encoded};
+use super::{BadFrame, journal, narrow, required};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
 use crate::strong::update::Status;
@@ -24,7 +24,10 @@ pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1
     let action = match command {
         Command::Read => Action::Read(v1::Nothing {}),
         Command::Inspect(transaction) => Action::Inspect(transaction.encode_to_vec().into()),
-        Command::Partition(command) => Action::Partition(command.encode_to_vec().into()),
+        Command::ReadOnlyProcedure(invocation) => {
+            Action::Inspect(journal::procedure_to_wire(invocation))
+        }
+        Command::Partition(command) => Action::Partition(journal::partition_to_wire(*command)),
         Command::ReadAtLeader => Action::ReadAtLeader(v1::Nothing {}),
         Command::Update(update) => Action::Update(update_to_wire(update, None)),
         Command::Anchored(update, anchor) => Action::Update(update_to_wire(update, Some(anchor))),
@@ -40,8 +43,8 @@ pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1
 pub(super) fn from_wire(wire: v1::Command) -> Result<ClientRequest, BadFrame> {
     let command = match required(wire.action, "action")? {
         Action::Read(_) => Command::Read,
-        Action::Inspect(transaction) => Command::Inspect(Arc::new(nested(transaction)?)),
-        Action::Partition(command) => Command::Partition(nested(command)?),
+        Action::Inspect(transaction) => journal::read_from_wire(transaction)?,
+        Action::Partition(command) => journal::partition_from_wire(command)?,
         Action::ReadAtLeader(_) => Command::ReadAtLeader,
         Action::Update(update) => update_from_wire(update)?,
         Action::Resolve(resolve) => Command::Resolve {
@@ -124,6 +127,13 @@ fn update_to_wire(update: Update, anchor: Option<Anchor>) -> v1::Update {
         Update::Transaction(transaction) => {
             wire(Change::Transaction(transaction.encode_to_vec().into()), None, None)
         }
+        Update::Procedure(invocation) => {
+            wire(Change::Transaction(journal::procedure_to_wire(invocation)), None, None)
+        }
+        Update::Stage(staging) => {
+            let staging = Arc::unwrap_or_clone(staging);
+            wire(Change::Transaction(journal::staging_to_wire(staging)), None, None)
+        }
         Update::Delete { condition } => wire(Change::Delete(v1::Nothing {}), Some(condition), None),
         Update::Increment { amount, expiry } => wire(Change::Increment(amount), None, Some(expiry)),
         Update::Call { call, needs_space } => {
@@ -145,7 +155,7 @@ fn update_from_wire(wire: v1::Update) -> Result<Command, BadFrame> {
         Change::SetTyped(v1::TaggedValue { value, tag }) => {
             Update::SetTyped { condition: condition()?, value, tag: narrow(tag, "type")?, expiry }
         }
-        Change::Transaction(transaction) => Update::Transaction(Arc::new(nested(transaction)?)),
+        Change::Transaction(transaction) => journal::update_from_wire(transaction)?,
         Change::Delete(_) => Update::Delete { condition: condition()? },
         Change::Increment(amount) => Update::Increment { amount, expiry },
         Change::Call(v1::Call { call, needs_space }) => Update::Call { call, needs_space },

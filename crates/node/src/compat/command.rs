@@ -45,7 +45,9 @@ pub(super) fn encode(KeyCommand { key, command, attempt, hops }: &KeyCommand) ->
         Command::Read => context.push(0),
         Command::ReadAtLeader => context.push(1),
         // Journals need peer protocol 14, and `Shard::step`.
-        Command::Inspect(_) | Command::Partition(_) => context.push(u8::MAX),
+        Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_) => {
+            context.push(u8::MAX)
+        }
         Command::Resolve { storage_id, proposal } => {
             context.push(2);
             context.put_u32(storage_id.0);
@@ -182,7 +184,7 @@ fn put_update(out: &mut Vec<u8>, update: &Update, anchor: Option<Anchor>) -> (By
             put_condition(out, condition);
             return (value.clone(), *expiry);
         }
-        Update::Transaction(_) => out.push(u8::MAX),
+        Update::Transaction(_) | Update::Procedure(_) | Update::Stage(_) => out.push(u8::MAX),
         Update::Call { call, needs_space } => {
             let flags = if *needs_space { NEEDS_SPACE } else { 0 };
             out.extend([7, flags | anchor.map_or(0, |_| ANCHORED)]);

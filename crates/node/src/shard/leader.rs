@@ -156,7 +156,7 @@ pub(crate) fn start_strong(
         request.operation = ClientOperation::Command(KeyCommand::on_partition(
             env.cx.storage_id(keyspace)?,
             partition,
-            Some(page),
+            page,
         ));
     }
     let KeyCommand { key, command, mut attempt, hops } = KeyCommand::of(request)
@@ -174,7 +174,10 @@ pub(crate) fn start_strong(
         Some(Update::Call { call, .. }) if call.len() > MAX_CALL_BYTES => {
             return Err(invalid("the commands for one key exceed 2 MiB; split them"));
         }
-        Some(Update::Call { .. } | Update::Transaction(_)) | None => {}
+        Some(
+            Update::Call { .. } | Update::Transaction(_) | Update::Procedure(_) | Update::Stage(_),
+        )
+        | None => {}
         Some(update) if update.bytes() > 2 * *PAIR_BYTES_RANGE.end() as usize => {
             return Err(invalid("the expected value exceeds 1 MiB; compare the version instead"));
         }

@@ -7,10 +7,10 @@ use kvorum_register::Ballot;
 use kvorum_vclock::{Dot, Timestamp};
 use prost::Message;
 
-use super::Transaction;
 use super::anchor::Anchor;
 use super::journal::{Action, PartitionCommand};
-use super::update::{Condition, Expiry, Status, Update};
+use super::update::{Condition, Expiry, Status, Update, field_bytes};
+use super::{Invocation, Transaction};
 use crate::{
     ActorId, Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind,
     KeyspaceId, Record, Replicas, RequestError,
@@ -44,6 +44,7 @@ pub(crate) enum Command {
     },
     /// A transaction that only reads.
     Inspect(Arc<Transaction>),
+    ReadOnlyProcedure(Invocation),
     Partition(Box<PartitionCommand>),
 }
 
@@ -180,8 +181,17 @@ impl Command {
         }
     }
 
+    pub(crate) fn procedure(&self) -> Option<&Invocation> {
+        match (self, self.update()) {
+            (Self::ReadOnlyProcedure(invocation), _) | (_, Some(Update::Procedure(invocation))) => {
+                Some(invocation)
+            }
+            _ => None,
+        }
+    }
+
     pub(crate) fn action(&self) -> Option<&Action> {
-        if let Self::Partition(command) = self { command.action.as_ref() } else { None }
+        if let Self::Partition(command) = self { Some(&command.action) } else { None }
     }
 
     pub(crate) fn is_watch(&self) -> bool {
@@ -198,7 +208,8 @@ impl Command {
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Inspect(transaction) => transaction.encoded_len(),
-            Self::Partition(command) => command.encoded_len(),
+            Self::ReadOnlyProcedure(invocation) => field_bytes(invocation),
+            Self::Partition(command) => command.bytes(),
             _ => self.update().map_or(0, Update::bytes),
         }
     }

@@ -53,15 +53,22 @@ pub struct JournalStats {
     pub flushed_records: u64,
 }
 
-#[derive(Clone, PartialEq, Message)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PartitionCommand {
-    #[prost(uint32, tag = "1")]
     pub(crate) storage_id: u32,
-    #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
-    /// Without one, the command waits for a flush.
-    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7, 8, 9")]
-    pub(crate) action: Option<Action>,
+    pub(crate) action: Action,
+}
+
+impl PartitionCommand {
+    /// The size of the command in a frame.
+    pub(super) fn bytes(&self) -> usize {
+        let action_bytes = match &self.action {
+            Action::Flush(()) => 0,
+            action => action.encoded_len(),
+        };
+        self.storage_id.encoded_len() + self.partition.encoded_len() + action_bytes
+    }
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -82,6 +89,9 @@ pub(crate) enum Action {
     Stage(Staging),
     #[prost(message, tag = "9")]
     Adopt(Adoption),
+    /// Waits for a flush. The codec never sends this tag.
+    #[prost(message, tag = "10")]
+    Flush(()),
 }
 
 /// A step in bringing an abandoned copy back. One without pages or rows is the last.
@@ -136,7 +146,7 @@ impl KeyCommand {
     pub(crate) fn on_partition(
         storage_id: KeyspaceId,
         partition: PartitionId,
-        action: Option<Action>,
+        action: Action,
     ) -> Self {
         let command =
             PartitionCommand { storage_id: storage_id.0, partition: partition.0.into(), action };
@@ -148,29 +158,25 @@ impl ClientOperation {
     /// Waits for the next changes of a journal, for at most half of the request's timeout.
     #[must_use]
     pub fn watch(storage_id: KeyspaceId, partition: PartitionId, watch: Watch) -> Self {
-        Self::Command(KeyCommand::on_partition(storage_id, partition, Some(Action::Watch(watch))))
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Action::Watch(watch)))
     }
 
     /// Counts the keys of a journal, without reading them.
     #[must_use]
     pub fn count(storage_id: KeyspaceId, partition: PartitionId) -> Self {
-        Self::Command(KeyCommand::on_partition(storage_id, partition, Some(Action::Count(()))))
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Action::Count(())))
     }
 
     /// Waits until the messages of a journal's commits have reached the live nodes.
     #[must_use]
     pub fn await_messages(storage_id: KeyspaceId, partition: PartitionId) -> Self {
-        Self::Command(KeyCommand::on_partition(
-            storage_id,
-            partition,
-            Some(Action::AwaitMessages(())),
-        ))
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Action::AwaitMessages(())))
     }
 
     /// Waits until a quorum's rows, which [`Self::Why`] shows, have all of a journal's commits.
     #[must_use]
     pub fn flush(storage_id: KeyspaceId, partition: PartitionId) -> Self {
-        Self::Command(KeyCommand::on_partition(storage_id, partition, None))
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Action::Flush(())))
     }
 }
 

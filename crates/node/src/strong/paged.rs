@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use kvorum_journal::Extent;
 use prost::Message;
 
-use super::{Transaction, Update};
+use super::Update;
 use crate::{Attempt, ClientOperation};
 
 /// This bit of a type tag marks a *root*: an extent's id (16 bytes) and count (4), and then the
@@ -31,14 +31,7 @@ impl ClientOperation {
     /// Stages pages in the group of `key`. Repeating it does no harm.
     #[must_use]
     pub fn stage(key: Bytes, staging: Staging, attempt: Option<Attempt>) -> Self {
-        Self::update(
-            key,
-            Update::Transaction(Arc::new(Transaction {
-                staging: Some(staging),
-                ..Transaction::default()
-            })),
-            attempt,
-        )
+        Self::update(key, Update::Stage(Arc::new(staging)), attempt)
     }
 }
 

@@ -2,15 +2,14 @@
 
 use core::fmt::Debug;
 use core::panic::RefUnwindSafe;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_journal::{Miss, Row};
 use kvorum_ring::Placement;
 use prost::Message;
 
+use super::Update;
 use super::command::{Command, KeyCommand};
-use super::{Transaction, Update};
 use crate::{Attempt, ClientOperation, Record, StoredKey};
 
 /// Gives procedures their meaning on a journal's leader. All nodes must use the same one.
@@ -92,12 +91,10 @@ impl ClientOperation {
     /// read.
     #[must_use]
     pub fn procedure(key: Bytes, invocation: Invocation, attempt: Option<Attempt>) -> Self {
-        let transaction =
-            Arc::new(Transaction { invocation: Some(invocation), ..Transaction::default() });
         let command = if attempt.is_some() {
-            Command::Update(Update::Transaction(transaction))
+            Command::Update(Update::Procedure(invocation))
         } else {
-            Command::Inspect(transaction)
+            Command::ReadOnlyProcedure(invocation)
         };
         Self::Command(KeyCommand::new(key, command, attempt))
     }

@@ -28,11 +28,7 @@ pub struct Transaction {
     /// What runs if not.
     #[prost(message, repeated, tag = "3")]
     pub otherwise: Vec<Step>,
-    /// What runs instead of the conditions and steps.
-    #[prost(message, optional, tag = "4")]
-    pub(crate) invocation: Option<super::Invocation>,
-    #[prost(message, optional, tag = "5")]
-    pub(crate) staging: Option<super::Staging>,
+    // `codec/journal.rs` uses the tags 4 and 5.
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -130,11 +126,7 @@ impl Transaction {
     }
 
     pub(crate) fn needs_space(&self) -> bool {
-        self.staging.is_some()
-            || self.invocation.as_ref().is_some_and(|invocation| invocation.needs_space)
-            || self
-                .steps()
-                .any(|step| matches!(step.write, Some(Write::Put(_) | Write::Increment(_))))
+        self.steps().any(|step| matches!(step.write, Some(Write::Put(_) | Write::Increment(_))))
     }
 }
 

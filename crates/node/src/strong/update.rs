@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 
-use super::Transaction;
+use super::{Invocation, Staging, Transaction};
 
 /// An atomic read-modify-write of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +55,12 @@ pub enum Update {
     /// See [`ClientOperation::transaction`](crate::ClientOperation::transaction).
     #[non_exhaustive]
     Transaction(Arc<Transaction>),
+    /// See [`ClientOperation::procedure`](crate::ClientOperation::procedure).
+    #[non_exhaustive]
+    Procedure(Invocation),
+    /// See [`ClientOperation::stage`](crate::ClientOperation::stage).
+    #[non_exhaustive]
+    Stage(Arc<Staging>),
 }
 
 /// What an update requires of the current value.
@@ -158,7 +164,7 @@ impl Update {
                 let next = Some(Entry::new(value.clone(), *tag, expiry.time_ms(given)));
                 Decision::Change { next, output: Bytes::new() }
             }
-            Self::Call { .. } | Self::Transaction(_) => {
+            Self::Call { .. } | Self::Transaction(_) | Self::Procedure(_) | Self::Stage(_) => {
                 unreachable!("the leader runs these itself")
             }
             Self::Delete { .. } => Decision::Change { next: None, output: Bytes::new() },
@@ -189,6 +195,8 @@ impl Update {
             }
             Self::Call { call, .. } => call.len(),
             Self::Transaction(transaction) => transaction.encoded_len(),
+            Self::Procedure(invocation) => field_bytes(invocation),
+            Self::Stage(staging) => field_bytes(&**staging),
             Self::Delete { condition } => expected(condition),
             Self::Increment { .. } => 0,
         }
@@ -198,7 +206,12 @@ impl Update {
     pub(crate) fn needs_space(&self) -> bool {
         match self {
             Self::Transaction(transaction) => transaction.needs_space(),
-            _ => !matches!(self, Self::Delete { .. } | Self::Call { needs_space: false, .. }),
+            Self::Procedure(invocation) => invocation.needs_space,
+            Self::Call { needs_space, .. } => *needs_space,
+            Self::Delete { .. } => false,
+            Self::Set { .. } | Self::SetTyped { .. } | Self::Increment { .. } | Self::Stage(_) => {
+                true
+            }
         }
     }
 }
@@ -240,4 +253,10 @@ impl Entry {
         let text = str::from_utf8(&self.value).ok().filter(|_| self.tag == PLAIN)?;
         text.parse().ok().filter(|number: &i64| number.to_string() == text)
     }
+}
+
+/// The size of a message within another one, including its tag and its length.
+pub(super) fn field_bytes(message: &impl Message) -> usize {
+    let bytes = message.encoded_len();
+    1 + prost::length_delimiter_len(bytes) + bytes
 }

@@ -180,7 +180,7 @@ impl Copier {
                 env.cx,
                 self.op,
                 keyspace,
-                KeyCommand::on_partition(id, partition, Some(page)),
+                KeyCommand::on_partition(id, partition, page),
             );
         }
         let reads_one = env.cx.omits_placement(PlacementMutant::ReadOneReplica);

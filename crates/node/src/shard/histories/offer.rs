@@ -129,7 +129,7 @@ impl InFlight<Keeper> for Offer {
         }
         self.step = self.step.take().or_else(|| self.next_step(env));
         let Some(step) = self.step.clone() else { return };
-        let command = KeyCommand::on_partition(storage_id, partition, Some(Action::Adopt(step)));
+        let command = KeyCommand::on_partition(storage_id, partition, Action::Adopt(step));
         let request = ClientRequest::new(keyspace, TIMEOUT, ClientOperation::Command(command));
         let message = Body::Forward { op, request: Box::new(request) };
         env.cx.ask(env.cx.me().node, RowVersion::default(), Duration::MAX, message);

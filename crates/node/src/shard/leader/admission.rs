@@ -29,17 +29,19 @@ pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), Request
         let why = "a root must begin with the id and the number of its pages";
         return Err(RequestError::new(FailureKind::Invalid, why));
     }
-    if transaction.is_none() && root.is_none() {
+    let needs_journal = transaction.is_some()
+        || root.is_some()
+        || command.command.procedure().is_some()
+        || matches!(command.update(), Some(Update::Stage(_)));
+    if !needs_journal {
         return Ok(());
     }
     cx.view().catalog.require_journals(request.keyspace).map_err(|why| {
         RequestError::new(FailureKind::Precondition, why).with_cause(Cause::WrongMode)
     })?;
     match transaction {
-        Some(steps @ Transaction { invocation: None, staging: None, .. }) => {
-            check(cx, request.keyspace, steps)
-        }
-        _ => Ok(()),
+        Some(transaction) => check(cx, request.keyspace, transaction),
+        None => Ok(()),
     }
 }
 

@@ -143,7 +143,7 @@ impl Batch {
                     Outcome::unchanged(Status::Applied, None)
                 }))
             }
-            Command::Inspect(_) | Command::Partition(_) => {
+            Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_) => {
                 unreachable!("only journals admit these")
             }
             _ if self.lacks_clock_for(self.entry.as_ref()) => {

@@ -64,7 +64,7 @@ impl RowCopy {
         };
         let to_target = |action| KeyCommand {
             key: self.key.key(),
-            ..KeyCommand::on_partition(self.key.keyspace(), self.key.partition(), Some(action))
+            ..KeyCommand::on_partition(self.key.keyspace(), self.key.partition(), action)
         };
         let next = if !self.staging.pages.is_empty() {
             to_target(Action::Stage(self.staging.clone()))
@@ -73,7 +73,7 @@ impl RowCopy {
             let mut range = range_after(&prefix, Some(after), false);
             range.of_pages = true;
             let read = Action::Page(PageRequest { range, ..PageRequest::default() });
-            KeyCommand::on_partition(source_id, self.source, Some(read))
+            KeyCommand::on_partition(source_id, self.source, read)
         } else if self.row.extent.is_none_or(|extent| extent == self.staging.staged) {
             to_target(Action::Copy(self.row.clone()))
         } else {

@@ -16,10 +16,10 @@ use crate::shard::leader::Env;
 use crate::shard::leader::batch::{below_floor, highest_unacknowledged, indeterminate};
 use crate::shard::leader::retries::{NO_ANCHOR, TOO_OLD, latest_anchor};
 use crate::shard::leader::round::{JobResult, LeaderJob, highest_version};
-use crate::strong::command::{Command, Outcome};
+use crate::strong::command::Outcome;
 use crate::strong::journal::{Action, decode_output, record_of};
 use crate::strong::update::Status;
-use crate::strong::{Interpreter, Procedure, Transaction};
+use crate::strong::{Interpreter, Procedure, Update};
 use crate::{FailureKind, KeyspaceId, Replicas, RequestError};
 
 /// A job, as a journal holds it until its reply.
@@ -90,20 +90,22 @@ pub(super) fn submit(
     let mut request =
         Request::new(JournalCall { job, key, result, procedure: None, is_truncated: false });
     let JournalCall { job, key, procedure, .. } = &mut request.call;
-    match (job.command.action(), job.command.transaction()) {
-        (Some(Action::Watch(watch)), _) => {
+    match job.command.action() {
+        Some(Action::Watch(watch)) => {
             let mut watch = watch.clone();
             watch.wait_ms = u128::from(watch.wait_ms)
                 .min(job.deadline.saturating_sub(now).as_millis() / 2)
                 as u32;
             return journal.watch(request.call, watch);
         }
-        (None, _) if matches!(job.command, Command::Partition(_)) => {
-            return journal.flush(request.call);
+        Some(Action::Flush(())) => return journal.flush(request.call),
+        Some(Action::AwaitMessages(())) => return journal.await_announcements(request.call),
+        Some(Action::Count(()) | Action::Stage(_)) => {}
+        Some(Action::Adopt(step)) => {
+            request.keys.extend(step.rows.iter().map(|found| found.key.clone()));
         }
-        (Some(Action::AwaitMessages(())), _) => return journal.await_announcements(request.call),
-        (Some(Action::Count(()) | Action::Stage(_)), _) => {}
-        (_, Some(Transaction { invocation: Some(invocation), .. })) => {
+        Some(Action::Page(page)) => request.range = Some(page.range.clone()),
+        None if let Some(invocation) = job.command.procedure() => {
             if let Some(interpreter) = interpreter
                 && let Some((started, keys)) = interpreter.start(&invocation.input)
             {
@@ -112,12 +114,11 @@ pub(super) fn submit(
                 request.limit_bytes = Some(interpreter.limit_bytes());
             }
         }
-        (Some(Action::Adopt(step)), _) => {
-            request.keys.extend(step.rows.iter().map(|found| found.key.clone()));
+        None if let Some(transaction) = job.command.transaction() => {
+            request.keys.extend(transaction.keys().cloned());
         }
-        (Some(Action::Page(page)), _) => request.range = Some(page.range.clone()),
-        (_, Some(transaction)) => request.keys.extend(transaction.keys().cloned()),
-        _ => request.keys.push(key.clone()),
+        None if matches!(job.command.update(), Some(Update::Stage(_))) => {}
+        Some(Action::Copy(_)) | None => request.keys.push(key.clone()),
     }
     request.attempt = job.attempt.map(|sent| {
         // Clients' ids are unique only for a key.

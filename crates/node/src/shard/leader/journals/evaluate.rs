@@ -143,12 +143,9 @@ impl<'a> Evaluator<'a> {
             return Err(RequestError::new(FailureKind::Rejected, why).into());
         }
         if let Some(transaction) = job.command.transaction() {
-            if let Some(staging) = &transaction.staging {
-                return self.stage(staging, rows);
-            }
-            if transaction.invocation.is_none() {
-                return self.transact(transaction, rows);
-            }
+            return self.transact(transaction, rows);
+        }
+        if job.command.procedure().is_some() {
             let Some(Ok(procedure)) = procedure.as_mut().map(Mutex::get_mut) else {
                 let why = "the group's leader cannot decode the command; upgrade all nodes";
                 return Err(RequestError::new(FailureKind::Invalid, why).into());
@@ -156,6 +153,7 @@ impl<'a> Evaluator<'a> {
             return Ok(Receipt::new(Status::Applied, procedure.run(rows, self.input)?));
         }
         match (job.command.update(), job.command.action()) {
+            (Some(Update::Stage(staging)), _) => self.stage(staging, rows),
             (Some(update), _) => self.update(key, update, rows),
             (_, Some(Action::Page(request))) => self.page(request, rows),
             (_, Some(Action::Count(()))) => {
