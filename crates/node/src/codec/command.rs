@@ -15,7 +15,7 @@ use super::strong::{ballot_from_wire, encoded};
 use super::{BadFrame, journal, narrow, required};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
-use crate::strong::update::Status;
+use crate::strong::update::{Status, Unapplied};
 use crate::strong::{Condition, Expiry, KeyCommand, Outcome, Update};
 use crate::{ClientOperation, ClientRequest, KeyspaceId, Record};
 
@@ -67,7 +67,7 @@ pub(super) fn outcome_to_wire(outcome: Outcome) -> v1::Outcome {
     let Outcome { status, version, expires_at_ms, output, found, replicas } = outcome;
     let status = match status {
         Status::Applied => Wire::Applied,
-        Status::ConditionUnmet => Wire::ConditionUnmet,
+        Status::Unapplied(_) => Wire::ConditionUnmet,
         Status::NotAnInteger => Wire::NotAnInteger,
         Status::Overflow => Wire::Overflow,
         Status::StaleAnchor => Wire::StaleAnchor,
@@ -86,7 +86,7 @@ pub(super) fn outcome_from_wire(outcome: v1::Outcome) -> Result<Outcome, BadFram
     use v1::outcome::Status as Wire;
     let status = match outcome.status() {
         Wire::Applied => Status::Applied,
-        Wire::ConditionUnmet => Status::ConditionUnmet,
+        Wire::ConditionUnmet => Status::Unapplied(Unapplied::Unstated),
         Wire::NotAnInteger => Status::NotAnInteger,
         Wire::Overflow => Status::Overflow,
         Wire::StaleAnchor => Status::StaleAnchor,

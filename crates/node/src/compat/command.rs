@@ -137,7 +137,7 @@ fn command_in(operation: &ClientOperation) -> Option<KeyCommand> {
 pub(super) fn encode_outcome(outcome: Outcome) -> ClientResponse {
     let Outcome { status, version, expires_at_ms, output, found, replicas } = outcome;
     let mut context = Vec::with_capacity(1 + 8 + 8 + output.len());
-    context.push(status as u8);
+    context.push(status.number());
     context.put_u64(version.to_bits());
     context.put_u64(expires_at_ms.unwrap_or(0));
     context.put_slice(&output);

@@ -8,7 +8,7 @@ use super::{Request, Response, is_update};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::{Command, dot_of};
 use crate::strong::tests::{add, conditions, set};
-use crate::strong::update::Status;
+use crate::strong::update::{Status, Unapplied};
 use crate::strong::{Expiry, KeyCommand, Outcome, Update, Updated};
 use crate::{
     Attempt, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, Record,
@@ -89,7 +89,8 @@ fn an_outcome_survives_as_a_response() {
     for (found, expected) in
         [(Some(found), (7, Some(9), Some("v".into()))), (None, (0, None, None))]
     {
-        let response = encode_outcome(Outcome::unchanged(Status::ConditionUnmet, found));
+        let response =
+            encode_outcome(Outcome::unchanged(Status::Unapplied(Unapplied::ConditionUnmet), found));
         let updated = Updated::from_response(Response::from_typed(response)).unwrap();
         assert!(!updated.is_applied);
         assert_eq!((updated.version, updated.expires_at_ms, updated.current), expected);

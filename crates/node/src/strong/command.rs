@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::anchor::Anchor;
 use super::journal::{Action, PartitionCommand};
-use super::update::{Condition, Expiry, Status, Update, field_bytes};
+use super::update::{Condition, Expiry, Status, Unapplied, Update, field_bytes};
 use super::{Invocation, Transaction};
 use crate::{
     ActorId, Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind,
@@ -37,7 +37,7 @@ pub(crate) enum Command {
     Update(Update),
     Anchored(Update, Anchor),
     /// Commits the key, to find out whether a deposed leader's proposal took effect. The status is
-    /// `Applied` if it did, and `ConditionUnmet` if it never will.
+    /// `Applied` if it did, and `ProposalLost` if it never will.
     Resolve {
         storage_id: KeyspaceId,
         proposal: Ballot,
@@ -68,6 +68,9 @@ pub struct Outcome {
 pub struct Updated {
     /// Whether the condition held, and the key was changed.
     pub is_applied: bool,
+    /// Whether a procedure was not applied because it has exceeded
+    /// [its limit](super::Interpreter::limit_bytes).
+    pub is_too_large: bool,
     /// The version that was written, or else the current one; 0 for an absent key. It rises with
     /// every change of a key, also across deletes and truncations, so it is a fencing token.
     pub version: u64,
@@ -95,14 +98,22 @@ impl ClientResponse {
             Err(RequestError::new(FailureKind::Precondition, message).with_cause(cause))
         };
         let version = version.to_bits();
-        let applied =
-            Updated { is_applied: true, version, expires_at_ms, output, current: None, replicas };
+        let applied = Updated {
+            is_applied: true,
+            is_too_large: false,
+            version,
+            expires_at_ms,
+            output,
+            current: None,
+            replicas,
+        };
         match status {
             Status::Applied => Ok(applied),
-            Status::ConditionUnmet => {
+            Status::Unapplied(reason) => {
                 let found = found.and_then(|record| record.versions().next());
                 Ok(Updated {
                     is_applied: false,
+                    is_too_large: reason == Unapplied::TooLarge,
                     version: found.as_ref().map_or(0, |found| found.dot.time.to_bits()),
                     expires_at_ms: found.as_ref().and_then(|found| found.expires_at_ms),
                     current: found.and_then(|found| found.value),
@@ -204,6 +215,30 @@ impl Command {
             || matches!(self.action(), Some(Action::Adopt(step)) if !step.is_last())
     }
 
+    /// Adds the reason that a receipt or a frame has omitted from this command's status.
+    pub(crate) fn explain(&self, status: Status) -> Status {
+        if status != Status::Unapplied(Unapplied::Unstated) {
+            return status;
+        }
+        let reason = match self {
+            Self::Update(update) | Self::Anchored(update, _) => match update {
+                Update::Procedure(_) => Unapplied::TooLarge,
+                Update::Call { .. } | Update::Transaction(_) => Unapplied::NothingToWrite,
+                _ => Unapplied::ConditionUnmet,
+            },
+            Self::ReadOnlyProcedure(_) => Unapplied::TooLarge,
+            Self::Read | Self::ReadAtLeader | Self::Inspect(_) => Unapplied::NothingToWrite,
+            Self::Resolve { .. } => Unapplied::ProposalLost,
+            Self::Partition(command) => match command.action {
+                Action::Watch(_) => Unapplied::CursorExpired,
+                Action::Page(_) => Unapplied::NeedsJournal,
+                Action::Adopt(_) => Unapplied::AdoptionRefused,
+                _ => Unapplied::Unstated,
+            },
+        };
+        Status::Unapplied(reason)
+    }
+
     /// The size of what it carries.
     pub(crate) fn bytes(&self) -> usize {
         match self {
@@ -232,7 +267,7 @@ impl Outcome {
     #[doc(hidden)]
     #[must_use]
     pub fn unapplied(found: Option<Record>) -> Self {
-        Self::unchanged(Status::ConditionUnmet, found)
+        Self::unchanged(Status::Unapplied(Unapplied::ConditionUnmet), found)
     }
 
     /// The size of [`Updated::output`].

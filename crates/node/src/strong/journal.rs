@@ -11,7 +11,7 @@ use prost::{Message, Oneof};
 
 use super::command::{Command, KeyCommand, Outcome};
 use super::paged::{ROOT_TAG, Staging, join_root, take_extent};
-use super::update::{Entry, Status};
+use super::update::{Entry, Status, Unapplied};
 use crate::data::record::History;
 use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
 
@@ -125,7 +125,7 @@ pub(crate) struct PageRequest {
     pub(crate) limit: Option<u32>,
     #[prost(bool, tag = "5")]
     pub(crate) with_roots: bool,
-    /// For a conversion: the condition is unmet if placement `key` cannot hold a value.
+    /// For a conversion: the page ends as `NeedsJournal` if placement `key` cannot hold a value.
     #[prost(bool, tag = "6")]
     pub(crate) for_key_placement: bool,
 }
@@ -195,7 +195,10 @@ impl ClientResponse {
     /// The request has failed, and can be repeated.
     pub fn into_changes(self) -> Result<Option<Changes>, RequestError> {
         let outcome = self.into_outcome()?;
-        (outcome.status == Status::Applied).then(|| decode_output(outcome.output)).transpose()
+        if outcome.status == Status::Unapplied(Unapplied::CursorExpired) {
+            return Ok(None);
+        }
+        decode_output(outcome.output).map(Some)
     }
 }
 

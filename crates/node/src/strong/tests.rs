@@ -1,9 +1,12 @@
 //! Tests of what updates decide.
 
 use bytes::Bytes;
+use kvorum_journal::Watch;
 
-use super::update::{Decision, Entry, Environment, PLAIN, Status};
-use super::{Condition, Expiry, Update};
+use super::command::Command;
+use super::journal::{Action, Adoption, PageRequest, PartitionCommand};
+use super::update::{Decision, Entry, Environment, PLAIN, Status, Unapplied};
+use super::{Condition, Expiry, Invocation, Update};
 
 const GIVEN: Environment = Environment { unix_ms: 1000, default_ttl_ms: Some(50) };
 
@@ -35,8 +38,10 @@ fn a_condition_holds_only_for_its_value_or_version() {
         (Some((&typed, 7)), [true, false, false, false, false, true]),
     ];
     for (current, expected) in cases {
-        let holds =
-            |update: Update| update.apply(current, GIVEN) != Decision::Keep(Status::ConditionUnmet);
+        let holds = |update: Update| {
+            update.apply(current, GIVEN)
+                != Decision::Keep(Status::Unapplied(Unapplied::ConditionUnmet))
+        };
         assert_eq!(conditions().map(|it| holds(set(it, Expiry::Ttl(None)))), expected);
         assert_eq!(conditions().map(|condition| holds(Update::Delete { condition })), expected);
     }
@@ -77,5 +82,25 @@ fn an_increment_needs_a_canonical_integer_and_room() {
     }
     for (text, amount) in [("9223372036854775807", 1), ("-1", i64::MIN)] {
         assert_eq!(apply(entry(text, None), amount), Decision::Keep(Status::Overflow));
+    }
+}
+
+#[test]
+fn a_command_restores_the_reason_that_an_encoding_omits() {
+    let on_partition = |action| {
+        Command::Partition(Box::new(PartitionCommand { storage_id: 1, partition: 0, action }))
+    };
+    for (command, reason) in [
+        (Command::Update(set(Condition::Absent, Expiry::Ttl(None))), Unapplied::ConditionUnmet),
+        (Command::Update(Update::Procedure(Invocation::default())), Unapplied::TooLarge),
+        (Command::ReadOnlyProcedure(Invocation::default()), Unapplied::TooLarge),
+        (on_partition(Action::Watch(Watch::default())), Unapplied::CursorExpired),
+        (on_partition(Action::Page(PageRequest::default())), Unapplied::NeedsJournal),
+        (on_partition(Action::Adopt(Adoption::default())), Unapplied::AdoptionRefused),
+    ] {
+        let status = Status::Unapplied(reason);
+        assert_eq!(status.number(), 1);
+        assert_eq!(command.explain(Status::from_number(1).unwrap()), status);
+        assert_eq!(command.explain(Status::Applied), Status::Applied);
     }
 }

@@ -112,22 +112,55 @@ pub(crate) enum Decision {
     Return(Bytes),
 }
 
-/// The result of an update. Receipts store the number.
+/// The result of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
-    Applied = 0,
-    ConditionUnmet = 1,
-    NotAnInteger = 2,
-    Overflow = 3,
+    Applied,
+    /// The command has changed nothing, which is no error.
+    Unapplied(Unapplied),
+    NotAnInteger,
+    Overflow,
     /// The update has not run, and needs a new anchor. Never in a receipt.
-    StaleAnchor = 4,
+    StaleAnchor,
+}
+
+/// Why a command has changed nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unapplied {
+    /// Receipts and frames omit the reason, because each command has only one. See
+    /// [`Command::explain`](super::command::Command::explain).
+    Unstated,
+    ConditionUnmet,
+    /// A call, or the chosen branch of a transaction, has only read.
+    NothingToWrite,
+    /// A procedure has exceeded the limit of its interpreter.
+    TooLarge,
+    /// The changes after a watch's cursor are gone.
+    CursorExpired,
+    /// A conversion has met a value that placement `key` cannot hold.
+    NeedsJournal,
+    /// The journal has writes of its own, or is not adopting that copy.
+    AdoptionRefused,
+    /// A deposed leader's proposal will never take effect.
+    ProposalLost,
 }
 
 impl Status {
+    /// The encoding in receipts, and in peer protocols below 14.
+    pub(crate) fn number(self) -> u8 {
+        match self {
+            Self::Applied => 0,
+            Self::Unapplied(_) => 1,
+            Self::NotAnInteger => 2,
+            Self::Overflow => 3,
+            Self::StaleAnchor => 4,
+        }
+    }
+
     pub(crate) fn from_number(number: u8) -> Option<Self> {
         let all = [
             Self::Applied,
-            Self::ConditionUnmet,
+            Self::Unapplied(Unapplied::Unstated),
             Self::NotAnInteger,
             Self::Overflow,
             Self::StaleAnchor,
@@ -155,7 +188,7 @@ impl Update {
             | Self::Delete { condition }
                 if !condition.holds(current) =>
             {
-                Decision::Keep(Status::ConditionUnmet)
+                Decision::Keep(Status::Unapplied(Unapplied::ConditionUnmet))
             }
             Self::Set { value, expiry, .. } => {
                 Decision::Change { next: store(value, expiry.time_ms(given)), output: Bytes::new() }

@@ -122,7 +122,7 @@ impl Receipts {
         for Receipt { id, version, status, output, is_pinned } in &self.kept {
             out.put_u64(*id);
             out.put_u64(version.to_bits());
-            out.put_u8(*status as u8 | if *is_pinned { PINNED } else { 0 });
+            out.put_u8(status.number() | if *is_pinned { PINNED } else { 0 });
             out.put_u32(u32::try_from(output.len()).expect("an output fits in a message"));
             out.put_slice(output);
         }

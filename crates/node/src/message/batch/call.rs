@@ -15,7 +15,7 @@ use kvorum_vclock::Timestamp;
 use super::{put_optional, take_optional};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
-use crate::strong::update::Status;
+use crate::strong::update::{Status, Unapplied};
 use crate::strong::{KeyCommand, Outcome, Update};
 use crate::{Attempt, ClientOperation, ClientRequest, KeyspaceId, Replicas, StoredKey};
 
@@ -84,7 +84,7 @@ pub(super) fn take_request(
 
 /// Whether an outcome has a packed form.
 pub(super) fn is_usual(outcome: &Outcome) -> bool {
-    matches!(outcome.status, Status::Applied | Status::ConditionUnmet)
+    matches!(outcome.status, Status::Applied | Status::Unapplied(_))
         && outcome.found.is_none()
         && !outcome.replicas.sloppy
 }
@@ -100,7 +100,11 @@ pub(super) fn put_outcome(out: &mut Vec<u8>, outcome: &Outcome) {
 
 pub(super) fn take_outcome(packed: &Bytes, mut content: &[u8]) -> Result<Outcome, TryGetError> {
     Ok(Outcome {
-        status: if content.try_get_u8()? == 0 { Status::ConditionUnmet } else { Status::Applied },
+        status: if content.try_get_u8()? == 0 {
+            Status::Unapplied(Unapplied::Unstated)
+        } else {
+            Status::Applied
+        },
         version: Timestamp::from_bits(content.try_get_u64()?),
         expires_at_ms: take_optional(&mut content)?,
         replicas: Replicas {

@@ -14,7 +14,7 @@ use crate::shard::replica::clocks::{
 };
 use crate::strong::command::{Command, Outcome};
 use crate::strong::journal::{Action, entry_of};
-use crate::strong::update::{Decision, Entry, Environment, Status};
+use crate::strong::update::{Decision, Entry, Environment, Status, Unapplied};
 use crate::strong::{CallInput, Evaluation, StrongMutant, Update};
 use crate::{FailureKind, KeyspaceId, Record, RequestError, StoredKey};
 
@@ -132,7 +132,9 @@ impl Batch {
                         let version = highest_unacknowledged(env.cx, self.key.keyspace());
                         Ok(Outcome { version, ..Outcome::unchanged(Status::Applied, None) })
                     }
-                    Some(Fate::Lost) => Ok(Outcome::unchanged(Status::ConditionUnmet, None)),
+                    Some(Fate::Lost) => {
+                        Ok(Outcome::unchanged(Status::Unapplied(Unapplied::ProposalLost), None))
+                    }
                     _ => Err(indeterminate("the key's history does not reach back far enough")),
                 })
             }
@@ -212,9 +214,10 @@ impl Batch {
         }
         let version = self.next_version;
         let outcome = match decision {
-            Decision::Return(output) => {
-                Outcome { output, ..Outcome::unchanged(Status::ConditionUnmet, None) }
-            }
+            Decision::Return(output) => Outcome {
+                output,
+                ..Outcome::unchanged(Status::Unapplied(Unapplied::NothingToWrite), None)
+            },
             Decision::Keep(status) => Outcome::unchanged(status, self.found()),
             Decision::Change { next, output } => {
                 let expires_at_ms = next.as_ref().and_then(|entry| entry.expires_at_ms);

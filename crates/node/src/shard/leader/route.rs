@@ -26,7 +26,7 @@ use crate::strong::KeyCommand;
 use crate::strong::anchor::{Anchor, NO_STORAGE_ID, version_before};
 use crate::strong::command::{Command, Outcome};
 use crate::strong::journal::Action;
-use crate::strong::update::Status;
+use crate::strong::update::{Status, Unapplied};
 use crate::{
     Attempt, Body, ClientOperation, ClientRequest, FailureKind, KeyspaceId, NodeId, Op,
     RequestError, Situation, StoredKey, TraceEvent,
@@ -269,7 +269,10 @@ impl Route {
             (None, Ok(Outcome { status: Status::StaleAnchor, version, .. })) => {
                 self.on_stale_anchor(cx, version);
             }
-            (None, Ok(outcome)) => self.request.finish(cx, Ok(outcome)),
+            (None, Ok(mut outcome)) => {
+                outcome.status = self.request.command.explain(outcome.status);
+                self.request.finish(cx, Ok(outcome));
+            }
             (None, Err(failure)) => self.fail(cx, failure),
             (Some(unresolved), Ok(Outcome { status: Status::Applied, version: floor, .. }))
                 if unresolved.outcome.version <= floor =>
@@ -308,9 +311,10 @@ impl InFlight<Leader> for Route {
         if self.request.command.is_watch()
             && !env.cx.view().catalog.may_follow(keyspace, storage_id)
         {
-            return self
-                .request
-                .finish(env.cx, Ok(Outcome::unchanged(Status::ConditionUnmet, None)));
+            return self.request.finish(
+                env.cx,
+                Ok(Outcome::unchanged(Status::Unapplied(Unapplied::CursorExpired), None)),
+            );
         }
         if let Err(failure) = self.check_placement(env.cx, storage_id) {
             return self.fail(env.cx, failure);

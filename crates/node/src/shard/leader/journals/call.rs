@@ -18,7 +18,7 @@ use crate::shard::leader::retries::{NO_ANCHOR, TOO_OLD, latest_anchor};
 use crate::shard::leader::round::{JobResult, LeaderJob, highest_version};
 use crate::strong::command::Outcome;
 use crate::strong::journal::{Action, decode_output, record_of};
-use crate::strong::update::Status;
+use crate::strong::update::{Status, Unapplied};
 use crate::strong::{Interpreter, Procedure, Update};
 use crate::{FailureKind, KeyspaceId, Replicas, RequestError};
 
@@ -50,11 +50,12 @@ pub(super) struct Receipt {
 
 impl Receipt {
     pub(super) fn new(status: Status, output: impl Into<Bytes>) -> Self {
-        Self { status: status as u32, output: output.into(), ..Self::default() }
+        Self { status: status.number().into(), output: output.into(), ..Self::default() }
     }
 
     pub(super) fn into_outcome(self, version: u64) -> Outcome {
-        let status = Status::from_number(self.status as u8).unwrap_or(Status::ConditionUnmet);
+        let status = Status::from_number(self.status as u8)
+            .unwrap_or(Status::Unapplied(Unapplied::Unstated));
         let found = self.found.map(|row| record_of(Ballot::ZERO, &row));
         Outcome {
             version: Timestamp::from_bits(version),
@@ -173,7 +174,7 @@ impl JournalCall {
                 Err(indeterminate(self.job.command.anchor().map_or(NO_ANCHOR, |_| TOO_OLD)))
             }
             (Reply::TooLarge, _) if self.procedure.is_some() => {
-                Ok(Outcome::unchanged(Status::ConditionUnmet, None))
+                Ok(Outcome::unchanged(Status::Unapplied(Unapplied::TooLarge), None))
             }
             (Reply::TooLarge, _) => Err(RequestError::new(
                 FailureKind::Invalid,
@@ -182,7 +183,9 @@ impl JournalCall {
             (Reply::Changes(changes), _) => {
                 Ok(Receipt::new(Status::Applied, changes.encode_to_vec()).into_outcome(0))
             }
-            (Reply::CursorExpired, _) => Ok(Outcome::unchanged(Status::ConditionUnmet, None)),
+            (Reply::CursorExpired, _) => {
+                Ok(Outcome::unchanged(Status::Unapplied(Unapplied::CursorExpired), None))
+            }
             (Reply::NotRun, _) => return JobResult::NotRun,
             _ => return JobResult::InDoubt,
         };

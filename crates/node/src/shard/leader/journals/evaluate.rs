@@ -19,7 +19,7 @@ use crate::shard::store::Store;
 use crate::strong::command::Command;
 use crate::strong::journal::{Action, Adoption, PageOutput, PageRequest, entry_of, row_of};
 use crate::strong::transaction::Results;
-use crate::strong::update::{Decision, Environment, Status};
+use crate::strong::update::{Decision, Environment, Status, Unapplied};
 use crate::strong::{MAX_TRANSACTION_BYTES, ProcedureInput, Staging, Transaction, Update};
 use crate::{Cause, DISK_LOW, FailureKind, RequestError};
 
@@ -221,7 +221,10 @@ impl<'a> Evaluator<'a> {
         if rows.adoption() != Some(step.copy_id) {
             // Old values must not undo any write of this history, not even a delete.
             if rows.last_version() > 0 || step.is_last() {
-                return Ok(Receipt::new(Status::ConditionUnmet, Bytes::new()));
+                return Ok(Receipt::new(
+                    Status::Unapplied(Unapplied::AdoptionRefused),
+                    Bytes::new(),
+                ));
             }
             let keyspace = self.cx.view().catalog.by_storage_id(self.name.1);
             self.cx.admit_write(keyspace.map_or(self.name.1, |keyspace| keyspace.id))?;
@@ -253,7 +256,9 @@ impl<'a> Evaluator<'a> {
             decide(self.cx, (self.name.1, key), update, current, self.given, rows.version())?;
         rows.charge((steps / STEPS_PER_BYTE) as usize);
         Ok(match decision {
-            Decision::Return(output) => Receipt::new(Status::ConditionUnmet, output),
+            Decision::Return(output) => {
+                Receipt::new(Status::Unapplied(Unapplied::NothingToWrite), output)
+            }
             Decision::Keep(status) => {
                 let mut found = found;
                 if let Some(row) = &mut found {
@@ -290,14 +295,14 @@ impl<'a> Evaluator<'a> {
             results.succeeded &=
                 check.holds(found.as_ref().map(|(entry, version)| (entry, *version)));
         }
-        let mut status = Status::ConditionUnmet;
+        let mut status = Status::Unapplied(Unapplied::NothingToWrite);
         let mut returned_bytes = 0;
         for step in if results.succeeded { &transaction.then } else { &transaction.otherwise } {
             let update = step.update();
             if let Some(update) = &update {
                 status = Status::Applied;
                 let receipt = self.update(&step.key, update, rows)?;
-                if receipt.status != status as u32 {
+                if receipt.status != u32::from(status.number()) {
                     rows.roll_back();
                     return Ok(Receipt { output: step.key.clone(), found: None, ..receipt });
                 }
@@ -343,7 +348,7 @@ impl<'a> Evaluator<'a> {
                 found.row.value.clear();
                 found.row.extent = None;
             } else if for_key_placement && !self.flatten_for_key(found, rows)? {
-                return Ok(Receipt::new(Status::ConditionUnmet, Bytes::new()));
+                return Ok(Receipt::new(Status::Unapplied(Unapplied::NeedsJournal), Bytes::new()));
             } else if !with_roots && !self.flatten(&mut found.row, rows)? {
                 return Err(too_large(&found.key).into());
             }
