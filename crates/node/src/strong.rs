@@ -30,7 +30,9 @@ pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;
 pub use paged::{ROOT_TAG, Staging};
-pub use procedure::{Interpreter, Invocation, Procedure, ProcedureInput};
+pub use procedure::{
+    INTERPRETER_PROTOCOL, Interpreter, InterpreterId, Invocation, Procedure, ProcedureInput,
+};
 pub use transaction::{
     MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Step, Test, Transacted, Transaction,
 };

@@ -16,7 +16,7 @@ use super::{BadFrame, journal, narrow, required};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
 use crate::strong::update::{Status, Unapplied};
-use crate::strong::{Condition, Expiry, KeyCommand, Outcome, Update};
+use crate::strong::{Condition, Expiry, Invocation, KeyCommand, Outcome, Update};
 use crate::{ClientOperation, ClientRequest, KeyspaceId, Record};
 
 pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1::Command {
@@ -137,7 +137,10 @@ fn update_to_wire(update: Update, anchor: Option<Anchor>) -> v1::Update {
         Update::Delete { condition } => wire(Change::Delete(v1::Nothing {}), Some(condition), None),
         Update::Increment { amount, expiry } => wire(Change::Increment(amount), None, Some(expiry)),
         Update::Call { call, needs_space } => {
-            wire(Change::Call(v1::Call { call, needs_space }), None, None)
+            wire(Change::Call(v1::Call { call, needs_space, interpreter: 0 }), None, None)
+        }
+        Update::InterpreterCall(Invocation { input, needs_space, interpreter }) => {
+            wire(Change::Call(v1::Call { call: input, needs_space, interpreter }), None, None)
         }
     }
 }
@@ -158,7 +161,9 @@ fn update_from_wire(wire: v1::Update) -> Result<Command, BadFrame> {
         Change::Transaction(transaction) => journal::update_from_wire(transaction)?,
         Change::Delete(_) => Update::Delete { condition: condition()? },
         Change::Increment(amount) => Update::Increment { amount, expiry },
-        Change::Call(v1::Call { call, needs_space }) => Update::Call { call, needs_space },
+        Change::Call(v1::Call { call, needs_space, interpreter }) => {
+            Invocation { input: call, needs_space, interpreter }.into_call()
+        }
     };
     let Some(v1::UpdateAnchor { storage_id, version, is_legacy }) = anchor else {
         return Ok(Command::Update(update));

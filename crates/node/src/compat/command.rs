@@ -184,7 +184,10 @@ fn put_update(out: &mut Vec<u8>, update: &Update, anchor: Option<Anchor>) -> (By
             put_condition(out, condition);
             return (value.clone(), *expiry);
         }
-        Update::Transaction(_) | Update::Procedure(_) | Update::Stage(_) => out.push(u8::MAX),
+        Update::Transaction(_)
+        | Update::Procedure(_)
+        | Update::Stage(_)
+        | Update::InterpreterCall(_) => out.push(u8::MAX),
         Update::Call { call, needs_space } => {
             let flags = if *needs_space { NEEDS_SPACE } else { 0 };
             out.extend([7, flags | anchor.map_or(0, |_| ANCHORED)]);

@@ -8,6 +8,7 @@ mod situations;
 use core::num::NonZeroU64;
 use core::ops::Range;
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use kvorum_vclock::{Dot, Timestamp};
 
 use crate::broadcast::Audience;
 use crate::strong::history::{HistoryChoice, HistoryReport};
-use crate::strong::{Evaluator, Interpreter};
+use crate::strong::{Evaluator, Interpreter, InterpreterId};
 use crate::{
     ActorId, ClientRequest, ClientResponse, FailureKind, GcReport, KeyRange, KeyspaceId, Lane,
     NodeId, Op, Openings, PeerMessage, PeerShard, Record, RowVersion, Rows, ShardIndex, StoredKey,
@@ -515,8 +516,10 @@ pub struct ShardOptions {
     /// The function that evaluates [`Update::Call`](crate::strong::Update::Call). All nodes must
     /// use the same one.
     pub evaluator: Option<Evaluator>,
-    /// The same for [procedures](crate::ClientOperation::procedure).
+    /// The same for [procedures](crate::ClientOperation::procedure) with [`InterpreterId::REDIS`].
     pub interpreter: Option<Arc<dyn Interpreter>>,
+    /// The interpreters with other ids.
+    pub(crate) other_interpreters: BTreeMap<InterpreterId, Arc<dyn Interpreter>>,
     /// Switches on [broadcasts](crate::broadcast), for which all shards of all nodes need one.
     pub audience: Option<Arc<dyn Audience>>,
     /// Whether messages to a peer are collected in batches, which the caller must then
@@ -558,6 +561,7 @@ impl ShardOptions {
             range_deletes: true,
             evaluator: None,
             interpreter: None,
+            other_interpreters: BTreeMap::new(),
             audience: None,
             batches: false,
             openings: None,
@@ -570,5 +574,33 @@ impl ShardOptions {
             histories: false,
             adapts_probes: true,
         }
+    }
+
+    /// Registers an interpreter, in place of any other with that id.
+    pub fn set_interpreter(&mut self, id: InterpreterId, interpreter: Arc<dyn Interpreter>) {
+        if id == InterpreterId::REDIS {
+            self.interpreter = Some(interpreter);
+        } else {
+            self.other_interpreters.insert(id, interpreter);
+        }
+    }
+
+    pub(crate) fn interpreter_by_id(&self, id: InterpreterId) -> Option<&Arc<dyn Interpreter>> {
+        if id == InterpreterId::REDIS {
+            self.interpreter.as_ref()
+        } else {
+            self.other_interpreters.get(&id)
+        }
+    }
+
+    /// The interpreter that owns the rows with this tag.
+    pub(crate) fn interpreter_by_tag(&self, tag: u32) -> Option<&Arc<dyn Interpreter>> {
+        let owner = self.other_interpreters.values().find(|other| other.owns_tag(tag));
+        owner.or(self.interpreter.as_ref())
+    }
+
+    /// The interpreter with the lowest id.
+    pub(crate) fn first_interpreter(&self) -> Option<&Arc<dyn Interpreter>> {
+        self.interpreter.as_ref().or_else(|| self.other_interpreters.values().next())
     }
 }

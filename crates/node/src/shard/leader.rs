@@ -11,7 +11,7 @@
 //! | `round` | on the leader: commits the queued commands of one key |
 //! | `batch`, `retries` | evaluates those commands; recognises retries |
 //! | `journals` | on the leader: replaces `round` in a keyspace with a placement |
-//! | `admission` | checks the requests that need a journal |
+//! | `admission` | checks the requests that need a journal or an interpreter |
 //! | `partitions` | each partition's elections, queues and checkpoints |
 //!
 //! This file starts requests. The replicas answer in `replica/acceptor.rs`.
@@ -161,6 +161,10 @@ pub(crate) fn start_strong(
     }
     let KeyCommand { key, command, mut attempt, hops } = KeyCommand::of(request)
         .ok_or_else(|| invalid("a strong keyspace takes no causal context; omit it"))?;
+    // A peer has checked the protocol itself, and may have learnt of the switch before this node.
+    if !matches!(origin, Origin::Peer(_)) {
+        admission::admit_interpreter(env.cx, &command)?;
+    }
     match command.update() {
         Some(Update::Call { .. } | Update::SetTyped { .. })
             if !matches!(origin, Origin::Peer(_)) && env.cx.view().protocol() < CALL_PROTOCOL =>
@@ -171,11 +175,15 @@ pub(crate) fn start_strong(
             );
             return Err(RequestError::new(FailureKind::Precondition, why));
         }
-        Some(Update::Call { call, .. }) if call.len() > MAX_CALL_BYTES => {
+        Some(update) if update.is_call() && update.bytes() > MAX_CALL_BYTES => {
             return Err(invalid("the commands for one key exceed 2 MiB; split them"));
         }
         Some(
-            Update::Call { .. } | Update::Transaction(_) | Update::Procedure(_) | Update::Stage(_),
+            Update::Call { .. }
+            | Update::InterpreterCall(_)
+            | Update::Transaction(_)
+            | Update::Procedure(_)
+            | Update::Stage(_),
         )
         | None => {}
         Some(update) if update.bytes() > 2 * *PAIR_BYTES_RANGE.end() as usize => {

@@ -223,7 +223,9 @@ impl Command {
         let reason = match self {
             Self::Update(update) | Self::Anchored(update, _) => match update {
                 Update::Procedure(_) => Unapplied::TooLarge,
-                Update::Call { .. } | Update::Transaction(_) => Unapplied::NothingToWrite,
+                Update::Call { .. } | Update::InterpreterCall(_) | Update::Transaction(_) => {
+                    Unapplied::NothingToWrite
+                }
                 _ => Unapplied::ConditionUnmet,
             },
             Self::ReadOnlyProcedure(_) => Unapplied::TooLarge,

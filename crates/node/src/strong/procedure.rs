@@ -8,11 +8,36 @@ use kvorum_journal::{Miss, Row};
 use kvorum_ring::Placement;
 use prost::Message;
 
-use super::Update;
 use super::command::{Command, KeyCommand};
+use super::{CallInput, Evaluation, Update};
 use crate::{Attempt, ClientOperation, Record, StoredKey};
 
-/// Gives procedures their meaning on a journal's leader. All nodes must use the same one.
+/// The first peer protocol with interpreters other than [`InterpreterId::REDIS`].
+pub const INTERPRETER_PROTOCOL: u32 = 15;
+
+/// Identifies an [`Interpreter`] on all nodes of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct InterpreterId(u32);
+
+impl InterpreterId {
+    /// Id 0, which an [`Invocation`] has by default.
+    pub const REDIS: Self = Self(0);
+
+    /// The id with this number.
+    #[must_use]
+    pub const fn new(number: u32) -> Self {
+        Self(number)
+    }
+
+    /// The number that peers exchange.
+    #[must_use]
+    pub const fn number(self) -> u32 {
+        self.0
+    }
+}
+
+/// Gives procedures and calls their meaning on a leader. All nodes must
+/// [register](crate::ShardOptions::set_interpreter) the same ones, under the same ids.
 pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     /// Decodes the input of an [`Invocation`]. Also returns the keys to load beforehand.
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)>;
@@ -21,7 +46,8 @@ pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     /// [applied](super::Updated::is_applied).
     fn limit_bytes(&self) -> usize;
 
-    /// The messages for an expired key, given its keyspace's name and notification settings.
+    /// The messages for an expired key, given its keyspace's name and notification settings. Only
+    /// [`InterpreterId::REDIS`] is asked, which defines those settings.
     fn expired(&self, keyspace: &str, notifications: u32, key: &[u8]) -> Vec<Bytes>;
 
     /// A value with pages in one piece; `None` if it is damaged, or larger than `limit_bytes`.
@@ -39,8 +65,23 @@ pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     fn needs_journal(&self, row: &Row) -> bool;
 
     /// What a [`ShardEffect::Load`](crate::ShardEffect::Load) would find, if that is in memory. A
-    /// procedure cannot pause, so any other row makes it start again.
+    /// procedure cannot pause, so any other row makes it start again. The interpreter with the
+    /// lowest id is asked on behalf of all.
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
+
+    /// Whether [`flatten`](Self::flatten) and [`needs_journal`](Self::needs_journal) go to this
+    /// interpreter for rows with this tag, which is below [`ROOT_TAG`](super::ROOT_TAG).
+    /// [`InterpreterId::REDIS`] has the tags that no other one owns.
+    fn owns_tag(&self, _tag: u32) -> bool {
+        false
+    }
+
+    /// Evaluates a [call](ClientOperation::call), under the rules of an
+    /// [`Evaluator`](super::Evaluator). `None` rejects it. The calls of [`InterpreterId::REDIS`] go
+    /// to [`ShardOptions::evaluator`](crate::ShardOptions::evaluator) instead.
+    fn evaluate(&self, _call: &Bytes, _input: CallInput<'_>) -> Option<Evaluation> {
+        None
+    }
 }
 
 /// One attempt at an [`Invocation`]. It may be dropped at any time.
@@ -73,19 +114,51 @@ pub struct ProcedureInput {
     pub notifications: u32,
 }
 
-/// A request to run a procedure.
+/// A request to run a procedure or a call.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Invocation {
-    /// For [`Interpreter::start`]. The caller bounds its size, and that of the output.
+    /// For [`Interpreter::start`] or [`Interpreter::evaluate`]. The caller of a procedure bounds
+    /// its size, and that of the output.
     #[prost(bytes = "bytes", tag = "1")]
     pub input: Bytes,
     /// Whether it can add data. If not, it also runs on a full disk.
     #[prost(bool, tag = "2")]
     pub needs_space: bool,
+    #[prost(uint32, tag = "3")]
+    pub(crate) interpreter: u32,
+}
+
+impl Invocation {
+    /// An invocation that can add data.
+    #[must_use]
+    pub fn new(interpreter: InterpreterId, input: Bytes) -> Self {
+        Self { input, needs_space: true, interpreter: interpreter.0 }
+    }
+
+    /// The interpreter that understands the input.
+    #[must_use]
+    pub fn interpreter(&self) -> InterpreterId {
+        InterpreterId(self.interpreter)
+    }
+
+    pub(crate) fn into_call(self) -> Update {
+        if self.interpreter() == InterpreterId::REDIS {
+            Update::Call { call: self.input, needs_space: self.needs_space }
+        } else {
+            Update::InterpreterCall(self)
+        }
+    }
 }
 
 impl ClientOperation {
+    /// Runs a call on `key`, with any placement. It is an [`Update::Call`] for any interpreter, and
+    /// likewise needs a new attempt id for each submission.
+    #[must_use]
+    pub fn call(key: Bytes, invocation: Invocation, attempt: Option<Attempt>) -> Self {
+        Self::update(key, invocation.into_call(), attempt)
+    }
+
     /// Runs a procedure on the group of `key`; see
     /// [`into_updated`](crate::ClientResponse::into_updated). Without an attempt, it must only
     /// read.

@@ -61,6 +61,9 @@ pub enum Update {
     /// See [`ClientOperation::stage`](crate::ClientOperation::stage).
     #[non_exhaustive]
     Stage(Arc<Staging>),
+    /// A [call](crate::ClientOperation::call) for an interpreter whose id is not 0.
+    #[non_exhaustive]
+    InterpreterCall(Invocation),
 }
 
 /// What an update requires of the current value.
@@ -197,7 +200,11 @@ impl Update {
                 let next = Some(Entry::new(value.clone(), *tag, expiry.time_ms(given)));
                 Decision::Change { next, output: Bytes::new() }
             }
-            Self::Call { .. } | Self::Transaction(_) | Self::Procedure(_) | Self::Stage(_) => {
+            Self::Call { .. }
+            | Self::InterpreterCall(_)
+            | Self::Transaction(_)
+            | Self::Procedure(_)
+            | Self::Stage(_) => {
                 unreachable!("the leader runs these itself")
             }
             Self::Delete { .. } => Decision::Change { next: None, output: Bytes::new() },
@@ -227,6 +234,7 @@ impl Update {
                 expected(condition) + value.len()
             }
             Self::Call { call, .. } => call.len(),
+            Self::InterpreterCall(invocation) => invocation.input.len(),
             Self::Transaction(transaction) => transaction.encoded_len(),
             Self::Procedure(invocation) => field_bytes(invocation),
             Self::Stage(staging) => field_bytes(&**staging),
@@ -235,11 +243,17 @@ impl Update {
         }
     }
 
+    pub(crate) fn is_call(&self) -> bool {
+        matches!(self, Self::Call { .. } | Self::InterpreterCall(_))
+    }
+
     /// Whether the update can do anything but delete.
     pub(crate) fn needs_space(&self) -> bool {
         match self {
             Self::Transaction(transaction) => transaction.needs_space(),
-            Self::Procedure(invocation) => invocation.needs_space,
+            Self::Procedure(invocation) | Self::InterpreterCall(invocation) => {
+                invocation.needs_space
+            }
             Self::Call { needs_space, .. } => *needs_space,
             Self::Delete { .. } => false,
             Self::Set { .. } | Self::SetTyped { .. } | Self::Increment { .. } | Self::Stage(_) => {

@@ -15,7 +15,7 @@ use crate::shard::replica::clocks::{
 use crate::strong::command::{Command, Outcome};
 use crate::strong::journal::{Action, entry_of};
 use crate::strong::update::{Decision, Entry, Environment, Status, Unapplied};
-use crate::strong::{CallInput, Evaluation, StrongMutant, Update};
+use crate::strong::{CallInput, Evaluation, Interpreter, InterpreterId, StrongMutant, Update};
 use crate::{FailureKind, KeyspaceId, Record, RequestError, StoredKey};
 
 /// A batch takes no more commands once its calls have handled this many bytes, or taken this many
@@ -197,8 +197,8 @@ impl Batch {
         let seed = self.next_version.to_bits().wrapping_add(self.calls as u64);
         let (decision, steps) =
             decide(cx, (self.key.keyspace(), &self.key.key()), update, current, self.given, seed)?;
-        if let (Update::Call { .. }, Decision::Return(output) | Decision::Change { output, .. }) =
-            (update, &decision)
+        if update.is_call()
+            && let Decision::Return(output) | Decision::Change { output, .. } = &decision
         {
             self.call_steps = self.call_steps.saturating_add(steps);
             self.call_bytes += output.len() + current.map_or(0, |(entry, _)| entry.value.len());
@@ -250,7 +250,7 @@ impl Batch {
         let Receipt { version, status, output, .. } = receipt;
         self.must_write = true;
         if status != Status::Applied {
-            let found = if matches!(update, Update::Call { .. }) { None } else { self.found() };
+            let found = if update.is_call() { None } else { self.found() };
             return Outcome { output, ..Outcome::unchanged(status, found) };
         }
         let entry = self.entry.as_ref().filter(|_| self.version == version);
@@ -305,6 +305,23 @@ pub(super) fn highest_unacknowledged(cx: &Context, storage_id: KeyspaceId) -> Ti
     }
 }
 
+/// The leader's interpreter with this id. Its absence is not `Rejected`, which would make the other
+/// replicas campaign.
+pub(super) fn require_interpreter(
+    cx: &Context,
+    id: InterpreterId,
+) -> Result<&dyn Interpreter, RequestError> {
+    if let Some(interpreter) = cx.options().interpreter_by_id(id) {
+        return Ok(&**interpreter);
+    }
+    let why = format!(
+        "{}, the key's leader, has no interpreter {}; run the same program on all nodes",
+        cx.my_name(),
+        id.number()
+    );
+    Err(RequestError::new(FailureKind::Invalid, why))
+}
+
 /// Evaluates an update of one key, and also returns the steps that it took.
 pub(super) fn decide(
     cx: &Context,
@@ -314,11 +331,10 @@ pub(super) fn decide(
     given: Environment,
     seed: u64,
 ) -> Result<(Decision, u64), RequestError> {
-    let Update::Call { call, .. } = update else {
+    if !update.is_call() {
         return Ok((update.apply(current, given), 0));
-    };
+    }
     let invalid = |why| RequestError::new(FailureKind::Invalid, format!("{}{why}", cx.my_name()));
-    let evaluate = cx.options().evaluator.ok_or_else(|| invalid(" cannot evaluate calls"))?;
     let keyspace = cx.view().catalog.by_storage_id(storage_id);
     let pair_bytes = cx.pair_bytes(keyspace.map_or(storage_id, |keyspace| keyspace.id));
     let input = CallInput {
@@ -330,7 +346,16 @@ pub(super) fn decide(
         default_ttl_ms: given.default_ttl_ms,
         max_value_bytes: pair_bytes.saturating_sub(key.len()),
     };
-    let evaluation = evaluate(call, input);
+    let evaluation = match update {
+        Update::Call { call, .. } => cx.options().evaluator.map(|evaluate| evaluate(call, input)),
+        Update::InterpreterCall(invocation) => {
+            require_interpreter(cx, invocation.interpreter())?.evaluate(&invocation.input, input)
+        }
+        _ => unreachable!("the update is a call"),
+    };
+    let Some(evaluation) = evaluation else {
+        return Err(invalid(" cannot evaluate calls"));
+    };
     if !input.allows(&evaluation) {
         return Err(invalid(": the value or the result exceeds the size limit; split it"));
     }

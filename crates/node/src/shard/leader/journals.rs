@@ -130,7 +130,10 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Leade
         return env.notify(job.op, ChildResult::Job(JobResult::Done(result)));
     }
     let now = env.cx.now().elapsed;
-    let interpreter = env.cx.options().interpreter.clone();
+    let interpreter = match job.command.procedure() {
+        Some(invocation) => env.cx.options().interpreter_by_id(invocation.interpreter()).cloned(),
+        None => None,
+    };
     let led = open(env, name, term);
     led.used_at = now;
     call::submit(&mut led.journal, key.key(), job, now, interpreter.as_deref());
@@ -303,7 +306,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     let has_caught_up =
         env.store.register(partition).is_some_and(|register| register.is_up_to_date(None));
     if has_caught_up != led.journal.cache().is_some() {
-        let interpreter = env.cx.options().interpreter.clone().filter(|_| has_caught_up);
+        let interpreter = env.cx.options().first_interpreter().filter(|_| has_caught_up).cloned();
         *led.journal.cache() =
             interpreter.map(|interpreter| Box::new(cache::LocalRows { name, interpreter }) as _);
     }

@@ -10,7 +10,7 @@ use super::call::{JournalCall, Receipt};
 use super::{Name, has_space};
 use crate::shard::context::Context;
 use crate::shard::io::PAGE_BYTES;
-use crate::shard::leader::batch::{decide, indeterminate};
+use crate::shard::leader::batch::{decide, indeterminate, require_interpreter};
 use crate::shard::leader::round::JobResult;
 use crate::shard::replica::clocks::{
     earliest_clock_ms, expired_ms, is_clock_confirmed, unconfirmed_clock,
@@ -145,8 +145,9 @@ impl<'a> Evaluator<'a> {
         if let Some(transaction) = job.command.transaction() {
             return self.transact(transaction, rows);
         }
-        if job.command.procedure().is_some() {
+        if let Some(invocation) = job.command.procedure() {
             let Some(Ok(procedure)) = procedure.as_mut().map(Mutex::get_mut) else {
+                require_interpreter(self.cx, invocation.interpreter())?;
                 let why = "the group's leader cannot decode the command; upgrade all nodes";
                 return Err(RequestError::new(FailureKind::Invalid, why).into());
             };
@@ -180,7 +181,7 @@ impl<'a> Evaluator<'a> {
         if row.extent.is_none() {
             return Ok(true);
         }
-        let interpreter = self.cx.options().interpreter.as_ref();
+        let interpreter = self.cx.options().interpreter_by_tag(row.tag);
         let flat = interpreter
             .map_or(Ok(None), |interpreter| interpreter.flatten(row, rows, MAX_FLAT_BYTES))?;
         row.extent = None;
@@ -194,7 +195,7 @@ impl<'a> Evaluator<'a> {
         PageRow { key, row, .. }: &mut PageRow,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<bool, Miss> {
-        let interpreter = self.cx.options().interpreter.as_ref();
+        let interpreter = self.cx.options().interpreter_by_tag(row.tag);
         if interpreter.is_some_and(|interpreter| interpreter.needs_journal(row)) {
             return Ok(false);
         }
@@ -245,11 +246,7 @@ impl<'a> Evaluator<'a> {
         update: &Update,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
-        let found = if matches!(update, Update::Call { .. }) {
-            self.get(key, rows)?
-        } else {
-            rows.get(key)?.cloned()
-        };
+        let found = if update.is_call() { self.get(key, rows)? } else { rows.get(key)?.cloned() };
         let entry = found.as_ref().map(entry_of);
         let current = entry.as_ref().zip(found.as_ref().map(|row| row.version));
         let (decision, steps) =
