@@ -69,8 +69,6 @@ Clients share one connection to each node. A --to-* flag without values skips th
     Scale(ScaleArgs),
     /// Measure request latency while a cluster grows from three nodes to six, and shrinks again
     Grow(GrowArgs),
-    /// Measure whether throughput and memory stay stable under sustained load
-    Soak(SoakArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -222,19 +220,6 @@ pub(crate) struct GrowArgs {
     pub(crate) apart: bool,
     /// Number of records to load
     #[arg(long, value_name = "N", default_value_t = 100_000)]
-    pub(crate) records: u64,
-    /// Directory of kvnode, kvctl and kvbench [default: target/release]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) programs: Option<PathBuf>,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct SoakArgs {
-    /// How long to measure
-    #[arg(long, value_name = "N", default_value = "60")]
-    pub(crate) minutes: NonZeroU32,
-    /// Number of records to load
-    #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     pub(crate) records: u64,
     /// Directory of kvnode, kvctl and kvbench [default: target/release]
     #[arg(long, value_name = "DIR")]

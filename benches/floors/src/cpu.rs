@@ -1,10 +1,10 @@
-//! Reads the CPU time and memory usage of processes, and waits for them to become idle.
+//! Reads the CPU time of processes, and waits for them to become idle.
 
 use std::process::Child;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use rustix::param::{clock_ticks_per_second, page_size};
+use rustix::param::clock_ticks_per_second;
 use rustix::time::{ClockId, clock_gettime};
 
 /// CPU time of this process, in user and kernel mode.
@@ -69,11 +69,6 @@ pub(crate) fn settle_briefly(processes: &[u32]) -> Result<()> {
     let flush = || std::io::Result::Ok(rustix::fs::syncfs(std::fs::File::open(&directory)?)?);
     settle(processes, Duration::from_millis(150))?;
     flush().with_context(|| format!("cannot sync the file system of {}", directory.display()))
-}
-
-/// The total resident memory (`rss`) of `processes`, in bytes.
-pub(crate) fn resident(processes: &[u32]) -> Result<u64> {
-    Ok(sum(processes, |stat| field(stat, 24))? * page_size() as u64)
 }
 
 fn sum(processes: &[u32], figure: fn(&str) -> Option<u64>) -> Result<u64> {

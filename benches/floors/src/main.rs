@@ -17,7 +17,6 @@ mod report;
 mod run;
 mod scale;
 mod serve;
-mod soak;
 mod targets;
 mod under_load;
 
@@ -35,7 +34,6 @@ fn main() -> ExitCode {
         Command::Targets(args) => targets::targets(&args),
         Command::Counts(args) => counts::counts(&args),
         Command::Grow(args) => grow::grow(&args),
-        Command::Soak(args) => soak::soak(&args),
         Command::Scale(args) => scale::scale(&args),
     };
     match outcome {

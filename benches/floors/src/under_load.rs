@@ -1,4 +1,4 @@
-//! A cluster that is observed or changed while it runs workload A: half reads and half updates of
+//! A cluster that is changed while it runs workload A: half reads and half updates of
 //! 100 bytes, with uniformly chosen keys.
 
 use std::path::Path;
@@ -27,14 +27,6 @@ pub(crate) struct Course {
     pub(crate) throughput: f64,
     pub(crate) errors: u64,
     pub(crate) overall_latency_us: Percentiles,
-    pub(crate) intervals: Vec<Interval>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct Interval {
-    pub(crate) throughput: f64,
-    /// The maximum latency in microseconds; `None` if no operation succeeded.
-    pub(crate) max: Option<f64>,
 }
 
 /// A running kvbench, which is killed on drop.
