@@ -16,7 +16,7 @@ use crate::cpu;
 use crate::processors::{Processors, confine};
 use crate::redis::ask;
 
-pub(crate) use programs::Programs;
+pub(crate) use programs::{Programs, program};
 
 /// The default number of nodes.
 pub(crate) const NODES: usize = 3;

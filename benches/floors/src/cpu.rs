@@ -5,13 +5,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use rustix::param::clock_ticks_per_second;
-use rustix::time::{ClockId, clock_gettime};
-
-/// CPU time of this process, in user and kernel mode.
-pub(crate) fn own() -> Duration {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec.unsigned_abs() as u32)
-}
 
 /// The total CPU time of `processes` and their finished children, from `/proc/PID/stat` (proc(5)).
 /// Accurate to one clock tick per process.
@@ -127,10 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_and_children_are_read_from_proc() {
-        let before = own();
-        while own() - before < Duration::from_millis(30) {}
-        assert!(of(&[std::process::id()]).unwrap() >= Duration::from_millis(20));
+    fn children_are_read_from_proc() {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         assert!(children(&[std::process::id()]).unwrap().contains(&child.id()));
         child.kill().unwrap();

@@ -1,5 +1,5 @@
-//! Clients that talk to servers directly. Each has its own connection and at most one request in
-//! flight.
+//! Clients for the Redis loads that kvbench lacks: `WAIT`, blocking pops and `PUBLISH`. Each has
+//! its own connection and at most one request in flight.
 
 use std::cell::Cell;
 use std::io;
@@ -23,7 +23,6 @@ use tokio::time::sleep_until;
 
 use crate::args::Load;
 use crate::cpu;
-use crate::frames;
 
 /// The maximum size of a response.
 const RECEIVE_BYTES: usize = 128 << 10;
@@ -36,39 +35,12 @@ pub(crate) trait Dialogue: 'static {
     fn is_answered(&self, received: &BytesMut) -> io::Result<bool>;
 }
 
-/// Sends the same frame repeatedly, and expects it to be echoed.
-#[derive(Debug)]
-pub(crate) struct Echoed(Rc<[u8]>);
-
-impl Echoed {
-    pub(crate) fn new(value_size: u16) -> Echoed {
-        Echoed(frames::encode(&payload(value_size)).into())
-    }
-}
-
-impl Dialogue for Echoed {
-    fn ask(&mut self) -> &[u8] {
-        &self.0
-    }
-
-    fn is_answered(&self, received: &BytesMut) -> io::Result<bool> {
-        if received.len() < self.0.len() {
-            return Ok(false);
-        }
-        if received[..] != self.0[..] {
-            return Err(io::Error::other("the response differs from the frame that was sent"));
-        }
-        Ok(true)
-    }
-}
-
 /// The results of a run.
 #[derive(Debug)]
 pub(crate) struct Measured {
     /// In nanoseconds.
     pub(crate) latencies: Histogram<u64>,
     pub(crate) time: Duration,
-    pub(crate) client_cpu: Duration,
     pub(crate) server_cpu: Duration,
 }
 
@@ -79,29 +51,28 @@ struct Window {
     end: Instant,
 }
 
-/// Runs the load. Clients are assigned to `servers` round-robin. `processes` are the servers' PIDs,
-/// and `dialogue` creates each client's protocol from its number. With a `rate` per second, the
-/// loop is open.
+/// Runs the load. `processes` are the servers' PIDs, and `dialogue` creates each client's protocol
+/// from its number. With a `rate` per second, the loop is open.
 pub(crate) fn drive<D: Dialogue>(
     load: &Load,
     rate: Option<u32>,
-    servers: &[SocketAddr],
+    server: SocketAddr,
     processes: &[u32],
     dialogue: impl Fn(usize) -> D,
 ) -> Result<Measured> {
     let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
-    runtime.context("cannot start")?.block_on(measure(load, rate, servers, processes, dialogue))
+    runtime.context("cannot start")?.block_on(measure(load, rate, server, processes, dialogue))
 }
 
 async fn measure<D: Dialogue>(
     load: &Load,
     rate: Option<u32>,
-    servers: &[SocketAddr],
+    server: SocketAddr,
     processes: &[u32],
     dialogue: impl Fn(usize) -> D,
 ) -> Result<Measured> {
     let mut connections = Vec::new();
-    for server in servers.iter().cycle().take(load.clients.get()) {
+    for _ in 0..load.clients.get() {
         let connected = TcpStream::connect(server)
             .await
             .and_then(|stream| stream.set_nodelay(true).map(|()| stream));
@@ -121,9 +92,11 @@ async fn measure<D: Dialogue>(
         };
     }
     sleep_until(window.begin.into()).await;
-    let (own_before, servers_before, from) = (cpu::own(), cpu::of(processes)?, Instant::now());
+    let servers_before = cpu::of(processes)?;
+    let from = Instant::now();
     sleep_until(window.end.into()).await;
-    let (own_after, servers_after, to) = (cpu::own(), cpu::of(processes)?, Instant::now());
+    let servers_after = cpu::of(processes)?;
+    let to = Instant::now();
     let mut latencies = histogram();
     while let Some(ended) = clients.join_next().await {
         let measured =
@@ -135,7 +108,6 @@ async fn measure<D: Dialogue>(
     Ok(Measured {
         latencies,
         time: load.duration,
-        client_cpu: (own_after - own_before).mul_f64(scale),
         server_cpu: (servers_after - servers_before).mul_f64(scale),
     })
 }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::args::GrowArgs;
-use crate::compare::report::median;
+use crate::report::median;
 use crate::under_load::UnderLoad;
 
 /// The target: the maximum ratio of p99 during rebalancing to p99 before it.

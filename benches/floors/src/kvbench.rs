@@ -8,7 +8,6 @@ use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
 use crate::args::{Load, Workload};
-use crate::cluster::Cluster;
 use crate::cpu;
 use crate::processes::{Owned, output};
 use crate::report::{Report, rounded};
@@ -46,18 +45,6 @@ impl Kvbench {
     pub(crate) fn load(&self, endpoints: &str, value_size: u16) -> Result<()> {
         let mut command = self.command("load", endpoints, value_size);
         output(command.args(["--clients", "256"])).context("cannot load the records").map(drop)
-    }
-
-    /// Runs one workload against a Kvorum cluster.
-    pub(crate) fn run(
-        &self,
-        cluster: &Cluster,
-        load: &Load,
-        workload: Workload,
-        own_connections: bool,
-    ) -> Result<Report> {
-        let (endpoints, servers) = (&cluster.endpoints, &cluster.processes);
-        self.measure(endpoints, servers, load, workload.name(), own_connections)
     }
 
     /// Runs one workload against any store. `servers` are the PIDs of its processes.

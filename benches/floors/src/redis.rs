@@ -14,10 +14,7 @@ use tempfile::TempDir;
 use crate::args::{Load, Workload};
 use crate::drive::{Dialogue, drive};
 use crate::processes::{Owned, free_ports, ids, wait_until};
-use crate::report::Report;
 
-/// The server binary, looked up on the `PATH`.
-pub(crate) const PROGRAM: &str = "redis-server";
 /// How long a server may take to respond to one command.
 const PATIENCE: Duration = Duration::from_secs(20);
 /// A write that waits for both replicas, with only the response to `WAIT`. A replica counts as
@@ -54,26 +51,21 @@ impl Redis {
         Ok(redis)
     }
 
-    /// Writes to random keys, with one connection per client.
-    pub(crate) fn put(&self, load: &Load, records: u64) -> Result<Report> {
-        self.run(load, records, Workload::Put, None)
-    }
-
-    /// Like [`Self::put`], for either workload. With a `rate` per second, the loop is open.
-    pub(crate) fn run(
+    /// The p99 latency on random keys, in an open loop at `rate` per second.
+    pub(crate) fn p99_us(
         &self,
         load: &Load,
         records: u64,
         workload: Workload,
-        rate: Option<u32>,
-    ) -> Result<Report> {
+        rate: u32,
+    ) -> Result<f64> {
         let puts = |client| Puts::new(records, load.value_size, client);
         let gets = |client| Gets(puts(client));
         let measured = match workload {
-            Workload::Put => drive(load, rate, &[self.address], &self.processes(), puts)?,
-            Workload::Get => drive(load, rate, &[self.address], &self.processes(), gets)?,
+            Workload::Put => drive(load, Some(rate), self.address, &self.processes(), puts)?,
+            Workload::Get => drive(load, Some(rate), self.address, &self.processes(), gets)?,
         };
-        Ok(Report::new("redis", workload, load, &measured))
+        Ok(measured.latencies.value_at_quantile(0.99) as f64 / 1e3)
     }
 
     pub(crate) fn processes(&self) -> Vec<u32> {

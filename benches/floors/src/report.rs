@@ -1,75 +1,33 @@
-//! The results of one run, in the JSON format of kvbench's reports, and helpers for output.
+//! The figures that are read from kvbench's reports, and helpers for output.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-use crate::args::{Load, Workload};
-use crate::drive::Measured;
-
-/// One run. Reports from kvbench are read into this type too.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// One run of kvbench.
+#[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Report {
-    pub(crate) target: String,
-    pub(crate) workload: String,
-    pub(crate) clients: usize,
-    pub(crate) value_size: usize,
-    pub(crate) records: u64,
     pub(crate) ops: u64,
     pub(crate) errors: u64,
     pub(crate) seconds: f64,
     /// Operations per second.
     pub(crate) throughput: f64,
     pub(crate) latency_us: BTreeMap<String, Percentiles>,
-    /// The clients' CPU time per operation.
-    pub(crate) client_cpu_us_per_op: f64,
     /// The CPU time of all servers per operation. Absent from kvbench's reports.
     #[serde(default)]
     pub(crate) server_cpu_us_per_op: f64,
 }
 
 /// In microseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Deserialize)]
 pub(crate) struct Percentiles {
     pub(crate) p50: f64,
-    pub(crate) p95: f64,
     pub(crate) p99: f64,
-    pub(crate) p999: f64,
-    pub(crate) max: f64,
-    pub(crate) mean: f64,
 }
 
 impl Report {
-    pub(crate) fn new(
-        target: &str,
-        workload: Workload,
-        load: &Load,
-        measured: &Measured,
-    ) -> Report {
-        let ops = measured.latencies.len();
-        let seconds = measured.time.as_secs_f64();
-        let per_op =
-            |time: std::time::Duration| rounded(time.as_secs_f64() * 1e6 / ops.max(1) as f64, 2);
-        Report {
-            target: target.into(),
-            workload: workload.name().into(),
-            clients: load.clients.get(),
-            value_size: load.value_size.into(),
-            records: 0,
-            ops,
-            errors: 0,
-            seconds,
-            throughput: rounded(ops as f64 / seconds, 1),
-            latency_us: [(workload.operation().into(), Percentiles::of(&measured.latencies))]
-                .into(),
-            client_cpu_us_per_op: per_op(measured.client_cpu),
-            server_cpu_us_per_op: per_op(measured.server_cpu),
-        }
-    }
-
     /// The latency of the run's only kind of operation.
     pub(crate) fn latency(&self) -> Result<Percentiles> {
         self.latency_us
@@ -80,24 +38,21 @@ impl Report {
     }
 }
 
-impl Percentiles {
-    fn of(latencies: &Histogram<u64>) -> Percentiles {
-        let quantile = |quantile| rounded(latencies.value_at_quantile(quantile) as f64 / 1e3, 1);
-        Percentiles {
-            p50: quantile(0.5),
-            p95: quantile(0.95),
-            p99: quantile(0.99),
-            p999: quantile(0.999),
-            max: rounded(latencies.max() as f64 / 1e3, 1),
-            mean: rounded(latencies.mean() / 1e3, 1),
-        }
-    }
-}
-
 pub(crate) fn write(value: &impl Serialize, path: &Path) -> Result<()> {
     let mut json = serde_json::to_string_pretty(value)?;
     json.push('\n');
     std::fs::write(path, json).with_context(|| format!("cannot write {}", path.display()))
+}
+
+pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    let middle = values.len() / 2;
+    if values.len().is_multiple_of(2) {
+        f64::midpoint(values[middle - 1], values[middle])
+    } else {
+        values[middle]
+    }
 }
 
 pub(crate) fn rounded(value: f64, digits: i32) -> f64 {
@@ -134,6 +89,12 @@ pub(crate) fn markdown(lines: &[Vec<String>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_median_of_an_even_count_is_the_midpoint() {
+        assert_eq!(median([4.0, 1.0, 2.0, 3.0].into_iter()), 2.5);
+        assert_eq!(median([3.0, 1.0, 2.0].into_iter()), 2.0);
+    }
 
     #[test]
     fn thousands_are_separated() {

@@ -6,11 +6,9 @@ use std::path::Path;
 use anyhow::Result;
 
 use crate::args::{Load, ScaleArgs, Workload};
-use crate::cluster::{Cluster, NODES};
-use crate::compare::program;
-use crate::compare::report::median;
+use crate::cluster::{Cluster, NODES, program};
 use crate::kvbench::Kvbench;
-use crate::report::Report;
+use crate::report::{Report, median};
 
 #[derive(Debug, Clone, Copy)]
 struct Shape {
@@ -74,6 +72,7 @@ impl Loaded {
     }
 
     fn run(&self, workload: Workload) -> Result<Report> {
-        self.kvbench.run(&self.cluster, &self.load, workload, false)
+        let Cluster { endpoints, processes, .. } = &self.cluster;
+        self.kvbench.measure(endpoints, processes, &self.load, workload.name(), false)
     }
 }

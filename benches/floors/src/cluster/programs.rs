@@ -2,9 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
-
-use crate::compare::program;
+use anyhow::{Context, Result, bail};
 
 /// The paths of the programs.
 #[derive(Debug)]
@@ -29,4 +27,21 @@ impl Programs {
         };
         Ok(Programs { kvnode: find("kvnode")?, kvctl: find("kvctl")?, kvbench: find("kvbench")? })
     }
+}
+
+/// The path of a workspace binary: `given`, or else the one in `target/release`.
+pub(crate) fn program(name: &str, given: Option<&Path>) -> Result<PathBuf> {
+    if let Some(given) = given {
+        return Ok(given.to_owned());
+    }
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let places =
+        [PathBuf::from("target/release").join(name), workspace.join("target/release").join(name)];
+    let Some(found) = places.into_iter().find(|place| place.is_file()) else {
+        bail!(
+            "{name} is not in target/release: build it with `cargo build --release --bin {name}`, \
+             or pass --{name}"
+        );
+    };
+    Ok(found)
 }

@@ -39,7 +39,7 @@ pub(super) fn queue(
     let pop = |list: &str| encode(&format!("BRPOP {list} 0.5")) + &wait;
     let roles = [[push("out"), pop("back")], [pop("out"), push("back")]];
     let client = |number: usize| Cycle { requests: roles[number % 2].to_vec(), waits };
-    let measured = drive(load, None, &[server], servers, client)?;
+    let measured = drive(load, None, server, servers, client)?;
     sample(measured.latencies.len() / 2, measured.time, measured.server_cpu)
 }
 
@@ -65,7 +65,7 @@ pub(super) fn publish(server: SocketAddr, servers: &[u32], load: &Load) -> Resul
     let cpu_before = cpu::of(servers)?;
     let begin = Instant::now();
     let publisher = |_| Cycle { requests: vec![request.clone()], waits: false };
-    let published = drive(&load, None, &[server], servers, publisher)?.latencies.len();
+    let published = drive(&load, None, server, servers, publisher)?.latencies.len();
     ask(server, b"PUBLISH news !\r\n")?;
     let bytes = readers.join().ok().context("a subscriber panicked")??;
     let received = bytes.iter().map(|bytes| bytes / message_bytes);

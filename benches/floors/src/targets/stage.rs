@@ -97,16 +97,16 @@ impl<'a> Stage<'a> {
             value_size: VALUE_SIZE,
         };
         let workload = if job.operation == Operation::Get { Workload::Get } else { Workload::Put };
-        let report = match &self.stores[&(job.store, build)] {
-            Servers::Valkey(valkey) => valkey.run(&load, args.records.get(), workload, Some(rate)),
+        match &self.stores[&(job.store, build)] {
+            Servers::Valkey(valkey) => valkey.p99_us(&load, args.records.get(), workload, rate),
             Servers::Kvorum(cluster) => {
                 let seed = format!("--seed {}", self.seed);
                 let kvbench = self.setup.kvbench(job.store, build)?.with(&seed);
-                kvbench.open_loop(&cluster.endpoints, &load, workload, rate)
+                let report = kvbench.open_loop(&cluster.endpoints, &load, workload, rate)?;
+                Ok(report.latency()?.p99)
             }
             Servers::RedisPort(..) | Servers::Etcd(_) => unreachable!("no row has their latency"),
-        };
-        Ok(report?.latency()?.p99)
+        }
     }
 
     /// Waits until all servers are idle, and measures. Unless the servers of other stores stayed

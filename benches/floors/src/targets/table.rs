@@ -7,8 +7,7 @@ use serde::Serialize;
 use super::TargetsArgs;
 use super::plan::{Build, Step};
 use super::rows::Row;
-use crate::compare::report::median;
-use crate::report::{grouped, markdown, rounded};
+use crate::report::{grouped, markdown, median, rounded};
 
 /// One measurement.
 #[derive(Debug, Clone, Copy)]
