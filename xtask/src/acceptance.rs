@@ -85,7 +85,7 @@ struct Context<'a> {
 
 impl Context<'_> {
     fn old_programs(&self) -> Result<Vec<Programs>> {
-        let build = |commit: &String| Programs::build(&Checkout::of(self.root, commit)?);
+        let build = |commit: &String| Checkout::of(self.root, commit)?.build_programs();
         match &self.args.old_programs {
             Some(directory) => Ok(vec![Programs::in_directory(directory)?]),
             None => self.args.from.iter().map(build).collect(),
@@ -95,7 +95,7 @@ impl Context<'_> {
     fn new_programs(&self) -> Result<Programs> {
         match &self.args.new_programs {
             Some(directory) => Programs::in_directory(directory),
-            None => Programs::build(&Checkout::current(self.root)?),
+            None => Checkout::current(self.root)?.build_programs(),
         }
     }
 
@@ -103,7 +103,7 @@ impl Context<'_> {
     fn optimised_programs(&self) -> Result<Programs> {
         match &self.args.new_programs {
             Some(directory) => Programs::in_directory(directory),
-            None => Programs::build_release(&Checkout::current(self.root)?),
+            None => Checkout::current(self.root)?.build_optimised_programs(),
         }
     }
 }

@@ -8,6 +8,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
+pub(crate) use crate::process::{output, text};
+
 /// The feature that exposes a crate's internals to its fuzz targets. It is not a stable interface.
 pub(crate) const INTERNAL_FEATURE: &str = "fuzzing";
 
@@ -175,21 +177,6 @@ pub(crate) fn warnings(command: &mut Command) -> Result<Vec<String>> {
         bail!("{command:?} ended with {status}");
     }
     Ok(warnings)
-}
-
-/// The standard output of a command that must succeed.
-pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>> {
-    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
-    if !output.status.success() {
-        let [stdout, stderr] = [&output.stdout, &output.stderr].map(|s| String::from_utf8_lossy(s));
-        bail!("{command:?} ended with {}:\n{stdout}{stderr}", output.status);
-    }
-    Ok(output.stdout)
-}
-
-/// The output of a command that must succeed, without the final line break.
-pub(crate) fn text(command: &mut Command) -> Result<String> {
-    Ok(String::from_utf8(output(command)?)?.trim_end().to_owned())
 }
 
 #[cfg(test)]

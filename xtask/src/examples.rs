@@ -115,7 +115,7 @@ fn run(root: &Path, args: &Args, projects: &[Project], built: &Path) -> Result<(
     let programs = match &args.programs {
         Some(directory) => Some(Programs::in_directory(directory)?),
         None if is_read(ENDPOINTS) || is_read(KVNODE) => {
-            Some(Programs::build(&Checkout::current(root)?)?)
+            Some(Checkout::current(root)?.build_programs()?)
         }
         None => None,
     };

@@ -14,7 +14,6 @@ mod layers;
 mod links;
 mod package;
 mod pgo;
-mod process;
 mod purity;
 mod release;
 mod verify;
@@ -24,6 +23,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
+use xtask::process;
 
 /// Runs the project's checks.
 #[derive(Debug, Parser)]

@@ -10,7 +10,6 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use crate::cargo::{self, text};
-use crate::process::Programs;
 use crate::release::Checkout;
 use crate::step;
 
@@ -25,7 +24,7 @@ pub(crate) struct Args {
 pub(crate) fn build(root: &Path, args: &Args) -> Result<PathBuf> {
     let profdata = find_profdata(root, args)?;
     let checkout = Checkout::current(root)?;
-    let clients = Programs::build_release(&checkout)?;
+    let clients = checkout.build_optimised_programs()?;
     let output = checkout.target.join("pgo");
     let (run, profile) = (output.join("training"), output.join("kvnode.profdata"));
     if run.exists() {

@@ -9,51 +9,37 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-use crate::cargo;
-use crate::release::Checkout;
-
-pub(crate) const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
+/// The names of Kvorum's programs.
+pub const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
 /// The timeout of every wait, long enough for debug builds on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(120);
 
 /// A directory with `kvnode`, `kvctl` and `kvbench`.
-pub(crate) struct Programs(PathBuf);
+#[derive(Debug)]
+pub struct Programs(PathBuf);
 
 impl Programs {
-    pub(crate) fn in_directory(directory: &Path) -> Result<Self> {
+    /// Fails if one of the programs is missing.
+    pub fn in_directory(directory: &Path) -> Result<Self> {
         for name in NAMES {
             ensure!(directory.join(name).is_file(), "{} has no {name}", directory.display());
         }
         Ok(Self(directory.canonicalize()?))
     }
 
-    pub(crate) fn build(checkout: &Checkout) -> Result<Self> {
-        Self::build_with(checkout, "--profile=dev", "debug")
-    }
-
-    pub(crate) fn build_release(checkout: &Checkout) -> Result<Self> {
-        Self::build_with(checkout, "--profile=release", "release")
-    }
-
-    fn build_with(checkout: &Checkout, profile: &str, directory: &str) -> Result<Self> {
-        let programs = NAMES.map(|name| format!("--bin={name}"));
-        let build = ["build", "--locked", "--workspace", profile];
-        cargo::run(checkout.cargo().args(build).args(programs))?;
-        Self::in_directory(&checkout.target.join(directory))
-    }
-
-    pub(crate) fn directory(&self) -> &Path {
+    /// The absolute path of the directory.
+    pub fn directory(&self) -> &Path {
         &self.0
     }
 
     /// One of the programs, without the user's `KVORUM_*` settings.
-    pub(crate) fn command(&self, name: &str) -> Command {
+    pub fn command(&self, name: &str) -> Command {
         command(&self.0.join(name))
     }
 }
 
 /// A program without input, and without the user's `KVORUM_*` settings.
-pub(crate) fn command(program: &Path) -> Command {
+pub fn command(program: &Path) -> Command {
     let mut command = Command::new(program);
     for (variable, _) in std::env::vars_os() {
         if variable.to_string_lossy().starts_with("KVORUM_") {
@@ -64,9 +50,24 @@ pub(crate) fn command(program: &Path) -> Command {
     command
 }
 
+/// The standard output of a command that must succeed.
+pub fn output(command: &mut Command) -> Result<Vec<u8>> {
+    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
+    if !output.status.success() {
+        let [stdout, stderr] = [&output.stdout, &output.stderr].map(|s| String::from_utf8_lossy(s));
+        bail!("{command:?} ended with {}:\n{stdout}{stderr}", output.status);
+    }
+    Ok(output.stdout)
+}
+
+/// The output of a command that must succeed, without the final line break.
+pub fn text(command: &mut Command) -> Result<String> {
+    Ok(String::from_utf8(output(command)?)?.trim_end().to_owned())
+}
+
 /// Runs a command that must succeed before the deadline, and returns its standard output. The
 /// processes that it started end with it.
-pub(crate) fn complete(command: &mut Command, files: &Path) -> Result<String> {
+pub fn complete(command: &mut Command, files: &Path) -> Result<String> {
     let mut process = Process::start(command.process_group(0), files)?;
     let status = retry("the program to end", || process.child.try_wait()?.context("it still runs"));
     // Fails if the group is empty, as it should be.
@@ -78,7 +79,8 @@ pub(crate) fn complete(command: &mut Command, files: &Path) -> Result<String> {
 }
 
 /// A background process. Dropping it kills the process.
-pub(crate) struct Process {
+#[derive(Debug)]
+pub struct Process {
     child: Child,
     /// The path of its output files, without the extensions `out` and `log`.
     files: PathBuf,
@@ -86,7 +88,7 @@ pub(crate) struct Process {
 
 impl Process {
     /// Standard output replaces `files.out`, and standard error is appended to `files.log`.
-    pub(crate) fn start(command: &mut Command, files: &Path) -> Result<Self> {
+    pub fn start(command: &mut Command, files: &Path) -> Result<Self> {
         command.stdout(File::create(files.with_extension("out"))?);
         command
             .stderr(File::options().create(true).append(true).open(files.with_extension("log"))?);
@@ -94,12 +96,13 @@ impl Process {
         Ok(Self { child, files: files.to_owned() })
     }
 
-    pub(crate) fn output(&self) -> Result<String> {
+    /// The standard output so far.
+    pub fn output(&self) -> Result<String> {
         Ok(fs::read_to_string(self.files.with_extension("out"))?)
     }
 
     /// Waits for a line of standard output that starts with `prefix`. Fails if the process ends.
-    pub(crate) fn wait_for_line(&mut self, prefix: &str) -> Result<()> {
+    pub fn wait_for_line(&mut self, prefix: &str) -> Result<()> {
         retry(&format!("{} to print {prefix:?}", self.files.display()), || {
             let is_printed = self.output()?.lines().any(|line| line.starts_with(prefix));
             ensure!(is_printed || self.ensure_running().is_err(), "it has not done so yet");
@@ -108,15 +111,15 @@ impl Process {
         self.ensure_running()
     }
 
-    pub(crate) fn resident_bytes(&self) -> Result<u64> {
+    /// The resident memory.
+    pub fn resident_bytes(&self) -> Result<u64> {
         let mut ps = Command::new("ps");
-        let kib =
-            crate::cargo::output(ps.args(["-o", "rss=", "-p", &self.child.id().to_string()]))?;
+        let kib = output(ps.args(["-o", "rss=", "-p", &self.child.id().to_string()]))?;
         Ok(String::from_utf8(kib)?.trim().parse::<u64>()? << 10)
     }
 
     /// The CPU time so far, in user and in kernel mode. It needs Linux.
-    pub(crate) fn cpu_seconds(&self) -> Result<f64> {
+    pub fn cpu_seconds(&self) -> Result<f64> {
         const TICKS_PER_SECOND: f64 = 100.0;
         let path = format!("/proc/{}/stat", self.child.id());
         let stat = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
@@ -126,7 +129,7 @@ impl Process {
     }
 
     /// A number in one of the process's files in `/proc`, such as `rchar` in `io`.
-    pub(crate) fn counter(&self, file: &str, name: &str) -> Result<f64> {
+    pub fn counter(&self, file: &str, name: &str) -> Result<f64> {
         let path = format!("/proc/{}/{file}", self.child.id());
         let text = fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -134,7 +137,8 @@ impl Process {
         Ok(number.with_context(|| format!("{path} has no {name}"))?.parse()?)
     }
 
-    pub(crate) fn ensure_running(&mut self) -> Result<()> {
+    /// Fails if the process has ended.
+    pub fn ensure_running(&mut self) -> Result<()> {
         match self.child.try_wait()? {
             Some(status) => bail!("{}.log: the process ended with {status}", self.files.display()),
             None => Ok(()),
@@ -142,16 +146,16 @@ impl Process {
     }
 
     /// Sends SIGTERM, requires exit code 0, and returns the standard output.
-    pub(crate) fn stop(self) -> Result<String> {
+    pub fn stop(self) -> Result<String> {
         let pid = Pid::from_child(&self.child);
         self.terminate(pid)
     }
 
     /// Like [`Self::stop`], for a wrapper that does not forward signals: its last descendant gets
     /// the signal.
-    pub(crate) fn stop_wrapped(self) -> Result<String> {
+    pub fn stop_wrapped(self) -> Result<String> {
         let mut pid = self.child.id().to_string();
-        while let Ok(child) = cargo::output(Command::new("pgrep").args(["-o", "-P", &pid])) {
+        while let Ok(child) = output(Command::new("pgrep").args(["-o", "-P", &pid])) {
             pid = String::from_utf8(child)?.trim().to_owned();
         }
         self.terminate(Pid::from_raw(pid.parse()?).context("a process id is not 0")?)
@@ -179,7 +183,7 @@ impl Drop for Process {
 }
 
 /// Repeats `attempt` until it succeeds. After the deadline, returns its last error.
-pub(crate) fn retry<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+pub fn retry<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let start = Instant::now();
     loop {
         match attempt() {

@@ -11,6 +11,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::cargo;
+use crate::process::{NAMES, Programs};
 
 /// The newest released commit.
 pub(crate) const LATEST: &str = "9bfa14d";
@@ -47,6 +48,21 @@ impl Checkout {
             fs::rename(partial, &source)?;
         }
         Ok(Self { source, target: directory.join("target") })
+    }
+
+    pub(crate) fn build_programs(&self) -> Result<Programs> {
+        self.build_with("--profile=dev", "debug")
+    }
+
+    pub(crate) fn build_optimised_programs(&self) -> Result<Programs> {
+        self.build_with("--profile=release", "release")
+    }
+
+    fn build_with(&self, profile: &str, directory: &str) -> Result<Programs> {
+        let programs = NAMES.map(|name| format!("--bin={name}"));
+        let build = ["build", "--locked", "--workspace", profile];
+        cargo::run(self.cargo().args(build).args(programs))?;
+        Programs::in_directory(&self.target.join(directory))
     }
 
     pub(crate) fn cargo(&self) -> Command {

@@ -8,7 +8,6 @@ use anyhow::{Result, ensure};
 
 use super::Context;
 use crate::cargo;
-use crate::process::Programs;
 use crate::release::Checkout;
 
 const BUILD: &str = "build --profile dist --locked --package kvnode --package kvctl";
@@ -35,7 +34,7 @@ pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let checkout = Checkout { source, target };
     let programs = if args.dev {
         // With the features of the whole workspace, for which the libraries are already compiled.
-        Programs::build(&checkout)?.directory().to_owned()
+        checkout.build_programs()?.directory().to_owned()
     } else {
         cargo::run(checkout.cargo().args(BUILD.split(' ')))?;
         checkout.target.join("dist")
