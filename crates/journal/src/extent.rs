@@ -132,6 +132,8 @@ impl Transaction<'_> {
     /// A row is not loaded.
     pub fn adopt(&mut self, key: &[u8], mut row: Row) -> Result<bool, Miss> {
         if let Some(extent) = row.pages() {
+            // The root replaces the hidden row in one commit, and only if all pages are staged. So
+            // the value appears at once, and no sweep frees its pages.
             let hidden = unowned_key(extent.id());
             if self
                 .read(hidden.clone())?

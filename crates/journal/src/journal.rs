@@ -269,6 +269,7 @@ impl<C> Journal<C> {
             Some(Pending::Link(reader)) => self.end_replay(reader),
             Some(Pending::Recommit) => self.on_recovered(),
             Some(Pending::Load(keys)) => {
+                assert!(!self.batch.is_writing(), "nothing is committed while a batch loads rows");
                 self.batch.is_waiting = false;
                 let last = found.resume_after.as_deref();
                 let read = keys.into_iter().filter(|key| last.is_none_or(|last| key[..] <= *last));
@@ -277,7 +278,11 @@ impl<C> Journal<C> {
             }
             Some(Pending::Entry) => self.on_entry(),
             Some(Pending::Confirm) => self.end_batch(),
-            Some(Pending::FlushStep | Pending::FlushHead) => self.flush.is_ready = true,
+            Some(Pending::FlushStep | Pending::FlushHead) => {
+                assert!(self.flush.is_running(), "a flush outlasts its writes");
+                assert!(!self.flush.is_ready, "a flush has one write in flight");
+                self.flush.is_ready = true;
+            }
             Some(Pending::Page(mut job)) => {
                 let result = job.scan.as_mut().map_or(Ok(()), |scan| scan.fill(found));
                 self.queue.push_back(job);
@@ -308,6 +313,8 @@ impl<C> Journal<C> {
         out: &mut Vec<Effect<C>>,
     ) {
         self.conditions = conditions;
+        // Until all entries are replayed, the rows are stale and may be torn. Nothing may be read
+        // from them, and a flush would put old rows over newer ones.
         if self.stage != Stage::Recovering {
             self.announce();
             // A step in the middle of an entry would cost the next one a second sync.

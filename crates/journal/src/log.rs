@@ -80,7 +80,8 @@ impl Reader {
             if entry.position != self.next || self.next > self.last {
                 break;
             }
-            // The leader that began the earlier parts was deposed.
+            // A new commit discards the parts of an unfinished one. The leader that began those was
+            // deposed, and has acknowledged none of their writes.
             if entry.part == 0 && !config.omits(Mutant::KeepOrphanParts) {
                 self.parts.clear();
             }

@@ -30,6 +30,8 @@ impl<C> Announcer<C> {
 
 impl<C> Journal<C> {
     pub(super) fn announce(&mut self) {
+        // A new leader cannot tell which messages after the head were delivered. It repeats them
+        // with the same numbers, by which receivers skip repetitions.
         let first =
             if self.config.omits(Mutant::ForgetNotices) { self.applied } else { self.head.flushed };
         let after = self.announcer.started.replace(self.applied.position).unwrap_or(first.position);

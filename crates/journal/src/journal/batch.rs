@@ -84,6 +84,8 @@ impl<C> Journal<C> {
                     return;
                 }
             } else if self.stage == Stage::Recovered {
+                // A new leader commits an empty entry before it serves. That displaces any entry
+                // left on a minority, so a write that a read has missed can never appear.
                 if self.queue.is_empty() && self.watchers.is_empty() {
                     return;
                 }
@@ -114,6 +116,8 @@ impl<C> Journal<C> {
                         self.deferred.push_back(job);
                     }
                     Some((job, Need::Caller)) => {
+                        // No job overtakes one that is busy elsewhere, because its earlier reads
+                        // must stay valid. The finished jobs before it need not wait.
                         self.queue.push_front(job);
                         if !self.batch.has_jobs {
                             return;
@@ -136,9 +140,12 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn close_batch(&mut self) {
+        assert!(self.stage == Stage::Open, "no job runs before the opening entry is committed");
         if self.config.omits(Mutant::ReplyEarly) {
             self.send_replies();
         }
+        // All replies wait for the entry, because reads may have seen its writes. Without an entry,
+        // a quorum must confirm the term: a deposed leader would return stale rows.
         if self.state.version > self.applied.state.version {
             self.seal();
         } else if self.batch.replies.is_empty() || self.config.omits(Mutant::NoTermCheck) {
@@ -150,6 +157,7 @@ impl<C> Journal<C> {
     }
 
     fn seal(&mut self) {
+        assert!(self.batch.encoded.is_none(), "a batch is sealed once");
         self.drop_overwritten_pages();
         self.state.unix_ms = self.conditions.unix_ms;
         self.state.announcements += u64::from(!self.batch.commit.notices.is_empty());
@@ -175,6 +183,9 @@ impl<C> Journal<C> {
 
     /// Writes the next entry, if there is room for the rest and for a successor's opening entry.
     fn propose(&mut self) {
+        // Recovery stops at the first absent entry, and proposes only the last one again. That is
+        // correct only if each entry is committed before the next one is sent.
+        assert!(!self.batch.is_waiting, "at most one entry is in flight");
         let slots = self.config.slots;
         let entry_bytes = self.config.write_bytes();
         let Some(encoded) = &self.batch.encoded else { return };
@@ -185,6 +196,8 @@ impl<C> Journal<C> {
         } else {
             self.head.deleted
         };
+        // A register is used again only once a committed head records its delete. A new leader
+        // repeats the unrecorded deletes, and would delete the new entry.
         if self.position + parts + u64::from(parts > 1) > deleted + u64::from(slots) {
             return;
         }
@@ -203,6 +216,7 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn on_entry(&mut self) {
+        assert!(self.batch.encoded.is_some(), "an entry belongs to a sealed batch");
         self.position += 1;
         self.batch.is_waiting = false;
         self.batch.committed_parts += 1;
@@ -212,6 +226,8 @@ impl<C> Journal<C> {
             .encoded
             .take_if(|encoded| encoded.len() <= parts * self.config.write_bytes())
         else {
+            // A commit of several entries takes effect with the last. Until then, a successor would
+            // discard its parts, so no row or reply may show them.
             return self.propose();
         };
         // Decoded again, so that the rows keep no buffer of a request alive.
@@ -222,6 +238,7 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn end_batch(&mut self) {
+        assert!(self.batch.encoded.is_none(), "a sealed batch ends only with its last entry");
         self.send_replies();
         self.batch = Batch { number: self.batch.number + 1, ..Batch::default() };
     }

@@ -33,6 +33,10 @@ impl<C> Journal<C> {
         job: BatchJob<C>,
         evaluate: &mut Evaluator<'_, C>,
     ) -> Option<(BatchJob<C>, Need)> {
+        assert!(
+            !self.batch.is_waiting && !self.batch.awaits_slots(),
+            "only an open batch takes jobs"
+        );
         if let Some(watch) = &job.watch {
             let next = watch.from.unwrap_or(self.cursor());
             let reply = if next <= self.cursor() {
@@ -50,6 +54,8 @@ impl<C> Journal<C> {
             return self.run_sweep(job).map(|job| (job, Need::Rows(Vec::new())));
         }
         let mut job = self.admit(job)?;
+        // For one transaction, rows expire only up to the time of its first run, so that all of its
+        // runs see the same keys.
         if job.expired_ms.is_none() && self.conditions.expired_ms.is_some() {
             // Rows that it has read may expire now.
             job.expired_ms = self.conditions.expired_ms;
@@ -162,6 +168,8 @@ impl<C> Journal<C> {
         }
         page.cursor = self.cursor();
         let anchor = job.attempt.and_then(|attempt| attempt.anchor).unwrap_or(0);
+        // The version must exceed the anchor, because later attempts look for the receipt only
+        // above that.
         let version = self.next_version().max(anchor.saturating_add(1));
         let read_bytes = page.rows.iter().map(|found| weight(&found.key, Some(&found.row))).sum();
         let mut transaction = Transaction {
@@ -189,6 +197,8 @@ impl<C> Journal<C> {
         let has_written = !transaction.writes.is_empty()
             || !transaction.messages.is_empty()
             || transaction.adoption != self.state.adoption;
+        // A run that has missed a row starts again from the beginning. Its writes are dropped, or
+        // they would take effect twice.
         let (result, changes) = match result {
             Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
             result => (result, changes(&mut transaction, &self.config)),
@@ -210,6 +220,8 @@ impl<C> Journal<C> {
             return Ok(Reply::TooLarge);
         }
         self.batch.bytes += read_bytes + result_bytes;
+        // The messages are part of the entry, and are announced only after its commit. Subscribers
+        // thus hear of exactly the committed changes.
         self.batch
             .commit
             .notices
@@ -221,6 +233,10 @@ impl<C> Journal<C> {
             self.state.version = version;
             self.state.adoption = adoption;
             if let Some(attempt) = job.attempt.filter(|_| result.is_ok()) {
+                debug_assert!(
+                    self.receipts.position(attempt.id).is_none(),
+                    "an attempt with a receipt never runs"
+                );
                 let output = output.unwrap_or_default();
                 let receipt = Receipt {
                     id_high: (attempt.id >> 64) as u64,
@@ -253,6 +269,8 @@ impl<C> Journal<C> {
             recount(&mut state.unowned, existed, change.row.is_some());
         }
         if let Some(row) = &mut change.row {
+            // A sweep never looks behind its position, so a new item of the expiry index goes after
+            // that, even if the row has expired already.
             let earliest_ms =
                 if self.config.omits(Mutant::DueBehindSweep) { 0 } else { state.swept_ms + 1 };
             let kept_ms = change.old_due_ms.filter(|_| !change.is_expiry).unwrap_or(u64::MAX);
@@ -291,6 +309,8 @@ fn changes(
     for (key, row) in writes {
         let mut change = Change { key, row, has_more: true, ..Change::default() };
         if Kind::Page.holds(&change.key) {
+            // A page is stored only together with a row that owns it. A transaction that extends a
+            // value and then deletes it would otherwise leak pages.
             if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
                 changes.push((false, change));
             }
@@ -315,6 +335,8 @@ fn changes(
     if let Some((_, last)) = changes.last_mut() {
         last.has_more = false;
     }
+    // Pages that have lost their owner get a hidden row in the same commit. Whoever leads later
+    // finds it in the expiry index, and frees them.
     if !config.omits(Mutant::LeakPages) {
         changes.extend(garbage.into_iter().map(|extent| (false, disown(extent))));
     }

@@ -91,6 +91,9 @@ impl<C> Journal<C> {
         if self.config.omits(Mutant::HeadBeforeRows) {
             self.write_blindly(self.head_record());
         }
+        assert!(self.flushing.rows.is_empty(), "the previous flush has released its rows");
+        // Only committed changes are flushed. The batch in flight may be lost with the term, and
+        // nothing could undo its rows.
         self.flushing = Arc::new(core::mem::take(&mut self.dirty));
         self.progress = self.progress.max(self.flush.head.flushed.progress());
         self.flush.step_bytes = self.step_bytes();
@@ -141,6 +144,8 @@ impl<C> Journal<C> {
             self.flush.step = match step {
                 Step::Rows(start) => {
                     records = self.rows_from(start);
+                    // The head follows the last row. Recovery skips the changes that the head
+                    // covers, so it must find all of them in the rows.
                     Some(match records.last() {
                         Some((last, _)) => Step::Rows(successor(last)),
                         None => Step::WriteHead,
@@ -150,6 +155,8 @@ impl<C> Journal<C> {
                     if self.announcer.delivered() < self.flush.head.flushed.position
                         && !self.config.omits(Mutant::FlushUnannounced) =>
                 {
+                    // The head passes an entry only once its messages are delivered, because a new
+                    // leader repeats only those after the head.
                     self.flush.step = Some(step);
                     self.flush.is_ready = true;
                     return;
@@ -162,13 +169,20 @@ impl<C> Journal<C> {
                     Some(Step::AdoptHead)
                 }
                 Step::AdoptHead => {
-                    // The head's write has made the rows readable.
+                    assert!(
+                        self.flush.head.flushed.position <= self.applied.position,
+                        "a head covers only committed entries"
+                    );
+                    // A quorum need not include the leader, which reads its own disk. The head's
+                    // write has waited for that disk, so only now may the rows leave memory.
                     self.evict();
                     self.head = core::mem::take(&mut self.flush.head);
                     self.tail.set_flushed(self.head.flushed.position);
                     Some(Step::Deletes)
                 }
                 Step::Deletes => {
+                    // Only a committed head trims entries. Under the previous one, recovery would
+                    // take a deleted entry for the end of the journal.
                     let count = self.config.entry_bytes.div_ceil(4 * weight(&[], None));
                     let positions =
                         (self.flush.deleted + 1..=self.head.trimmed.position).take(count);

@@ -54,6 +54,8 @@ impl<C> Journal<C> {
                 bytes: 0,
                 commit: self.batch.commit.clone(),
             });
+            // Watchers see only committed changes. If some after the cursor are trimmed, the cursor
+            // expires, so a feed never has a gap.
             let changes = self.tail.since(from.position).map(|commits| {
                 Changes::collect(
                     commits.chain(&batch),
@@ -124,6 +126,9 @@ impl<C> Journal<C> {
             }
             return None;
         }
+        // A missing receipt proves nothing unless all receipts above the anchor were checked. If
+        // the index has forgotten some, a retry searches the entries, and a first attempt goes back
+        // for a new anchor.
         let is_indexed = anchor >= Some(self.receipts.forgotten_version)
             || job.searched >= Some(self.receipts.forgotten_position);
         if is_indexed || anchor.is_none() && !is_retry || self.config.omits(Mutant::IgnoreAnchor) {

@@ -64,6 +64,7 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn end_replay(&mut self, reader: Reader) {
+        assert!(self.stage == Stage::Recovering, "a journal is replayed once, before it serves");
         self.position = reader.next - 1;
         self.state = self.applied.state;
         self.sweep.start = due_item(self.state.swept_ms, &[]);
@@ -73,6 +74,8 @@ impl<C> Journal<C> {
             // It may be uncommitted, and a successor must not repeat the deletes of reused slots.
             records.push((Kind::Head.key(&[]), Some(encode(&self.head))));
         }
+        // The last entry may be on a minority. It is committed in this term before anything builds
+        // on it, or a successor could miss what this leader has shown.
         if self.position > self.head.flushed.position
             && !self.config.omits(Mutant::ReplayUncommitted)
         {
