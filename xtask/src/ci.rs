@@ -1,11 +1,12 @@
 //! The steps of CI, in an order in which each reuses what the earlier ones compiled.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use tempfile::NamedTempFile;
 
+use crate::process::OwnedChild;
 use crate::{api, cargo, columns, crates, layers, links, purity, step};
 
 /// The one selection that clippy and all tests use. Another would compile the libraries again.
@@ -56,7 +57,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
 
 /// A command that runs at the lowest priority, and whose output is printed when it has ended.
 struct Background {
-    child: Child,
+    child: OwnedChild,
     output: NamedTempFile,
 }
 
@@ -67,7 +68,7 @@ impl Background {
         nice.args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
         nice.current_dir(command.get_current_dir().unwrap_or(Path::new(".")));
         nice.stdout(output.as_file().try_clone()?).stderr(output.as_file().try_clone()?);
-        let child = nice.spawn().with_context(|| format!("cannot start {nice:?}"))?;
+        let child = OwnedChild::spawn(&mut nice)?;
         Ok(Self { child, output })
     }
 
@@ -76,12 +77,6 @@ impl Background {
         print!("{}", std::fs::read_to_string(self.output.path())?);
         ensure!(status.success(), "the command ended with {status}");
         Ok(())
-    }
-}
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
     }
 }
 

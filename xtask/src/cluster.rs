@@ -2,15 +2,14 @@
 
 pub(crate) mod capacity;
 
-use std::io::{self, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use crate::cargo;
-use crate::process::{Process, Programs, retry};
+use crate::process::{Process, Programs, http_get, retry};
 
 /// Above the ports of the process tests and below the ephemeral ones, so that a restarted node
 /// finds its ports free.
@@ -91,9 +90,7 @@ impl Cluster {
     pub(crate) fn metric(&self, name: &str) -> Result<f64> {
         let mut sum = 0.0;
         for node in &self.nodes {
-            let mut stream = TcpStream::connect(&node.http)?;
-            write!(stream, "GET /metrics HTTP/1.0\r\nHost: {}\r\n\r\n", node.http)?;
-            let text = io::read_to_string(stream)?;
+            let text = http_get(&node.http, "/metrics")?;
             let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             sum += value.with_context(|| format!("{} has no {name}", node.http))?.parse::<f64>()?;
         }

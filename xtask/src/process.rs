@@ -1,13 +1,22 @@
 //! The programs of one version, and processes that run in the background.
 
+mod child;
+mod dev;
+pub mod procfs;
+
 use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+
+pub use child::OwnedChild;
+pub use dev::{DevCluster, address_in};
 
 /// The names of Kvorum's programs.
 pub const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
@@ -81,7 +90,7 @@ pub fn complete(command: &mut Command, files: &Path) -> Result<String> {
 /// A background process. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Process {
-    child: Child,
+    child: OwnedChild,
     /// The path of its output files, without the extensions `out` and `log`.
     files: PathBuf,
 }
@@ -92,8 +101,18 @@ impl Process {
         command.stdout(File::create(files.with_extension("out"))?);
         command
             .stderr(File::options().create(true).append(true).open(files.with_extension("log"))?);
-        let child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
+        let child = OwnedChild::spawn(command)?;
         Ok(Self { child, files: files.to_owned() })
+    }
+
+    /// The process id.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Sends SIGKILL, and waits until the process is gone.
+    pub fn kill(&mut self) {
+        self.child.kill_and_wait();
     }
 
     /// The standard output so far.
@@ -120,21 +139,12 @@ impl Process {
 
     /// The CPU time so far, in user and in kernel mode. It needs Linux.
     pub fn cpu_seconds(&self) -> Result<f64> {
-        const TICKS_PER_SECOND: f64 = 100.0;
-        let path = format!("/proc/{}/stat", self.child.id());
-        let stat = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        let after_name = stat.rsplit(')').next().unwrap_or_default();
-        let ticks = after_name.split_whitespace().skip(11).take(2).map(str::parse::<f64>);
-        Ok(ticks.sum::<Result<f64, _>>()? / TICKS_PER_SECOND)
+        Ok(procfs::cpu_time(self.id())?.as_secs_f64())
     }
 
     /// A number in one of the process's files in `/proc`, such as `rchar` in `io`.
     pub fn counter(&self, file: &str, name: &str) -> Result<f64> {
-        let path = format!("/proc/{}/{file}", self.child.id());
-        let text = fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        let number = line.and_then(|line| line.split_whitespace().next());
-        Ok(number.with_context(|| format!("{path} has no {name}"))?.parse()?)
+        Ok(procfs::counter(self.id(), file, name)? as f64)
     }
 
     /// Fails if the process has ended.
@@ -174,12 +184,13 @@ impl Process {
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both fail only if the process has ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// A server's response to a GET, with its headers. With HTTP/1.0, the body is not chunked.
+pub fn http_get(address: &str, path: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(DEADLINE))?;
+    let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
+    stream.write_all(request.as_bytes())?;
+    io::read_to_string(stream)
 }
 
 /// Repeats `attempt` until it succeeds. After the deadline, returns its last error.

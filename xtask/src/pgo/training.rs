@@ -2,13 +2,13 @@
 //! instead of speed, so a new path that carries load needs a workload here.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
 
 use crate::cargo;
-use crate::process::{self, Process, Programs};
+use crate::process::{self, DevCluster, Programs};
 
 /// The options of one `kvbench run` each, in order.
 const WORKLOADS: [&str; 15] = [
@@ -31,7 +31,7 @@ const WORKLOADS: [&str; 15] = [
 
 /// Runs the workloads on local clusters of `kvnode`, with their data and logs in `directory`.
 pub(super) fn run(kvnode: &Path, clients: &Programs, directory: &Path) -> Result<()> {
-    let cluster = Cluster::start(kvnode, clients, directory.join("open"), "--memory=1GiB")?;
+    let cluster = Cluster::start(kvnode, clients, &directory.join("open"), "--memory=1GiB")?;
     for mode in ["causal", "strong"] {
         cluster.kvctl(&format!("keyspace create {mode} --mode {mode}"))?;
     }
@@ -39,7 +39,7 @@ pub(super) fn run(kvnode: &Path, clients: &Programs, directory: &Path) -> Result
     cluster.stop()?;
 
     // The data outgrows the caches, so this covers table reads and compactions.
-    let cluster = Cluster::start(kvnode, clients, directory.join("small"), "--memory=64MiB")?;
+    let cluster = Cluster::start(kvnode, clients, &directory.join("small"), "--memory=64MiB")?;
     cluster.kvbench("--workload a --load --records 300000")?;
     cluster.kvbench("--workload get --records 300000")?;
     cluster.kvctl("repair --rate 1GiB")?;
@@ -47,33 +47,28 @@ pub(super) fn run(kvnode: &Path, clients: &Programs, directory: &Path) -> Result
     cluster.kvctl("backup create backups")?;
     cluster.stop()?;
 
-    let cluster = Cluster::start(kvnode, clients, directory.join("secure"), "--secure")?;
+    let cluster = Cluster::start(kvnode, clients, &directory.join("secure"), "--secure")?;
     cluster.kvbench("--workload a --load")?;
     cluster.stop()
 }
 
-/// A `kvnode dev` on free ports. Its nodes stop when it ends.
+/// The nodes that are profiled, and the programs that drive them.
 struct Cluster<'a> {
-    process: Process,
+    dev: DevCluster,
     clients: &'a Programs,
-    directory: PathBuf,
-    /// What it printed until it was ready.
-    greeting: String,
 }
 
 impl<'a> Cluster<'a> {
-    fn start(kvnode: &Path, clients: &'a Programs, directory: PathBuf, flag: &str) -> Result<Self> {
-        let mut dev = process::command(kvnode);
-        dev.args(["dev", "--base-port=0", flag, "--dir"]).arg(&directory);
+    fn start(kvnode: &Path, clients: &'a Programs, directory: &Path, flag: &str) -> Result<Self> {
+        let mut command = process::command(kvnode);
         // If set, the variable would make the nodes write their counters elsewhere.
-        let mut process = Process::start(dev.env_remove("LLVM_PROFILE_FILE"), &directory)?;
-        process.wait_for_line("cluster ready")?;
-        Ok(Self { greeting: process.output()?, process, clients, directory })
+        command.env_remove("LLVM_PROFILE_FILE");
+        Ok(Self { dev: DevCluster::start(command, directory, &[flag])?, clients })
     }
 
     /// A node writes its counters when it exits.
     fn stop(self) -> Result<()> {
-        self.process.stop().map(drop)
+        self.dev.process.stop().map(drop)
     }
 
     fn kvctl(&self, arguments: &str) -> Result<()> {
@@ -89,33 +84,12 @@ impl<'a> Cluster<'a> {
     fn client(&self, program: &str, arguments: &str, port: &str) -> Result<Command> {
         println!("{program} {arguments}");
         let mut command = self.clients.command(program);
-        command.current_dir(&self.directory).args(arguments.split_whitespace());
-        command.args(["-e", &addresses(&self.greeting, port).join(",")]);
-        if let Ok(token) = fs::read_to_string(self.directory.join("secure/admin.token")) {
+        command.current_dir(&self.dev.directory).args(arguments.split_whitespace());
+        command.args(["-e", &self.dev.endpoints(port)]);
+        if let Ok(token) = fs::read_to_string(self.dev.directory.join("secure/admin.token")) {
             command.env("KVORUM_TOKEN", token.trim());
-            command.env("KVORUM_TLS_CA", self.directory.join("secure/ca.crt"));
+            command.env("KVORUM_TLS_CA", self.dev.directory.join("secure/ca.crt"));
         }
         Ok(command)
-    }
-}
-
-/// The address of each node's `port`, from the output of `kvnode dev`.
-fn addresses<'a>(greeting: &'a str, port: &str) -> Vec<&'a str> {
-    let of_line = |line: &'a str| line.split_whitespace().skip_while(|word| *word != port).nth(1);
-    greeting.lines().filter_map(of_line).filter(|it| it.starts_with("127.0.0.1:")).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_addresses_of_nodes_are_read() {
-        let greeting = "starting 2 nodes in ./my client data
-              n1  client 127.0.0.1:7400  peer 127.0.0.1:7401  redis 127.0.0.1:7403
-              n2  client 127.0.0.1:7410  peer 127.0.0.1:7411
-            cluster ready";
-        assert_eq!(addresses(greeting, "client"), ["127.0.0.1:7400", "127.0.0.1:7410"]);
-        assert_eq!(addresses(greeting, "redis"), ["127.0.0.1:7403"]);
     }
 }
