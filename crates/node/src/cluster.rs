@@ -236,6 +236,8 @@ impl Cluster {
             keyspace.settings.check(layout)?;
         }
         let mut next = self.with_catalog(catalog);
+        // New replica set versions end all terms. A replica that has the change, such as a version
+        // floor, then accepts nothing from a leader that has not heard of it.
         if change.renews_replica_sets() {
             next = next.with_new_replica_set_versions();
         }

@@ -109,6 +109,8 @@ impl Requests {
         let key_bytes = put_request(out, partition, request);
         let lengths = key_bytes << 16 | (out.len() - key_start - key_bytes);
         out[start..start + 4].copy_from_slice(&(lengths as u32).to_be_bytes());
+        // Reads share a confirmation only within a batch, which leaves after they have all begun.
+        // An earlier one would be a lease: a successor may have committed a write since.
         if let Body::StrongKey { request: KeyRequest::Confirm(_), .. } = request
             && let Some(new) = Entry::take(&mut &out[start..])
             && let Some(equal) = { entries(&out[..start]).position(|entry| entry == new) }

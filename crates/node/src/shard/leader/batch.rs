@@ -148,6 +148,8 @@ impl Batch {
             Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_) => {
                 unreachable!("only journals admit these")
             }
+            // One wrong clock would delete live values, or give new ones an expiry in the past.
+            // Unless a quorum confirms the time, another replica has to run the command.
             _ if self.lacks_clock_for(self.entry.as_ref()) => {
                 unchanged(Err(unconfirmed_clock(env.cx, self.key.partition())))
             }
@@ -174,6 +176,8 @@ impl Batch {
                             && receipt.version
                                 <= highest_unacknowledged(env.cx, self.key.keyspace()) =>
                     {
+                        // A leader that had not heard of the floor may have left this receipt. Its
+                        // version must not become a fencing token.
                         unchanged(Err(below_floor()))
                     }
                     Seen::Before(receipt) => unchanged(Ok(self.replay(update, receipt))),
@@ -209,6 +213,8 @@ impl Batch {
 
     fn update(&mut self, decision: Decision, job: &LeaderJob) -> Evaluated {
         let anchor = job.command.anchor();
+        // The receipt gets a version above the anchor, because later attempts check only that no
+        // receipt above it is lost.
         if let Some(anchor) = anchor {
             self.next_version = self.next_version.max(anchor.version.next());
         }
@@ -248,6 +254,8 @@ impl Batch {
     /// The first result of an update that has run before. It may be uncommitted.
     fn replay(&mut self, update: &Update, receipt: Receipt) -> Outcome {
         let Receipt { version, status, output, .. } = receipt;
+        // The first attempt may be on a minority. Its result counts only once the record with its
+        // receipt is committed again.
         self.must_write = true;
         if status != Status::Applied {
             let found = if update.is_call() { None } else { self.found() };

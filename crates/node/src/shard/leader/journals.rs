@@ -207,11 +207,17 @@ fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
     account(&mut env.state.journals.stats.usage, led.usage, Usage::default());
     env.state.journals.unfinished.remove(&name);
     env.state.journals.sweepers.retain(|other| *other != name);
+    assert!(
+        !env.state.journals.open.is_empty() || env.state.journals.stats.usage == Usage::default(),
+        "only open journals count towards the shard's usage"
+    );
     let successor = successor_after_truncation(env, &led);
     for (call, reply) in led.journal.close() {
         if let Some(successor) = successor
             && (reply == Reply::InDoubt || call.is_truncated)
         {
+            // A write in flight at a truncation may run again only if a quorum confirms the same
+            // term in the new journal. No other leader can then have shown it.
             call::submit_truncated(&mut open(env, successor, led.handle.term).journal, call);
             schedule(env, successor);
             continue;
@@ -286,6 +292,8 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     else {
         return;
     };
+    // A journal's memory is valid for one term. Another leader may have committed entries since, so
+    // a later term recovers it from the registers.
     if !handle.is_current(env) {
         return close(env, name, None);
     }
@@ -305,6 +313,8 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     let Some(led) = open.get_mut(&name) else { return };
     let has_caught_up =
         env.store.register(partition).is_some_and(|register| register.is_up_to_date(None));
+    // Transactions read this replica's engine directly only once it has caught up. Before that, it
+    // may lack committed rows.
     if has_caught_up != led.journal.cache().is_some() {
         let interpreter = env.cx.options().first_interpreter().filter(|_| has_caught_up).cloned();
         *led.journal.cache() =

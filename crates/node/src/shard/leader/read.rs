@@ -60,11 +60,14 @@ struct Poll {
 
 impl Read {
     pub(super) fn new(request: StrongRequest) -> Self {
+        assert!(matches!(request.command, Command::Read), "only a read bypasses the leader");
         Self { request, poll: None, needs_votes: false }
     }
 
     fn count(&mut self, env: &mut Env<'_>, place: Place, vote: Vote) {
         let Some(poll) = &mut self.poll else { return };
+        // Only a quorum of equal votes shows that a record is committed. A replica repairs no
+        // difference itself, because only a leader may decide between records.
         match vote {
             Vote::For(ballot) if *poll.ballot.get_or_insert(ballot) == ballot => {
                 self.agree(env, place);
@@ -115,6 +118,9 @@ fn is_committed(env: &Env<'_>, poll: &Poll, term: Term, vote: Vote) -> bool {
     let state = env.state.partitions.get(poll.key.partition());
     let is_finished = state.is_some_and(|state| ballot > state.abandoned)
         || env.cx.omits(StrongMutant::ReadAbandoned);
+    // A leader stores its proposals before they are committed. So the key must still have no write
+    // in progress, and a record above the floor must be from this term, and later than all
+    // proposals that the leader has abandoned.
     quiet_term(env, &poll.key) == Some(term)
         && (ballot <= poll.voter.floor() || ballot.term == term && is_finished)
 }

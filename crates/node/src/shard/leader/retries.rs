@@ -74,6 +74,8 @@ pub(super) fn seen_before(
     }
     let is_retry = attempt.retried_after_ms.is_some();
     let Some(anchor) = job.command.anchor() else {
+        // A retry without an anchor never runs. Its first attempt could arrive after the receipt of
+        // the retry is gone, and would run too.
         return if is_retry { Seen::Unknown(NO_ANCHOR) } else { Seen::Never };
     };
     let state = env.state.partitions.get(key.partition()).expect("a leader has its marks");
@@ -92,6 +94,9 @@ pub(super) fn seen_before(
         env.store.closed_ms(env.cx, key.partition()).saturating_sub(UNPURGED_RECEIPTS_MS);
     let lost = lost.max(Timestamp::from_parts(purged_ms, u16::MAX));
     let current = lost.max(next_version);
+    // An attempt runs only if no receipt above its anchor is lost, and the anchor is not so far
+    // ahead that it would raise the versions. That includes a first attempt, which a retry may have
+    // overtaken.
     if (lost..=current.max(latest_anchor(env.cx, key.keyspace()))).contains(&anchor.version) {
         Seen::Never
     } else if is_retry {
@@ -122,6 +127,7 @@ pub(super) fn remember_receipts(
             order.push_back((name, now));
         }
     }
+    assert!(evicted.len() == order.len(), "each remembered receipt is queued once for removal");
     while let Some((name, _)) = order.pop_front_if(|(_, since)| {
         evicted.len() > MAX_REMEMBERED || since.saturating_add(REMEMBERED_FOR) < now
     }) {

@@ -116,10 +116,14 @@ enum Stage {
 
 /// Queues a command on the leader, and starts a round if the key has none.
 pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: LeaderJob) {
+    // Every operation goes through the journal, even a read of one key. The rows alone lack the
+    // unflushed commits, and may show half of one.
     if env.cx.view().catalog.has_journals(key.keyspace()) {
         return journals::enqueue(env, key, term, job);
     }
     if let Some(queue) = queue_of(env, key) {
+        // A key has one proposal in flight. Each builds on the record of the one before, and so
+        // keeps its value and receipts.
         return queue.jobs.push_back(job);
     }
     let state = env.state.partitions.get_mut(key.partition()).expect("a leader has its marks");
@@ -207,6 +211,8 @@ impl Round {
         let proposal = self.abandon_poll(env);
         for (job, Evaluated { result, is_change }) in self.batch.drain(..) {
             let result = match (proposal, result) {
+                // The next leader may still commit this proposal. Running the update again could
+                // apply it twice, so its route asks what became of it.
                 (Some(proposal), Ok(outcome)) if is_change => {
                     let storage_id = self.key.keyspace();
                     JobResult::Unresolved(Box::new(Unresolved { storage_id, proposal, outcome }))
@@ -230,6 +236,7 @@ impl Round {
 
     /// Evaluates the queued commands, and proposes or verifies the result.
     fn evaluate(&mut self, env: &mut Env<'_>, stored: Option<Record>) {
+        assert!(self.batch.is_empty(), "a key has one batch in progress");
         let partition = self.key.partition();
         let rules = env.store.rules(env.cx, partition);
         // A delayed response may hold a value whose tombstone has been purged since.
@@ -245,6 +252,8 @@ impl Round {
             return self.end(env, None);
         };
         let is_up_to_date = register.is_up_to_date(stored.as_ref().and_then(Record::ballot));
+        // Until this leader has caught up, a committed record may be missing here, so it reads the
+        // key from a quorum. After a truncation, that also proves that it is not deposed.
         if prepared.is_none() && !(is_up_to_date && knows_old_versions(env, &self.key)) {
             if is_up_to_date {
                 env.cx.situations.insert(Situation::LeaderLacksOldVersions);
@@ -252,6 +261,8 @@ impl Round {
             let me = Places::EMPTY.with(self.term.place);
             return self.start_poll(env, Stage::Preparing(None), me);
         }
+        // Versions are fencing tokens. They exceed the partition's highest one and the keyspace's
+        // floor, whatever this node's clock says.
         let above = highest_version(env, (self.key.keyspace(), partition));
         let version = match env.store.mint(env.cx, partition, Timestamp::MIN, Mode::Lww) {
             Ok(minted) => minted.time.max(above.next()),
@@ -280,6 +291,8 @@ impl Round {
         let voter = Voter::new(env.cx, env.store, (self.key.keyspace(), partition));
         let vote = voter.vote(env.cx, env.store, base.as_ref());
         let is_verifiable = vote != Vote::Abstain && base == stored;
+        // A batch that changes nothing is answered like a read: a quorum must vote for its record.
+        // If that record is no vote, it is committed again under a new ballot.
         if is_verifiable && !batch.must_write() && !core::mem::take(&mut self.must_write) {
             self.verify(env, vote);
         } else {
@@ -289,6 +302,10 @@ impl Round {
 
     /// Asks for votes. The own record may be uncommitted, or this leader deposed.
     fn verify(&mut self, env: &mut Env<'_>, vote: Vote) {
+        assert!(
+            self.batch.iter().all(|(_, evaluated)| !evaluated.is_change),
+            "votes never acknowledge a change"
+        );
         let mut agreed = Places::EMPTY;
         match env.store.overlay().newest(&self.key) {
             Some((_, seq)) => env.store.log_mut().wait(seq, AfterDurable::Stored(self.op)),
@@ -299,7 +316,9 @@ impl Round {
 
     fn propose(&mut self, env: &mut Env<'_>, batch: Batch, stored: Option<&Record>) {
         let ballot = call_register(env, self.key.partition(), |register, _| register.propose());
-        let record = batch.into_record(env, ballot.flatten().expect("this node leads"));
+        let ballot = ballot.flatten().expect("this node leads");
+        assert!(ballot.term == self.term, "a batch is proposed in the term that evaluated it");
+        let record = batch.into_record(env, ballot);
         let before = env.store.before(env.cx, &self.key, stored);
         env.store.append(env.cx, &self.key, before, &record, AfterDurable::Stored(self.op));
         self.prepared = None;
@@ -309,6 +328,7 @@ impl Round {
 
     fn start_poll(&mut self, env: &mut Env<'_>, stage: Stage, agreed: Places) {
         let now = env.cx.now().elapsed;
+        assert!(self.poll.is_none(), "a key has one poll in flight");
         let dissenting = Places::EMPTY;
         let resend_after = RESEND_AFTER;
         self.poll = Some(Poll { stage, agreed, dissenting, started_at: now, resend_after });
@@ -366,6 +386,8 @@ impl Round {
             (Stage::Verifying(_), Some(StrongMutant::LocalNoOp)) => poll.agreed = group.all(),
             _ => {}
         }
+        // During a move, a quorum is a majority of both the old and the new replica set, so that it
+        // intersects the quorums from before and after the move.
         if !group.is_quorum(poll.agreed) {
             if !group.is_quorum(group.all() - poll.dissenting) {
                 self.write_instead(env);
@@ -373,6 +395,7 @@ impl Round {
             return;
         }
         if let Stage::Preparing(newest) = &mut poll.stage {
+            assert!(self.batch.is_empty(), "no command runs before its key is prepared");
             self.prepared = Some(newest.take());
             confirm_truncation(env, &self.key);
         }

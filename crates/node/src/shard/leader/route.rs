@@ -246,6 +246,8 @@ impl Route {
 
     /// Sends a command that may have run again, and returns whether that is safe.
     fn repeat(&mut self, cx: &mut Context) -> bool {
+        // An update without an id is never sent twice. It leaves no receipt, so a leader could not
+        // tell that it has run.
         let is_safe = self.is_harmless() || self.request.attempt.is_some();
         if is_safe {
             self.may_be_applied |= !self.is_harmless();
@@ -277,6 +279,8 @@ impl Route {
             (Some(unresolved), Ok(Outcome { status: Status::Applied, version: floor, .. }))
                 if unresolved.outcome.version <= floor =>
             {
+                // This node proposed the update before it heard of the version floor. The update
+                // has taken effect, but its version must not become a fencing token.
                 self.request.finish(cx, Err(below_floor()));
             }
             (Some(unresolved), Ok(Outcome { status: Status::Applied, replicas, .. })) => {
@@ -298,6 +302,10 @@ impl InFlight<Leader> for Route {
 
     /// Takes the next step. Each one has its own id, so that late responses are ignored.
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        assert!(
+            !self.may_be_applied || self.request.attempt.is_some(),
+            "only an update with an id is repeated"
+        );
         self.op = op;
         self.stage = Stage::Searching;
         let StrongRequest { origin, keyspace, partition, hops, deadline, .. } = self.request;
@@ -321,6 +329,8 @@ impl InFlight<Leader> for Route {
         }
         let key = StoredKey::new(storage_id, partition, &self.request.key);
         self.anchor(env, &key);
+        // An attempt runs only under its anchor's storage id, where the receipts of all its
+        // attempts are. A truncation thus cannot hide one.
         if let Some(Anchor { storage_id: anchored, .. }) = self.request.command.anchor()
             && anchored != storage_id
         {

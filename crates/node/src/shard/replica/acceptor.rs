@@ -63,6 +63,8 @@ impl Voter {
                 Vote::For(Ballot::ZERO)
             }
             Some(ballot) if register.is_vote(ballot, self.floor) => Vote::For(ballot),
+            // A record from an earlier term is no vote while it is above the floor. The current
+            // leader may have read past it, and may still replace it.
             Some(_) => Vote::Abstain,
         }
     }
@@ -119,6 +121,8 @@ pub(crate) fn on_key_request(
     if !env.cx.view().catalog.is_strong(key.keyspace()) {
         return env.cx.reject_request(requester, FailureKind::Invalid, OTHER_MODE);
     }
+    // A recovering replica accepts, but neither promises nor votes. It may have lost committed
+    // records, and would report them as absent.
     let needs = match &request {
         KeyRequest::Accept(_) => Needs::Partition,
         KeyRequest::Journal(request) if matches!(request.access, Access::Accept { .. }) => {
@@ -194,6 +198,8 @@ impl InFlight<Serving> for KeyRead {
                 env.cx.reply(self.requester, Reply::Refused(later));
                 return env.cx.end();
             }
+            // The promise must be durable before the leader hears of it. Otherwise this replica
+            // could accept from an earlier term after a restart.
             if !env.store.all_is_durable(op) {
                 return;
             }

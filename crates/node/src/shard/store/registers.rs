@@ -79,6 +79,8 @@ impl Store {
                 let request = Leadership::Register(message);
                 let message = Box::new(Body::Leadership { op: Op::UNNAMED, partition, request });
                 let row = cx.view().row_version(partition);
+                // A message leaves only once the promise behind it is stored. A node that restarts
+                // thus never uses a term twice, or breaks a promise.
                 self.when_all_is_durable(cx, AfterDurable::Send { to: to.id, row, message });
             }
             Effect::Pull(pull) => {
@@ -118,6 +120,8 @@ impl Store {
     ) -> bool {
         let proposal = proposal.ballot();
         let stored = stored.and_then(Record::ballot);
+        // The promise is checked now, and not when the proposal arrived. A later one may have been
+        // given while the stored record was loaded.
         let decide = |register: &mut Replica, out: &mut _| {
             register.accept(proposal.unwrap_or_default(), stored, out)
         };

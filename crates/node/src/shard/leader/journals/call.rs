@@ -162,6 +162,8 @@ impl JournalCall {
             (Reply::Repeated { version, .. }, _)
                 if version <= highest_unacknowledged(cx, storage_id).to_bits() =>
             {
+                // A leader that had not heard of the floor may have left this receipt. Its version
+                // must not become a fencing token.
                 Err(below_floor())
             }
             (Reply::Repeated { version, output, .. }, _) => {

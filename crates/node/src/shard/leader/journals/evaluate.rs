@@ -97,6 +97,8 @@ impl<'a> Evaluator<'a> {
         }
         let result = self.evaluate(call, rows);
         call.result = match result {
+            // One wrong clock must neither set an expiry nor judge one. Unless a quorum confirms
+            // the time, another replica has to run the command.
             _ if rows.has_expiry() && !self.is_clock_confirmed => {
                 rows.roll_back();
                 JobResult::Declined(unconfirmed_clock(self.cx, self.name.0))
@@ -124,6 +126,8 @@ impl<'a> Evaluator<'a> {
         if job.deadline <= self.cx.now().elapsed {
             return Err(Stop::Ended(Box::new(JobResult::NotRun)));
         }
+        // An entry that no quorum can store would block all later commands. So only reads and
+        // deletes are admitted, whose entries the replicas store from their reserve.
         if !self.has_space && job.command.needs_space() {
             let why = format!(
                 "too few replicas have room for the write; for each that has none, {DISK_LOW}"

@@ -88,6 +88,8 @@ impl Quorum {
 
     fn can_read_locally(&self, env: &Env<'_>) -> bool {
         let register = env.store.register(self.handle.name.0);
+        // A leader that has pulled from a quorum has every committed register. Until then, it reads
+        // each one from a quorum.
         self.is_read()
             && (register.is_some_and(|register| register.is_up_to_date(None))
                 || omits(env.cx, Mutant::ReadBeforeCatchUp))
@@ -184,6 +186,9 @@ impl Quorum {
     fn propose(&mut self, env: &mut Env<'_>, index: usize, stored: Option<&Record>) -> bool {
         let Io::Write { records, version, .. } = &self.io else { return false };
         let Handle { name: (partition, _), term, .. } = self.handle;
+        assert!(self.proposed.len() < records.len(), "each record of a write is proposed once");
+        // A record gets a ballot only in its journal's term. With a later one, an old row would win
+        // against those that another leader has committed meanwhile.
         let ballot = call_register(env, partition, |register, out| {
             register.promise(stored.and_then(Record::ballot).unwrap_or_default().term, out);
             register.propose().filter(|ballot| ballot.term == term)
@@ -234,6 +239,7 @@ impl Quorum {
     }
 
     fn count(&mut self, env: &mut Env<'_>, place: Place) {
+        assert!(!self.is_local || self.is_read(), "writes and confirmations need a quorum");
         self.agreed = self.agreed.with(place);
         let Some(register) = env.store.register(self.handle.name.0) else { return };
         let has_own = self.agreed.contains(self.handle.term.place)
@@ -398,6 +404,8 @@ impl InFlight<Leader> for Quorum {
         if now < self.resend_at {
             return env.cx.wake_at(now + PROBE_AFTER, self.op);
         }
+        // A write is never given up within its term. It may be on some replicas already, so the
+        // journal can neither skip its position nor use it for another entry.
         self.resend_after = MAX_RESEND.min(2 * self.resend_after);
         self.send(env, false);
     }
