@@ -4,12 +4,12 @@ use std::process::Child;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use rustix::param::clock_ticks_per_second;
+use xtask::process::procfs;
 
 /// The total CPU time of `processes` and their finished children, from `/proc/PID/stat` (proc(5)).
 /// Accurate to one clock tick per process.
 pub(crate) fn of(processes: &[u32]) -> Result<Duration> {
-    Ok(Duration::from_secs_f64(sum(processes, ticks)? as f64 / clock_ticks_per_second() as f64))
+    processes.iter().copied().map(procfs::cpu_time_with_children).sum()
 }
 
 /// Waits for `client` to exit, and returns the CPU seconds per second that `servers` used while it
@@ -48,7 +48,7 @@ pub(crate) fn settle(processes: &[u32], look: Duration) -> Result<()> {
         let before = of(processes)?;
         std::thread::sleep(look);
         let share = (of(processes)? - before).div_duration_f64(look);
-        if share < idle_share(processes) && children(processes)?.is_empty() {
+        if share < idle_share(processes) && procfs::children(processes)?.is_empty() {
             return Ok(());
         }
     }
@@ -64,50 +64,9 @@ pub(crate) fn settle_briefly(processes: &[u32]) -> Result<()> {
     flush().with_context(|| format!("cannot sync the file system of {}", directory.display()))
 }
 
-fn sum(processes: &[u32], figure: fn(&str) -> Option<u64>) -> Result<u64> {
-    let of = |process| {
-        let path = format!("/proc/{process}/stat");
-        let stat = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        figure(&stat).with_context(|| format!("{path} does not match the format in proc(5)"))
-    };
-    processes.iter().map(of).sum()
-}
-
-/// The PIDs of the children of `parents`.
-pub(crate) fn children(parents: &[u32]) -> Result<Vec<u32>> {
-    let mut children = Vec::new();
-    for entry in std::fs::read_dir("/proc").context("cannot read /proc")? {
-        let name = entry.context("cannot read /proc")?.file_name();
-        let Some(process) = name.to_str().and_then(|name| name.parse().ok()) else { continue };
-        // The process may have exited in the meantime.
-        let Ok(stat) = std::fs::read_to_string(format!("/proc/{process}/stat")) else { continue };
-        if parents.iter().any(|parent| field(&stat, 4) == Some(u64::from(*parent))) {
-            children.push(process);
-        }
-    }
-    Ok(children)
-}
-
-fn ticks(stat: &str) -> Option<u64> {
-    (14..=17).map(|number| field(stat, number)).sum()
-}
-
-/// A field by its number in proc(5). Parsing starts after the name, which may contain spaces and
-/// parentheses.
-fn field(stat: &str, number: usize) -> Option<u64> {
-    stat.rsplit_once(") ")?.1.split(' ').nth(number - 3)?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn fields_are_found_after_any_process_name() {
-        let stat = "17 (a) b) (c) S 4 17 17 0 -1 4194304 1 2 3 4 250 50 7 8 20 0 1 0 99";
-        assert_eq!((field(stat, 4), ticks(stat)), (Some(4), Some(315)));
-        assert_eq!(ticks("17 (a"), None);
-    }
 
     #[test]
     fn the_rate_ignores_what_precedes_the_measurement_and_its_edges() {
@@ -117,13 +76,5 @@ mod tests {
         let samples: Vec<_> = (0..=5000).step_by(50).map(sample).collect();
         assert_eq!(rate(&samples, Duration::from_secs(2)), Some(0.5));
         assert_eq!(rate(&samples[..2], Duration::from_secs(2)), None);
-    }
-
-    #[test]
-    fn children_are_read_from_proc() {
-        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        assert!(children(&[std::process::id()]).unwrap().contains(&child.id()));
-        child.kill().unwrap();
-        child.wait().unwrap();
     }
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use xtask::process::{OwnedChild, output};
 
 use crate::args::{Load, Workload};
 use crate::cpu;
-use crate::processes::{Owned, output};
 use crate::report::{Report, rounded};
 
 /// The `kvbench` binary, and the options common to its runs.
@@ -65,11 +65,9 @@ impl Kvbench {
             command.arg("--own-connections");
         }
         command.arg("--report").arg(file.path()).stdout(Stdio::null());
-        let child = command.spawn().map(Owned);
-        let mut child =
-            child.with_context(|| format!("cannot start {}", self.program.display()))?;
-        let server_cpu = cpu::watch(&mut child.0, servers, load.duration);
-        ensure!(child.0.wait().context("cannot wait for kvbench")?.success(), "kvbench failed");
+        let mut child = OwnedChild::spawn(&mut command)?;
+        let server_cpu = cpu::watch(&mut child, servers, load.duration);
+        ensure!(child.wait().context("cannot wait for kvbench")?.success(), "kvbench failed");
         let mut report = read(file.path())?;
         ensure!(
             report.seconds <= load.duration.as_secs_f64() * 1.1,

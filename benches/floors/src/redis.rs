@@ -7,13 +7,14 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::BytesMut;
 use tempfile::TempDir;
+use xtask::process::{OwnedChild, retry};
 
 use crate::args::{Load, Workload};
 use crate::drive::{Dialogue, drive};
-use crate::processes::{Owned, free_ports, ids, wait_until};
+use crate::processes::{free_ports, ids};
 
 /// How long a server may take to respond to one command.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -27,7 +28,7 @@ const WRITTEN_TWICE: &[u8] = b"+OK\r\n:2\r\n";
 /// One primary and two replicas.
 #[derive(Debug)]
 pub(crate) struct Redis {
-    servers: Vec<Owned>,
+    servers: Vec<OwnedChild>,
     /// The address of the primary.
     pub(crate) address: SocketAddr,
     _directory: TempDir,
@@ -45,9 +46,7 @@ impl Redis {
             let follows = (number > 0).then_some(ports[0]);
             redis.servers.push(server(program, *port, &place, follows)?);
         }
-        wait_until("both replicas acknowledge writes", || {
-            ask(redis.address, PROBE).ok().filter(|answer| answer == b":2\r\n")
-        })?;
+        wait_for_reply("both replicas to acknowledge writes", redis.address, PROBE, b":2\r\n")?;
         Ok(redis)
     }
 
@@ -78,7 +77,7 @@ fn server(
     at: SocketAddr,
     place: &Path,
     follows: Option<SocketAddr>,
-) -> Result<Owned> {
+) -> Result<OwnedChild> {
     let mut command = Command::new(program);
     command.args(["--bind", &at.ip().to_string(), "--port", &at.port().to_string()]);
     command.arg("--dir").arg(place).args(["--save", "", "--repl-diskless-sync-delay", "0"]);
@@ -87,7 +86,21 @@ fn server(
         command.args(["--replicaof", &format!("{} {}", leader.ip(), leader.port())]);
     }
     command.stdin(Stdio::null()).stdout(Stdio::null());
-    command.spawn().map(Owned).with_context(|| format!("cannot start {}", program.display()))
+    OwnedChild::spawn(&mut command)
+}
+
+/// Repeats a command until it gets the `expected` reply. `what` completes the phrase "waiting for".
+pub(crate) fn wait_for_reply(
+    what: &str,
+    server: SocketAddr,
+    command: &[u8],
+    expected: &[u8],
+) -> Result<()> {
+    retry(what, || {
+        let reply = ask(server, command)?;
+        ensure!(reply == expected, "the reply is {}", reply.escape_ascii());
+        Ok(())
+    })
 }
 
 /// Sends one command, and returns the result of a single read.

@@ -7,10 +7,10 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
+use xtask::process::{OwnedChild, output, text};
 
 use crate::args::Engine;
 use crate::cluster::{Cluster, NODES, Programs};
-use crate::processes::{Owned, output};
 use crate::report::Percentiles;
 
 /// Three nodes with engine `lsm`, and their records.
@@ -30,7 +30,7 @@ pub(crate) struct Course {
 }
 
 /// A running kvbench, which is killed on drop.
-pub(crate) struct Running(Owned);
+pub(crate) struct Running(OwnedChild);
 
 impl UnderLoad {
     pub(crate) fn start(programs: Option<&Path>, records: u64) -> Result<Self> {
@@ -45,11 +45,11 @@ impl UnderLoad {
     }
 
     pub(crate) fn kvctl(&self, words: &str) -> Result<String> {
-        output(&mut self.command(&self.programs.kvctl, words))
+        text(&mut self.command(&self.programs.kvctl, words))
     }
 
     pub(crate) fn add_node(&self) -> Result<()> {
-        let directory = self.cluster.directory.path();
+        let directory = &self.cluster.dev.directory;
         output(Command::new(&self.programs.kvnode).args(["dev", "--add", "--dir"]).arg(directory))
             .map(drop)
     }
@@ -60,7 +60,7 @@ impl UnderLoad {
         options: &str,
         work: impl FnOnce() -> Result<()>,
     ) -> Result<Course> {
-        let report = self.cluster.directory.path().join("report.json");
+        let report = self.cluster.dev.directory.join("report.json");
         let words = format!(
             "run {} --workload a --distribution uniform --duration 24h --warm-up 200ms {options}",
             self.records
@@ -92,12 +92,12 @@ impl UnderLoad {
 
 impl Running {
     fn start(command: &mut Command) -> Result<Self> {
-        command.stdout(Stdio::piped()).spawn().map(Owned).map(Self).context("cannot start kvbench")
+        OwnedChild::spawn(command.stdout(Stdio::piped())).map(Self)
     }
 
     /// Sends SIGINT, and returns the output.
     pub(crate) fn interrupt(mut self) -> Result<String> {
-        let Owned(child) = &mut self.0;
+        let child = &mut self.0;
         ensure!(child.try_wait()?.is_none(), "kvbench exited early");
         kill_process(Pid::from_child(child), Signal::INT).context("cannot stop kvbench")?;
         let said = child.stdout.take().context("the output of kvbench is not piped")?;

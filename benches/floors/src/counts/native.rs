@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use serde::Serialize;
+use xtask::process::procfs;
 
 use super::args::{Workload, load};
 use super::per_op;
@@ -86,11 +87,13 @@ impl Totals {
             let path = format!("/proc/{process}/task");
             let threads =
                 std::fs::read_dir(&path).with_context(|| format!("cannot read {path}"))?;
-            totals.wake_ups.extend(threads.flatten().filter_map(|thread| {
+            for thread in threads.flatten() {
+                let status = format!("task/{}/status", thread.file_name().display());
                 // The thread may have exited in the meantime.
-                let status = std::fs::read_to_string(thread.path().join("status")).ok()?;
-                Some((thread.path(), field(&status, "voluntary_ctxt_switches")?))
-            }));
+                if let Ok(count) = procfs::counter(*process, &status, "voluntary_ctxt_switches") {
+                    totals.wake_ups.insert(thread.path(), count);
+                }
+            }
         }
         Ok(totals)
     }
@@ -113,11 +116,6 @@ fn bytes_written_to_device() -> Result<u64> {
     })?;
     let sectors = stat.split_whitespace().nth(6).and_then(|it| it.parse::<u64>().ok());
     Ok(sectors.with_context(|| format!("{path} has no count of written sectors"))? * SECTOR_BYTES)
-}
-
-/// The number in a line such as `Threads: 12`.
-fn field(text: &str, name: &str) -> Option<u64> {
-    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.trim().parse().ok())
 }
 
 /// `perf stat`, which counts as long as its command runs. That is `cat`, which ends when this is
@@ -155,13 +153,6 @@ fn parse_perf(said: &str) -> Result<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_field_is_not_confused_with_one_whose_name_ends_alike() {
-        let text = "nonvoluntary_ctxt_switches:\t7\nvoluntary_ctxt_switches:\t150\n";
-        assert_eq!(field(text, "voluntary_ctxt_switches"), Some(150));
-        assert_eq!(field("cancelled_write_bytes: 9\n", "write_bytes"), None);
-    }
 
     #[test]
     fn threads_that_exit_do_not_reduce_the_wake_ups() {

@@ -6,11 +6,11 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
+use xtask::process::{self, output};
 
 use super::args::{Workload, load};
 use super::per_op;
 use crate::cluster::{Cluster, NODES, Programs};
-use crate::processes::output;
 
 pub(super) const PROGRAM: &str = "valgrind";
 const WARM_UP_ATTEMPTS: usize = 10;
@@ -81,7 +81,7 @@ impl Valgrind<'_> {
 
     /// Starts and loads a cluster. Valgrind writes its logs to `files`.
     fn start(&self, files: &TempDir, flags: &[&str]) -> Result<Cluster> {
-        let mut command = Command::new(PROGRAM);
+        let mut command = process::command(Path::new(PROGRAM));
         command.args(flags).args([
             "--trace-children=yes",
             "--fair-sched=yes",

@@ -1,21 +1,20 @@
 //! Three members of etcd with their default settings, which sync every write.
 
-use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
+use xtask::process::{OwnedChild, http_get, retry};
 
 use crate::cluster::NODES;
-use crate::processes::{Owned, free_ports, ids, wait_until};
+use crate::processes::{free_ports, ids};
 
 /// A running cluster; it stops when this is dropped.
 #[derive(Debug)]
 pub(super) struct Etcd {
-    members: Vec<Owned>,
+    members: Vec<OwnedChild>,
     clients: Vec<SocketAddr>,
     _directory: TempDir,
 }
@@ -38,7 +37,7 @@ impl Etcd {
             command.args(flags.split(' '));
             command.arg("--data-dir").arg(directory.path().join(number.to_string()));
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-            command.spawn().map(Owned).context("cannot start etcd")
+            OwnedChild::spawn(&mut command)
         };
         let members = (0..NODES).map(start).collect::<Result<_>>()?;
         Ok(Etcd { members, clients, _directory: directory })
@@ -46,8 +45,8 @@ impl Etcd {
 
     /// The client address of the leader. The other members would forward every write to it.
     pub(super) fn leader(&self) -> Result<SocketAddr> {
-        wait_until("etcd has a leader", || {
-            self.clients.iter().copied().find(|member| is_leader(*member).unwrap_or(false))
+        retry("etcd to elect a leader", || {
+            self.clients.iter().copied().find(|member| is_leader(*member)).context("it has none")
         })
     }
 
@@ -56,9 +55,7 @@ impl Etcd {
     }
 }
 
-fn is_leader(member: SocketAddr) -> std::io::Result<bool> {
-    let mut stream = TcpStream::connect(member)?;
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
-    Ok(std::io::read_to_string(stream)?.lines().any(|line| line == "etcd_server_is_leader 1"))
+fn is_leader(member: SocketAddr) -> bool {
+    let metrics = http_get(&member.to_string(), "/metrics").unwrap_or_default();
+    metrics.lines().any(|line| line == "etcd_server_is_leader 1")
 }

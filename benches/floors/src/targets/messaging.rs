@@ -10,12 +10,12 @@ use bytes::BytesMut;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
+use xtask::process::output;
 
 use super::table::Sample;
 use crate::args::Load;
 use crate::cpu;
 use crate::drive::{Dialogue, drive};
-use crate::processes::output;
 use crate::redis::ask;
 
 const SUBSCRIBERS: usize = 100;
@@ -49,7 +49,7 @@ pub(super) fn bullmq(server: SocketAddr, servers: &[u32], load: &Load) -> Result
     node.args(["-e", include_str!("bullmq.js")]);
     node.args([server.port().to_string(), load.duration.as_millis().to_string()]);
     let cpu_before = cpu::of(servers)?;
-    let [jobs, ms]: [u64; 2] = serde_json::from_str(&output(&mut node)?)?;
+    let [jobs, ms]: [u64; 2] = serde_json::from_slice(&output(&mut node)?)?;
     sample(jobs, Duration::from_millis(ms), cpu::of(servers)? - cpu_before)
 }
 

@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use xtask::process::{self, output};
 
 use super::TargetsArgs;
 use super::etcd::Etcd;
@@ -22,8 +23,7 @@ use crate::args::{Load, Workload};
 use crate::cluster::{Cluster, NODES, Programs};
 use crate::cpu;
 use crate::kvbench::Kvbench;
-use crate::processes::{output, wait_until};
-use crate::redis::{Redis, ask};
+use crate::redis::{Redis, wait_for_reply};
 
 /// Every run of compare-and-sets first reads all records, which takes etcd seconds.
 const MAX_STRONG_RECORDS: u64 = 20_000;
@@ -151,18 +151,22 @@ impl Setup<'_> {
             Store::RedisSingle | Store::Collections => &["--redis-placement", "single"],
             _ => &[],
         };
-        let cluster = Cluster::start_with(Command::new(kvnode), NODES, settings)?;
+        let cluster = Cluster::start_with(process::command(kvnode), NODES, settings)?;
         if matches!(store, Store::RedisPort | Store::RedisSingle | Store::Collections) {
-            let mut port = cluster.redis.context("the nodes have no Redis port")?;
+            let ports = cluster.dev.addresses("redis");
+            let mut port = *ports.first().context("the nodes have no Redis port")?;
             if store == Store::RedisPort {
                 // This gives it placement `key` in every version.
                 let create =
                     ["keyspace", "create", "db0", "--mode", "strong", "-e", &cluster.endpoints];
                 output(Command::new(kvctl).args(create))?;
             }
-            wait_until("the Redis port accepts writes", || {
-                ask(port, b"SET ready 1\r\n").ok().filter(|answer| answer == b"+OK\r\n")
-            })?;
+            wait_for_reply(
+                "the Redis port to accept writes",
+                port,
+                b"SET ready 1\r\n",
+                b"+OK\r\n",
+            )?;
             if store != Store::RedisPort {
                 port.set_port(cluster.master_port().unwrap_or(port.port()));
             }

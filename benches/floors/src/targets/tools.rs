@@ -4,12 +4,13 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
+use xtask::process::{output, text};
 
 use super::TargetsArgs;
 use super::plan::Build;
 use super::rows::{Operation, Row, Store};
 use crate::cluster::Programs;
-use crate::processes::{is_installed, output};
+use crate::processes::is_installed;
 
 /// The programs of all stores.
 #[derive(Debug)]
@@ -87,5 +88,5 @@ impl Tools {
 }
 
 fn help_mentions(command: &mut Command, word: &str) -> bool {
-    output(command.arg("--help")).is_ok_and(|help| help.contains(word))
+    text(command.arg("--help")).is_ok_and(|help| help.contains(word))
 }

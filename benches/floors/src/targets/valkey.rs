@@ -6,11 +6,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use xtask::process::output;
 
 use super::rows::{Clients, FEW, Job, MANY, Operation, VALUE_SIZE};
 use super::table::Sample;
 use crate::cpu;
-use crate::processes::output;
 
 const SET: &str = "set key:__rand_int__ __data__";
 const INCR: &str = "incr counter:__rand_int__";
