@@ -15,16 +15,15 @@ mod memory;
 #[cfg(feature = "slow")]
 mod queue;
 
-use std::fs::File;
-use std::io::{Read, Seek};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use kvorum_client::{Row, ScanOptions};
 use serde_json::Value;
+use xtask::process::procfs;
 
-use super::harness::client_of;
-use crate::harness::{Cluster, block_on};
+use super::harness::{Running, client_of};
+use crate::harness::{Cluster, assert_success, block_on};
 
 /// The limit on the peak resident size of `kvctl`.
 const BUDGET_BYTES: u64 = 256 << 20;
@@ -50,22 +49,17 @@ fn scan(cluster: &Cluster, keyspace: &str, mut visit: impl FnMut(&Row)) {
 /// A `kvctl` that may take many minutes. Dropping it kills the process.
 struct Job {
     name: String,
-    child: Child,
-    stdout: File,
-    stderr: File,
+    process: Running,
     started: Instant,
 }
 
 impl Job {
-    fn start(name: &str, mut command: Command) -> Self {
-        let [stdout, stderr] = [(); 2].map(|()| tempfile::tempfile().unwrap());
-        command.stdout(stdout.try_clone().unwrap()).stderr(stderr.try_clone().unwrap());
-        let child = command.spawn().unwrap();
-        Self { name: name.to_owned(), child, stdout, stderr, started: Instant::now() }
+    fn start(name: &str, command: Command) -> Self {
+        Self { name: name.to_owned(), process: Running::start(command), started: Instant::now() }
     }
 
     fn is_running(&mut self) -> bool {
-        self.child.try_wait().unwrap().is_none()
+        self.process.is_running()
     }
 
     /// Waits for the command, and returns its JSON output. Asserts that it succeeds within
@@ -74,36 +68,17 @@ impl Job {
         let mut peak_bytes = 0;
         while self.is_running() {
             assert!(self.started.elapsed() < JOB_TIMEOUT, "{} does not end", self.name);
-            peak_bytes = self.peak_bytes().unwrap_or(peak_bytes);
+            // The counter is gone once the process has exited.
+            if let Ok(kibibytes) = procfs::counter(self.process.id(), "status", "VmHWM") {
+                peak_bytes = kibibytes * 1024;
+            }
             std::thread::sleep(Duration::from_millis(5));
         }
-        let status = self.child.wait().unwrap();
-        assert!(status.success(), "{}: {status}: {}", self.name, text_of(&mut self.stderr));
+        let output = self.process.finish();
+        assert_success(&output, &self.name);
         let seconds = self.started.elapsed().as_secs_f64();
         println!("{}: {seconds:.1} s, peak RSS {} MiB", self.name, peak_bytes >> 20);
         assert!((1..BUDGET_BYTES).contains(&peak_bytes), "{} used {peak_bytes} bytes", self.name);
-        serde_json::from_str(&text_of(&mut self.stdout)).unwrap()
+        serde_json::from_slice(&output.stdout).unwrap()
     }
-
-    /// `None` once the process has exited.
-    fn peak_bytes(&self) -> Option<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).ok()?;
-        let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-        Some(kibibytes.trim().trim_end_matches(" kB").parse::<u64>().unwrap() * 1024)
-    }
-}
-
-impl Drop for Job {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn text_of(file: &mut File) -> String {
-    let mut text = String::new();
-    file.rewind().unwrap();
-    file.read_to_string(&mut text).unwrap();
-    text
 }

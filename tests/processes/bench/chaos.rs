@@ -14,14 +14,7 @@ pub(super) fn start_dev(directory: &Path) -> (Process, Vec<String>) {
     dev.args(["dev", "--base-port", &base_port(3).to_string(), "--partitions", "16", "--dir"])
         .arg(directory);
     let dev = Process::start("dev", dev);
-    let endpoints: Vec<String> = (1..=3)
-        .map(|number| {
-            let line = dev.line(&format!("  n{number} "));
-            let address = line.split_whitespace().skip_while(|word| *word != "client").nth(1);
-            address.unwrap().to_owned()
-        })
-        .collect();
-    dev.line("cluster ready");
+    let endpoints = dev.dev_endpoints(3);
     (dev, endpoints)
 }
 

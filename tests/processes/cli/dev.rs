@@ -14,17 +14,7 @@ fn a_dev_cluster_starts_stops_and_keeps_its_data() {
         let mut command = binary("kvnode");
         command.args(["dev", "--base-port", &port, "--dir"]).arg(directory.path());
         let process = Process::start("dev", command);
-        let endpoints: Vec<String> = (1..=3)
-            .map(|number| {
-                let line = process.line(&format!("  n{number} "));
-                line.split_whitespace()
-                    .skip_while(|word| *word != "client")
-                    .nth(1)
-                    .unwrap()
-                    .to_owned()
-            })
-            .collect();
-        process.line("cluster ready");
+        let endpoints = process.dev_endpoints(3);
         (process, endpoints)
     };
 

@@ -82,14 +82,7 @@ pub(crate) fn binaries() -> &'static Path {
 
 /// A command for one of the binaries, with all `KVORUM_*` environment variables removed.
 pub(crate) fn binary(name: &str) -> Command {
-    let mut command = Command::new(binaries().join(name));
-    for (variable, _) in std::env::vars_os()
-        .filter(|(variable, _)| variable.to_string_lossy().starts_with("KVORUM_"))
-    {
-        command.env_remove(variable);
-    }
-    command.stdin(Stdio::null());
-    command
+    xtask::process::command(&binaries().join(name))
 }
 
 /// Gives [`REQUEST_TIMEOUT`] to a complete `kvctl` or `kvbench` command that names a node and no

@@ -2,17 +2,18 @@
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
+use xtask::process::{OwnedChild, address_in, procfs};
 
 use super::{WAIT_TIMEOUT, allow_slow_responses, wait_for};
 
 /// A process whose standard output is read line by line.
 pub(crate) struct Process {
-    child: Child,
+    child: OwnedChild,
     lines: Mutex<mpsc::Receiver<String>>,
     name: String,
 }
@@ -23,7 +24,7 @@ impl Process {
         if Path::new(command.get_program()).ends_with("kvctl") {
             allow_slow_responses(&mut command);
         }
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = OwnedChild::spawn(command.stdout(Stdio::piped())).unwrap();
         let (send, lines) = mpsc::channel();
         let stdout = BufReader::new(child.stdout.take().unwrap());
         std::thread::spawn(move || {
@@ -37,6 +38,17 @@ impl Process {
         self.try_line(prefix).unwrap_or_else(|| {
             panic!("{} never printed a line that starts with {prefix:?}", self.name)
         })
+    }
+
+    /// Waits until this `kvnode dev` is ready, and returns the client addresses of its nodes.
+    pub(crate) fn dev_endpoints(&self, nodes: usize) -> Vec<String> {
+        let mut endpoints = Vec::new();
+        for number in 1..=nodes {
+            let line = self.line(&format!("  n{number} "));
+            endpoints.push(address_in(&line, "client").unwrap().to_string());
+        }
+        self.line("cluster ready");
+        endpoints
     }
 
     pub(super) fn try_line(&self, prefix: &str) -> Option<String> {
@@ -66,18 +78,12 @@ impl Process {
 
     /// The bytes read so far, including those from the page cache.
     pub(crate) fn read_bytes(&self) -> u64 {
-        let counters = std::fs::read_to_string(format!("/proc/{}/io", self.id())).unwrap();
-        counters.lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap()
+        procfs::counter(self.id(), "io", "rchar").unwrap()
     }
 
     /// The CPU time used so far.
     pub(crate) fn cpu_time(&self) -> Duration {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();
-        // User and system time, in hundredths of a second. They follow the process name, which may
-        // contain any character (see proc(5)).
-        let fields: Vec<&str> = stat.rsplit_once(')').unwrap().1.split_whitespace().collect();
-        Duration::from_millis(10)
-            * fields[11..=12].iter().map(|ticks| ticks.parse::<u32>().unwrap()).sum::<u32>()
+        procfs::cpu_time(self.id()).unwrap()
     }
 
     /// The wait status of the process, or `None` while it runs.
@@ -102,14 +108,6 @@ impl Process {
     pub(crate) fn kill(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -138,9 +136,5 @@ pub(crate) fn raise_file_limit() {
 
 /// See [`Process::memory`].
 pub(crate) fn memory(process: u32, counter: &str) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix(counter)?.strip_prefix(':'));
-    let kibibytes =
-        line.unwrap_or_else(|| panic!("process {process} has no {counter}: has it exited?"));
-    kibibytes.trim().trim_end_matches(" kB").parse::<u64>().unwrap() * 1024
+    procfs::counter(process, "status", counter).unwrap() * 1024
 }

@@ -2,12 +2,13 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 use std::sync::{Arc, Mutex};
 
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
+use xtask::process::OwnedChild;
 
 use super::wait_for;
 
@@ -29,8 +30,8 @@ pub(crate) fn on_terminal(mut command: Command, typed: &str) -> (String, ExitSta
 
 /// A program that keeps running on a terminal. It is killed when this is dropped.
 pub(crate) struct Terminal {
+    process: OwnedChild,
     terminal: File,
-    process: Child,
     shown: Arc<Mutex<Vec<u8>>>,
 }
 
@@ -38,7 +39,7 @@ impl Terminal {
     pub(crate) fn start(mut command: Command, columns: u16, rows: u16) -> Self {
         let terminal = attach(&mut command);
         set_size(&terminal, columns, rows);
-        let process = command.spawn().unwrap();
+        let process = OwnedChild::spawn(&mut command).unwrap();
         let shown = Arc::new(Mutex::new(Vec::new()));
         let (mut reader, sink) = (terminal.try_clone().unwrap(), Arc::clone(&shown));
         std::thread::spawn(move || {
@@ -47,7 +48,7 @@ impl Terminal {
                 sink.lock().unwrap().extend_from_slice(&part[..length]);
             }
         });
-        Self { terminal, process, shown }
+        Self { process, terminal, shown }
     }
 
     /// All output so far, with its escape sequences.
@@ -77,14 +78,6 @@ impl Terminal {
 
     pub(crate) fn wait(&mut self) -> ExitStatus {
         wait_for("the program on the terminal exits", || self.process.try_wait().unwrap())
-    }
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

@@ -1,8 +1,8 @@
 //! What a trial run shows: refusals, requests that were not atomic, and the figures of `INFO`.
 
 use std::collections::BTreeMap;
-use std::io::Write;
-use std::net::TcpStream;
+
+use xtask::process::http_get;
 
 use super::harness::{Raw, request, start_keyed};
 use crate::harness::Node;
@@ -140,7 +140,5 @@ fn counts(node: &Node) -> BTreeMap<String, u64> {
 }
 
 fn console_overview(node: &Node) -> String {
-    let mut stream = TcpStream::connect(&node.http).unwrap();
-    write!(stream, "GET /api/cluster HTTP/1.0\r\nHost: {}\r\n\r\n", node.http).unwrap();
-    std::io::read_to_string(stream).unwrap()
+    http_get(&node.http, "/api/cluster").unwrap()
 }

@@ -2,11 +2,12 @@
 
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Child, Command, Output};
+use std::process::{Command, Output};
 
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
+use xtask::process::OwnedChild;
 
 use super::content::parse_export;
 use super::{Content, Place};
@@ -14,7 +15,7 @@ use crate::harness::{Cluster, assert_success, finish, send_signal, wait_for};
 
 /// A command in the background. It is killed when dropped.
 pub(crate) struct Running {
-    child: Child,
+    child: OwnedChild,
     /// Holds the files `stdout` and `stderr`.
     output: TempDir,
 }
@@ -117,8 +118,13 @@ impl Running {
     pub(crate) fn start(mut command: Command) -> Self {
         let output = tempfile::tempdir().unwrap();
         let file = |name| File::create(output.path().join(name)).unwrap();
-        let child = command.stdout(file("stdout")).stderr(file("stderr")).spawn().unwrap();
+        command.stdout(file("stdout")).stderr(file("stderr"));
+        let child = OwnedChild::spawn(&mut command).unwrap();
         Self { child, output }
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
@@ -160,14 +166,6 @@ impl Running {
 
     fn file(&self, name: &str) -> PathBuf {
         self.output.path().join(name)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

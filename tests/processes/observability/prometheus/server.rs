@@ -2,12 +2,11 @@
 
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{Read, Write as _};
-use std::net::TcpStream;
 use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
+use xtask::process::http_get;
 
 use super::project_file;
 use super::rules::{CONFIGURATION, RULES};
@@ -68,11 +67,7 @@ impl Prometheus {
 
     /// The body of a successful response.
     fn get(&self, path: &str) -> Option<String> {
-        let mut stream = TcpStream::connect(&self.address).ok()?;
-        // With HTTP/1.0 the body is not chunked.
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).ok()?;
+        let response = http_get(&self.address, path).ok()?;
         let (head, body) = response.split_once("\r\n\r\n")?;
         head.starts_with("HTTP/1.0 200").then(|| body.to_owned())
     }
