@@ -4,6 +4,7 @@
 //! `cluster` and `process` start real programs for it.
 
 mod backup;
+mod benches;
 mod churn;
 mod docker_context;
 mod install;
@@ -66,6 +67,8 @@ enum Part {
     Large,
     /// Compiles each crate alone, and runs its example project against its package.
     Crates,
+    /// Compiles and lints the packages in benches/; needs a C++ compiler and libclang.
+    Benches,
     /// Installs the Debian package and runs the image, in a private root directory; needs root.
     Packages,
     /// Compiles the image's programs from the files that .dockerignore admits; needs buildah.
@@ -125,6 +128,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Churn => churn::run,
             Part::Large => large::run,
             Part::Crates => crates,
+            Part::Benches => benches::run,
             Part::Packages => packages::run,
             Part::DockerContext => docker_context::run,
             Part::Install => install::run,
