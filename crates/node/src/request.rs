@@ -229,11 +229,11 @@ impl ClientOperation {
     #[must_use]
     pub fn is_write(&self) -> bool {
         match self {
-            Self::Command(KeyCommand {
-                command: Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_),
-                ..
-            }) => false,
-            _ => matches!(self, Self::Put { .. } | Self::Delete { .. } | Self::Command(_)),
+            Self::Command(KeyCommand { command, .. }) => !matches!(
+                command,
+                Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_)
+            ),
+            _ => matches!(self, Self::Put { .. } | Self::Delete { .. }),
         }
     }
 
