@@ -19,7 +19,8 @@ use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
 use crate::strong::update::Status;
 use crate::strong::{
-    Condition, Entry, Expiry, KeyCommand, Outcome, Step, Test, Transaction, Update,
+    Condition, Entry, Expiry, InterpreterId, Invocation, KeyCommand, Outcome, Staging, Step, Test,
+    Transaction, Update,
 };
 use crate::{
     ActorId, Attempt, Body, ClientOperation, ClientRequest, ClientResponse, Consistency, Copied,
@@ -333,11 +334,16 @@ pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
     let mut write = read.clone();
     write.then.push(Step::put(draws.bytes(), draws.bytes(), draws.optional()));
     write.otherwise.push(Step::delete(draws.bytes()));
+    let invocation = Invocation::new(InterpreterId::new(draws.pick(&[0, 7])), draws.bytes());
     let mut watch = Watch::default();
     watch.from = Some(Cursor::new(draws.number(), 1));
     for operation in [
         ClientOperation::transaction(read, None),
         ClientOperation::transaction(write, Some(draws.attempt())),
+        ClientOperation::call(draws.bytes(), invocation.clone(), None),
+        ClientOperation::procedure(draws.bytes(), invocation.clone(), None),
+        ClientOperation::procedure(draws.bytes(), invocation, Some(draws.attempt())),
+        ClientOperation::stage(draws.bytes(), Staging::default(), None),
         ClientOperation::watch(keyspace, key.partition(), watch),
         ClientOperation::flush(keyspace, key.partition()),
     ] {

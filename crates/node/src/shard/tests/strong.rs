@@ -6,6 +6,7 @@ mod cluster;
 mod conditions;
 mod confirmations;
 mod costs;
+mod interpreters;
 mod leadership;
 mod load;
 mod operations;

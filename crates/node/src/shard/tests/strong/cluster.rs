@@ -18,7 +18,7 @@ use crate::shard::{Limits, LogSeq, Report, Shard, ShardConfig, ShardEffect, Shar
 use crate::strong::ClientAnchor;
 use crate::{
     ActorId, ClientResponse, Fitness, KeyspaceChange, KeyspaceId, Now, Record, RowVersion,
-    ShardIndex, ShardOptions, StoredKey,
+    ScanPage, ShardIndex, ShardOptions, StoredKey,
 };
 
 pub(super) use client::*;
@@ -153,7 +153,9 @@ impl Cluster {
             limits: Limits { repair_every, tree_bytes: 1 << 16, ..Limits::default() },
             seed: (1000 * self.processes) << 32 | self.processes,
         };
-        let options = ShardOptions { evaluator: Some(super::calls::evaluate), ..options(config) };
+        let mut options =
+            ShardOptions { evaluator: Some(super::calls::evaluate), ..options(config) };
+        super::interpreters::register(&mut options);
         Shard::with_options(options, ViewSpec { me, ..self.spec.clone() }.view())
     }
 
@@ -218,7 +220,9 @@ impl Cluster {
                     node.log.push_back((seq, key, Some(record)));
                 }
                 ShardEffect::Erase { seq, key } => node.log.push_back((seq, key, None)),
-                ShardEffect::Load { .. } | ShardEffect::Scan { .. } => node.reads.push_back(effect),
+                ShardEffect::Load { .. }
+                | ShardEffect::Scan { .. }
+                | ShardEffect::ScanSince { .. } => node.reads.push_back(effect),
                 ShardEffect::Report(Report::Pull { filled, .. }) => {
                     node.filled = filled.first().map(|(_, row)| *row).or(node.filled);
                 }
@@ -252,6 +256,14 @@ impl Cluster {
             }
             Some(ShardEffect::Scan { op, range, limit_bytes, .. }) => {
                 ShardInput::Scanned { op, result: Ok(page(disk, &range, limit_bytes)) }
+            }
+            // Only journals ask for this here, and theirs fit in one page.
+            Some(ShardEffect::ScanSince { op, scan, .. }) => {
+                let mut whole = page(disk, &scan.range, u32::MAX);
+                if scan.reverse {
+                    whole.rows.reverse();
+                }
+                ShardInput::ScannedSince { op, result: Ok(ScanPage::of(whole)) }
             }
             _ => return false,
         };

@@ -1,0 +1,184 @@
+//! Several interpreters on one shard.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvorum_journal::{Extent, Miss, Row, Transaction};
+
+use super::cluster::*;
+use crate::strong::journal::{Action, PageRequest};
+use crate::strong::update::{Status, Unapplied};
+use crate::strong::{
+    CallInput, Entry, Evaluation, INTERPRETER_PROTOCOL, Interpreter, InterpreterId, Invocation,
+    KeyCommand, Procedure, ProcedureInput,
+};
+use crate::{
+    Attempt, ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, Placement,
+    Record, ShardOptions, StoredKey,
+};
+
+const OTHER: InterpreterId = InterpreterId::new(7);
+const OTHER_TAG: u32 = 9;
+const LIMIT_BYTES: usize = 1024;
+
+/// An interpreter that answers with its name.
+#[derive(Clone, Copy, Debug)]
+struct Named {
+    name: &'static str,
+    tag: u32,
+}
+
+/// Stores its input as the root of `k`.
+#[derive(Debug)]
+struct StoreRoot {
+    owner: Named,
+    value: Bytes,
+}
+
+pub(super) fn register(options: &mut ShardOptions) {
+    options.set_interpreter(InterpreterId::REDIS, Arc::new(Named { name: "redis", tag: 1 }));
+    options.set_interpreter(OTHER, Arc::new(Named { name: "other", tag: OTHER_TAG }));
+}
+
+impl Interpreter for Named {
+    fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
+        Some((Box::new(StoreRoot { owner: *self, value: input.clone() }), vec![bytes("k")]))
+    }
+
+    fn limit_bytes(&self) -> usize {
+        LIMIT_BYTES
+    }
+
+    fn expired(&self, _: &str, _: u32, _: &[u8]) -> Vec<Bytes> {
+        Vec::new()
+    }
+
+    fn flatten(&self, _: &Row, _: &mut Transaction<'_>, _: usize) -> Result<Option<Bytes>, Miss> {
+        Ok(Some(bytes(self.name)))
+    }
+
+    fn needs_journal(&self, _: &Row) -> bool {
+        self.tag == OTHER_TAG
+    }
+
+    fn try_load(&self, _: &StoredKey) -> Option<Option<Record>> {
+        None
+    }
+
+    fn owns_tag(&self, tag: u32) -> bool {
+        tag == self.tag
+    }
+
+    fn evaluate(&self, call: &Bytes, _: CallInput<'_>) -> Option<Evaluation> {
+        let next = Some(Entry::new(call.clone(), 0, None));
+        Some(Evaluation::Change { next, output: bytes(self.name), steps: 1 })
+    }
+}
+
+impl Procedure for StoreRoot {
+    fn run(&mut self, rows: &mut Transaction<'_>, _: ProcedureInput) -> Result<Bytes, Miss> {
+        let mut root = Row::new(self.value.clone());
+        root.tag = self.owner.tag;
+        root.extent = Some(Extent::new(rows.version().into(), 0));
+        rows.put("k", root);
+        Ok(bytes(self.owner.name))
+    }
+}
+
+/// A cluster, and a keyspace with a journal.
+fn with_journal(protocol: u32) -> (Cluster, KeyspaceId) {
+    let mut cluster = Cluster::led();
+    let create =
+        KeyspaceChange::CreateStrong { name: "journal".into(), ttl_ms: None, pair_bytes: None };
+    let place =
+        KeyspaceChange::Place { create: Box::new(create), placement: Placement::Single(PARTITION) };
+    let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
+    cluster.spec.catalog = Arc::new(catalog);
+    cluster.protocol = protocol;
+    cluster.publish();
+    (cluster, keyspace.id)
+}
+
+/// Runs an operation through a node that has to forward it.
+fn run(cluster: &mut Cluster, keyspace: KeyspaceId, operation: ClientOperation) -> ClientResponse {
+    let ticket = cluster.ask_in(D, keyspace, operation);
+    cluster.finish(ticket)
+}
+
+fn call(interpreter: InterpreterId) -> ClientOperation {
+    ClientOperation::call(bytes("k"), Invocation::new(interpreter, bytes("add")), None)
+}
+
+fn procedure(interpreter: InterpreterId, input: &str) -> ClientOperation {
+    let id = 1 + u64::from(interpreter.number());
+    let attempt = Attempt { id, retried_after_ms: None, first_asked: None };
+    ClientOperation::procedure(
+        bytes("k"),
+        Invocation::new(interpreter, bytes(input)),
+        Some(attempt),
+    )
+}
+
+#[test]
+fn a_call_goes_to_its_interpreter_with_any_placement() {
+    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    for keyspace in [LOCKS, journal] {
+        assert_eq!(sum(run(&mut cluster, keyspace, call(InterpreterId::REDIS))), 1);
+        let updated = run(&mut cluster, keyspace, call(OTHER)).into_updated().unwrap();
+        assert_eq!(updated.output, "other");
+        assert_eq!(text(&run(&mut cluster, keyspace, get("k"))).as_deref(), Some("add"));
+    }
+}
+
+#[test]
+fn a_procedure_and_its_rows_go_to_their_interpreter() {
+    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    let storage_id = cluster.spec.catalog.storage_id(journal).unwrap();
+    let page = PageRequest { for_key_placement: true, ..PageRequest::default() };
+    let conversion = KeyCommand::on_partition(storage_id, PARTITION, Action::Page(page));
+    for (interpreter, name, status) in [
+        (InterpreterId::REDIS, "redis", Status::Applied),
+        (OTHER, "other", Status::Unapplied(Unapplied::NeedsJournal)),
+    ] {
+        let response = run(&mut cluster, journal, procedure(interpreter, "root"));
+        assert_eq!(response.into_updated().unwrap().output, name);
+        assert_eq!(text(&run(&mut cluster, journal, get("k"))).as_deref(), Some(name));
+        let response = run(&mut cluster, journal, ClientOperation::Command(conversion.clone()));
+        assert_eq!(response.into_outcome().unwrap().status, status);
+    }
+}
+
+#[test]
+fn a_procedure_beyond_its_limit_is_too_large() {
+    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    let large = procedure(OTHER, &"x".repeat(LIMIT_BYTES));
+    let updated = run(&mut cluster, journal, large).into_updated().unwrap();
+    assert!(updated.is_too_large && !updated.is_applied, "{updated:?}");
+}
+
+#[test]
+fn only_redis_runs_under_an_earlier_protocol() {
+    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL - 1);
+    for operation in [call(OTHER), procedure(OTHER, "root")] {
+        let error = run(&mut cluster, journal, operation).into_updated().unwrap_err();
+        assert_eq!(error.kind, FailureKind::Precondition);
+        assert!(error.message.contains("upgrade all nodes"), "{error}");
+    }
+    let response = run(&mut cluster, journal, procedure(InterpreterId::REDIS, "root"));
+    assert!(response.into_updated().unwrap().is_applied);
+}
+
+#[test]
+fn an_unknown_interpreter_fails_without_effect() {
+    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    let unknown = InterpreterId::new(8);
+    for (keyspace, operation) in
+        [(LOCKS, call(unknown)), (journal, call(unknown)), (journal, procedure(unknown, "root"))]
+    {
+        let error = run(&mut cluster, keyspace, operation).into_updated().unwrap_err();
+        assert_eq!(error.kind, FailureKind::Invalid);
+        assert!(error.message.contains("has no interpreter 8"), "{error}");
+        assert_eq!(text(&run(&mut cluster, keyspace, get("k"))), None);
+    }
+    assert_eq!(cluster.leaders(), [A]);
+}
