@@ -31,5 +31,7 @@ pub use route::{Gather, Route, Split};
 pub use run::{Interruption, call_from_script};
 use slot::Slots;
 pub use slot::{Context, Slot};
+#[doc(hidden)]
+pub use table::Attribute;
 pub use table::{Blocking, Command, Group, NO_PUB_SUB};
 pub use value::{Entry, Extent, Kind};

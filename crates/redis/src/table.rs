@@ -1,5 +1,6 @@
 //! The table of all commands of Redis 7.0, supported or not, and lookup by name.
 
+mod attributes;
 mod builder;
 mod command;
 mod front_end;
@@ -16,6 +17,7 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 
+pub use attributes::Attribute;
 pub(crate) use command::{Action, Combine, GatheredHandler, Handler};
 pub use command::{Command, Group};
 pub(crate) use front_end::help;
@@ -119,6 +121,7 @@ impl Table {
         });
         let mut commands: Vec<_> = supported.chain(unsupported::commands()).collect();
         assert!(commands.len() < BUCKETS / 2, "the table has free buckets");
+        attributes::assign(&mut commands);
         let parents: Vec<_> =
             commands.iter().filter_map(|it| Some(it.name.split_once('|')?.0)).collect();
         let mut buckets = [None; BUCKETS];

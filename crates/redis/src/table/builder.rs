@@ -23,6 +23,7 @@ impl Command {
             has_subcommands: false,
             group: Group::Server,
             index: 0,
+            attributes: 0,
             summary,
             access: Access::None,
             order: Order::Barrier,

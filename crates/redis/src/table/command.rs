@@ -111,6 +111,8 @@ pub struct Command {
     pub(crate) has_subcommands: bool,
     pub(super) group: Group,
     pub(super) index: u16,
+    /// A bit for each of its attributes.
+    pub(super) attributes: u64,
     pub(super) summary: &'static str,
     pub(super) access: Access,
     pub(super) order: Order,

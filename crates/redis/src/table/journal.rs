@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Action, Command, Group, Keys};
+use super::{Action, Attribute, Command, Group, Keys};
 use crate::collections::streams::Read;
 use crate::collections::timeout;
 use crate::generic::CopyOptions;
@@ -103,8 +103,8 @@ impl Command {
     /// Whether it runs in a database, but never on one key.
     pub(crate) fn is_database_command(&self) -> bool {
         matches!(self.action, Action::Blocking(_) | Action::Sort | Action::Stream(_))
-            || matches!(self.name, "publish" | "spublish")
-            || matches!(self.name, "keys" | "scan" | "dbsize" | "randomkey")
+            || self.has(Attribute::Publishes)
+            || self.has(Attribute::ListsKeys)
     }
 
     pub(crate) fn refusal_without_journal(&self) -> Error {

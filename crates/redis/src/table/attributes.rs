@@ -1,0 +1,131 @@
+//! The columns of the command table by which a front end treats commands alike.
+
+use super::Command;
+
+/// A property that several commands share. Only for Kvorum's own crates: it may change at any time.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Attribute {
+    /// It runs a script.
+    Script,
+    /// It names its script by the digest.
+    ByDigest,
+    /// It reads the keys of a whole database.
+    ListsKeys,
+    /// It works on each of its keys separately.
+    PerKey,
+    /// It replaces strings.
+    Stores,
+    /// It deletes its keys, whatever they hold.
+    Deletes,
+    /// It adds to a number in a string.
+    Increments,
+    /// It never removes or overwrites what another client has written.
+    OnlyAdds,
+    /// It removes its first key, and writes the second.
+    Renames,
+    /// Its destination is its second argument, and not the first.
+    WritesSecondArgument,
+    /// It is a write that replies with the old value.
+    ReturnsValue,
+    /// It replies with an element for each key.
+    ReturnsEachKey,
+    /// It replies with the number of its keys that exist.
+    ReturnsKeyCount,
+    /// It replies with a time, or with -2 for a missing key.
+    ReturnsExpiry,
+    /// It replies with a position, which may be 0.
+    ReturnsPosition,
+    /// It sends a message.
+    Publishes,
+    /// It begins subscriptions.
+    Subscribes,
+    /// It ends subscriptions.
+    Unsubscribes,
+    /// Its arguments are the channels whose subscribers it counts.
+    CountsSubscribers,
+    /// It concerns patterns instead of channels.
+    OfPatterns,
+    /// It concerns shard channels.
+    OfShardChannels,
+    /// A subscriber may send it in RESP2, although it changes no subscription.
+    AllowedForSubscriber,
+    /// A Sentinel serves it, although it changes no subscription.
+    AllowedOnSentinel,
+    /// It may change the connection's user.
+    LogsIn,
+    /// It runs at once between `MULTI` and `EXEC`.
+    NeverQueued,
+    /// It touches no data, and its reply is about as short as its request.
+    Trivial,
+    /// It touches no key, but may need other nodes.
+    NeedsCluster,
+    /// In a transaction it runs before the commands on data, which may need its effect.
+    RunsFirst,
+    /// The request metrics count it as an update, even if it is no write.
+    CountsAsUpdate,
+}
+
+/// The commands with each attribute. Subcommands have those of their parent too.
+const COLUMNS: &[(Attribute, &str)] = &[
+    (Attribute::Script, "eval evalsha eval_ro evalsha_ro"),
+    (Attribute::ByDigest, "evalsha evalsha_ro"),
+    (Attribute::ListsKeys, "keys scan dbsize randomkey"),
+    (Attribute::PerKey, "mget mset del unlink exists touch"),
+    (Attribute::Stores, "set setex psetex setnx mset msetnx"),
+    (Attribute::Deletes, "del unlink getdel"),
+    (Attribute::Increments, "incr incrby incrbyfloat decr decrby"),
+    (Attribute::OnlyAdds, "incr incrby incrbyfloat decr decrby hincrby hincrbyfloat zincrby"),
+    (Attribute::OnlyAdds, "append sadd lpush rpush setnx hsetnx"),
+    (Attribute::Renames, "rename renamenx"),
+    (Attribute::WritesSecondArgument, "copy bitop"),
+    (Attribute::ReturnsValue, "getdel getex getset"),
+    (Attribute::ReturnsEachKey, "mget"),
+    (Attribute::ReturnsKeyCount, "exists touch"),
+    (Attribute::ReturnsExpiry, "ttl pttl expiretime pexpiretime"),
+    (Attribute::ReturnsPosition, "zrank zrevrank lpos bitpos"),
+    (Attribute::Publishes, "publish spublish"),
+    (Attribute::Subscribes, "subscribe psubscribe ssubscribe"),
+    (Attribute::Unsubscribes, "unsubscribe punsubscribe sunsubscribe"),
+    (Attribute::CountsSubscribers, "pubsub|numsub pubsub|shardnumsub"),
+    (Attribute::OfPatterns, "psubscribe punsubscribe pubsub|numpat"),
+    (Attribute::OfShardChannels, "spublish ssubscribe sunsubscribe"),
+    (Attribute::OfShardChannels, "pubsub|shardchannels pubsub|shardnumsub"),
+    (Attribute::AllowedForSubscriber, "ping quit reset"),
+    (Attribute::AllowedOnSentinel, "ping auth hello quit reset client command info role acl"),
+    (Attribute::LogsIn, "auth hello"),
+    (Attribute::NeverQueued, "exec discard multi watch quit reset"),
+    (Attribute::Trivial, "ping echo select unwatch time"),
+    (Attribute::NeedsCluster, "script pubsub config|set"),
+    (Attribute::RunsFirst, "script pubsub"),
+    (Attribute::CountsAsUpdate, "exec script config|set"),
+];
+
+impl Command {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has(&self, attribute: Attribute) -> bool {
+        self.attributes & bit(attribute) != 0
+    }
+}
+
+pub(super) fn assign(commands: &mut [Command]) {
+    for (attribute, names) in COLUMNS {
+        for name in names.split(' ') {
+            let mut is_known = false;
+            for command in &mut *commands {
+                let rest = command.name.strip_prefix(name);
+                if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('|')) {
+                    command.attributes |= bit(*attribute);
+                    is_known = true;
+                }
+            }
+            assert!(is_known, "`{name}` has an attribute, but no row in the table");
+        }
+    }
+}
+
+fn bit(attribute: Attribute) -> u64 {
+    1 << attribute as u32
+}
