@@ -1,12 +1,13 @@
 //! The layer table: the workspace crates that each crate may import. Dependencies only point down.
-//! `server` and `node` check the same rule inside those crates, and `folders` limits the size of
-//! folders. `required` checks that the packages of the design stay in use, and `deprecated` that
-//! deprecated items do not.
+//! `server`, `node` and `redis_port` check the same rule inside those crates, and `folders` limits
+//! the size of folders. `required` checks that the packages of the design stay in use, and
+//! `deprecated` that deprecated items do not.
 
 mod deprecated;
 mod folders;
 mod imports;
 mod node;
+mod redis_port;
 mod required;
 mod server;
 
@@ -63,9 +64,35 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     // Storage engines behind one trait.
     ("kvorum-engine", &["kvorum-node", "kvorum-lsm"]),
+    // What any protocol needs, and Redis: on a leader, and on a client's node.
+    (
+        "kvorum-frontend",
+        &["kvorum-node", "kvorum-engine", "kvorum-journal", "kvorum-ring", "kvorum-tls"],
+    ),
+    (
+        "kvorum-redis-leader",
+        &["kvorum-node", "kvorum-journal", "kvorum-redis", "kvorum-ring", "kvorum-script"],
+    ),
+    (
+        "kvorum-redis-port",
+        &[
+            "kvorum-frontend",
+            "kvorum-redis-leader",
+            "kvorum-node",
+            "kvorum-auth",
+            "kvorum-gossip",
+            "kvorum-journal",
+            "kvorum-redis",
+            "kvorum-ring",
+            "kvorum-script",
+        ],
+    ),
     (
         "kvorum-sim",
         &[
+            "kvorum-redis",
+            "kvorum-redis-leader",
+            "kvorum-script",
             "kvorum-node",
             "kvorum-engine",
             "kvorum-lsm",
@@ -98,7 +125,9 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-auth",
             "kvorum-tls",
             "kvorum-redis",
-            "kvorum-script",
+            "kvorum-frontend",
+            "kvorum-redis-leader",
+            "kvorum-redis-port",
             "kvorum-stats",
             "kvorum-journal",
         ],
@@ -125,7 +154,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     ("kvorum-autoscale", &["kvorum-client"]),
     // Watching a cluster, and debug bundles.
-    ("kvorum-inspect", &["kvorum-client"]),
+    ("kvorum-inspect", &["kvorum-cli", "kvorum-client"]),
     // The programs.
     ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster"]),
     (
@@ -151,6 +180,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     let mut wrong = violations(&cargo::metadata(root)?.packages);
     wrong.extend(server::violations(&root.join("crates/server/src"))?);
     wrong.extend(node::violations(&root.join("crates/node/src"))?);
+    wrong.extend(redis_port::violations(&root.join("crates/redis-port/src"))?);
     wrong.extend(deprecated::violations(root)?);
     wrong.extend(folders::violations(root)?);
     wrong.extend(required::violations(root)?);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 17] = [
+const PURE: [&str; 18] = [
     "ring",
     "vclock",
     "quorum",
@@ -22,6 +22,7 @@ const PURE: [&str; 17] = [
     "auth",
     "history",
     "node",
+    "redis-leader",
     "sim",
 ];
 

@@ -13,12 +13,12 @@
 //! |---|---|
 //! | `stalls` | notices that a thread did not run |
 //! | `backlog` | tracks how long one connection still delivers input from a stall |
-//! | `messages` | applies that to the messages of a session or peer connection |
+//! | `guard` | applies that to a protocol whose requests have no deadline |
 
 mod backlog;
-mod messages;
+mod guard;
 mod stalls;
 
-pub(crate) use backlog::{Backlog, SharedBacklog};
-pub(crate) use messages::Arrivals;
-pub(crate) use stalls::{STALL, StallWatch};
+pub use backlog::{Backlog, SharedBacklog};
+pub use guard::{StallGuard, Verdict};
+pub use stalls::{STALL, StallWatch};

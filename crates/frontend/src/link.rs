@@ -2,65 +2,34 @@
 //! connection submits all that are queued in one turn. Both run in one task, so the locks are never
 //! contended.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
 use futures_util::task::AtomicWaker;
 use kvorum_node::ClientResponse;
-use kvorum_redis::Error;
 use slab::Slab;
-use tokio::sync::{Notify, oneshot};
 
-use super::fault::Fault;
-use super::group::transaction::Watched;
-use super::transaction::Watch;
-use super::{Piece, Shared, lock};
-use crate::api::Principal;
-use crate::api::data::{ApiRequest, Counted, Reply, ReplySink, RequestKind, Session};
-use crate::api::watch::feed::Feed;
-use crate::frontend::redis::discovery::Discovery;
-use crate::frontend::redis::memory::{Account, Reservation};
-use crate::runtime::usage::{Outcome, Port};
+use crate::memory::{Account, Reservation};
+use crate::{
+    ApiRequest, Failure, Outcome, Principal, Reply, ReplySink, RequestKind, Session, Submission,
+    lock,
+};
 
-pub(super) struct Link {
-    pub(super) shared: Arc<Shared>,
-    pub(super) account: Account,
-    /// Set on the Cluster port, whose clients add up the replies of all nodes.
-    pub(super) cluster: Option<Arc<Discovery>>,
-    /// Held by a program that may need a worker, and all the memory of a command.
-    pub(super) slow_program: tokio::sync::Mutex<()>,
-    /// The watched keys, if their database has journals.
-    pub(super) watched: Mutex<Option<Watched>>,
-    /// The journals that may not have delivered this connection's messages yet.
-    pub(super) unannounced: Mutex<BTreeSet<Feed>>,
-    /// Wakes a blocked command, and is its reply once the connection is ending.
-    pub(super) wake: Arc<Notify>,
-    pub(super) ending: OnceLock<Error>,
-    principal: Mutex<Principal>,
-    watch: Mutex<Option<Watch>>,
-    /// Its sender waits until the second field is dropped.
-    piece: Mutex<Option<(Piece, oneshot::Sender<()>)>>,
+pub struct Link {
+    account: Account,
     exchange: Mutex<Exchange>,
     connection: AtomicWaker,
 }
 
 #[derive(Default)]
 struct Exchange {
-    queued: Vec<Queued>,
+    queued: Vec<Submission>,
     /// Indexed by the ids of the requests.
     awaited: Slab<Awaited>,
     /// The weight of the replies that the session still counts as unread.
     taken_bytes: usize,
     /// The latest failure among the replies that have arrived since the last submission.
     failure: Option<Outcome>,
-}
-
-struct Queued {
-    id: usize,
-    kind: RequestKind,
-    bytes: usize,
-    request: ApiRequest,
 }
 
 enum Awaited {
@@ -73,16 +42,16 @@ enum Awaited {
     Abandoned,
 }
 
-type Answered = Result<Result<(ClientResponse, Reservation), Dropped>, Fault>;
+type Answered = Result<Result<(ClientResponse, Reservation), Dropped>, Failure>;
 
 /// The response to a read had this size, and there was no memory for it.
 #[derive(Debug)]
-pub(super) struct Dropped {
-    pub(super) bytes: usize,
+pub struct Dropped {
+    pub bytes: usize,
 }
 
 /// The future reply to a request.
-pub(super) struct Answer<'a> {
+pub struct Answer<'a> {
     link: &'a Link,
     id: Option<usize>,
 }
@@ -90,56 +59,20 @@ pub(super) struct Answer<'a> {
 struct Sink(Arc<Link>);
 
 impl Link {
-    pub(super) fn open(
-        principal: Principal,
-        shared: Arc<Shared>,
-        account: Account,
-        cluster: Option<Arc<Discovery>>,
-    ) -> (Arc<Self>, Session) {
-        let link = Arc::new(Self {
-            shared,
-            account,
-            cluster,
-            slow_program: tokio::sync::Mutex::default(),
-            principal: Mutex::new(principal.clone()),
-            watch: Mutex::default(),
-            watched: Mutex::default(),
-            unannounced: Mutex::default(),
-            wake: Arc::default(),
-            ending: OnceLock::new(),
-            piece: Mutex::default(),
-            exchange: Mutex::default(),
-            connection: AtomicWaker::new(),
-        });
-        let session = Session::open(principal, Port::Redis, Sink(Arc::clone(&link)));
+    pub fn open(principal: &dyn Principal, account: Account) -> (Arc<Self>, Box<dyn Session>) {
+        let link =
+            Arc::new(Self { account, exchange: Mutex::default(), connection: AtomicWaker::new() });
+        let session = principal.open(Box::new(Sink(Arc::clone(&link))));
         (link, session)
     }
 
-    pub(super) fn principal(&self) -> MutexGuard<'_, Principal> {
-        lock(&self.principal)
-    }
-
-    pub(super) fn watch(&self) -> MutexGuard<'_, Option<Watch>> {
-        lock(&self.watch)
-    }
-
-    /// Waits until the connection has taken a part of a reply.
-    pub(super) async fn send_piece(&self, piece: Piece) {
-        let (sender, taken) = oneshot::channel();
-        *lock(&self.piece) = Some((piece, sender));
-        let _ = taken.await;
-    }
-
-    pub(super) fn take_piece(&self) -> Option<Piece> {
-        lock(&self.piece).take().map(|(piece, _)| piece)
-    }
-
-    pub(super) fn register(&self, connection: &Waker) {
+    /// Sets the task that is woken when the session may have to end.
+    pub fn register(&self, connection: &Waker) {
         self.connection.register(connection);
     }
 
     /// Queues a request that carries `bytes`. A response of up to `permit_bytes` is never dropped.
-    pub(super) fn send(
+    pub fn send(
         &self,
         kind: RequestKind,
         bytes: usize,
@@ -148,14 +81,14 @@ impl Link {
     ) -> Answer<'_> {
         let mut exchange = lock(&self.exchange);
         let id = exchange.awaited.insert(Awaited::Pending { waker: None, permit_bytes });
-        exchange.queued.push(Queued { id, kind, bytes, request });
+        exchange.queued.push(Submission { id: id as u64, kind, bytes, request });
         Answer { link: self, id: Some(id) }
     }
 
-    /// Why a job that has just ended with `TRYAGAIN` was unavailable. A job gives up in the poll
+    /// Why a job that has just ended found the cluster unavailable. A job gives up in the poll
     /// in which it sees its last failure, so this is exact unless requests of several jobs fail at
     /// once, for different reasons.
-    pub(super) fn unavailable(&self) -> Outcome {
+    pub fn unavailable(&self) -> Outcome {
         match lock(&self.exchange).failure {
             Some(outcome @ (Outcome::Overloaded | Outcome::TimedOut)) => outcome,
             _ => Outcome::Rejected,
@@ -163,28 +96,23 @@ impl Link {
     }
 
     /// Submits the queued requests, and returns whether there were any.
-    pub(super) fn submit(&self, session: &mut Session) -> bool {
-        let (mut queued, taken_bytes) = {
-            let mut exchange = lock(&self.exchange);
-            exchange.failure = None;
-            let queued =
-                (!exchange.queued.is_empty()).then(|| std::mem::take(&mut exchange.queued));
-            (queued.unwrap_or_default(), std::mem::take(&mut exchange.taken_bytes))
-        };
+    pub fn submit(&self, session: &mut dyn Session) -> bool {
+        let mut exchange = lock(&self.exchange);
+        exchange.failure = None;
+        let taken_bytes = std::mem::take(&mut exchange.taken_bytes);
+        let mut queued = Vec::new();
+        if !exchange.queued.is_empty() {
+            queued = std::mem::take(&mut exchange.queued);
+        }
+        // The session may call the sink, which takes the same lock.
+        drop(exchange);
         if taken_bytes > 0 {
             session.mark_sent(taken_bytes);
         }
         if queued.is_empty() {
             return false;
         }
-        session.turn(|turn| {
-            for Queued { id, kind, bytes, request } in queued.drain(..) {
-                if let Some(ticket) = turn.reserve(id as u64, kind, bytes, Counted::No) {
-                    let deadline = turn.now() + request.timeout;
-                    turn.submit(ticket, request, deadline);
-                }
-            }
-        });
+        session.submit(&mut queued);
         // Keep the allocation. Only jobs queue requests, and none has run meanwhile.
         lock(&self.exchange).queued = queued;
         true
@@ -203,14 +131,16 @@ impl ReplySink for Sink {
         let answered = match reply.response {
             ClientResponse::Failed(failure) => {
                 exchange.failure = Some(failure.kind.into());
-                Err(Fault::of_reply(failure, reply.refusal))
+                Err(Failure::of_reply(failure, reply.refusal))
             }
             response => {
                 let memory = self.0.account.receive(reply.weight, *permit_bytes);
                 Ok(memory.map(|memory| (response, memory)).ok_or(Dropped { bytes: reply.weight }))
             }
         };
-        waker.take().into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker.take() {
+            waker.wake();
+        }
         exchange.awaited[id] = Awaited::Arrived(answered);
     }
 
@@ -223,7 +153,8 @@ impl Future for Answer<'_> {
     type Output = Answered;
 
     fn poll(mut self: std::pin::Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answered> {
-        let (link, id) = (self.link, self.id.expect("a future is not polled after its end"));
+        let link = self.link;
+        let id = self.id.expect("a future is not polled after its end");
         let mut exchange = lock(&link.exchange);
         if let Awaited::Pending { waker, .. } = &mut exchange.awaited[id] {
             *waker = Some(cx.waker().clone());

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 /// Clones refer to the same connection, and do not keep it open.
 #[derive(Clone, Debug)]
-pub(crate) struct Remote(Arc<State>);
+pub struct Remote(Arc<State>);
 
 #[derive(Debug)]
 struct State {
@@ -26,13 +26,13 @@ struct State {
 }
 
 #[derive(Debug)]
-pub(super) enum Transport {
+pub enum Transport {
     Plaintext,
     Tls { chain: Vec<CertificateDer<'static>>, certificate_user: Option<String> },
 }
 
 impl Transport {
-    pub(super) fn tls<S>(stream: &ServerStream<S>) -> Self {
+    pub fn tls<S>(stream: &ServerStream<S>) -> Self {
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         Self::Tls { chain, certificate_user: kvorum_tls::client_name(stream) }
     }
@@ -40,23 +40,23 @@ impl Transport {
 
 /// Completes when [`Remote::close`] is called. It lives as long as the connection.
 #[derive(Debug)]
-pub(crate) struct Closed {
+pub struct Closed {
     signal: Option<oneshot::Receiver<()>>,
     /// Keeps the sender, so that dropping every other handle does not close the connection.
     _remote: Remote,
 }
 
 impl Remote {
-    pub(super) fn new(address: Option<SocketAddr>, transport: Transport) -> (Self, Closed) {
+    pub fn new(address: Option<SocketAddr>, transport: Transport) -> (Self, Closed) {
         let (open, closed) = oneshot::channel();
-        let (is_authenticated, open) = (AtomicBool::new(false), Mutex::new(Some(open)));
+        let is_authenticated = AtomicBool::new(false);
+        let open = Mutex::new(Some(open));
         let remote = Self(Arc::new(State { address, transport, is_authenticated, open }));
         (remote.clone(), Closed { signal: Some(closed), _remote: remote })
     }
 
-    /// A remote without a connection.
-    #[cfg(test)]
-    pub(crate) fn detached(
+    /// A remote without a connection, for tests.
+    pub fn detached(
         address: Option<SocketAddr>,
         is_encrypted: bool,
         certificate_user: Option<&str>,
@@ -68,16 +68,16 @@ impl Remote {
         Self::new(address, if is_encrypted { tls } else { Transport::Plaintext }).0
     }
 
-    pub(crate) fn address(&self) -> Option<SocketAddr> {
+    pub fn address(&self) -> Option<SocketAddr> {
         self.0.address
     }
 
-    pub(crate) fn is_encrypted(&self) -> bool {
+    pub fn is_encrypted(&self) -> bool {
         matches!(self.0.transport, Transport::Tls { .. })
     }
 
     /// The name in the certificate that the other end presented, which the handshake has verified.
-    pub(crate) fn certificate_user(&self) -> Option<&str> {
+    pub fn certificate_user(&self) -> Option<&str> {
         match &self.0.transport {
             Transport::Plaintext => None,
             Transport::Tls { certificate_user, .. } => certificate_user.as_deref(),
@@ -85,7 +85,7 @@ impl Remote {
     }
 
     /// The verified chain that the other end presented, leaf first. Empty if there was none.
-    pub(crate) fn certificates(&self) -> &[CertificateDer<'static>] {
+    pub fn certificates(&self) -> &[CertificateDer<'static>] {
         match &self.0.transport {
             Transport::Plaintext => &[],
             Transport::Tls { chain, .. } => chain,
@@ -93,17 +93,17 @@ impl Remote {
     }
 
     /// Exempts the connection from the limits on unauthenticated connections.
-    pub(crate) fn mark_authenticated(&self) {
+    pub fn mark_authenticated(&self) {
         self.0.is_authenticated.store(true, Ordering::Relaxed);
     }
 
     /// Closes the connection without sending pending output.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         self.open().take();
     }
 
     /// Whether the connection is still open, and has yet to authenticate.
-    pub(super) fn awaits_authentication(&self) -> bool {
+    pub fn awaits_authentication(&self) -> bool {
         !self.0.is_authenticated.load(Ordering::Relaxed)
             && self.open().as_ref().is_some_and(|open| !open.is_closed())
     }
@@ -116,7 +116,7 @@ impl Remote {
 impl Closed {
     /// # Errors
     /// The connection has been closed. Otherwise the task is woken when it is.
-    pub(crate) fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+    pub fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         match Pin::new(self).poll(cx) {
             Poll::Ready(()) => Err(io::ErrorKind::ConnectionAborted.into()),
             Poll::Pending => Ok(()),

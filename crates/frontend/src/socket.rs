@@ -9,9 +9,9 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-pub(crate) type Socket = Box<dyn ByteStream>;
+pub type Socket = Box<dyn ByteStream>;
 
-pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {
     /// Whether input is waiting. A pending read proves nothing: the runtime may not have polled
     /// the socket since a stall, or the task may have used up its turn.
     fn has_unread_bytes(&self) -> bool;
@@ -26,7 +26,7 @@ pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {
 
 /// A TCP socket that can move to another runtime while TLS is layered on it.
 #[derive(Debug)]
-pub(super) enum Movable {
+pub enum Movable {
     Attached(TcpStream),
     Detached(std::net::TcpStream),
     /// A move failed, which closed the socket.

@@ -1,31 +1,32 @@
 //! What a node sends to a group's leader, and gets back. A journal stores the output for retries.
 
 use bytes::Bytes;
+use kvorum_redis::{Outcome, Reply};
 use prost::{Enumeration, Message, Oneof};
 
 #[derive(Clone, Message)]
-pub(super) struct Call {
+pub struct GroupCall {
     #[prost(uint32, tag = "1")]
-    pub(super) database: u32,
+    pub database: u32,
     /// A key of the group.
     #[prost(bytes = "bytes", tag = "2")]
-    pub(super) key: Bytes,
+    pub key: Bytes,
     #[prost(enumeration = "Mode", tag = "3")]
-    pub(super) mode: i32,
+    pub mode: i32,
     #[prost(message, repeated, tag = "4")]
-    pub(super) commands: Vec<Words>,
+    pub commands: Vec<Words>,
     #[prost(message, repeated, tag = "5")]
-    pub(super) watched: Vec<Stamp>,
+    pub watched: Vec<Stamp>,
     /// The scripts, if the leader has asked for them. A command has only the digest.
     #[prost(bytes = "bytes", repeated, tag = "6")]
-    pub(super) sources: Vec<Bytes>,
+    pub sources: Vec<Bytes>,
     /// The replies of a write cannot be dropped, so it does not run if they would exceed this.
     #[prost(uint64, tag = "7")]
-    pub(super) reply_bytes: u64,
+    pub reply_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
-pub(super) enum Mode {
+pub enum Mode {
     /// The commands are independent, and at least the first one runs.
     Pipeline = 0,
     /// All commands run or none, and only if the watched keys are unchanged.
@@ -37,43 +38,43 @@ pub(super) enum Mode {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Words {
+pub struct Words {
     #[prost(bytes = "bytes", repeated, tag = "1")]
-    pub(super) args: Vec<Bytes>,
+    pub args: Vec<Bytes>,
 }
 
 /// A key as `WATCH` has found it.
 #[derive(Clone, Message)]
-pub(super) struct Stamp {
+pub struct Stamp {
     #[prost(bytes = "bytes", tag = "1")]
-    pub(super) key: Bytes,
+    pub key: Bytes,
     #[prost(bool, tag = "2")]
-    pub(super) exists: bool,
-    /// That of the key if it exists, or else that of its journal.
+    pub exists: bool,
+    /// The version of the key if it exists, or else the last version of its journal.
     #[prost(fixed64, tag = "3")]
-    pub(super) version: u64,
+    pub version: u64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Output {
+pub struct Output {
     /// Without one, nothing has run, because the replies need more memory.
     #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6")]
-    pub(super) verdict: Option<Verdict>,
+    pub verdict: Option<Verdict>,
     /// The memory of the replies, including one that did not fit.
     #[prost(uint64, tag = "7")]
-    pub(super) reply_bytes: u64,
+    pub reply_bytes: u64,
     #[prost(bool, tag = "8")]
-    pub(super) has_messages: bool,
+    pub has_messages: bool,
     #[prost(message, repeated, tag = "9")]
-    pub(super) stamps: Vec<Stamp>,
+    pub stamps: Vec<Stamp>,
     /// The arguments for the later attempts of a blocking command, if they differ.
     #[prost(bytes = "bytes", repeated, tag = "10")]
-    pub(super) resolved: Vec<Bytes>,
+    pub resolved: Vec<Bytes>,
 }
 
 /// Only the first comes with effects. Replies are encoded as a [`kvorum_redis::Outcome`].
 #[derive(Clone, Oneof)]
-pub(super) enum Verdict {
+pub enum Verdict {
     #[prost(bytes = "bytes", tag = "1")]
     Replies(Bytes),
     /// One error, for the transaction or the first command.
@@ -93,5 +94,17 @@ pub(super) enum Verdict {
 impl From<Verdict> for Output {
     fn from(verdict: Verdict) -> Self {
         Self { verdict: Some(verdict), ..Self::default() }
+    }
+}
+
+pub(crate) fn encode_replies(replies: Vec<Reply>) -> Bytes {
+    Outcome::Replies(replies).encode_for(true, usize::MAX).unwrap_or_default()
+}
+
+/// The content of [`Verdict::Replies`] or [`Verdict::Refused`]; `None` if it is malformed.
+pub fn decode_replies(encoded: &Bytes) -> Option<Vec<Reply>> {
+    match Outcome::decode(encoded) {
+        Ok(Outcome::Replies(replies)) => Some(replies),
+        _ => None,
     }
 }

@@ -10,27 +10,27 @@
 
 use bytes::{Buf, Bytes};
 
-pub(super) const PROTOCOL: u32 = 14;
+pub const PROTOCOL: u32 = 14;
 const MARKER: u8 = 0xff;
 
 #[derive(Clone, Copy)]
-pub(super) struct Envelope {
+pub struct Envelope {
     /// Other clients keep the program from finishing elsewhere, so it gets a larger budget.
-    pub(super) is_contended: bool,
+    pub is_contended: bool,
     /// The replies of a write cannot be dropped, so it does not run if they would exceed this.
-    pub(super) reply_bytes: usize,
+    pub reply_bytes: usize,
 }
 
 impl Envelope {
-    pub(super) const BYTES: usize = 6;
+    pub const BYTES: usize = 6;
 
-    pub(super) fn wrap(self, program: &[u8]) -> Bytes {
+    pub fn wrap(self, program: &[u8]) -> Bytes {
         let reply_bytes = (self.reply_bytes as u32).to_be_bytes();
         [&[MARKER, self.is_contended.into()][..], &reply_bytes, program].concat().into()
     }
 
     /// Splits a call into its envelope and its program.
-    pub(super) fn open(call: &Bytes) -> Option<(Self, Bytes)> {
+    pub fn open(call: &Bytes) -> Option<(Self, Bytes)> {
         let &[MARKER, flag, reply_bytes @ ..] = call.first_chunk::<{ Self::BYTES }>()? else {
             return None;
         };
@@ -39,12 +39,12 @@ impl Envelope {
     }
 }
 
-pub(super) fn wrap_output(needed_bytes: usize, outcome: &[u8]) -> Bytes {
+pub fn wrap_output(needed_bytes: usize, outcome: &[u8]) -> Bytes {
     [&[MARKER][..], &(needed_bytes as u32).to_be_bytes(), outcome].concat().into()
 }
 
 /// Takes the memory that a call needs from the front of its output.
-pub(super) fn take_needed_bytes(output: &mut Bytes) -> Option<usize> {
+pub fn take_needed_bytes(output: &mut Bytes) -> Option<usize> {
     let bytes = output.strip_prefix(&[MARKER])?.try_get_u32().ok()?;
     output.advance(1 + size_of_val(&bytes));
     Some(bytes as usize)

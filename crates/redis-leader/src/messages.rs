@@ -4,55 +4,66 @@ use std::io::Write;
 
 use bytes::Bytes;
 use kvorum_redis::resp::Protocol;
-use kvorum_redis::{Error, Message, Reason};
+use kvorum_redis::{Attribute, Command, Error, Message, Reason};
 
 const MAX_PAYLOAD_BYTES: usize = 8 << 20;
 /// Enough for the notifications about the longest key.
 const MAX_NAME_BYTES: usize = 2 << 10;
 /// The names in a question or an answer.
-pub(crate) const MAX_LIST_BYTES: usize = 4 << 20;
+pub const MAX_LIST_BYTES: usize = 4 << 20;
 
 /// What a client can subscribe to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
-pub(crate) enum Kind {
+pub enum Kind {
     Channel = 0,
     Pattern = 1,
     Shard = 2,
 }
 
 impl Kind {
-    pub(super) fn of(message: &Message) -> Self {
+    /// What the names in a command are.
+    pub fn named_by(command: &Command) -> Self {
+        if command.has(Attribute::OfPatterns) {
+            Self::Pattern
+        } else if command.has(Attribute::OfShardChannels) {
+            Self::Shard
+        } else {
+            Self::Channel
+        }
+    }
+
+    pub fn of(message: &Message) -> Self {
         if message.is_sharded { Self::Shard } else { Self::Channel }
     }
 }
 
 /// Asks about the subscribers who may read a database.
 #[derive(prost::Message)]
-pub(crate) struct Question {
+pub struct Question {
     #[prost(uint32, tag = "1")]
-    pub(crate) database: u32,
+    pub database: u32,
     #[prost(enumeration = "Kind", tag = "2")]
-    pub(crate) kind: i32,
+    pub kind: i32,
     #[prost(bytes = "bytes", repeated, tag = "3")]
-    pub(crate) counted: Vec<Bytes>,
+    pub counted: Vec<Bytes>,
     /// The pattern of the names to list.
     #[prost(bytes = "bytes", optional, tag = "4")]
-    pub(crate) listed: Option<Bytes>,
+    pub listed: Option<Bytes>,
 }
 
 #[derive(prost::Message)]
-pub(crate) struct Answer {
+pub struct Answer {
     #[prost(uint64, repeated, tag = "1")]
-    pub(crate) counts: Vec<u64>,
+    pub counts: Vec<u64>,
     #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub(crate) names: Vec<Bytes>,
+    pub names: Vec<Bytes>,
     #[prost(bool, tag = "3")]
-    pub(crate) is_complete: bool,
+    pub is_complete: bool,
 }
 
 /// The sender's database, the kind, the channel's length in two bytes, the channel and the payload.
 /// Journals store this.
-pub(crate) fn encode(database: u8, message: &Message) -> Result<Bytes, Error> {
+pub fn encode(database: u8, message: &Message) -> Result<Bytes, Error> {
     check_name(&message.channel)?;
     if message.payload.len() > MAX_PAYLOAD_BYTES {
         let error = Error::fixed("ERR the message exceeds the limit of 8 MiB; send it in parts");
@@ -63,7 +74,7 @@ pub(crate) fn encode(database: u8, message: &Message) -> Result<Bytes, Error> {
     Ok([&header[..], &message.channel, &message.payload].concat().into())
 }
 
-pub(super) fn check_name(name: &[u8]) -> Result<(), Error> {
+pub fn check_name(name: &[u8]) -> Result<(), Error> {
     if name.len() > MAX_NAME_BYTES {
         let error = Error::fixed("ERR the channel or pattern exceeds the limit of 2 KiB");
         return Err(error.with_reason(Reason::RequestSize));
@@ -71,39 +82,38 @@ pub(super) fn check_name(name: &[u8]) -> Result<(), Error> {
     Ok(())
 }
 
-pub(super) struct Published<'a> {
-    pub(super) database: u8,
-    pub(super) kind: Kind,
-    pub(super) channel: &'a [u8],
+pub struct Published<'a> {
+    pub database: u8,
+    pub kind: Kind,
+    pub channel: &'a [u8],
     payload: &'a [u8],
 }
 
 impl<'a> Published<'a> {
-    pub(super) fn decode(bytes: &'a [u8]) -> Option<Self> {
+    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let [database, kind, high, low, ref rest @ ..] = *bytes else { return None };
         let channel = rest.get(..u16::from_be_bytes([high, low]).into())?;
         let kind = Kind::try_from(i32::from(kind)).ok()?;
         Some(Self { database, kind, channel, payload: &rest[channel.len()..] })
     }
 
-    pub(super) fn has_same_receivers(&self, other: &Self) -> bool {
+    pub fn has_same_receivers(&self, other: &Self) -> bool {
         self.database == other.database && self.kind == other.kind && self.channel == other.channel
     }
 }
 
 /// Messages of one channel in RESP, for its own subscribers or those of a pattern.
-pub(super) fn pushes(
-    messages: &[Published<'_>],
-    pattern: Option<&[u8]>,
-    protocol: Protocol,
-) -> Vec<u8> {
+pub fn pushes(messages: &[Published<'_>], pattern: Option<&[u8]>, protocol: Protocol) -> Vec<u8> {
     let mut header = vec![if protocol == Protocol::Resp3 { b'>' } else { b'*' }];
     header.extend_from_slice(match pattern {
         Some(_) => b"4\r\n$8\r\npmessage\r\n",
         None if messages[0].kind == Kind::Shard => b"3\r\n$8\r\nsmessage\r\n",
         None => b"3\r\n$7\r\nmessage\r\n",
     });
-    pattern.into_iter().chain([messages[0].channel]).for_each(|name| bulk(name, &mut header));
+    if let Some(pattern) = pattern {
+        bulk(pattern, &mut header);
+    }
+    bulk(messages[0].channel, &mut header);
     let size = |message: &Published<'_>| header.len() + message.payload.len() + 12;
     let mut out = Vec::with_capacity(messages.iter().map(size).sum());
     for message in messages {

@@ -3,141 +3,34 @@
 //! A unit starts again whenever it meets a row that is not loaded. One that does so too often, or
 //! is too slow for the shard thread, moves to a worker, as the first of its call.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_journal::{Miss, Page, Range, Row, Transaction};
-use kvorum_node::strong::{self, Procedure, ProcedureInput};
-use kvorum_node::{Record, StoredKey};
+use kvorum_node::strong::{Procedure, ProcedureInput};
 use kvorum_redis::database::Settings;
-use kvorum_redis::{
-    Budget, Command, Context, Error, Exhausted, Interruption, Notifications, Outcome, Reply, paged,
-};
+use kvorum_redis::{Attribute, Budget, Context, Error, Exhausted, Interruption, Notifications};
 use prost::Message;
 
-use super::call::{Call, Mode, Output, Stamp, Verdict, Words};
-use super::unit::{self, Evaluated, Scope, Source, Stop};
-use super::worker::Worker;
-use super::{Runtime, Step, declared_keys};
-use crate::api::database::Database;
-use crate::engine::{Engine, TryGet};
-use crate::frontend::redis::channels;
-use crate::frontend::redis::store::evaluator::Tier;
-use crate::frontend::redis::store::program::weight;
-use crate::frontend::redis::store::random;
-use crate::frontend::redis::store::script_cache::Storage;
-use crate::frontend::redis::store::scripts::{Source as Script, is_eval};
-use crate::runtime::mailbox::Mailbox;
+use crate::call::{GroupCall, Mode, Output, Verdict, encode_replies};
+use crate::command::Prepared;
+use crate::services::{Leader, Mutant};
+use crate::slow_unit::{RunningUnit, UnitEnd};
+use crate::tier::{Tier, weight};
+use crate::unit::{Evaluated, Scope, Source, Stop};
+use crate::{unit, watch};
 
 /// What a call may use of the shard thread, with all its repeated work: some 10 ms.
 const INLINE: Budget = Budget::new(1_000_000).with_memory(4 << 20);
 const MAX_MISSES: usize = 16;
-/// A value that has shrunk may have far more pages, which are free.
-const BYTES_PER_PREFETCH: usize = 512;
 /// The steps that count like one byte of a journal's batch.
 const STEPS_PER_BYTE: u64 = 8;
 
-/// One for each shard.
-#[derive(Clone)]
-pub(crate) struct Interpreter {
-    pub(crate) engine: Arc<dyn Engine>,
-    pub(crate) runtime: Arc<Runtime>,
-    pub(crate) mailbox: Arc<Mailbox>,
-}
-
-impl std::fmt::Debug for Interpreter {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("Interpreter")
-    }
-}
-
-// Its shared state is a cache, queues and subscriptions, which are valid at any point.
-impl std::panic::RefUnwindSafe for Interpreter {}
-
-impl strong::Interpreter for Interpreter {
-    fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
-        let mut call = Call::decode(input.clone()).ok()?;
-        let cache = &self.runtime.sources;
-        let sent: BTreeMap<_, _> = call
-            .sources
-            .drain(..)
-            .map(|source| (kvorum_script::sha1_hex(&source), source))
-            .collect();
-        sent.iter().for_each(|(digest, source)| cache.insert(digest, source, Storage::default()));
-        let find = |digest: &Bytes| {
-            let name = str::from_utf8(digest).ok()?;
-            let source = sent.get(name).cloned().or_else(|| cache.get(name, Storage::default()))?;
-            Some(Script { digest: digest.clone(), source })
-        };
-        let step = |Words { args }| {
-            let command = Command::resolve(&args).ok()?;
-            Some(Step { command, script: is_eval(command).then(|| find(&args[1])).flatten(), args })
-        };
-        let steps: Vec<_> = call.commands.drain(..).map(step).collect::<Option<_>>()?;
-        let keys = declared_keys(&steps)
-            .chain(call.watched.iter().map(|stamp| &stamp.key))
-            .cloned()
-            .collect();
-        Some((Box::new(Run { interpreter: self.clone(), call, steps, progress: None }), keys))
-    }
-
-    fn flatten(
-        &self,
-        root: &Row,
-        rows: &mut Transaction<'_>,
-        limit_bytes: usize,
-    ) -> Result<Option<Bytes>, Miss> {
-        let Some((kind, extent)) = unit::kind_of(root).zip(root.extent) else { return Ok(None) };
-        let entry = unit::entry_of(kind, root.clone());
-        let bytes = paged::flat_bytes(&entry) as usize;
-        if bytes > 2 * limit_bytes {
-            return Ok(None);
-        }
-        rows.load_pages(extent.id(), (0..extent.count).take(bytes.div_ceil(BYTES_PER_PREFETCH)))?;
-        let mut source = Inline { rows, is_first: true, miss: None };
-        // An uploaded root can understate its size.
-        let mut room = 16 * limit_bytes;
-        let flat = paged::flatten(&entry, &mut |number| {
-            let page = source.page(extent.id(), number)??;
-            room = room.checked_sub(page.len())?;
-            Some(page)
-        });
-        source.miss.map_or(Ok(flat.ok().filter(|flat| flat.len() <= limit_bytes)), Err)
-    }
-
-    fn needs_journal(&self, row: &Row) -> bool {
-        unit::kind_of(row) == Some(kvorum_redis::Kind::Stream)
-    }
-
-    fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
-        match self.engine.try_get(key) {
-            TryGet::Hit(record) => Some(Some(record)),
-            TryGet::Absent => Some(None),
-            TryGet::Failed(_) | TryGet::WouldBlock => None,
-        }
-    }
-
-    fn limit_bytes(&self) -> usize {
-        2 * self.runtime.limits.command
-    }
-
-    fn expired(&self, keyspace: &str, notifications: u32, key: &[u8]) -> Vec<Bytes> {
-        let Some(number) =
-            Database::all().find(|database| database.keyspace() == keyspace).map(Database::number)
-        else {
-            return Vec::new();
-        };
-        let messages = Notifications::from_bits(notifications).expired(number, key);
-        messages.iter().flat_map(|message| channels::encode(number, message)).collect()
-    }
-}
-
 #[derive(Debug)]
-struct Run {
-    interpreter: Interpreter,
-    call: Call,
-    steps: Vec<Step>,
+pub(crate) struct CallProcedure {
+    leader: Arc<Leader>,
+    call: GroupCall,
+    steps: Vec<Prepared>,
     progress: Option<Progress>,
 }
 
@@ -150,21 +43,26 @@ struct Progress {
     done: Evaluated,
     output: Output,
     is_finished: bool,
-    /// Those of the current unit.
+    /// How often the current unit has met a row that is not loaded.
     misses: usize,
-    worker: Option<Worker>,
+    worker: Option<RunningUnit>,
 }
 
-impl Procedure for Run {
+impl Procedure for CallProcedure {
     fn run(&mut self, rows: &mut Transaction<'_>, input: ProcedureInput) -> Result<Bytes, Miss> {
-        let mut progress =
-            match self.progress.take().filter(|progress| progress.turn == rows.turn()) {
-                Some(progress) => progress,
-                None => match self.check(rows)? {
-                    Some(output) => return Ok(output.encode_to_vec().into()),
-                    None => self.begin(rows.turn(), input),
-                },
-            };
+        // In another turn, other transactions may have changed what the units have read. Their
+        // results are then void, and so are the worker and the check of the watched keys.
+        let is_valid = |progress: &Progress| {
+            progress.turn == rows.turn() || self.leader.mutant == Some(Mutant::KeepProgress)
+        };
+        let mut progress = match self.progress.take().filter(is_valid) {
+            Some(progress) => progress,
+            None => match self.check(rows)? {
+                Some(output) => return Ok(output.encode_to_vec().into()),
+                None => self.begin(rows.turn(), input),
+            },
+        };
+        // The journal has dropped the writes of the last evaluation, and later units must see them.
         apply(&progress.done, rows);
         let result = self.advance(&mut progress, rows);
         let progress = self.progress.insert(progress);
@@ -174,42 +72,39 @@ impl Procedure for Run {
     }
 }
 
-impl Run {
+impl CallProcedure {
+    pub(crate) fn new(leader: Arc<Leader>, call: GroupCall, steps: Vec<Prepared>) -> Self {
+        Self { leader, call, steps, progress: None }
+    }
+
     /// The output of a call that runs no command.
     fn check(&self, rows: &mut Transaction<'_>) -> Result<Option<Output>, Miss> {
-        if self.steps.iter().any(|step| step.script.is_none() && is_eval(step.command)) {
+        if self
+            .steps
+            .iter()
+            .any(|step| step.script.is_none() && step.command.has(Attribute::Script))
+        {
             return Ok(Some(Verdict::UnknownScript(()).into()));
         }
-        let mut stamps = Vec::new();
-        let mut absent = BTreeMap::new();
-        for Stamp { key, exists, version } in &self.call.watched {
-            let current = rows.get(key)?.map(|row| row.version);
-            if self.call.mode() == Mode::Watch {
-                stamps.push(Stamp {
-                    key: key.clone(),
-                    exists: current.is_some(),
-                    version: current.unwrap_or(rows.last_version()),
-                });
-            } else if current != exists.then_some(*version) {
-                return Ok(Some(Verdict::WatchBroken(()).into()));
-            } else if !exists {
-                absent.insert(&key[..], *version);
-            }
+        let no_replies = || Output::from(Verdict::Replies(encode_replies(Vec::new())));
+        if self.call.mode() == Mode::Watch {
+            let stamps = watch::stamp(&self.call.watched, rows)?;
+            return Ok(Some(Output { stamps, ..no_replies() }));
         }
-        let is_later = |(key, version)| absent.get(key).is_some_and(|watched| *watched < version);
-        let came_and_went =
-            absent.values().min().is_some_and(|first| rows.deleted_since(*first).any(is_later));
-        Ok(if came_and_went {
-            Some(Verdict::WatchBroken(()).into())
-        } else {
-            self.steps
-                .is_empty()
-                .then(|| Output { stamps, ..Verdict::Replies(encode(Vec::new())).into() })
-        })
+        // The commands run in the same turn as this check, so no write can come between them.
+        if watch::is_broken(&self.call.watched, rows)?
+            && self.leader.mutant != Some(Mutant::SkipWatchCheck)
+        {
+            return Ok(Some(Verdict::WatchBroken(()).into()));
+        }
+        if self.steps.is_empty() {
+            return Ok(Some(no_replies()));
+        }
+        Ok(None)
     }
 
     fn begin(&self, turn: u64, input: ProcedureInput) -> Progress {
-        let mut context = Context::new(input.unix_ms, random());
+        let mut context = Context::new(input.unix_ms, self.leader.services.for_units().random());
         context.max_value_bytes = input.pair_bytes;
         context.default_ttl_ms = input.default_ttl_ms;
         let slot = input.placement.token_of(&self.call.key);
@@ -233,47 +128,47 @@ impl Run {
         while !progress.is_finished {
             let rest = &self.steps[progress.done.replies.len()..];
             let unit = if self.call.mode() == Mode::Transaction { rest } else { &rest[..1] };
-            let refused = |error: Error| Some(Verdict::Refused(encode(vec![error.into()])));
-            progress.output.verdict = match self.evaluate(unit, progress, rows)? {
-                Some(Ok(evaluated)) => {
-                    progress.output.reply_bytes += weight(&evaluated.replies) as u64;
-                    if progress.output.reply_bytes <= self.call.reply_bytes {
-                        apply(&evaluated, rows);
-                        progress.add(evaluated);
-                        if unit.len() < rest.len() && progress.worker.is_none() {
-                            continue;
-                        }
-                    }
-                    None
+            let evaluated = match self.evaluate(unit, progress, rows)? {
+                UnitEnd::Evaluated(evaluated) => evaluated,
+                UnitEnd::Stopped(stop) => {
+                    progress.finish(Some(verdict_of(stop)));
+                    break;
                 }
-                Some(Err(Stop::Refused(error))) => refused(error),
-                Some(Err(Stop::Interrupted(Interruption::OtherKey(key)))) => {
-                    Some(Verdict::OtherGroup(key))
+                UnitEnd::NoWorker => {
+                    progress.finish(Some(Verdict::NoWorker(())));
+                    break;
                 }
-                Some(Err(Stop::Interrupted(_))) => refused(Exhausted.into()),
-                None => Some(Verdict::NoWorker(())),
             };
-            progress.is_finished = true;
-            // Whatever has stopped a later unit, it finds out again as the first of its call.
-            if !progress.done.replies.is_empty() {
-                progress.output.verdict =
-                    Some(Verdict::Replies(encode(std::mem::take(&mut progress.done.replies))));
+            assert_eq!(evaluated.replies.len(), unit.len(), "a unit runs whole or not at all");
+            progress.output.reply_bytes += weight(&evaluated.replies) as u64;
+            // A reply may hold the only copy of what its command has removed. So the unit takes
+            // effect only if the caller has the memory to receive it.
+            if progress.output.reply_bytes > self.call.reply_bytes {
+                progress.finish(None);
+                break;
+            }
+            apply(&evaluated, rows);
+            progress.add(evaluated);
+            if unit.len() == rest.len() || progress.worker.is_some() {
+                progress.finish(None);
+            } else {
+                progress.scope.settings.context.seed = self.leader.services.for_units().random();
             }
         }
         Ok(())
     }
 
-    /// Returns `None` if the unit needs a worker, and gets none.
     fn evaluate(
         &self,
-        unit: &[Step],
+        unit: &[Prepared],
         progress: &mut Progress,
         rows: &mut Transaction<'_>,
-    ) -> Result<Option<Result<Evaluated, Stop>>, Miss> {
+    ) -> Result<UnitEnd, Miss> {
+        let is_first = progress.done.replies.is_empty();
         if let Some(worker) = &mut progress.worker {
+            assert!(is_first, "only the first unit of a call runs on a worker");
             return worker.poll(rows);
         }
-        let is_first = progress.done.replies.is_empty();
         if progress.misses < MAX_MISSES {
             let mut source = Inline { rows, is_first, miss: None };
             let mut tier = Tier::shard();
@@ -283,29 +178,27 @@ impl Run {
                 &mut source,
                 progress.scope,
                 &mut tier,
-                &self.interpreter.runtime,
+                self.leader.services.for_units(),
             );
             progress.budget = tier.budget;
             if let Some(miss) = source.miss {
                 progress.misses += 1;
                 return Err(miss);
             }
-            if tier.is_enough()
-                && !matches!(
-                    result,
-                    Err(Stop::Interrupted(Interruption::Unavailable | Interruption::Exhausted))
-                )
-            {
-                return Ok(Some(result));
+            let needs_worker = matches!(
+                result,
+                Err(Stop::Interrupted(Interruption::Unavailable | Interruption::Exhausted))
+            );
+            if tier.is_enough() && !needs_worker {
+                return Ok(result.into());
             }
         }
+        // A worker's scans and counts would miss the writes of the earlier units.
         if !is_first {
-            return Ok(None);
+            return Ok(UnitEnd::NoWorker);
         }
-        progress
-            .worker
-            .insert(Worker::start(&self.interpreter, unit, progress.scope, rows)?)
-            .poll(rows)
+        let worker = RunningUnit::start(&self.leader, unit, progress.scope, rows)?;
+        progress.worker.insert(worker).poll(rows)
     }
 }
 
@@ -318,7 +211,21 @@ impl Progress {
         append(&mut self.done.writes, writes);
         self.done.messages.extend(messages);
         self.misses = 0;
-        self.scope.settings.context.seed = random();
+    }
+
+    /// Ends the call. Whatever has stopped a later unit, it meets again as the first of its call,
+    /// so `verdict` counts only if no unit has run.
+    fn finish(&mut self, verdict: Option<Verdict>) {
+        self.is_finished = true;
+        let Evaluated { replies, writes, messages, pages, .. } = &mut self.done;
+        if replies.is_empty() {
+            // The caller sends the commands again after such a verdict.
+            let has_effects = !(writes.is_empty() && messages.is_empty() && pages.is_empty());
+            assert!(!has_effects, "a call without replies has no effects");
+            self.output.verdict = verdict;
+        } else {
+            self.output.verdict = Some(Verdict::Replies(encode_replies(std::mem::take(replies))));
+        }
     }
 }
 
@@ -341,11 +248,18 @@ fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
     for ((id, number), page) in &evaluated.pages {
         rows.put_page(*id, *number, page.clone());
     }
-    evaluated.messages.iter().for_each(|message| rows.announce(message.clone()));
+    for message in &evaluated.messages {
+        rows.announce(message.clone());
+    }
 }
 
-fn encode(replies: Vec<Reply>) -> Bytes {
-    Outcome::Replies(replies).encode_for(true, usize::MAX).unwrap_or_default()
+fn verdict_of(stop: Stop) -> Verdict {
+    let error = match stop {
+        Stop::Interrupted(Interruption::OtherKey(key)) => return Verdict::OtherGroup(key),
+        Stop::Interrupted(_) => Error::from(Exhausted),
+        Stop::Refused(error) => error,
+    };
+    Verdict::Refused(encode_replies(vec![error.into()]))
 }
 
 /// The rows as the shard thread has them.
@@ -355,20 +269,28 @@ struct Inline<'a, 'b> {
     miss: Option<Miss>,
 }
 
+impl Inline<'_, '_> {
+    fn on_miss(&mut self, miss: Miss) -> Interruption {
+        self.miss = Some(miss);
+        Interruption::Unavailable
+    }
+}
+
 impl Source for Inline<'_, '_> {
-    fn row(&mut self, key: &Bytes) -> Option<Option<Row>> {
-        self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.miss = Some(miss)).ok()
+    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
+        self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.on_miss(miss))
     }
 
-    fn scan(&mut self, _: Range) -> Option<Page> {
-        None
+    fn scan(&mut self, _: Range) -> Result<Page, Interruption> {
+        Err(Interruption::Unavailable)
     }
 
-    fn page(&mut self, id: u128, number: u32) -> Option<Option<Bytes>> {
-        self.rows.get_page(id, number).map_err(|miss| self.miss = Some(miss)).ok()
+    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        self.rows.get_page(id, number).map_err(|miss| self.on_miss(miss))
     }
 
-    fn count(&mut self) -> Option<u64> {
-        self.is_first.then(|| self.rows.counts().keys)
+    fn count(&mut self) -> Result<u64, Interruption> {
+        // The count lacks the keys that earlier units have added.
+        if self.is_first { Ok(self.rows.counts().keys) } else { Err(Interruption::Unavailable) }
     }
 }

@@ -5,20 +5,20 @@ use kvorum_node::{KeyspaceId, View};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 
-use crate::api::database::Database;
+use crate::database::Database;
 
 /// What a script counts for at least.
 const MIN_SCRIPT_BYTES: usize = 4 << 10;
 
 /// The state of the keyspace of the scripts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Storage {
+pub struct Storage {
     /// The storage id that the last `SCRIPT FLUSH` has given it.
     flushed: Option<KeyspaceId>,
 }
 
 impl Storage {
-    pub(super) fn of(view: &View) -> Self {
+    pub fn of(view: &View) -> Self {
         let keyspace = view.catalog.by_name(Database::new(0).scripts().keyspace());
         let first_id = keyspace.map(|keyspace| keyspace.id);
         let id = first_id.and_then(|id| view.catalog.storage_id(id));
@@ -27,7 +27,7 @@ impl Storage {
 }
 
 /// When it is full, the least recently used scripts leave it.
-pub(super) struct ScriptCache(Cache<String, Cached>);
+pub struct ScriptCache(Cache<String, Cached>);
 
 #[derive(Clone)]
 struct Cached {
@@ -37,7 +37,7 @@ struct Cached {
 }
 
 impl ScriptCache {
-    pub(super) fn new(bytes: usize) -> Self {
+    pub fn new(bytes: usize) -> Self {
         let weight = |_: &String, cached: &Cached| {
             u32::try_from(cached.source.len().max(MIN_SCRIPT_BYTES)).unwrap_or(u32::MAX)
         };
@@ -47,18 +47,18 @@ impl ScriptCache {
     }
 
     /// The source of a script, unless it has been flushed.
-    pub(super) fn get(&self, digest: &str, storage: Storage) -> Option<Bytes> {
+    pub fn get(&self, digest: &str, storage: Storage) -> Option<Bytes> {
         self.0.get(digest).filter(|cached| cached.storage == storage).map(|cached| cached.source)
     }
 
-    pub(super) fn insert(&self, digest: &str, source: &[u8], storage: Storage) {
+    pub fn insert(&self, digest: &str, source: &[u8], storage: Storage) {
         let source = Bytes::copy_from_slice(source);
         self.0.insert(digest.to_owned(), Cached { source, storage });
         // Evicts now, so that a burst of large scripts cannot exceed the capacity.
         self.0.run_pending_tasks();
     }
 
-    pub(super) fn count(&self, storage: Storage) -> usize {
+    pub fn count(&self, storage: Storage) -> usize {
         self.0.iter().filter(|(_, cached)| cached.storage == storage).count()
     }
 }

@@ -1,122 +1,188 @@
-//! Evaluates a unit on a worker thread, which asks the shard for each row that it lacks.
+//! A unit that runs on a worker, which asks the shard for each row that it lacks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
 use bytes::Bytes;
 use kvorum_journal::{Miss, Page, Range, Row, Transaction};
-use kvorum_node::ShardInput;
+use kvorum_redis::Interruption;
+use kvorum_script::Limits;
 
-use super::leader::Interpreter;
-use super::unit::{self, Evaluated, Scope, Source, Stop};
-use super::{Step, declared_keys};
-use crate::frontend::redis::store::evaluator::{SMALLER, Tier};
-use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::command::{Prepared, declared_keys};
+use crate::services::Leader;
+use crate::tier::{SMALLER, Tier, too_large};
+use crate::unit;
+use crate::unit::{Evaluated, Scope, Source, Stop};
 
-/// The shard's end. Once it is dropped, the unit stops at its next read.
-#[derive(Debug)]
-pub(super) struct Worker {
-    requests: Receiver<Request>,
-    unanswered: Option<Request>,
+/// The shard's handle on a worker. Once it is dropped, the unit stops at its next read.
+pub trait Worker: std::fmt::Debug + Send {
+    /// Returns each event once, and `None` while the unit computes.
+    fn poll(&mut self) -> Option<WorkerEvent>;
+
+    /// Answers the last [`WorkerEvent::Read`].
+    fn answer(&mut self, found: Found);
 }
 
 #[derive(Debug)]
-enum Request {
-    Row(Bytes, Sender<Option<Row>>),
-    Scan(Range, Sender<Page>),
-    Page(u128, u32, Sender<Option<Bytes>>),
-    Finish(Result<Evaluated, Stop>),
+pub enum WorkerEvent {
+    Read(Read),
+    Ended(UnitEnd),
 }
 
-/// The thread's end.
-struct Remote {
+#[derive(Debug)]
+pub enum Read {
+    Row(Bytes),
+    Scan(Range),
+    Page { id: u128, number: u32 },
+}
+
+/// The result of the [`Read`] with the same name.
+#[derive(Clone, Debug)]
+pub enum Found {
+    Row(Option<Row>),
+    Scan(Page),
+    Page(Option<Bytes>),
+}
+
+#[derive(Debug)]
+pub enum UnitEnd {
+    Evaluated(Evaluated),
+    Stopped(Stop),
+    /// The unit is too slow for the shard thread, and has got no worker.
+    NoWorker,
+}
+
+impl From<Result<Evaluated, Stop>> for UnitEnd {
+    fn from(result: Result<Evaluated, Stop>) -> Self {
+        match result {
+            Ok(evaluated) => Self::Evaluated(evaluated),
+            Err(stop) => Self::Stopped(stop),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct SlowUnit {
+    leader: Arc<Leader>,
+    steps: Vec<Prepared>,
+    scope: Scope,
     declared: BTreeMap<Bytes, Option<Row>>,
-    count: u64,
-    requests: Sender<Request>,
-    mailbox: Arc<Mailbox>,
+    key_count: u64,
 }
 
-impl Worker {
-    pub(super) fn start(
-        interpreter: &Interpreter,
-        steps: &[Step],
+impl SlowUnit {
+    /// Evaluates the unit. It stops if `read` returns `None`.
+    pub fn run(&self, scripts: Limits, read: &mut dyn FnMut(Read) -> Option<Found>) -> UnitEnd {
+        let Leader { services, command_bytes, .. } = &*self.leader;
+        let mut tier = Tier::worker(*command_bytes, scripts);
+        let mut source = Remote { unit: self, read };
+        let result =
+            unit::evaluate(&self.steps, &mut source, self.scope, &mut tier, services.for_units());
+        if tier.budget.lacks_memory() {
+            let remedy = tier.budget.remedy().unwrap_or(SMALLER);
+            return UnitEnd::Stopped(too_large(*command_bytes, remedy).into());
+        }
+        result.into()
+    }
+
+    /// For a worker without a thread: runs the unit from its start, with the answers to its first
+    /// reads, up to the next event.
+    pub fn replay(&self, answers: &[Found]) -> WorkerEvent {
+        let mut answers = answers.iter();
+        let mut unanswered = None;
+        let end = self.run(Limits::WORKER, &mut |read| {
+            let answer = answers.next();
+            if answer.is_none() {
+                unanswered.get_or_insert(read);
+            }
+            answer.cloned()
+        });
+        unanswered.map_or(WorkerEvent::Ended(end), WorkerEvent::Read)
+    }
+}
+
+/// The shard's side of a slow unit.
+#[derive(Debug)]
+pub(crate) struct RunningUnit {
+    worker: Box<dyn Worker>,
+    /// A read whose row is being loaded.
+    unanswered: Option<Read>,
+}
+
+impl RunningUnit {
+    pub(crate) fn start(
+        leader: &Arc<Leader>,
+        steps: &[Prepared],
         scope: Scope,
         rows: &mut Transaction<'_>,
     ) -> Result<Self, Miss> {
-        let declared = declared_keys(steps)
-            .map(|key| Ok((key.clone(), rows.get(key)?.cloned())))
-            .collect::<Result<_, Miss>>()?;
-        let (sender, requests) = channel();
-        let Interpreter { runtime, mailbox, .. } = interpreter.clone();
-        let mut remote = Remote { declared, count: rows.counts().keys, requests: sender, mailbox };
-        let steps = steps.to_vec();
-        interpreter.runtime.workers.spawn_now(move || {
-            let mut tier = Tier::worker(runtime.limits.command);
-            let mut result = unit::evaluate(&steps, &mut remote, scope, &mut tier, &runtime);
-            if tier.budget.lacks_memory() {
-                result = Err(Stop::Refused(
-                    runtime.limits.too_large(tier.budget.remedy().unwrap_or(SMALLER)),
-                ));
-            }
-            remote.send(Request::Finish(result));
-        });
-        Ok(Self { requests, unanswered: None })
+        let mut declared = BTreeMap::new();
+        for key in declared_keys(steps) {
+            declared.insert(key.clone(), rows.get(key)?.cloned());
+        }
+        let unit = SlowUnit {
+            leader: Arc::clone(leader),
+            steps: steps.to_vec(),
+            scope,
+            declared,
+            key_count: rows.counts().keys,
+        };
+        Ok(Self { worker: leader.services.start_worker(unit), unanswered: None })
     }
 
-    /// Serves the thread until it has finished. `None` if it has not started.
-    pub(super) fn poll(
-        &mut self,
-        rows: &mut Transaction<'_>,
-    ) -> Result<Option<Result<Evaluated, Stop>>, Miss> {
-        match self.unanswered.take().map_or_else(|| self.requests.try_recv(), Ok) {
-            Ok(Request::Finish(result)) => return Ok(Some(result)),
-            Err(TryRecvError::Disconnected) => return Ok(None),
-            request => self.unanswered = request.ok(),
-        }
-        match &self.unanswered {
-            Some(Request::Row(key, answer)) => drop(answer.send(rows.get(key)?.cloned())),
-            Some(Request::Scan(range, answer)) => drop(answer.send(rows.scan(range)?.clone())),
-            Some(Request::Page(id, number, answer)) => {
-                drop(answer.send(rows.get_page(*id, *number)?));
-            }
-            _ => {}
-        }
+    /// Serves the worker's reads, and returns a miss until it has ended.
+    pub(crate) fn poll(&mut self, rows: &mut Transaction<'_>) -> Result<UnitEnd, Miss> {
+        let read = match &self.unanswered {
+            Some(read) => read,
+            None => match self.worker.poll() {
+                Some(WorkerEvent::Read(read)) => self.unanswered.insert(read),
+                Some(WorkerEvent::Ended(end)) => return Ok(end),
+                None => return Err(Miss::BUSY),
+            },
+        };
+        let found = match read {
+            Read::Row(key) => Found::Row(rows.get(key)?.cloned()),
+            Read::Scan(range) => Found::Scan(rows.scan(range)?.clone()),
+            Read::Page { id, number } => Found::Page(rows.get_page(*id, *number)?),
+        };
         self.unanswered = None;
+        self.worker.answer(found);
         Err(Miss::BUSY)
     }
 }
 
-impl Remote {
-    fn send(&self, request: Request) {
-        let _ = self.requests.send(request);
-        self.mailbox.post([Mail::Input(ShardInput::Resume)]);
-    }
-
-    fn ask<T>(&self, request: impl FnOnce(Sender<T>) -> Request) -> Option<T> {
-        let (sender, answer) = channel();
-        self.send(request(sender));
-        answer.recv().ok()
-    }
+/// The rows as a worker has them.
+struct Remote<'a> {
+    unit: &'a SlowUnit,
+    read: &'a mut dyn FnMut(Read) -> Option<Found>,
 }
 
-impl Source for Remote {
-    fn row(&mut self, key: &Bytes) -> Option<Option<Row>> {
-        self.declared
-            .get(key)
-            .cloned()
-            .or_else(|| self.ask(|answer| Request::Row(key.clone(), answer)))
+impl Source for Remote<'_> {
+    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
+        if let Some(row) = self.unit.declared.get(key) {
+            return Ok(row.clone());
+        }
+        match (self.read)(Read::Row(key.clone())) {
+            Some(Found::Row(row)) => Ok(row),
+            _ => Err(Interruption::Unavailable),
+        }
     }
 
-    fn scan(&mut self, range: Range) -> Option<Page> {
-        self.ask(|answer| Request::Scan(range, answer))
+    fn scan(&mut self, range: Range) -> Result<Page, Interruption> {
+        match (self.read)(Read::Scan(range)) {
+            Some(Found::Scan(page)) => Ok(page),
+            _ => Err(Interruption::Unavailable),
+        }
     }
 
-    fn count(&mut self) -> Option<u64> {
-        Some(self.count)
+    fn count(&mut self) -> Result<u64, Interruption> {
+        Ok(self.unit.key_count)
     }
 
-    fn page(&mut self, id: u128, number: u32) -> Option<Option<Bytes>> {
-        self.ask(|answer| Request::Page(id, number, answer))
+    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        match (self.read)(Read::Page { id, number }) {
+            Some(Found::Page(page)) => Ok(page),
+            _ => Err(Interruption::Unavailable),
+        }
     }
 }

@@ -6,114 +6,130 @@ use bytes::Bytes;
 use kvorum_journal::{Extent, Page, Range, Row};
 use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Budget, Entry, Error, Interruption, Kind, Message, Reply};
+use kvorum_redis::{Budget, Entry, Error, Exhausted, Interruption, Kind, Message, Reply};
 use kvorum_ring::{Placement, Token};
 
-use super::{Runtime, Step};
-use crate::frontend::redis::channels;
-use crate::frontend::redis::store::db::check_key;
-use crate::frontend::redis::store::evaluator::{Tier, UNKNOWN_TYPE, within_limits};
-use crate::frontend::redis::store::{random, scripts};
+use crate::command::{Prepared, check_key, keys_and_arguments};
+use crate::evaluator::UNKNOWN_TYPE;
+use crate::messages;
+use crate::services::UnitServices;
+use crate::tier::{Tier, within_limits};
 
-/// The rows of a journal. `None` means that the unit has to start again.
-pub(super) trait Source {
-    fn row(&mut self, key: &Bytes) -> Option<Option<Row>>;
-    fn scan(&mut self, range: Range) -> Option<Page>;
-    fn count(&mut self) -> Option<u64>;
-    fn page(&mut self, id: u128, number: u32) -> Option<Option<Bytes>>;
+/// The rows of a journal. After an error, the unit has to start again.
+pub trait Source {
+    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption>;
+    fn scan(&mut self, range: Range) -> Result<Page, Interruption>;
+    fn count(&mut self) -> Result<u64, Interruption>;
+    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption>;
 }
 
 /// A database that does not exist.
-pub(super) struct Empty;
+pub struct Empty;
 
 impl Source for Empty {
-    fn row(&mut self, _: &Bytes) -> Option<Option<Row>> {
-        Some(None)
+    fn row(&mut self, _: &Bytes) -> Result<Option<Row>, Interruption> {
+        Ok(None)
     }
 
-    fn scan(&mut self, _: Range) -> Option<Page> {
-        Some(Page::default())
+    fn scan(&mut self, _: Range) -> Result<Page, Interruption> {
+        Ok(Page::default())
     }
 
-    fn count(&mut self) -> Option<u64> {
-        Some(0)
+    fn count(&mut self) -> Result<u64, Interruption> {
+        Ok(0)
     }
 
-    fn page(&mut self, _: u128, _: u32) -> Option<Option<Bytes>> {
-        Some(None)
+    fn page(&mut self, _: u128, _: u32) -> Result<Option<Bytes>, Interruption> {
+        Ok(None)
     }
 }
 
 /// The inputs of a unit besides its rows.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Scope {
-    pub(super) settings: Settings,
-    /// With placement `tag`, that of its keys.
-    pub(super) slot: Option<Token>,
+pub struct Scope {
+    pub settings: Settings,
+    /// With placement `tag`, the slot of its keys.
+    pub slot: Option<Token>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Evaluated {
-    pub(super) replies: Vec<Reply>,
-    pub(super) writes: Vec<(Bytes, Option<Row>)>,
-    pub(super) messages: Vec<Bytes>,
-    pub(super) pages: BTreeMap<(u128, u32), Bytes>,
+pub struct Evaluated {
+    pub replies: Vec<Reply>,
+    pub writes: Vec<(Bytes, Option<Row>)>,
+    pub messages: Vec<Bytes>,
+    pub pages: BTreeMap<(u128, u32), Bytes>,
     /// The arguments for the later attempts of a blocking command.
-    pub(super) resolved: Option<Vec<Bytes>>,
+    pub resolved: Option<Vec<Bytes>>,
 }
 
 /// Why a unit has no effect.
 #[derive(Debug)]
-pub(super) enum Stop {
+pub enum Stop {
     Interrupted(Interruption),
     Refused(Error),
 }
 
-pub(super) fn evaluate(
-    steps: &[Step],
+impl From<Interruption> for Stop {
+    fn from(interruption: Interruption) -> Self {
+        Self::Interrupted(interruption)
+    }
+}
+
+impl From<Exhausted> for Stop {
+    fn from(_: Exhausted) -> Self {
+        Self::Interrupted(Interruption::Exhausted)
+    }
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Self::Refused(error)
+    }
+}
+
+pub fn evaluate(
+    steps: &[Prepared],
     source: &mut dyn Source,
     scope: Scope,
     tier: &mut Tier,
-    runtime: &Runtime,
+    services: &dyn UnitServices,
 ) -> Result<Evaluated, Stop> {
-    let mut rows = Group { source, scope, runtime, has_unknown_type: false, matching: tier.budget };
+    let mut rows =
+        Group { source, scope, services, has_unknown_type: false, matching: tier.budget };
     let granted = tier.budget.remaining();
     let mut database = Database::new(&mut rows, scope.settings);
-    let run = |Step { command, args, script }: &Step| {
+    let mut replies = Vec::with_capacity(steps.len());
+    for Prepared { command, args, script } in steps {
         let reply = match script {
-            None => database.run(command, args, &mut tier.budget).map_err(Stop::Interrupted)?,
+            None => database.run(command, args, &mut tier.budget)?,
             Some(script) => {
-                let (keys, rest) = scripts::keys_and_arguments(args).map_err(Stop::Refused)?;
+                let (keys, rest) = keys_and_arguments(args)?;
                 let mut call = kvorum_script::Call::new(&script.source, keys, rest);
                 call.read_only = !command.is_write();
-                tier.run_script_in(call, &mut database)
-                    .map_err(Stop::Interrupted)?
-                    .map_err(Stop::Refused)?
+                tier.run_script_in(call, &mut database, services)?
             }
         };
-        tier.budget
-            .reserve(reply_bytes(&reply))
-            .map_err(|_| Stop::Interrupted(Interruption::Exhausted))?;
-        Ok(reply)
-    };
-    let replies = steps.iter().map(run).collect::<Result<Vec<_>, _>>()?;
+        tier.budget.reserve(reply_bytes(&reply))?;
+        replies.push(reply);
+    }
     let effects = database.into_effects();
-    tier.budget
-        .spend(granted - rows.matching.remaining())
-        .map_err(|_| Stop::Interrupted(Interruption::Exhausted))?;
+    tier.budget.spend(granted - rows.matching.remaining())?;
+    // The commands have taken a newer node's value for a string, and may have overwritten it.
     if rows.has_unknown_type {
         return Err(Stop::Refused(UNKNOWN_TYPE));
     }
+    // Redis would have run a command that one of our limits has stopped. Without it, the other
+    // writes could leave a state that the application never sees there, so none is kept.
     if !effects.writes.is_empty() || !effects.messages.is_empty() {
-        within_limits(&replies).map_err(Stop::Refused)?;
+        within_limits(&replies)?;
     }
     let messages =
-        effects.messages.iter().map(|message| channels::encode(scope.settings.number, message));
+        effects.messages.iter().map(|message| messages::encode(scope.settings.number, message));
     Ok(Evaluated {
         replies,
         resolved: effects.resolved,
         pages: effects.pages.into_iter().map(|(id, number, page)| ((id, number), page)).collect(),
-        messages: messages.collect::<Result<_, _>>().map_err(Stop::Refused)?,
+        messages: messages.collect::<Result<_, _>>()?,
         writes: effects.writes.into_iter().map(|(key, entry)| (key, entry.map(row_of))).collect(),
     })
 }
@@ -126,20 +142,20 @@ fn row_of(entry: Entry) -> Row {
     row
 }
 
-pub(super) fn entry_of(kind: Kind, row: Row) -> Entry {
+pub(crate) fn entry_of(kind: Kind, row: Row) -> Entry {
     let mut entry = Entry::new(kind, row.value, row.expires_at_ms);
     entry.extent = row.extent.map(|extent| kvorum_redis::Extent::new(extent.id(), extent.count));
     entry
 }
 
-pub(super) fn kind_of(row: &Row) -> Option<Kind> {
+pub fn kind_of(row: &Row) -> Option<Kind> {
     Kind::from_tag(row.tag.try_into().ok()?)
 }
 
 struct Group<'a> {
     source: &'a mut dyn Source,
     scope: Scope,
-    runtime: &'a Runtime,
+    services: &'a dyn UnitServices,
     has_unknown_type: bool,
     /// For counting subscribers.
     matching: Budget,
@@ -155,10 +171,11 @@ impl Group<'_> {
 
 impl Rows for Group<'_> {
     fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption> {
+        // A key of another slot may belong to another journal, where its readers look for it.
         if self.scope.slot.is_some() && Placement::Tag.token_of(key) != self.scope.slot {
             return Err(Interruption::OtherKey(key.clone()));
         }
-        let row = self.source.row(key).ok_or(Interruption::Unavailable)?;
+        let row = self.source.row(key)?;
         Ok(row.map(|row| entry_of(self.kind(&row), row)))
     }
 
@@ -170,7 +187,7 @@ impl Rows for Group<'_> {
         if let Some(after) = after {
             range.start = [after, &[0][..]].concat().into();
         }
-        let page = self.source.scan(range).ok_or(Interruption::Unavailable)?;
+        let page = self.source.scan(range)?;
         // A key may share its buffer with the values of its page.
         let keys = page
             .rows
@@ -180,18 +197,18 @@ impl Rows for Group<'_> {
     }
 
     fn count(&mut self) -> Result<u64, Interruption> {
-        self.source.count().ok_or(Interruption::Unavailable)
+        self.source.count()
     }
 
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
-        self.source.page(id, number).ok_or(Interruption::Unavailable)
+        self.source.page(id, number)
     }
 
     fn new_id(&mut self) -> u128 {
-        u128::from(random()) << 64 | u128::from(random())
+        u128::from(self.services.random()) << 64 | u128::from(self.services.random())
     }
 
     fn subscribers(&mut self, message: &Message) -> usize {
-        self.runtime.channels.subscribers(self.scope.settings.number, message, &mut self.matching)
+        self.services.subscribers(self.scope.settings.number, message, &mut self.matching)
     }
 }

@@ -12,15 +12,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
-use kvorum_redis::{Entry, Kind, Reason, Reply};
+use kvorum_frontend::memory::Reservation;
+use kvorum_redis::{Command, Entry, Kind, Reason, Reply};
+use kvorum_redis_leader::tier::Tier;
+use kvorum_redis_leader::{Resolved, check_key};
 
-use super::db::{Db, check_key};
-use super::evaluator::{Tier, escalate};
-use super::fault::{Fault, Retry};
-use super::program::{detach, write_back};
-use super::several::{CONCURRENT_KEYS, FEWER_KEYS};
-use super::task::{Key, Task};
-use crate::frontend::redis::memory::Reservation;
+use crate::db::Db;
+use crate::db::calls::{detach, write_back};
+use crate::db::escalation::escalate;
+use crate::db::sizes::{CONCURRENT_KEYS, FEWER_KEYS};
+use crate::fault::{Fault, Retry};
+use crate::keyless::pubsub;
+use crate::shared::Key;
+use crate::task::Task;
 use draft::{Draft, Write};
 
 /// The number of keys that an error names.
@@ -29,17 +33,17 @@ const CONTENDED: &str = "commands are not atomic across keys, and other clients 
                          these; take busy data with a command on one key, such as GETDEL";
 
 /// The version of each key as it was last read or written.
-pub(super) type Versions = BTreeMap<Key, u64>;
+pub(crate) type Versions = BTreeMap<Key, u64>;
 
-pub(super) struct Stopped {
+pub(crate) struct Stopped {
     /// The replies of the first commands, which are applied in full.
-    pub(super) replies: Vec<Reply>,
-    pub(super) fault: Fault,
+    pub(crate) replies: Vec<Reply>,
+    pub(crate) fault: Fault,
 }
 
 /// A key in `earlier`, which comes from the same transaction, is written only if it still has that
 /// version.
-pub(super) async fn run(
+pub(crate) async fn run(
     db: Db<'_>,
     tasks: Vec<Task>,
     earlier: &mut Versions,
@@ -72,7 +76,7 @@ impl Run<'_> {
             if let Some(replies) = self.attempt().await? {
                 return Ok(replies);
             }
-            let retry = retry.get_or_insert_with(|| Retry::new(true));
+            let retry = retry.get_or_insert_with(|| Retry::new(self.db.host(), true));
             retry.after(contended()).await?;
         }
     }
@@ -87,7 +91,7 @@ impl Run<'_> {
         };
         let ((writes, replies, events), results) = escalate(self.db, evaluate).await?;
         for Write { key, after, .. } in &writes {
-            check_key(&key.1)?;
+            check_key(&key.1).map_err(Fault::from)?;
             if after.as_ref().is_some_and(|entry| entry.kind == Kind::Stream)
                 && !self.db.with(key.0).has_journals()
             {
@@ -104,11 +108,13 @@ impl Run<'_> {
             .await?;
         if replies.is_some() {
             for ((database, key), event) in events {
-                for message in event(database.notifications(), database.number(), &key) {
-                    let command = vec!["publish".into(), message.channel, message.payload];
+                let notifications = self.db.with_view(|view| database.notifications(view));
+                for message in event(notifications, database.number(), &key) {
+                    let args = vec!["publish".into(), message.channel, message.payload];
+                    let command = Command::resolve(&args).expect("PUBLISH has two arguments");
                     // The copy stands in any case.
-                    let _ =
-                        super::command::pubsub::publish(self.db.with(database), &[command]).await;
+                    let _ = pubsub::publish(self.db.with(database), &[Resolved { command, args }])
+                        .await;
                 }
             }
         }
@@ -119,7 +125,7 @@ impl Run<'_> {
         let Self { db, keys, .. } = self;
         let mut draft = Draft::default();
         let mut versions = Versions::new();
-        let mut memory = db.link.account.hold(0);
+        let mut memory = db.client.account.hold(0);
         let read = |index: usize| db.with(keys[index].0).read(&keys[index].1);
         let mut reads = stream::iter(0..keys.len()).map(read).buffered(CONCURRENT_KEYS).enumerate();
         while let Some((index, found)) = reads.next().await {
@@ -144,7 +150,7 @@ impl Run<'_> {
             };
             let is_union = writes[0].commands == [0, 0]
                 && matches!(self.tasks[0], Task::Gather { extends_set: true, .. });
-            let kept = index.min(is_union.into());
+            let kept = if is_union && index > 0 { 1 } else { 0 };
             let mut applied = index;
             let mut is_certain = !matches!(fault, Some(Fault::Indeterminate(..)));
             while is_certain && let Some(last) = writes[kept..applied].last() {

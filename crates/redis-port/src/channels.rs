@@ -1,10 +1,9 @@
 //! The subscribers of a node, on all its threads, and the delivery of messages to them.
 //! `docs/internals/pubsub.md` has the rules.
 
-pub(super) mod format;
 mod queue;
 mod subscription;
-pub(super) mod topics;
+pub(crate) mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,19 +11,19 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kvorum_frontend::{Rights, lock};
 use kvorum_node::broadcast::{Audience, Topic};
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Budget, Message, glob};
+use kvorum_redis_leader::Database;
+use kvorum_redis_leader::messages::{Answer, Kind, MAX_LIST_BYTES, Published, Question, pushes};
 use prost::Message as _;
 use slab::Slab;
 
-use super::memory::lock;
-use crate::api::ServerAccess;
-pub(crate) use format::encode;
-use format::{Answer, Kind, MAX_LIST_BYTES, Published, Question};
 use queue::Block;
-pub(super) use queue::Queue;
-pub(super) use subscription::Subscriptions;
+
+pub(crate) use queue::Queue;
+pub(crate) use subscription::Subscriptions;
 
 /// A subscriber with more unsent output is disconnected, as by default in Redis.
 const MAX_QUEUE_BYTES: usize = 32 << 20;
@@ -34,7 +33,7 @@ const LIST_BUDGET: Budget = Budget::new(10_000_000);
 pub(crate) struct Channels {
     state: Mutex<State>,
     /// The memory of all queues and subscriptions, and its limit.
-    pub(super) used: Arc<AtomicUsize>,
+    pub(crate) used: Arc<AtomicUsize>,
     limit: usize,
 }
 
@@ -47,7 +46,7 @@ struct State {
     name_bytes: usize,
     pattern_cost: usize,
     /// No subscriber's rights are older than these.
-    oldest_access: Option<ServerAccess>,
+    oldest_access: Option<Arc<dyn Rights>>,
     /// The number of losses, now and when the live nodes last confirmed that they know this one.
     losses: u64,
     known_at: Option<u64>,
@@ -58,7 +57,7 @@ struct State {
 struct Subscriber {
     queue: Arc<Queue>,
     protocol: Protocol,
-    access: Option<ServerAccess>,
+    access: Option<Arc<dyn Rights>>,
     /// A bit for each database that it may read.
     readable: u16,
     /// `None` while it has no subscription.
@@ -68,7 +67,7 @@ struct Subscriber {
 pub(crate) struct Figures {
     pub(crate) subscribers: usize,
     /// The names with subscribers, by [`Kind`].
-    pub(super) names: [usize; 3],
+    pub(crate) names: [usize; 3],
     pub(crate) dropped_slow: u64,
     pub(crate) dropped_after_loss: u64,
 }
@@ -96,7 +95,7 @@ impl Channels {
         matches.map(|(_, all)| state.readers(all, database).count()).sum()
     }
 
-    pub(super) fn figures(&self) -> Figures {
+    pub(crate) fn figures(&self) -> Figures {
         let state = lock(&self.state);
         Figures {
             subscribers: state
@@ -111,20 +110,23 @@ impl Channels {
     }
 
     /// If other nodes may not be sending to this one: the argument for [`Self::set_known`].
-    pub(super) fn unknown_since(&self) -> Option<u64> {
+    pub(crate) fn unknown_since(&self) -> Option<u64> {
         let state = lock(&self.state);
-        (state.known_at != Some(state.losses)).then_some(state.losses)
+        if state.known_at == Some(state.losses) { None } else { Some(state.losses) }
     }
 
-    pub(super) fn set_known(&self, losses: u64) {
+    pub(crate) fn set_known(&self, losses: u64) {
         lock(&self.state).known_at = Some(losses);
     }
 
     /// The state, with the present rights.
     fn current(&self) -> MutexGuard<'_, State> {
         let mut state = lock(&self.state);
-        if state.oldest_access.as_mut().is_some_and(ServerAccess::refresh) {
-            state.subscribers.iter_mut().for_each(|(_, subscriber)| subscriber.refresh());
+        if let Some(newest) = state.oldest_access.as_ref().and_then(|oldest| oldest.refreshed()) {
+            state.oldest_access = Some(newest);
+            for (_, subscriber) in &mut state.subscribers {
+                subscriber.refresh();
+            }
         }
         state
     }
@@ -157,7 +159,7 @@ impl Channels {
                 for Subscriber { queue, protocol, .. } in state.readers(all, database) {
                     let block = blocks[usize::from(*protocol == Protocol::Resp3)]
                         .get_or_insert_with(|| {
-                            Block::new(format::pushes(messages, *pattern, *protocol), &self.used)
+                            Block::new(pushes(messages, *pattern, *protocol), &self.used)
                         });
                     let Some(bytes) = queue.push(block) else { continue };
                     receivers += 1;
@@ -279,9 +281,13 @@ impl Subscriber {
     }
 
     fn refresh(&mut self) {
-        self.readable = self.access.as_mut().map_or(0, |access| {
-            access.refresh();
-            access.readable_databases()
-        });
+        self.readable = 0;
+        let Some(access) = &mut self.access else { return };
+        if let Some(newest) = access.refreshed() {
+            *access = newest;
+        }
+        for database in Database::all().filter(|database| access.may_read(database.keyspace())) {
+            self.readable |= 1 << database.number();
+        }
     }
 }

@@ -7,7 +7,6 @@
 mod input;
 mod memory;
 mod output;
-mod stall;
 mod turn;
 
 use std::future::poll_fn;
@@ -16,22 +15,22 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
+use kvorum_frontend::Accepted;
+use kvorum_frontend::arrival::{Backlog, StallGuard, Verdict};
+use kvorum_frontend::memory::Grant;
+use kvorum_frontend::socket::Socket;
 use kvorum_redis::Error;
 use kvorum_redis::pipeline::Pipeline;
+use kvorum_redis_leader::Resolved;
 use tokio::time::Sleep;
 
-use super::dispatch::{Dispatcher, Local};
-use super::memory::Grant;
-use super::server::Server;
-use super::store::{Args, Outcome};
-use crate::config::RedisPort;
-use crate::net::arrival::Backlog;
-use crate::net::remote::Remote;
-use crate::net::socket::Socket;
+use crate::db::JobResult;
+use crate::dispatch::{Dispatcher, Local};
+use crate::server::Server;
+use crate::settings::RedisPort;
 use input::Input;
 use memory::Usage;
 use output::Output;
-use stall::{StallGuard, Verdict};
 use turn::Turn;
 
 /// How long a connection may hold memory that is short, without making progress.
@@ -54,14 +53,12 @@ const ABANDONED: Error = Error::fixed(
 );
 
 /// Serves a connection until it ends.
-pub(super) async fn serve(
-    socket: Socket,
-    remote: Remote,
-    backlog: Backlog,
+pub(crate) async fn serve(
+    Accepted { socket, remote, backlog, .. }: Accepted,
     server: Arc<Server>,
     port: RedisPort,
 ) {
-    let mut stopped = server.node.stopped.clone();
+    let mut stopped = server.host.stopped();
     let mut stopped = pin!(async move { drop(stopped.wait_for(|stopped| *stopped).await) });
     let mut connection = Connection::new(socket, Dispatcher::new(server, remote, port), backlog);
     poll_fn(|cx| {
@@ -79,13 +76,13 @@ struct Connection {
     input: Input,
     output: Output,
     dispatcher: Dispatcher,
-    pipeline: Pipeline<Args>,
+    pipeline: Pipeline<Resolved>,
     /// A command that waits until all earlier ones are answered. Nothing behind it is parsed,
     /// because it may change what later commands mean.
     local: Option<Local>,
     /// The reply to every command that has not started, once the connection is ending.
     rejection: Option<Error>,
-    finished: Vec<(u64, Outcome)>,
+    finished: Vec<(u64, JobResult)>,
     grant: Grant,
     /// When the output last shrank or was empty, and whether that is a [`TICK`] ago.
     written_at: Instant,
@@ -160,7 +157,7 @@ impl Connection {
             }
         }
         let since = self.waiting_since.filter(|_| !turn.has_replied).unwrap_or(now);
-        self.waiting_since = self.has_commands().then_some(since);
+        self.waiting_since = if self.has_commands() { Some(since) } else { None };
         if !self.has_commands() {
             self.pipeline.shrink();
             if self.input.is_exhausted() && self.output.is_flushed() {

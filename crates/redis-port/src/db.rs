@@ -1,58 +1,65 @@
 //! Requests to one database, with their retries. A database that does not exist is read as empty,
 //! and is created by the first write.
 
+pub(crate) mod calls;
+mod compat;
+pub(crate) mod escalation;
+mod result;
+pub(crate) mod sizes;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use kvorum_frontend::memory::{Cost, Permit, Reservation, Shortage, Ticket};
+use kvorum_frontend::{Dropped, Host, RequestKind, Right, Target, random, scan_in};
 use kvorum_node::strong::{Update, Updated};
 use kvorum_node::{
-    Attempt, ClientOperation, ClientResponse, KeyspaceId, Limits, PAIR_BYTES_RANGE, Record, View,
-    request,
+    Attempt, ClientOperation, ClientResponse, KeyspaceId, PAIR_BYTES_RANGE, Record, View, request,
 };
-use kvorum_redis::{Context, Reason, Slot};
+use kvorum_redis::{Command, Context, Error, Slot, number};
+use kvorum_redis_leader::evaluator::decode_entry;
+use kvorum_redis_leader::{DATABASES, Database, check_key};
 use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 
-use super::evaluator::decode_entry;
-use super::fault::{Fault, Retry};
-use super::link::{Dropped, Link};
-use super::{Shared, random};
-use crate::api::Right;
-use crate::api::data::{self, RequestKind};
-use crate::api::database::Database;
-use crate::frontend::redis::memory::{Cost, Permit, Reservation, Shortage, Ticket};
+use crate::fault::{Fault, Retry};
+use crate::settings::has_journals;
+use crate::shared::Shared;
+use crate::shared::client::ClientState;
+
+pub(crate) use result::JobResult;
 
 /// How long a request waits for memory.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection's access to a database.
 #[derive(Clone, Copy)]
-pub(super) struct Db<'a> {
-    pub(super) link: &'a Link,
-    pub(super) database: Database,
+pub(crate) struct Db<'a> {
+    pub(crate) client: &'a ClientState,
+    pub(crate) database: Database,
     waits_for_rate_limit: bool,
-    pub(super) is_blocking: bool,
+    pub(crate) is_blocking: bool,
     /// The job, if others of the connection may run beside it.
     job: Option<u64>,
     /// The placement that pages follow. With `single`, they number its partition as 0.
-    pub(super) placement: Placement,
+    pub(crate) placement: Placement,
 }
 
 /// A key as it was read.
-pub(super) struct Found {
-    pub(super) slot: Slot,
+pub(crate) struct Found {
+    pub(crate) slot: Slot,
     /// 0 for an absent key.
-    pub(super) version: u64,
-    pub(super) memory: Reservation,
+    pub(crate) version: u64,
+    pub(crate) memory: Reservation,
 }
 
 /// Keys of one partition, in order, each with the tag of its type.
-pub(super) struct Page {
-    pub(super) rows: Vec<(Bytes, u8)>,
+pub(crate) struct Page {
+    pub(crate) rows: Vec<(Bytes, u8)>,
     /// The key after which the partition goes on.
-    pub(super) next: Option<Bytes>,
-    pub(super) memory: Reservation,
+    pub(crate) next: Option<Bytes>,
+    pub(crate) memory: Reservation,
 }
 
 enum Presence {
@@ -62,86 +69,69 @@ enum Presence {
     Missing(u64),
 }
 
-/// Checks that the store can hold a key. Any other key is simply absent.
-pub(super) fn check_key(key: &[u8]) -> Result<(), Fault> {
-    let limit = Limits::default().key_bytes;
-    match key.len() {
-        0 => Err(Fault::limit(
-            Reason::KeySize,
-            "the key is empty; a key must have at least one byte",
-        )),
-        bytes if bytes > limit => Err(Fault::limit(
-            Reason::KeySize,
-            format_args!(
-                "the key has {bytes} bytes, but at most {limit} are allowed; use a shorter key, \
-                 such as a hash of this one"
-            ),
-        )),
-        _ => Ok(()),
-    }
-}
-
 impl<'a> Db<'a> {
-    pub(super) fn new(link: &'a Link, number: u8) -> Self {
+    pub(crate) fn new(client: &'a ClientState, number: u8) -> Self {
         Self {
-            link,
+            client,
             database: Database::new(number),
             waits_for_rate_limit: false,
             is_blocking: false,
             job: None,
-            placement: Placement::Key,
+            placement: Placement::default(),
         }
     }
 
     /// For a command of several requests, which a rate limit slows down instead of breaking it off.
-    pub(super) fn patient(self) -> Self {
+    pub(crate) fn patient(self) -> Self {
         Self { waits_for_rate_limit: true, ..self }
     }
 
     /// For a command that reads pages. They all follow one placement, even across a conversion.
-    pub(super) fn scanning(self) -> Self {
-        let placement = data::with_view(|view| {
+    pub(crate) fn scanning(self) -> Self {
+        let placement = self.with_view(|view| {
             Some(view.catalog.placement(view.catalog.by_name(self.database.keyspace())?.id))
         });
         Self { placement: placement.unwrap_or_default(), ..self.patient() }
     }
 
-    pub(super) fn retry(self) -> Retry {
-        Retry::new(self.waits_for_rate_limit)
+    pub(crate) fn retry(self) -> Retry<'a> {
+        Retry::new(self.host(), self.waits_for_rate_limit)
     }
 
-    pub(super) fn has_journals(self) -> bool {
-        self.shared().placement(self.database) != Placement::Key
+    pub(crate) fn has_journals(self) -> bool {
+        has_journals(self.shared().placement(self.database))
     }
 
     /// Whether the commands on the whole database include a partition.
-    pub(super) fn covers(self, partition: PartitionId) -> bool {
-        self.link.cluster.as_ref().is_none_or(|discovery| {
+    pub(crate) fn covers(self, partition: PartitionId) -> bool {
+        self.client.cluster.as_ref().is_none_or(|discovery| {
             let directory = discovery.directory();
             !directory.is_sharded() || directory.owns(partition)
         })
     }
 
-    pub(super) fn was_converted(self) -> bool {
-        data::with_view(|view| {
+    pub(crate) fn was_converted(self) -> bool {
+        self.with_view(|view| {
             view.catalog.context_id(view.catalog.by_name(self.database.keyspace())?.id)
         })
         .is_some()
     }
 
-    pub(super) fn in_job(self, id: u64) -> Self {
+    pub(crate) fn in_job(self, id: u64) -> Self {
         Self { job: Some(id), ..self }
     }
 
     /// For work that may need much memory, and so only for the job of the next reply.
-    pub(super) fn as_next(self) -> Result<Self, Fault> {
-        let is_next = self.link.account.is_next(self.job);
-        is_next.then_some(Self { job: None, ..self }).ok_or(Fault::NotNext)
+    pub(crate) fn as_next(self) -> Result<Self, Fault> {
+        if !self.client.account.is_next(self.job) {
+            return Err(Fault::NotNext);
+        }
+        Ok(Self { job: None, ..self })
     }
 
     /// Waits for the memory of a request or a worker task.
-    pub(super) async fn acquire(self, cost: Cost) -> Result<Permit, Fault> {
-        self.acquire_with(&self.link.account.ticket(), cost).await
+    pub(crate) async fn acquire(self, cost: Cost) -> Result<Permit, Fault> {
+        self.acquire_with(&self.client.account.ticket(), cost).await
     }
 
     async fn acquire_with(self, ticket: &Ticket<'_>, cost: Cost) -> Result<Permit, Fault> {
@@ -152,40 +142,50 @@ impl<'a> Db<'a> {
         Ok(permit.await.unwrap_or(Err(Shortage::GivenUp))?)
     }
 
-    pub(super) fn with(self, database: Database) -> Self {
+    pub(crate) fn with(self, database: Database) -> Self {
         Self { database, ..self }
     }
 
-    pub(super) fn shared(self) -> &'a Shared {
-        &self.link.shared
+    pub(crate) fn shared(self) -> &'a Shared {
+        &self.client.shared
     }
 
-    pub(super) fn authorize(self, right: Right) -> Result<(), Fault> {
-        Ok(self.database.authorize(&mut self.link.principal(), right)?)
+    pub(crate) fn host(self) -> &'a dyn Host {
+        &*self.shared().host
+    }
+
+    pub(crate) fn with_view<T>(self, read: impl FnMut(&View) -> T) -> T {
+        self.host().with_view(read)
+    }
+
+    pub(crate) fn authorize(self, right: Right) -> Result<(), Fault> {
+        Ok(self.client.principal.authorize(target_of(self.database), right)?)
     }
 
     /// Authorises and charges a request that this node answers alone.
-    pub(super) fn admit(self, right: Right) -> Result<(), Fault> {
-        Ok(self.database.admit(&mut self.link.principal(), right)?)
+    pub(crate) fn admit(self, right: Right) -> Result<(), Fault> {
+        Ok(self.client.principal.admit(target_of(self.database), right)?)
     }
 
     /// The inputs of commands that this node evaluates on `key`.
-    pub(super) fn context(self, key: &[u8]) -> Context {
-        let now = self.shared().node.clock.now();
+    pub(crate) fn context(self, key: &[u8]) -> Context {
+        let now = self.shared().host.now();
         let mut context = Context::new(now.unix_ms, random());
-        let pair_bytes = data::with_view(|view| {
+        let pair_bytes = self.with_view(|view| {
             context.now_ms =
                 view.agreed_time_ms(self.database.keyspace(), key, now).unwrap_or(now.unix_ms);
             let keyspace = view.catalog.by_name(self.database.keyspace())?;
             context.default_ttl_ms = keyspace.settings.ttl_ms;
-            view.catalog.pair_bytes(keyspace.id).or(view.layout.as_ref().map(|it| it.pair_bytes()))
+            view.catalog
+                .pair_bytes(keyspace.id)
+                .or(view.layout.as_ref().map(|layout| layout.pair_bytes()))
         });
         let pair_bytes = pair_bytes.unwrap_or(*PAIR_BYTES_RANGE.end()) as usize;
         context.max_value_bytes = pair_bytes.saturating_sub(key.len());
         context
     }
 
-    pub(super) async fn read(self, key: &Bytes) -> Result<Found, Fault> {
+    pub(crate) async fn read(self, key: &Bytes) -> Result<Found, Fault> {
         let get = || ClientOperation::Get { key: key.clone(), level: None, consistency: None };
         let (response, memory) = match check_key(key) {
             Ok(()) => self.fetch(RequestKind::Get, get).await?,
@@ -203,7 +203,7 @@ impl<'a> Db<'a> {
     }
 
     /// Up to `rows` keys that start with `prefix`.
-    pub(super) async fn page(
+    pub(crate) async fn page(
         self,
         partition: u32,
         prefix: &Bytes,
@@ -224,13 +224,13 @@ impl<'a> Db<'a> {
                 keys_only: true,
                 level: None,
             };
-            data::scan_in(self.placement, page)
+            scan_in(self.placement, page)
         };
         let (response, memory) = if self.covers(partition) {
             self.fetch(RequestKind::Scan, scan).await?
         } else {
             self.authorize(Right::Read)?;
-            (None, self.link.account.hold(0))
+            (None, self.client.account.hold(0))
         };
         match response {
             Some(ClientResponse::Page { rows, next, .. }) => {
@@ -245,16 +245,17 @@ impl<'a> Db<'a> {
     }
 
     /// The number of partitions to scan; 0 if the database does not exist.
-    pub(super) async fn partitions(self) -> Result<u32, Fault> {
+    pub(crate) async fn partitions(self) -> Result<u32, Fault> {
         let mut retry = self.retry();
         loop {
-            let count = |view: &View| view.layout.as_ref().map(|it| it.partitions().count());
+            let count =
+                |view: &View| view.layout.as_ref().map(|layout| layout.partitions().count());
             let fault = match self.exists(&retry).await {
                 Ok(false) => return self.admit(Right::Read).map(|()| 0),
                 Ok(true) if matches!(self.placement, Placement::Single(_)) => return Ok(1),
-                Ok(true) => match data::with_view(count) {
+                Ok(true) => match self.with_view(count) {
                     Some(count) => return Ok(count),
-                    None => Fault::Unavailable(data::with_view(View::not_ready_because), None),
+                    None => Fault::Unavailable(self.with_view(View::not_ready_because), None),
                 },
                 Err(fault) => fault,
             };
@@ -263,7 +264,7 @@ impl<'a> Db<'a> {
     }
 
     /// Runs an update that carries `bytes`. It is sent again only if it was certainly not applied.
-    pub(super) async fn update(
+    pub(crate) async fn update(
         self,
         key: &Bytes,
         update: Update,
@@ -274,9 +275,10 @@ impl<'a> Db<'a> {
             let attempt = async {
                 self.open_for_writing(&retry).await?;
                 let attempt = Attempt { id: random(), retried_after_ms: None, first_asked: None };
-                let (key, update) = (key.clone(), update.clone());
-                let request = self.database.update(retry.timeout(), key, update, attempt);
-                let answer = self.link.send(RequestKind::CompareAndSet, bytes, usize::MAX, request);
+                let operation = ClientOperation::update(key.clone(), update.clone(), Some(attempt));
+                let request = target_of(self.database).request(retry.timeout(), operation);
+                let answer =
+                    self.client.link.send(RequestKind::CompareAndSet, bytes, usize::MAX, request);
                 let (response, _) = answer.await?.expect("the reply to a write is always kept");
                 Ok(response.into_updated()?)
             };
@@ -288,25 +290,24 @@ impl<'a> Db<'a> {
     }
 
     /// Creates the database if it is missing.
-    pub(super) async fn open_for_writing(self, retry: &Retry) -> Result<(), Fault> {
-        let databases = &self.shared().databases;
+    pub(crate) async fn open_for_writing(self, retry: &Retry<'_>) -> Result<(), Fault> {
         let is_writable = || match self.presence() {
-            Presence::Strong(id) => Ok(databases.is_writable(self.database, id)),
+            Presence::Strong(id) => Ok(self.shared().is_writable(self.database, id)),
             Presence::OtherMode => Err(self.other_mode(Right::Write)),
             Presence::Missing(_) => Ok(false),
         };
         if is_writable()? {
             return Ok(());
         }
-        let (principal, deadline) =
-            (self.link.principal().clone(), Instant::now() + retry.timeout());
-        let created = Box::pin(databases.create(principal, self.database, deadline)).await;
-        created.map_err(|error| self.catalog_fault("create", error.into()))?;
-        is_writable()?.then_some(()).ok_or_else(out_of_date)
+        let deadline = Instant::now() + retry.timeout();
+        let created = self.client.principal.create(target_of(self.database), deadline).await;
+        let id = created.map_err(|failure| self.catalog_fault("create", failure.into()))?;
+        self.shared().set_writable(self.database, id);
+        if is_writable()? { Ok(()) } else { Err(out_of_date()) }
     }
 
     /// Whether the database exists in the cluster, and not just as far as this node knows.
-    pub(super) async fn exists(self, retry: &Retry) -> Result<bool, Fault> {
+    pub(crate) async fn exists(self, retry: &Retry<'_>) -> Result<bool, Fault> {
         let mut current = None;
         loop {
             match (self.presence(), current) {
@@ -323,8 +324,8 @@ impl<'a> Db<'a> {
     }
 
     /// A catalog version that has all databases with data.
-    pub(super) async fn current_catalog(self, retry: &Retry) -> Result<u64, Fault> {
-        let version = self.shared().databases.current_version(Instant::now() + retry.timeout());
+    pub(crate) async fn current_catalog(self, retry: &Retry<'_>) -> Result<u64, Fault> {
+        let version = self.host().current_catalog(Instant::now() + retry.timeout());
         version.await.map_err(|error| self.catalog_fault("look up", error.into()))
     }
 
@@ -335,7 +336,7 @@ impl<'a> Db<'a> {
         operation: impl Fn() -> ClientOperation,
     ) -> Result<(Option<ClientResponse>, Reservation), Fault> {
         // A read that is repeated for lack of memory keeps its place.
-        let ticket = self.link.account.ticket();
+        let ticket = self.client.account.ticket();
         let mut cost = Cost::Request(0);
         loop {
             let permit = self.acquire_with(&ticket, cost).await?;
@@ -343,8 +344,13 @@ impl<'a> Db<'a> {
             let bytes = loop {
                 let answer = match self.exists(&retry).await {
                     Ok(true) => {
-                        let request = self.database.request(retry.timeout(), operation());
-                        self.link.send(kind, 0, permit.bytes, request).await
+                        let request =
+                            target_of(self.database).request(retry.timeout(), operation());
+                        self.client
+                            .link
+                            .send(kind, 0, permit.bytes, request)
+                            .await
+                            .map_err(Fault::from)
                     }
                     Ok(false) => match self.nothing() {
                         Err(fault) => Err(fault),
@@ -365,12 +371,12 @@ impl<'a> Db<'a> {
 
     /// The result of a read that needs no request.
     fn nothing(self) -> Result<(Option<ClientResponse>, Reservation), Fault> {
-        self.admit(Right::Read).map(|()| (None, self.link.account.hold(0)))
+        self.admit(Right::Read).map(|()| (None, self.client.account.hold(0)))
     }
 
     fn presence(self) -> Presence {
-        data::with_view(|view| match view.catalog.by_name(self.database.keyspace()) {
-            Some(it) if view.catalog.is_strong(it.id) => Presence::Strong(it.id),
+        self.with_view(|view| match view.catalog.by_name(self.database.keyspace()) {
+            Some(found) if view.catalog.is_strong(found.id) => Presence::Strong(found.id),
             Some(_) => Presence::OtherMode,
             None => Presence::Missing(view.catalog.version()),
         })
@@ -400,7 +406,25 @@ impl<'a> Db<'a> {
     }
 }
 
-pub(super) fn out_of_date() -> Fault {
+pub(crate) fn target_of(database: Database) -> Target {
+    let stored_in = if database.is_scripts() { Some(database.keyspace()) } else { None };
+    Target { keyspace: database.authority(), stored_in }
+}
+
+pub(crate) fn right_for(command: &Command) -> Right {
+    if command.is_write() { Right::Write } else { Right::Read }
+}
+
+/// Parses the number of a database.
+pub(crate) fn parse_database(index: &[u8]) -> Result<u8, Error> {
+    let index = i32::try_from(number::parse_integer(index)?).map_err(|_| {
+        Error::fixed("ERR value is out of range, value must between -2147483648 and 2147483647")
+    })?;
+    let database = u8::try_from(index).ok().filter(|database| *database < DATABASES);
+    database.ok_or(Error::fixed("ERR DB index is out of range"))
+}
+
+pub(crate) fn out_of_date() -> Fault {
     Fault::Unavailable("this node's list of keyspaces is out of date".to_owned(), None)
 }
 

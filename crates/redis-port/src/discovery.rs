@@ -1,25 +1,26 @@
 //! Sentinel and Cluster discovery. Every node forwards every command, so an answer decides only
 //! speed and availability. `docs/internals/redis.md` has the rules.
 
-pub(super) mod cluster;
+pub(crate) mod cluster;
 mod directory;
-pub(super) mod sentinel;
+pub(crate) mod sentinel;
 #[cfg(test)]
 mod tests;
 
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use futures_util::StreamExt;
+use kvorum_frontend::{Host, lock};
 use kvorum_node::NodeId;
 use kvorum_node::broadcast::Audience;
 use kvorum_redis::Error;
+use kvorum_redis_leader::messages::encode;
 use tokio::sync::Notify;
 
-use super::channels::{Channels, encode};
-use super::memory::lock;
-use super::server::Server;
-use crate::runtime::control_loop::ControlEvent;
-pub(super) use directory::Directory;
+use crate::channels::Channels;
+
+pub(crate) use directory::Directory;
 
 /// The label with the reason why a node should get no clients.
 const STATE: &str = "redis-state";
@@ -31,16 +32,16 @@ const IN_USE: &str = "redis-sentinel-used";
 const EVENT_BYTES: usize = 16 << 20;
 
 /// What the connections of a node share.
-pub(super) struct Discovery {
+pub(crate) struct Discovery {
     directory: Mutex<Arc<Directory>>,
     /// The channels of the Sentinel port, which applications can neither read nor publish to.
-    pub(super) events: Arc<Channels>,
+    pub(crate) events: Arc<Channels>,
     /// Notified for each `SENTINEL` command.
-    pub(super) asked: Notify,
+    pub(crate) asked: Notify,
 }
 
 impl Discovery {
-    pub(super) fn new(me: NodeId) -> Arc<Self> {
+    pub(crate) fn new(me: NodeId) -> Arc<Self> {
         Arc::new(Self {
             directory: Mutex::new(Arc::new(Directory::empty(me))),
             events: Channels::new(EVENT_BYTES),
@@ -48,42 +49,45 @@ impl Discovery {
         })
     }
 
-    pub(super) fn directory(&self) -> Arc<Directory> {
+    pub(crate) fn directory(&self) -> Arc<Directory> {
         Arc::clone(&lock(&self.directory))
     }
 }
 
-/// Keeps this node's labels and its directory up to date.
-pub(crate) async fn follow(server: Server) {
-    let Server { node, discovery, .. } = &server;
-    let announce =
-        async |name, text| drop(node.control.send(ControlEvent::Label(name, text)).await);
-    let mut snapshots = node.snapshot.clone();
-    let mut stopped = node.stopped.clone();
+/// Keeps this node's labels and its directory up to date. `on_cut_off` is called when Sentinel
+/// clients should leave this node.
+pub(crate) async fn follow(
+    discovery: &Discovery,
+    host: &dyn Host,
+    has_own_port: bool,
+    on_cut_off: impl Fn(),
+) {
+    let mut standings = host.standings();
+    let mut stopped = host.stopped();
     let mut is_in_use = false;
+    let Some(mut standing) = standings.next().await else { return };
     loop {
-        let snapshot = snapshots.borrow_and_update().clone();
-        let view = &snapshot.view;
+        let view = &standing.view;
         let state = match view.layout {
             _ if *stopped.borrow_and_update() => STOPPING,
-            Some(_) if !snapshot.ready => NOT_READY,
+            Some(_) if !standing.is_ready => NOT_READY,
             _ => "",
         };
         if view.label(view.me, STATE).unwrap_or("") != state {
-            announce(STATE, state).await;
+            host.announce_label(STATE, state).await;
         }
         is_in_use |= view.members.keys().any(|id| view.label(*id, IN_USE).is_some());
         if is_in_use && view.label(view.me, IN_USE).is_none() {
-            announce(IN_USE, "").await;
+            host.announce_label(IN_USE, "").await;
         }
-        if is_in_use || server.settings.ports().count() > 1 {
+        if is_in_use || has_own_port {
             let old = discovery.directory();
-            let members = directory::members(view, &snapshot.disconnected);
+            let members = directory::members(view, &standing.disconnected);
             let new = Arc::new(old.next(
                 view,
                 members,
-                node.new_database_placement(view),
-                node.clock.elapsed(),
+                host.new_database_placement(view),
+                host.elapsed(),
             ));
             *lock(&discovery.directory) = Arc::clone(&new);
             for (database, event) in sentinel::events(&old, &new) {
@@ -91,11 +95,11 @@ pub(crate) async fn follow(server: Server) {
             }
             // Sentinel clients look for another node only once their connection breaks.
             if is_in_use && old.has_majority && !new.has_majority {
-                server.close_connections();
+                on_cut_off();
             }
         }
         tokio::select! {
-            Ok(()) = snapshots.changed() => {}
+            Some(next) = standings.next() => standing = next,
             Ok(()) = stopped.changed() => {}
             () = discovery.asked.notified(), if !is_in_use => is_in_use = true,
             else => return,

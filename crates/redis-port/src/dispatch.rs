@@ -1,7 +1,8 @@
-//! The state of a connection that commands depend on, and who runs each command: the `store` runs
+//! The state of a connection that commands depend on, and who runs each command: `jobs` runs
 //! those on data, `server` those about the node, and this module those about the connection.
 
 mod auth;
+mod lane;
 mod local;
 mod placement;
 mod port;
@@ -13,52 +14,55 @@ use std::task::Context;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_redis::pipeline::{Access, Batch, reply_bytes};
-use kvorum_redis::resp::{Protocol, Request};
-use kvorum_redis::{Command, Error, Reply, Route};
-
-use super::channels::Subscriptions;
-use super::channels::topics::Claim;
-use super::counting::{count_unstarted, operation, operation_of};
-use super::memory::Account;
-use super::server::{Client, Server, info};
-use super::store::{Args, DATABASES, Job, Outcome, Piece, runs_in_group};
-use crate::config::RedisPort;
-use crate::net::remote::Remote;
-use crate::runtime::usage::Operation;
-use auth::Login;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use kvorum_frontend::memory::Account;
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{Operation, Outcome};
+use kvorum_redis::pipeline::{Access, Batch, reply_bytes};
+use kvorum_redis::resp::{Protocol, Request};
+use kvorum_redis::{Attribute, Command, Error, Reply, Route};
+use kvorum_redis_leader::{Database, Resolved};
 use kvorum_ring::Placement;
+
+use crate::channels::Subscriptions;
+use crate::channels::topics::Claim;
+use crate::db::JobResult;
+use crate::jobs::Job;
+use crate::route::runs_in_group;
+use crate::server::{Client, Server, info};
+use crate::settings::RedisPort;
+use crate::shared::client::Piece;
+use crate::usage::counting::{operation, operation_of, outcome};
+use auth::Login;
+use lane::Lane;
 use transaction::Transaction;
 
 const MANY_KEYS: usize = 1024;
-/// A pipeline treats all channels like one key, in this database.
-const CHANNELS: u8 = u8::MAX;
 
 /// What a request needs next.
-pub(super) enum Step {
+pub(crate) enum Step {
     /// A place in the pipeline.
-    Data(Access, Args),
+    Data(Access, Resolved),
     /// The replies to all earlier commands.
     Local(Local),
 }
 
-pub(super) enum Local {
+pub(crate) enum Local {
     Reply(Reply),
     /// The replies are among the connection's messages.
     Confirmed,
     /// A command for [`Dispatcher::run`].
-    Command(&'static Command, Args),
+    Command(Resolved),
     /// A step that depends on other nodes.
     Later(BoxFuture<'static, Self>),
 }
 
 impl Local {
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Reply(reply) => reply_bytes(reply),
-            Self::Command(_, args) => weight(args),
+            Self::Command(command) => weight(&command.args),
             Self::Confirmed | Self::Later(_) => 0,
         }
     }
@@ -76,10 +80,10 @@ impl Step {
 
 /// Only local commands and `EXEC` change the state, and they run alone. So it is the same when a
 /// command starts as when it was classified.
-pub(super) struct Dispatcher {
+pub(crate) struct Dispatcher {
     server: Arc<Server>,
     client: Client,
-    pub(super) account: Account,
+    pub(crate) account: Account,
     remote: Remote,
     login: Option<Login>,
     /// The client has sent a wrong token, so it does not count as anonymous.
@@ -96,7 +100,7 @@ pub(super) struct Dispatcher {
     /// The topics of a subscription that waits for other nodes.
     claim: Option<Arc<Claim>>,
     has_quit: bool,
-    /// That of the last data command's database.
+    /// The placement of the last data command's database.
     placement: Option<Placement>,
     /// Whether the running command may block.
     is_blocking: bool,
@@ -107,12 +111,12 @@ pub(super) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(super) fn new(server: Arc<Server>, remote: Remote, port: RedisPort) -> Self {
+    pub(crate) fn new(server: Arc<Server>, remote: Remote, port: RedisPort) -> Self {
         let client = server.connect(&remote, port);
         Self {
             reads_anywhere: false,
-            slots_known_at: server.node.clock.elapsed(),
-            account: Account::open(&server.store.memory, client.id()),
+            slots_known_at: server.host.elapsed(),
+            account: Account::open(&server.shared.memory, client.id()),
             client,
             server,
             remote,
@@ -132,7 +136,7 @@ impl Dispatcher {
     }
 
     /// Checks a request in the order that Redis does, and queues it if a transaction is open.
-    pub(super) fn classify(&mut self, request: Request) -> Step {
+    pub(crate) fn classify(&mut self, request: Request) -> Step {
         let mut args = match request {
             Request::Command(args) => args,
             Request::TooLarge(error) => return self.refuse(Some(Operation::Update), error),
@@ -163,7 +167,7 @@ impl Dispatcher {
         // The plan for many keys takes memory, which the store waits for.
         let has_many_keys = args.len() > MANY_KEYS && command.keys(&args).count() > MANY_KEYS;
         let database = self.next_database();
-        let placement = self.server.store.placement(database);
+        let placement = self.server.shared.placement(database);
         let is_in_group = runs_in_group(command, &args, database, placement, false);
         let route = match placement::setting_refusal(command, &args, placement) {
             Some(error) => Route::Refused(error),
@@ -172,10 +176,14 @@ impl Dispatcher {
         };
         let access = match route {
             _ if is_in_group => Some(self.group_access(command, &args, placement)),
-            Route::Key(key) if self.server.settings.is_ordered => {
-                Some(Access::Barrier((self.database, key)))
+            Route::Key(key) => {
+                let key = Lane::Key { db: self.database, key }.into_key();
+                if self.server.shared.settings.is_ordered {
+                    Some(Access::Barrier(key))
+                } else {
+                    Some(Access::of(command, &args, key))
+                }
             }
-            Route::Key(key) => Some(Access::of(command, &args, (self.database, key))),
             Route::Refused(error) => {
                 if command.unsupported().is_none() {
                     self.client.record_unsupported(Some(command));
@@ -183,40 +191,40 @@ impl Dispatcher {
                 return self.reject_command(Some(command), error);
             }
             Route::Reply(reply) if self.queueing.is_none() && !self.is_subscriber() => {
-                count_unstarted(operation(command), self.database, &reply);
+                self.count_unstarted(operation(command), &reply);
                 self.count_run(command, since, matches!(reply, Reply::Error(_)));
                 return Step::reply(reply);
             }
             Route::Reply(_) => None,
-            _ if matches!(command.name(), "publish" | "spublish") => {
-                Some(Access::Barrier((CHANNELS, Bytes::new())))
+            _ if command.has(Attribute::Publishes) => {
+                Some(Access::Barrier(Lane::Channels.into_key()))
             }
             Route::FrontEnd if !has_many_keys && !needs_store(command) => None,
             _ => Some(Access::Alone),
         };
         match access {
-            _ if self.queueing.is_some() && !transaction::is_immediate(command) => {
+            _ if self.queueing.is_some() && !command.has(Attribute::NeverQueued) => {
                 let step = self.enqueue(command, &args, access.is_some());
                 if step.is_error() {
                     self.server.counters().count_rejected(Some(command));
                 }
                 step
             }
-            _ if self.queueing.is_some() => Step::Local(Local::Command(command, args)),
+            _ if self.queueing.is_some() => Step::Local(Local::Command(Resolved { command, args })),
             // After a conversion, the pipeline knows the same key by another name.
             Some(_) if self.placement.replace(placement).is_some_and(|last| last != placement) => {
-                Step::Data(Access::Alone, args)
+                Step::Data(Access::Alone, Resolved { command, args })
             }
-            Some(access) => Step::Data(access, args),
-            None => Step::Local(Local::Command(command, args)),
+            Some(access) => Step::Data(access, Resolved { command, args }),
+            None => Step::Local(Local::Command(Resolved { command, args })),
         }
     }
 
     /// Runs a local command. Only `EXEC` goes on to the pipeline.
-    pub(super) fn run(&mut self, command: &'static Command, args: Args) -> Step {
-        let since = self.server.node.clock.elapsed();
+    pub(crate) fn run(&mut self, Resolved { command, args }: Resolved) -> Step {
+        let since = self.server.host.elapsed();
         let step = match command.name() {
-            "exec" => self.exec(args),
+            "exec" => self.exec(Resolved { command, args }),
             _ if subscription::is_subscription(command) => {
                 self.change_subscriptions(command, args).unwrap_or_else(Step::reply)
             }
@@ -233,19 +241,18 @@ impl Dispatcher {
     }
 
     /// Hands a batch to the store, which submits it in the next [`poll`](Self::poll).
-    pub(super) fn start(&mut self, batch: Batch<Args>) {
+    pub(crate) fn start(&mut self, batch: Batch<Resolved>) {
         let Batch { id, key, mut commands, .. } = batch;
-        let job = match (key, &mut self.executing) {
-            (Some((CHANNELS, _)), _) => Job::Publish { db: self.database, commands },
-            (Some((db @ DATABASES.., _)), _) => Job::Group { db: db - DATABASES, commands },
-            (Some((db, key)), _) => Job::Key { db, key, commands },
-            (None, Some(transaction)) => transaction.take_job(),
-            (None, None) => Job::Command { db: self.database, args: commands.swap_remove(0) },
+        let job = match (key.map(Lane::of_key), &mut self.executing) {
+            (Some(Lane::Channels), _) => Job::Publish { db: self.database, commands },
+            (Some(Lane::Group { db, .. }), _) => Job::Group { db, commands },
+            (Some(Lane::Key { db, key }), _) => Job::Key { db, key, commands },
+            (None, Some(transaction)) => transaction.take_job(commands.swap_remove(0)),
+            (None, None) => Job::Command { db: self.database, command: commands.swap_remove(0) },
         };
-        let blocks =
-            |args| Command::resolve(args).is_ok_and(|command| command.blocking(args).is_some());
-        self.is_blocking = matches!(&job, Job::Command { args, .. } if blocks(args));
-        self.login.as_mut().expect("a data command follows a login").store.start(
+        let blocks = |Resolved { command, args }: &Resolved| command.blocking(args).is_some();
+        self.is_blocking = matches!(&job, Job::Command { command, .. } if blocks(command));
+        self.login.as_mut().expect("a data command follows a login").jobs.start(
             id,
             job,
             self.database,
@@ -253,65 +260,79 @@ impl Dispatcher {
     }
 
     /// Counts a command that gets `error` instead of being run, because the connection is ending.
-    pub(super) fn count_rejected(&self, args: &[Bytes], error: &Error) {
-        count_unstarted(operation_of(args), self.database, &error.clone().into());
+    pub(crate) fn count_rejected(&self, args: &[Bytes], error: &Error) {
+        self.count_unstarted(operation_of(args), &error.clone().into());
     }
 
     /// Counts the refusals in a reply. Every reply passes here once, on its way to the client.
-    pub(super) fn count_refusals(&self, reply: &Reply) {
+    pub(crate) fn count_refusals(&self, reply: &Reply) {
         self.server.counters().count_refusals(reply);
     }
 
     /// Advances the running batches, and adds those that have finished to `finished`.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>, finished: &mut Vec<(u64, Outcome)>) {
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>, finished: &mut Vec<(u64, JobResult)>) {
         if let Some(login) = &mut self.login {
-            login.store.poll(cx, finished);
+            login.jobs.poll(cx, finished);
         }
     }
 
-    pub(super) fn take_piece(&self) -> Option<Piece> {
-        self.login.as_ref()?.store.take_piece()
+    pub(crate) fn take_piece(&self) -> Option<Piece> {
+        self.login.as_ref()?.jobs.take_piece()
     }
 
     /// The replies to the commands of a batch, and the commands that have yet to run.
-    pub(super) fn replies(&mut self, outcome: Outcome) -> (Vec<Reply>, Vec<Args>) {
+    pub(crate) fn replies(&mut self, result: JobResult) -> (Vec<Reply>, Vec<Resolved>) {
         self.is_blocking = false;
-        let replies = match (outcome, self.executing.take()) {
-            (Outcome::Suspended(replies, rest), _) => return (replies, rest),
-            (Outcome::Aborted(reply), _) => vec![reply],
-            (Outcome::Replies(replies), Some(queued)) => vec![self.complete(queued, replies)],
-            (Outcome::Replies(replies), None) => replies,
+        let replies = match (result, self.executing.take()) {
+            (JobResult::Suspended(replies, rest), _) => return (replies, rest),
+            (JobResult::Aborted(reply), _) => vec![reply],
+            (JobResult::Replies(replies), Some(queued)) => vec![self.complete(queued, replies)],
+            (JobResult::Replies(replies), None) => replies,
         };
         (replies, Vec::new())
     }
 
-    pub(super) fn is_blocking(&self) -> bool {
+    pub(crate) fn is_blocking(&self) -> bool {
         self.is_blocking
     }
 
     /// Makes the commands that wait for memory or for an element fail.
-    pub(super) fn end(&self, error: &Error) {
+    pub(crate) fn end(&self, error: &Error) {
         self.account.end();
-        self.login.iter().for_each(|login| login.store.end(error));
+        if let Some(login) = &self.login {
+            login.jobs.end(error);
+        }
     }
 
-    pub(super) fn protocol(&self) -> Protocol {
+    pub(crate) fn protocol(&self) -> Protocol {
         self.protocol
     }
 
     /// Whether the connection ends after the latest reply.
-    pub(super) fn is_closing(&self) -> bool {
+    pub(crate) fn is_closing(&self) -> bool {
         self.has_quit || self.client.is_killed()
     }
 
     fn count_run(&self, command: &Command, since: Duration, has_failed: bool) {
-        let elapsed = self.server.node.clock.elapsed().saturating_sub(since);
+        let elapsed = self.server.host.elapsed().saturating_sub(since);
         self.server.counters().count_run(command, elapsed, has_failed);
+    }
+
+    /// Counts a command that gets its reply without being run.
+    fn count_unstarted(&self, operation: Option<Operation>, reply: &Reply) {
+        if let Some(operation) = operation {
+            let keyspace = Database::new(self.database).keyspace();
+            self.server.host.count_unstarted(
+                operation,
+                keyspace,
+                outcome(reply, Outcome::Rejected),
+            );
+        }
     }
 
     fn reject_command(&mut self, command: Option<&Command>, error: Error) -> Step {
         self.server.counters().count_rejected(command);
-        count_unstarted(command.and_then(operation), self.database, &error.clone().into());
+        self.count_unstarted(command.and_then(operation), &error.clone().into());
         match command {
             Some(command) if command.name() == "exec" => self.abort_exec(&error),
             _ => self.reject(error),
@@ -319,21 +340,18 @@ impl Dispatcher {
     }
 
     fn refuse(&mut self, operation: Option<Operation>, error: Error) -> Step {
-        count_unstarted(operation, self.database, &error.clone().into());
+        self.count_unstarted(operation, &error.clone().into());
         self.reject(error)
     }
 }
 
 /// The approximate memory of a queued command.
-pub(super) fn weight(args: &[Bytes]) -> usize {
+pub(crate) fn weight(args: &[Bytes]) -> usize {
     const OVERHEAD: usize = 64;
     OVERHEAD + args.iter().map(|arg| size_of::<Bytes>() + arg.len()).sum::<usize>()
 }
 
 /// Whether a command that the table leaves to the front end works on data.
 fn needs_store(command: &Command) -> bool {
-    command.is_read()
-        || command.is_write()
-        || matches!(command.base_name(), "script" | "pubsub")
-        || command.name() == "config|set"
+    command.is_read() || command.is_write() || command.has(Attribute::NeedsCluster)
 }

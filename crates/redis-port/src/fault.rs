@@ -2,27 +2,18 @@
 
 use std::time::Duration;
 
-use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{Cause, FailureKind, RequestError};
+use kvorum_frontend::memory::{Shortage, TooLarge};
+use kvorum_frontend::{Failure, Prospect, Refusal, Transient};
+use kvorum_node::RequestError;
 use kvorum_redis::{Error, Reason, Reply};
-use tokio::time::Instant;
 
-use super::random;
-use crate::api::admin::AdminError;
-use crate::api::data::{self, DEFAULT_TIMEOUT};
-use crate::api::{Refusal, RefusalKind};
-use crate::frontend::redis::memory::Shortage;
-
-const FIRST_BACKOFF: Duration = Duration::from_millis(4);
-const MAX_BACKOFF: Duration = Duration::from_millis(250);
-/// The timeout of an attempt just before the deadline. With less, it could become indeterminate
-/// although the cluster has recovered.
-const MIN_TIMEOUT: Duration = Duration::from_secs(2);
 const NO_MEMORY: &str = "other clients' requests and replies use this node's memory; retry, or \
                          raise its --memory";
 
+pub(crate) type Retry<'a> = kvorum_frontend::Retry<'a, Fault>;
+
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// Not applied, and another attempt may succeed.
     Unavailable(String, Option<Reason>),
     /// Not applied, because of the user's rate limit.
@@ -36,16 +27,16 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) fn refused(why: impl std::fmt::Display) -> Self {
+    pub(crate) fn refused(why: impl std::fmt::Display) -> Self {
         Self::Refused(Error::new(format!("ERR {why}")))
     }
 
     /// A refusal of something that Redis would do.
-    pub(super) fn limit(reason: Reason, why: impl std::fmt::Display) -> Self {
+    pub(crate) fn limit(reason: Reason, why: impl std::fmt::Display) -> Self {
         Self::Refused(Error::new(format!("ERR {why}")).with_reason(reason))
     }
 
-    pub(super) fn reason(&self) -> Option<Reason> {
+    pub(crate) fn reason(&self) -> Option<Reason> {
         match self {
             Self::Unavailable(_, reason) | Self::Indeterminate(_, reason) => *reason,
             Self::Refused(error) => error.reason(),
@@ -54,15 +45,8 @@ impl Fault {
         }
     }
 
-    pub(super) fn of_reply(failure: RequestError, refusal: Option<RefusalKind>) -> Self {
-        match refusal {
-            Some(kind) => Refusal { kind, message: failure.message }.into(),
-            None => failure.into(),
-        }
-    }
-
     /// The fault of a step that only prepares a command, which is thus not applied in any case.
-    pub(super) fn in_preparation(self) -> Self {
+    pub(crate) fn in_preparation(self) -> Self {
         match self {
             Self::Indeterminate(why, reason) => Self::Unavailable(why, reason),
             other => other,
@@ -70,7 +54,7 @@ impl Fault {
     }
 
     /// The explanation, for use within another one.
-    pub(super) fn why(&self) -> &str {
+    pub(crate) fn why(&self) -> &str {
         match self {
             Self::Unavailable(why, _) | Self::Limited { why, .. } | Self::Indeterminate(why, _) => {
                 why
@@ -86,53 +70,53 @@ pub(crate) fn refusal_error(refusal: &Refusal) -> Error {
     Fault::from(refusal.clone()).into()
 }
 
-impl From<Refusal> for Fault {
-    fn from(Refusal { kind, message: why }: Refusal) -> Self {
-        match kind {
-            RefusalKind::Unauthenticated => Self::Refused(Error::new(format!("NOAUTH {why}"))),
-            RefusalKind::PermissionDenied => Self::Refused(Error::new(format!("NOPERM {why}"))),
-            RefusalKind::NotReady => Self::Unavailable(why, None),
-            RefusalKind::RateLimited { retry_after_ms } => {
-                Self::Limited { wait: Duration::from_millis(retry_after_ms.into()), why }
-            }
+pub(crate) fn malformed() -> Fault {
+    Fault::Indeterminate("the result from the key's leader is malformed".to_owned(), None)
+}
+
+pub(crate) fn too_large(TooLarge { limit_bytes, remedy }: TooLarge) -> Error {
+    kvorum_redis_leader::tier::too_large(limit_bytes, remedy)
+}
+
+impl Transient for Fault {
+    fn prospect(&self) -> Prospect {
+        match self {
+            Self::Unavailable(..) => Prospect::Soon,
+            Self::Limited { wait, .. } => Prospect::AfterRateLimit(*wait),
+            _ => Prospect::Never,
         }
+    }
+}
+
+impl From<Failure> for Fault {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Unavailable(why) => Self::Unavailable(why, None),
+            Failure::RateLimited { wait, why } => Self::Limited { wait, why },
+            Failure::Unauthenticated(why) => Self::Refused(Error::new(format!("NOAUTH {why}"))),
+            Failure::PermissionDenied(why) => Self::Refused(Error::new(format!("NOPERM {why}"))),
+            Failure::DiskFull(why) => Self::Refused(Error::new(format!("OOM {why}"))),
+            Failure::Invalid(why) => Self::refused(why),
+            Failure::Indeterminate(why) => Self::Indeterminate(why, None),
+        }
+    }
+}
+
+impl From<Refusal> for Fault {
+    fn from(refusal: Refusal) -> Self {
+        Failure::from(refusal).into()
     }
 }
 
 impl From<RequestError> for Fault {
-    fn from(RequestError { kind, message: why, cause, .. }: RequestError) -> Self {
-        match kind {
-            FailureKind::Rejected if cause == Some(Cause::DiskFull) => {
-                Self::Refused(Error::new(format!("OOM {why}")))
-            }
-            FailureKind::Rejected | FailureKind::Overloaded | FailureKind::TimedOut => {
-                Self::Unavailable(why, None)
-            }
-            FailureKind::Indeterminate => {
-                Self::Indeterminate(why.trim_start_matches("indeterminate: ").to_owned(), None)
-            }
-            FailureKind::Invalid | FailureKind::Precondition | FailureKind::DataLoss => {
-                Self::refused(why)
-            }
-        }
+    fn from(error: RequestError) -> Self {
+        Failure::from(error).into()
     }
 }
 
-impl From<AdminError> for Fault {
-    fn from(error: AdminError) -> Self {
-        match error {
-            AdminError::Request(failure) => failure.into(),
-            AdminError::Refused(refusal) => refusal.into(),
-            AdminError::Internal(why) => Self::Indeterminate(why, None),
-            AdminError::Change(error) => match error.kind {
-                // The last two mean that this node's catalog was out of date.
-                ChangeErrorKind::Rejected | ChangeErrorKind::Exists | ChangeErrorKind::Missing => {
-                    Self::Unavailable(error.message, None)
-                }
-                ChangeErrorKind::Indeterminate => Self::Indeterminate(error.message, None),
-                ChangeErrorKind::Invalid | ChangeErrorKind::Refused => Self::refused(error.message),
-            },
-        }
+impl From<TooLarge> for Fault {
+    fn from(excess: TooLarge) -> Self {
+        Self::Refused(too_large(excess))
     }
 }
 
@@ -140,7 +124,7 @@ impl From<Shortage> for Fault {
     fn from(shortage: Shortage) -> Self {
         match shortage {
             Shortage::NotNext => Self::NotNext,
-            Shortage::TooLarge(error) => Self::Refused(error),
+            Shortage::TooLarge(excess) => excess.into(),
             Shortage::GivenUp => Self::Unavailable(NO_MEMORY.to_owned(), Some(Reason::Memory)),
         }
     }
@@ -174,47 +158,9 @@ impl From<Fault> for Reply {
     }
 }
 
-/// The attempts at one request, up to its deadline.
-pub(super) struct Retry {
-    deadline: Instant,
-    timeout: Duration,
-    backoff: Duration,
-    pub(super) waits_for_rate_limit: bool,
-}
-
-impl Retry {
-    pub(super) fn new(waits_for_rate_limit: bool) -> Self {
-        let (deadline, timeout) = (Instant::now() + DEFAULT_TIMEOUT, DEFAULT_TIMEOUT);
-        Self { deadline, timeout, backoff: FIRST_BACKOFF, waits_for_rate_limit }
-    }
-
-    /// The timeout of the next attempt.
-    pub(super) fn timeout(&self) -> Duration {
-        self.timeout
-    }
-
-    /// Waits for the next attempt, or returns the fault if there is none.
-    pub(super) async fn after(&mut self, fault: Fault) -> Result<(), Fault> {
-        let backoff = self.backoff.mul_f64(0.5 + (random() % 512) as f64 / 1024.0);
-        let wait = match &fault {
-            Fault::Unavailable(..) => backoff,
-            Fault::Limited { wait, .. } if self.waits_for_rate_limit => *wait + backoff,
-            _ => return Err(fault),
-        };
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        if wait >= left || data::is_draining() {
-            return Err(fault);
-        }
-        self.backoff = MAX_BACKOFF.min(self.backoff * 2);
-        self.timeout = MIN_TIMEOUT.max(left - wait);
-        Box::pin(tokio::time::sleep(wait)).await;
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use kvorum_node::{Cause, FailureKind};
 
     fn error(kind: FailureKind, why: &str) -> String {
         Error::from(Fault::from(RequestError::new(kind, why))).to_string()

@@ -1,24 +1,38 @@
-//! The Redis port. The commands themselves, the codec and the ordering rules are in `kvorum-redis`.
-//!
-//! | part | job |
-//! |---|---|
-//! | `listener` | starts a task for each connection of a shard thread |
-//! | `connection` | moves requests and replies, with back-pressure |
-//! | `dispatch` | keeps a connection's login, database and transaction, and routes its commands |
-//! | `store` | runs the commands on data against the cluster |
-//! | `channels` | delivers messages to the node's subscribers |
-//! | `discovery` | tells Sentinel and Cluster clients which node to use |
-//! | `memory` | keeps all of them within the port's part of `--memory` |
-//! | `server` | runs the commands about the node and its clients |
+#![doc = include_str!("../README.md")]
+#![doc(hidden)]
+
+// The layers, from top to bottom. Imports point down; `cargo xtask layers` checks that.
+mod protocol;
+
+mod connection;
+
+mod dispatch;
+
+mod jobs;
+mod server;
+
+mod transaction;
+
+mod route;
+
+mod across;
+mod by_group;
+mod by_key;
+
+mod task;
+
+mod keyless;
+
+mod db;
+
+mod shared;
+
+mod discovery;
 
 mod channels;
-mod connection;
-mod counting;
-pub(crate) mod discovery;
-mod dispatch;
-pub(crate) mod listener;
-pub(crate) mod memory;
-pub(crate) mod server;
-mod store;
+mod fault;
+mod settings;
+mod usage;
 
-pub(crate) use store::{Interpreter, Runtime, evaluate};
+pub use protocol::{NAME, Redis};
+pub use settings::{RedisPort, Settings};

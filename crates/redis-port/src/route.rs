@@ -1,87 +1,86 @@
 //! Chooses how a data command runs.
 
-pub(super) mod pubsub;
-
 use bytes::Bytes;
-use kvorum_redis::{Command, Program, Reply, Step};
+use kvorum_redis::{Attribute, Command, Reply};
+use kvorum_redis_leader::{Database, Resolved};
+use kvorum_ring::Placement;
 
-use super::db::Db;
-use super::fault::Fault;
-use super::task::Task;
-use super::{Args, Outcome, group, keyspace, linked, program, scan, scripts, several, transaction};
+use crate::by_key::{program, several};
+use crate::db::{Db, JobResult, sizes};
+use crate::fault::Fault;
+use crate::keyless::{keyspace, pubsub, scan, scripts};
+use crate::settings::has_journals;
+use crate::task::Task;
+use crate::{across, by_group, by_key};
 
-/// Runs the consecutive commands of a pipeline that touch only `key`, or the first of them. They
-/// are independent, so those that are too much for one program wait for the next.
-pub(super) async fn run_on_key(db: Db<'_>, key: &Bytes, commands: Vec<Args>) -> Outcome {
-    let count = commands.len();
-    let step = |args: Args| Command::resolve(&args).map(|command| Step::Command(command, args));
-    let mut program = match commands.into_iter().map(step).collect() {
-        Ok(steps) => Program::new(steps),
-        Err(error) => return Outcome::Replies(vec![error.into(); count]),
-    };
-    let mut rest = Vec::new();
-    let replies = loop {
-        let count = program.steps.len();
-        let result = match count {
-            0 => break Vec::new(),
-            1 => program::run(db, key, &program).await,
-            _ => program::run_quickly(db, key, &program).await.map(Option::flatten),
-        };
-        let kept = match result {
-            Ok(Some(replies)) => break replies,
-            Ok(None) => count.div_ceil(4),
-            // A refused write must not fail the reads around it.
-            Err(Fault::Refused(_)) if count > 1 => 1,
-            Err(Fault::NotNext) => 0,
-            Err(fault) => break vec![fault.into(); count],
-        };
-        let postponed = program.steps.drain(kept..).filter_map(|step| match step {
-            Step::Command(_, args) => Some(args),
-            _ => None,
-        });
-        rest.splice(..0, postponed);
-    };
-    if rest.is_empty() { Outcome::Replies(replies) } else { Outcome::Suspended(replies, rest) }
+/// Whether a group's leader runs a command. Those without keys need it only to be atomic with
+/// others.
+pub(crate) fn runs_in_group(
+    command: &Command,
+    args: &[Bytes],
+    database: Database,
+    placement: Placement,
+    is_in_transaction: bool,
+) -> bool {
+    if !has_journals(placement) {
+        false
+    } else if command.has(Attribute::Publishes) {
+        is_in_transaction
+    } else if command.has(Attribute::ListsKeys) {
+        is_in_transaction && placement != Placement::Tag
+    } else {
+        command.has(Attribute::Script) || command.runs_in_database(args, database.number())
+    }
+}
+
+/// Runs some of a pipeline's consecutive commands in one group.
+pub(crate) async fn run_in_group(db: Db<'_>, mut commands: Vec<Resolved>) -> JobResult {
+    let mut replies = Vec::new();
+    if let Some(from_leader) = by_group::run_pipelined(db, &mut commands).await {
+        replies = from_leader;
+    } else if let Ok(db) = db.as_next() {
+        replies.push(Box::pin(run(db, commands[0].clone())).await.unwrap_or_else(Reply::from));
+    }
+    commands.drain(..replies.len());
+    JobResult::partial(replies, commands)
 }
 
 /// Runs any data command outside a transaction.
-pub(super) async fn run(db: Db<'_>, args: Args) -> Result<Reply, Fault> {
-    let command = Command::resolve(&args)?;
-    if group::runs_in_group(command, &args, db.database, db.shared().placement(db.database), false)
-    {
-        return group::run(db, args).await;
+pub(crate) async fn run(db: Db<'_>, resolved: Resolved) -> Result<Reply, Fault> {
+    let placement = db.shared().placement(db.database);
+    if runs_in_group(resolved.command, &resolved.args, db.database, placement, false) {
+        return by_group::run(db, resolved).await;
     }
-    Box::pin(run_by_key(db, command, args)).await
+    Box::pin(run_by_key(db, resolved)).await
 }
 
-async fn run_by_key(db: Db<'_>, command: &'static Command, args: Args) -> Result<Reply, Fault> {
-    match command.name() {
-        "mget" => return Box::pin(several::get(db, &args[1..])).await,
-        "del" | "unlink" | "exists" | "touch" | "mset" => {
-            return Box::pin(several::each(db, command, &args)).await;
-        }
-        _ => {}
+async fn run_by_key(db: Db<'_>, Resolved { command, args }: Resolved) -> Result<Reply, Fault> {
+    if command.has(Attribute::ReturnsEachKey) {
+        return Box::pin(several::get(db, &args[1..])).await;
     }
-    let _memory = several::reserve(db, command.keys(&args).count()).await?;
+    if command.has(Attribute::PerKey) {
+        return Box::pin(several::each(db, command, &args)).await;
+    }
+    let _memory = sizes::reserve(db, command.keys(&args).count()).await?;
     match Task::of(db, command, args).await? {
         Task::Done(reply) => Ok(reply),
         Task::OnKey((_, key), step) => program::run_step(db, &key, step).await,
         Task::Other(_, command, args) => Box::pin(run_other(db, command, &args)).await,
-        task => match Box::pin(linked::run(db, vec![task], &mut linked::Versions::new())).await {
+        task => match Box::pin(across::run(db, vec![task], &mut across::Versions::new())).await {
             Ok(mut replies) => Ok(replies.swap_remove(0)),
             Err(stopped) => Err(stopped.fault),
         },
     }
 }
 
-pub(super) async fn run_other(
+pub(crate) async fn run_other(
     db: Db<'_>,
-    command: &Command,
+    command: &'static Command,
     args: &[Bytes],
 ) -> Result<Reply, Fault> {
     match command.name() {
-        "watch" if db.has_journals() => group::transaction::watch(db, &args[1..]).await,
-        "watch" => transaction::watch(db, &args[1..]).await,
+        "watch" if db.has_journals() => by_group::transaction::watch(db, &args[1..]).await,
+        "watch" => by_key::watch(db, &args[1..]).await,
         "scan" => scan::scan(db, args).await,
         "keys" => keyspace::keys(db, &args[1]).await,
         "dbsize" => keyspace::size(db).await,
@@ -89,7 +88,11 @@ pub(super) async fn run_other(
         "flushdb" => keyspace::flush(db, &args[1..]).await,
         "flushall" => keyspace::flush_all(db, &args[1..]).await,
         "config|set" => keyspace::set_notifications(db, &args[3]).await,
-        "publish" | "spublish" => Ok(pubsub::publish(db, &[args.to_vec()]).await?.swap_remove(0)),
+        "publish" | "spublish" => {
+            Ok(pubsub::publish(db, &[Resolved { command, args: args.to_vec() }])
+                .await?
+                .swap_remove(0))
+        }
         _ if command.base_name() == "pubsub" => pubsub::inspect(db, command, args).await,
         "script|load" => scripts::load(db, &args[2]).await,
         "script|exists" => scripts::exist(db, &args[2..]).await,

@@ -3,30 +3,29 @@
 
 mod client;
 mod config;
-pub(super) mod info;
+pub(crate) mod info;
 mod registry;
 mod replication;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_node::{NodeId, Now};
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{Host, Principal, Rights, lock};
+use kvorum_node::Now;
 use kvorum_redis::number::parse_integer;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Command, Error, Reply};
 
-use super::channels::Figures;
-use super::discovery::{Discovery, sentinel};
-use super::memory::lock;
-use super::store;
-use crate::api::admin::NodeHandle;
-use crate::api::{Principal, RedisCounters, RedisUsage, ServerAccess};
-use crate::config::{Config, RedisPort, RedisSettings};
-use crate::engine::{Durability, EngineKind};
-use crate::net::accept::Rejections;
-use crate::net::remote::Remote;
-pub(super) use registry::Client;
+use crate::channels::Figures;
+use crate::discovery::{Discovery, sentinel};
+use crate::fault::refusal_error;
+use crate::settings::RedisPort;
+use crate::shared::Shared;
+use crate::usage::RedisCounters;
 use registry::Registry;
+
+pub(crate) use registry::Client;
 
 /// The version of Redis whose behaviour is implemented. Libraries choose commands by it.
 const VERSION: &str = "7.0.15";
@@ -36,93 +35,74 @@ pub(crate) const MAX_CONNECTIONS: usize = 10_000;
 /// The Redis port of a node. Each shard thread has its own value, and they share its parts.
 #[derive(Clone)]
 pub(crate) struct Server {
-    pub(super) node: Arc<NodeHandle>,
-    pub(super) settings: RedisSettings,
-    pub(super) store: Arc<store::Shared>,
-    pub(crate) usage: Arc<RedisUsage>,
-    pub(super) discovery: Arc<Discovery>,
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) discovery: Arc<Discovery>,
+    pub(crate) shard: usize,
     clients: Arc<Registry>,
-    rejections: Arc<Rejections>,
-    id: NodeId,
     started: Now,
-    /// `None` if the engine keeps nothing on disk.
-    durability: Option<Durability>,
-    shard: usize,
 }
 
 impl Server {
-    /// Returns `None` if the node has no Redis port.
-    pub(crate) fn new(
-        node: &Arc<NodeHandle>,
-        id: NodeId,
-        config: &Config,
-        settings: RedisSettings,
-        runtime: Arc<store::Runtime>,
-    ) -> Option<Self> {
-        Some(Self {
-            usage: node.redis.clone()?,
-            node: Arc::clone(node),
-            settings,
-            store: store::Shared::new(Arc::clone(node), runtime, config.memory, settings),
-            discovery: Discovery::new(id),
-            clients: Arc::default(),
-            rejections: Arc::new(Rejections::redis()),
-            id,
-            started: node.clock.now(),
-            durability: (config.engine != EngineKind::Memory).then_some(config.durability),
+    /// One for each shard.
+    pub(crate) fn for_shards(shared: Arc<Shared>) -> Vec<Arc<Self>> {
+        let host = Arc::clone(&shared.host);
+        let first = Self {
+            discovery: Discovery::new(host.facts().id),
+            started: host.now(),
+            host,
+            shared,
             shard: 0,
-        })
-    }
-
-    pub(crate) fn on_shard(self, shard: usize) -> Self {
-        Self { shard, ..self }
-    }
-
-    pub(crate) fn rejections(&self) -> &Arc<Rejections> {
-        &self.rejections
+            clients: Arc::default(),
+        };
+        (0..first.host.facts().shards)
+            .map(|shard| Arc::new(Self { shard, ..first.clone() }))
+            .collect()
     }
 
     pub(crate) fn blocked_clients(&self) -> usize {
-        lock(&self.store.waiters).blocked()
+        lock(&self.shared.waiters).blocked()
     }
 
     pub(crate) fn pubsub(&self) -> Figures {
-        self.store.runtime.channels.figures()
+        self.shared.leading.channels.figures()
     }
 
-    pub(super) fn counters(&self) -> &RedisCounters {
-        self.usage.of_shard(self.shard)
+    pub(crate) fn counters(&self) -> &RedisCounters {
+        self.shared.usage.of_shard(self.shard)
     }
 
     /// Registers a connection until the result is dropped.
-    pub(super) fn connect(self: &Arc<Self>, remote: &Remote, port: RedisPort) -> Client {
+    pub(crate) fn connect(self: &Arc<Self>, remote: &Remote, port: RedisPort) -> Client {
         Client::register(Arc::clone(self), remote.clone(), port)
     }
 
-    pub(super) fn close_connections(&self) {
-        self.clients.all().iter().for_each(|peer| peer.remote.close());
+    pub(crate) fn close_connections(&self) {
+        for peer in self.clients.all() {
+            peer.remote.close();
+        }
     }
 }
 
 /// Runs a command that concerns the server or the connection. Its arity has been checked.
-pub(super) fn run(
+pub(crate) fn run(
     client: &Client,
-    principal: &Principal,
+    principal: &dyn Principal,
     command: &'static Command,
     args: &[Bytes],
 ) -> Reply {
-    let access = ServerAccess::of(principal).map_err(|refusal| store::refusal_error(&refusal));
-    access.and_then(|access| run_authorized(client, &access, command, args)).into()
+    let access = principal.rights().map_err(|refusal| refusal_error(&refusal));
+    access.and_then(|access| run_authorized(client, &*access, command, args)).into()
 }
 
 fn run_authorized(
     client: &Client,
-    access: &ServerAccess,
+    access: &dyn Rights,
     command: &'static Command,
     args: &[Bytes],
 ) -> Result<Reply, Error> {
     let server = client.server();
-    let unix_ms = server.node.clock.now().unix_ms;
+    let unix_ms = server.host.now().unix_ms;
     Ok(match command.name() {
         "client|id" => Reply::Integer(client.id().cast_signed()),
         "client|getname" => client::get_name(client),
@@ -162,7 +142,7 @@ fn run_authorized(
 }
 
 /// The reply to `HELLO`.
-pub(super) fn hello(client: &Client, protocol: Protocol) -> Reply {
+pub(crate) fn hello(client: &Client, protocol: Protocol) -> Reply {
     let fields = [
         ("server", Reply::bulk("redis")),
         ("version", Reply::bulk(VERSION)),

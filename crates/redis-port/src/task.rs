@@ -1,22 +1,23 @@
 //! A data command whose keys are known, and that is ready to run.
 
 use bytes::Bytes;
+use kvorum_frontend::Right;
 use kvorum_redis::pipeline::Access;
-use kvorum_redis::{Command, Error, Gather, Reply, Route, Split, Step, number};
+use kvorum_redis::{Attribute, Command, Error, Gather, Reply, Route, Script, Slot, Split, Step};
+use kvorum_redis_leader::tier::{Ending, Tier};
+use kvorum_redis_leader::{Database, Prepared, keys_and_arguments};
 
-use super::db::Db;
-use super::fault::Fault;
-use super::{Args, DATABASES, scripts, several};
-use crate::api::Right;
-use crate::api::database::Database;
+use crate::db::escalation::escalate;
+use crate::db::{Db, parse_database, right_for, sizes};
+use crate::fault::Fault;
+use crate::keyless::scripts;
+use crate::shared::Key;
 
-pub(super) type Key = (Database, Bytes);
-
-pub(super) enum Task {
+pub(crate) enum Task {
     /// It touches no key, and has run.
     Done(Reply),
     /// It runs on the leader of a journal.
-    InGroup(Database, super::group::Step),
+    InGroup(Database, Prepared),
     OnKey(Key, Step),
     Split(Database, Split),
     Gather {
@@ -34,29 +35,32 @@ pub(super) enum Task {
         replaces: bool,
     },
     /// A command on a whole database, on its scripts, or `WATCH`.
-    Other(Database, &'static Command, Args),
+    Other(Database, &'static Command, Vec<Bytes>),
 }
 
 impl Task {
     /// Finds a command's keys, without changing any.
-    pub(super) async fn of(
+    pub(crate) async fn of(
         db: Db<'_>,
         command: &'static Command,
-        args: Args,
+        args: Vec<Bytes>,
     ) -> Result<Self, Fault> {
         Ok(match command.route(&args) {
             Route::Key(key) => Self::OnKey((db.database, key), Step::Command(command, args)),
             Route::Split(split) => {
-                several::check_sizes(db, command, &args)?;
+                sizes::check_sizes(db, command, &args)?;
                 Self::Split(db.database, split)
             }
             Route::Gather(gather) => {
-                db.authorize(several::right(command))?;
-                let written = match command.name() {
-                    _ if !command.is_write() => 0..0,
-                    "rename" | "renamenx" => 1..3,
-                    "copy" | "bitop" => 2..3,
-                    _ => 1..2,
+                db.authorize(right_for(command))?;
+                let written = if !command.is_write() {
+                    0..0
+                } else if command.has(Attribute::Renames) {
+                    1..3
+                } else if command.has(Attribute::WritesSecondArgument) {
+                    2..3
+                } else {
+                    1..2
                 };
                 Self::Gather {
                     database: db.database,
@@ -67,7 +71,7 @@ impl Task {
             }
             Route::Reply(reply) => Self::Done(reply),
             Route::Refused(error) => return Err(error.into()),
-            _ if scripts::is_eval(command) => scripts::prepare(db, command, args).await?,
+            _ if command.has(Attribute::Script) => of_script(db, command, args).await?,
             _ if command.name() == "copy" => match Self::copy(db.database, &args) {
                 Ok((target, copy)) => db.with(target).authorize(Right::Write).map(|()| copy)?,
                 Err(error) => Self::Done(error.into()),
@@ -77,7 +81,7 @@ impl Task {
     }
 
     /// Its keys, each with whether it may remove or overwrite data there.
-    pub(super) fn keys(&self) -> Vec<(Key, bool)> {
+    pub(crate) fn keys(&self) -> Vec<(Key, bool)> {
         match self {
             Self::Done(_) | Self::Other(..) => Vec::new(),
             Self::InGroup(database, step) => step
@@ -97,10 +101,10 @@ impl Task {
     }
 
     /// Whether its purpose may be to take data out of a key.
-    pub(super) fn reads_keys(&self) -> bool {
+    pub(crate) fn reads_keys(&self) -> bool {
         match self {
             Self::Done(_) | Self::Other(..) => false,
-            Self::InGroup(_, step) => step.command.is_read() || scripts::is_eval(step.command),
+            Self::InGroup(_, step) => step.command.is_read() || step.command.has(Attribute::Script),
             Self::OnKey(_, step) => step.is_read_only() || matches!(step, Step::Script(_)),
             Self::Split(_, split) => split.parts().iter().any(|(_, step)| step.is_read_only()),
             Self::Gather { .. } | Self::Copy { .. } => true,
@@ -108,7 +112,7 @@ impl Task {
     }
 
     /// Whether it consists of steps on single keys.
-    pub(super) fn is_per_key(&self) -> bool {
+    pub(crate) fn is_per_key(&self) -> bool {
         matches!(self, Self::Done(_) | Self::OnKey(..) | Self::Split(..))
     }
 
@@ -137,19 +141,35 @@ impl Task {
 /// Whether a step may remove or overwrite what another client has written.
 fn may_discard(step: &Step) -> bool {
     let Step::Command(command, args) = step else { return true };
-    let name = command.name();
-    let only_adds = name.contains("incr")
-        || name.starts_with("decr")
-        || matches!(name, "append" | "sadd" | "lpush" | "rpush" | "setnx" | "hsetnx")
+    let only_adds = command.has(Attribute::OnlyAdds)
         || matches!(Access::of(command, args, Default::default()), Access::Expiry(_));
     command.is_write() && !only_adds
 }
 
-/// Parses the number of a database.
-pub(crate) fn parse_database(index: &[u8]) -> Result<u8, Error> {
-    let index = i32::try_from(number::parse_integer(index)?).map_err(|_| {
-        Error::fixed("ERR value is out of range, value must between -2147483648 and 2147483647")
-    })?;
-    let database = u8::try_from(index).ok().filter(|database| *database < DATABASES);
-    database.ok_or(Error::fixed("ERR DB index is out of range"))
+/// Finds the one key that a script can have in a database without journals.
+async fn of_script(db: Db<'_>, command: &Command, args: Vec<Bytes>) -> Result<Task, Fault> {
+    let source = scripts::resolve(db, command, &args).await?.source;
+    let (keys, rest) = keys_and_arguments(&args)?;
+    let only_key = keys.first().filter(|first| keys.iter().all(|key| key == *first)).cloned();
+    let script = Script::new(source, keys.to_vec(), rest.to_vec(), !command.is_write());
+    let ending = match only_key {
+        Some(key) => Ending::NeedsKey(key),
+        None => Box::pin(run_without_key(db, &script)).await?,
+    };
+    Ok(match ending {
+        Ending::Reply(reply) => Task::Done(reply),
+        Ending::NeedsKey(key) => Task::OnKey((db.database, key), Step::Script(script)),
+    })
+}
+
+/// Runs a script until it ends or touches a key.
+async fn run_without_key(db: Db<'_>, script: &Script) -> Result<Ending, Fault> {
+    db.admit(Right::Write)?;
+    let context = db.context(&[]);
+    let script = std::sync::Arc::new(script.clone());
+    let run =
+        move |tier: &mut Tier| Ok(tier.run_script(&script, None, &mut Slot::new(None, context))?);
+    // Perhaps nothing else here waits, and a transaction of such scripts would keep the thread.
+    tokio::task::yield_now().await;
+    Ok(escalate(db, run).await?.0)
 }

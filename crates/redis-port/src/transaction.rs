@@ -1,32 +1,30 @@
 //! `WATCH` and `EXEC`. A transaction's commands on one key are one program, and so atomic. A
 //! command that reads several keys together, or a whole database, divides it into stages. If a
-//! stage may discard what an earlier one has touched, the commands run [`linked`] instead.
-
-mod stage;
+//! stage may discard what an earlier one has touched, the commands run in [`across`] instead.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use kvorum_frontend::lock;
+use kvorum_frontend::memory::{Cost, Reservation};
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Command, Error, Reason, Reply};
+use kvorum_redis::{Attribute, Command, Error, Reason, Reply};
+use kvorum_redis_leader::tier::{weight, within_limits};
+use kvorum_redis_leader::{Database, Resolved};
 
-use super::db::Db;
-use super::evaluator::within_limits;
-use super::fault::Fault;
-use super::group::transaction::{Stage as GroupStage, Watched, not_one_group};
-use super::link::Link;
-use super::linked::{self, Stopped, Versions};
-use super::program::{self, weight};
-use super::several::{self, CONCURRENT_KEYS, right};
-use super::task::Task;
-use super::{Args, Outcome, command, group, lock, scripts};
-use crate::api::database::Database;
-use crate::frontend::redis::memory::{Cost, Reservation};
-use stage::{Batch, Stage};
+use crate::across::{Stopped, Versions};
+use crate::by_group::transaction::{GroupStage, not_one_group};
+use crate::by_key::stage::{Batch, Stage};
+use crate::by_key::{ONE_WATCHED_KEY, program};
+use crate::db::sizes::CONCURRENT_KEYS;
+use crate::db::{Db, JobResult, right_for, sizes};
+use crate::fault::Fault;
+use crate::shared::client::{ClientState, Flaw, KeyWatch};
+use crate::task::Task;
+use crate::usage::Incompatibility;
+use crate::{across, by_group, route};
 
-const ONE_WATCHED_KEY: &str = "WATCH supports one key at a time, because transactions are atomic \
-    for each key only; keep the values in one key, such as a hash";
 const FAILED_WATCH: &str = "the WATCH before it has failed; repeat the WATCH, or send UNWATCH";
 const OTHER_THAN_WATCHED: &str = "after WATCH, a transaction can touch only the watched key, \
     because transactions are atomic for each key only; keep the values in one key, such as a hash";
@@ -35,26 +33,12 @@ const SEVERAL_KEYS: &str = "it touches more than one key, and this node accepts 
 const FLUSH_AFTER_READ: &str = "it is not atomic across keys, so its flush could delete writes \
     that its reads have missed; delete the keys with DEL, or flush outside the transaction";
 
-pub(super) struct Watch {
-    database: Database,
-    key: Bytes,
-    version: u64,
-    /// Why the transaction must fail, if the client may believe that more is watched.
-    flaw: Option<Flaw>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Flaw {
-    Failed,
-    SecondKey,
-}
-
 /// A part of a transaction that starts when the one before it has ended.
 enum Part {
     Group(GroupStage),
     Stage(Stage),
     Linked(Vec<Task>),
-    Alone(Database, &'static Command, Args),
+    Alone(Database, &'static Command, Vec<Bytes>),
 }
 
 /// The progress of a transaction.
@@ -70,54 +54,38 @@ struct Run<'a> {
     is_watch_broken: bool,
 }
 
-pub(super) async fn watch(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
-    let (database, key) = (db.database, &keys[0]);
-    let is_one_key = keys.iter().all(|other| other == key);
-    if let Some(watch) = db.link.watch().as_mut().filter(|watch| watch.flaw != Some(Flaw::Failed)) {
-        if is_one_key && (watch.database, &watch.key) == (database, key) {
-            return Ok(Reply::OK);
-        }
-        watch.flaw = Some(Flaw::SecondKey);
-        return Err(Fault::limit(Reason::MultiKeyWatch, ONE_WATCHED_KEY));
-    }
-    // A client may have sent its transaction without waiting for this reply.
-    let flaw = Some(Flaw::Failed);
-    *db.link.watch() = Some(Watch { database, key: Bytes::new(), version: 0, flaw });
-    if !is_one_key {
-        return Err(Fault::limit(Reason::MultiKeyWatch, ONE_WATCHED_KEY));
-    }
-    let version = db.read(key).await?.version;
-    let key = Bytes::copy_from_slice(key);
-    *db.link.watch() = Some(Watch { database, key, version, flaw: None });
-    Ok(Reply::OK)
-}
-
-pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, Args)>) -> Outcome {
-    let watched = lock(&link.watched).take();
-    let has_journals = |database| Db::new(link, 0).with(database).has_journals();
+pub(crate) async fn exec(
+    client: &ClientState,
+    watch: Option<KeyWatch>,
+    commands: Vec<(u8, Resolved)>,
+) -> JobResult {
+    let watched = lock(&client.group_watch).take();
+    let has_journals = |database| Db::new(client, 0).with(database).has_journals();
     let was_converted = watch.as_ref().is_some_and(|watch| has_journals(watch.database))
         || watched.as_ref().is_some_and(|watched| !has_journals(watched.database));
     if was_converted {
-        return Outcome::Aborted(Reply::NullArray);
+        return JobResult::Aborted(Reply::NullArray);
     }
-    let planned = plan(link, commands).await.and_then(|(tasks, memory)| {
+    let planned = plan(client, commands).await.and_then(|(tasks, memory)| {
         let is_linked = discards_across_stages(&tasks)?;
-        let first = watched.map(Watched::into_stage).transpose()?;
+        let first = watched.map(GroupStage::watching).transpose()?;
         let is_watched = first.is_some();
         let parts = divide(first, tasks, is_linked);
         if is_watched && (watch.is_some() || !is_atomic(&parts)) {
             return Err(not_one_group());
         }
-        Ok((check(link, watch, parts)?, is_linked, memory))
+        Ok((check(client, watch, parts)?, is_linked, memory))
     });
     let (parts, is_linked, memory) = match planned {
         Ok(planned) => planned,
         Err(fault) => return abort(fault),
     };
-    let db = Db::new(link, 0);
+    let db = Db::new(client, 0);
     let is_atomic = is_atomic(&parts);
     let is_in_group = matches!(parts.last(), Some(Part::Group(_)));
-    link.shared.count_transaction(is_atomic);
+    if !is_atomic {
+        client.counters().count_incompatibility(&Incompatibility::NON_ATOMIC_TRANSACTION);
+    }
     let mut run = Run {
         db: if is_atomic { db } else { db.patient() },
         replies: Vec::new(),
@@ -138,20 +106,20 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
         }
     }
     match run.fault {
-        _ if run.is_watch_broken => Outcome::Aborted(Reply::NullArray),
-        Some(fault @ Fault::Indeterminate(..)) if is_atomic => Outcome::Aborted(fault.into()),
+        _ if run.is_watch_broken => JobResult::Aborted(Reply::NullArray),
+        Some(fault @ Fault::Indeterminate(..)) if is_atomic => JobResult::Aborted(fault.into()),
         Some(fault) if is_atomic && is_in_group => abort(fault),
-        Some(fault) if !run.may_be_applied => Outcome::Aborted(fault.into()),
-        _ => Outcome::Replies(run.replies),
+        Some(fault) if !run.may_be_applied => JobResult::Aborted(fault.into()),
+        _ => JobResult::Replies(run.replies),
     }
 }
 
-fn abort(fault: Fault) -> Outcome {
-    let Fault::Refused(error) = &fault else { return Outcome::Aborted(fault.into()) };
+fn abort(fault: Fault) -> JobResult {
+    let Fault::Refused(error) = &fault else { return JobResult::Aborted(fault.into()) };
     if error.code() == "CROSSSLOT" {
-        return Outcome::Aborted(fault.into());
+        return JobResult::Aborted(fault.into());
     }
-    Outcome::Aborted(
+    JobResult::Aborted(
         error
             .reworded(format!("EXECABORT Transaction discarded because of: {}", fault.why()))
             .into(),
@@ -159,39 +127,41 @@ fn abort(fault: Fault) -> Outcome {
 }
 
 /// Authorises all commands and finds their keys, without changing any.
-async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<(Vec<Task>, Reservation), Fault> {
+async fn plan(
+    client: &ClientState,
+    commands: Vec<(u8, Resolved)>,
+) -> Result<(Vec<Task>, Reservation), Fault> {
     let mut keys = 0;
-    for (number, args) in &commands {
-        let command = Command::resolve(args)?;
-        Db::new(link, *number).authorize(right(command))?;
+    for (number, Resolved { command, args }) in &commands {
+        Db::new(client, *number).authorize(right_for(command))?;
         keys += command.keys(args).count().max(1);
     }
-    let mut memory = several::reserve(Db::new(link, 0), keys).await?;
+    let mut memory = sizes::reserve(Db::new(client, 0), keys).await?;
     let mut tasks = Vec::with_capacity(commands.len());
-    for (number, mut args) in commands {
-        let db = Db::new(link, number).patient();
-        let command = Command::resolve(&args)?;
+    for (number, mut resolved) in commands {
+        let db = Db::new(client, number).patient();
+        let command = resolved.command;
         // A later command of the transaction may need the script, and neither should divide it.
-        let runs_first = matches!(command.base_name(), "script" | "pubsub");
-        let task = if group::runs_in_group(
+        let runs_first = command.has(Attribute::RunsFirst);
+        let task = if route::runs_in_group(
             command,
-            &args,
+            &resolved.args,
             db.database,
-            link.shared.placement(db.database),
+            client.shared.placement(db.database),
             true,
         ) {
-            group::Step::prepare(db, &mut args).await.map(|step| Task::InGroup(db.database, step))
+            by_group::prepare(db, &mut resolved).await.map(|step| Task::InGroup(db.database, step))
         } else {
-            Task::of(db, command, args).await
+            Task::of(db, command, resolved.args).await
         };
         let task = match task {
             Ok(Task::Other(.., args)) if runs_first => {
-                Box::pin(command::run_other(db, command, &args)).await.map(Task::Done)
+                Box::pin(route::run_other(db, command, &args)).await.map(Task::Done)
             }
             task => task,
         };
         let task = match task {
-            Err(Fault::Refused(error)) if runs_first || scripts::is_eval(command) => {
+            Err(Fault::Refused(error)) if runs_first || command.has(Attribute::Script) => {
                 Task::Done(error.into())
             }
             task => task.map_err(Fault::in_preparation)?,
@@ -269,9 +239,13 @@ fn divide(watched: Option<GroupStage>, tasks: Vec<Task>, is_linked: bool) -> Vec
 }
 
 /// Refuses a transaction that must be atomic and cannot be, and adds the condition of `WATCH`.
-fn check(link: &Link, watch: Option<Watch>, mut parts: Vec<Part>) -> Result<Vec<Part>, Fault> {
+fn check(
+    client: &ClientState,
+    watch: Option<KeyWatch>,
+    mut parts: Vec<Part>,
+) -> Result<Vec<Part>, Fault> {
     let is_watched = watch.is_some();
-    if let Some(Watch { database, key, version, flaw }) = watch {
+    if let Some(KeyWatch { database, key, version, flaw }) = watch {
         match flaw {
             Some(Flaw::Failed) => return Err(Fault::refused(FAILED_WATCH)),
             Some(Flaw::SecondKey) => {
@@ -287,7 +261,7 @@ fn check(link: &Link, watch: Option<Watch>, mut parts: Vec<Part>) -> Result<Vec<
     if !is_atomic && is_watched {
         return Err(Fault::limit(Reason::MultiKeyWatch, OTHER_THAN_WATCHED));
     }
-    if !is_atomic && link.shared.has_single_key_transactions {
+    if !is_atomic && client.shared.settings.has_single_key_transactions {
         return Err(Fault::limit(Reason::MultiKeyTransaction, SEVERAL_KEYS));
     }
     Ok(parts)
@@ -304,9 +278,10 @@ fn is_atomic(parts: &[Part]) -> bool {
 
 impl Run<'_> {
     async fn stage(&mut self, stage: Stage) {
-        let (db, batches) = (self.db, stage.batches());
+        let db = self.db;
+        let batches = stage.batches();
         let mut results = vec![None; batches.len()];
-        for wave in stage.waves(db.shared().is_ordered) {
+        for wave in stage.waves(db.shared().settings.is_ordered) {
             if self.fault.is_some() {
                 break;
             }
@@ -331,7 +306,8 @@ impl Run<'_> {
                 });
             }
         }
-        let results = results.into_iter().map(|it| it.unwrap_or_else(|| Err(self.skipped())));
+        let results =
+            results.into_iter().map(|result| result.unwrap_or_else(|| Err(self.skipped())));
         let replies = stage.into_replies(results.collect());
         self.replies.extend(replies);
     }
@@ -361,7 +337,7 @@ impl Run<'_> {
         if self.fault.is_none() {
             let mut unrelated = Versions::new();
             let versions = self.versions.as_mut().unwrap_or(&mut unrelated);
-            let result = linked::run(self.db, tasks, versions).await;
+            let result = across::run(self.db, tasks, versions).await;
             let replies = result.unwrap_or_else(|Stopped { replies, fault }| {
                 error = self.fail(fault);
                 replies
@@ -373,11 +349,11 @@ impl Run<'_> {
         self.replies.resize(end, error.into());
     }
 
-    async fn alone(&mut self, database: Database, command: &Command, args: &[Bytes]) {
+    async fn alone(&mut self, database: Database, command: &'static Command, args: &[Bytes]) {
         if self.fault.is_some() {
             return self.replies.push(self.skipped().into());
         }
-        let reply = match command::run_other(self.db.with(database), command, args).await {
+        let reply = match route::run_other(self.db.with(database), command, args).await {
             Ok(reply) => {
                 self.may_be_applied |= command.is_write();
                 if let Some(versions) = &mut self.versions {

@@ -1,5 +1,6 @@
 //! How the Redis port is used: its connections and commands, for `status`, metrics and `INFO`.
 
+pub(crate) mod counting;
 mod incompatibility;
 
 use std::net::SocketAddr;
@@ -175,7 +176,11 @@ impl RedisCounters {
     /// Counts the refusals in a reply, including those among the results of a transaction.
     pub(crate) fn count_refusals(&self, reply: &Reply) {
         match reply {
-            Reply::Array(replies) => replies.iter().for_each(|reply| self.count_refusals(reply)),
+            Reply::Array(replies) => {
+                for reply in replies {
+                    self.count_refusals(reply);
+                }
+            }
             Reply::Error(error) => {
                 let Some(found) = error.reason().and_then(Incompatibility::of) else { return };
                 self.count_incompatibility(found);

@@ -1,4 +1,4 @@
-//! The entry point for every protocol. A front end presents a client's [`Credentials`] to the
+//! The entry point for every protocol. A front end presents a client's credentials to the
 //! [`Gate`], and calls with the resulting [`Principal`] and `kvorum-node` types. Requests are
 //! authenticated and authorised here and nowhere else.
 
@@ -6,24 +6,22 @@ mod action;
 pub(crate) mod admin;
 mod audit;
 pub(crate) mod data;
-pub(crate) mod database;
 #[cfg(test)]
 mod fixtures;
 mod gate;
+mod host;
 mod identity;
 mod observer;
 mod principal;
-mod redis_usage;
 mod refusal;
+mod request;
 mod server_access;
 pub(crate) mod watch;
 
-pub(crate) use action::{Action, Right};
+pub(crate) use action::Action;
 pub(crate) use audit::{AuditLog, DropCause};
 pub(crate) use gate::Gate;
-pub(crate) use identity::{Bearer, Credentials, Method, Origin};
+pub(crate) use host::ProtocolHost;
+pub(crate) use identity::Method;
 pub(crate) use observer::{Listeners, Observer, OpenClient};
 pub(crate) use principal::Principal;
-pub(crate) use redis_usage::{CommandStats, Incompatibility, Lookups, RedisCounters, RedisUsage};
-pub(crate) use refusal::{Refusal, RefusalKind};
-pub(crate) use server_access::ServerAccess;

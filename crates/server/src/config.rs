@@ -40,7 +40,6 @@ pub use kvorum_wire::PEER_PROTOCOLS;
 pub use self::console::{ConsoleMode, ConsoleSettings};
 pub use self::error::SettingsError;
 pub use self::layers::Settings;
-pub(crate) use self::redis::RedisPort;
 pub use self::redis::RedisSettings;
 pub use self::security::{CertificateSource, PeerTlsFiles, SecuritySettings};
 pub use self::table::{Setting, format_size};

@@ -5,4 +5,4 @@ mod credentials;
 pub(crate) mod grpc;
 pub(crate) mod http;
 pub(crate) mod peer;
-pub(crate) mod redis;
+pub(crate) mod protocol;

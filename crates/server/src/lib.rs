@@ -27,7 +27,10 @@ pub use kvorum_engine as engine;
 pub use peer::cluster_key;
 pub use storage::data_dir;
 pub use wiring::bootstrap_settings::BootstrapSetting;
-pub use wiring::server::{Ready, ServerError, Serving, serve};
+pub use wiring::built_in::Serving;
+#[doc(hidden)]
+pub use wiring::server::serve_with;
+pub use wiring::server::{Ready, ServerError, serve};
 
 /// A node's memory: the limit of the machine or container, and how the budget is divided.
 pub mod memory {

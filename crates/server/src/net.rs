@@ -1,12 +1,11 @@
 //! Protocol-independent networking: accepting connections, TLS, send queues and arrival times.
 
 pub(crate) mod accept;
-pub(crate) mod arrival;
+pub(crate) mod arrivals;
 pub(crate) mod certificate;
 pub(crate) mod handshake;
+pub(crate) mod input;
 pub(crate) mod meter;
 pub(crate) mod outbox;
-pub(crate) mod remote;
-pub(crate) mod socket;
 pub(crate) mod transit;
 pub(crate) mod wrong_port;

@@ -3,8 +3,10 @@
 
 mod audit;
 pub(crate) mod bootstrap_settings;
+pub(crate) mod built_in;
 pub(crate) mod checkup;
 mod client_tls;
+mod components;
 pub(crate) mod identity;
 pub(crate) mod listener_thread;
 pub(crate) mod monitor_thread;

@@ -16,7 +16,7 @@ const GRACE: Duration = Duration::from_millis(250);
 const MAX_BYTES: usize = 16 << 20;
 
 #[derive(Debug)]
-pub(crate) struct Backlog {
+pub struct Backlog {
     watch: Arc<StallWatch>,
     /// Almost always empty.
     piles: Vec<Pile>,
@@ -45,7 +45,7 @@ impl Pile {
 
 impl Backlog {
     /// For a new connection or stream, which may have been delayed before it reached this thread.
-    pub(crate) fn new(watch: Arc<StallWatch>, delayed_since: Option<Instant>) -> Self {
+    pub fn new(watch: Arc<StallWatch>, delayed_since: Option<Instant>) -> Self {
         let mut backlog = Self { watch, piles: Vec::new() };
         backlog.record_read(delayed_since, || 0);
         backlog
@@ -53,7 +53,7 @@ impl Backlog {
 
     /// Records a completed read attempt, and returns the earliest time at which its data may have
     /// arrived. `delayed_since` is the delay known to the layer below.
-    pub(crate) fn record_read(
+    pub fn record_read(
         &mut self,
         delayed_since: Option<Instant>,
         bytes: impl Fn() -> usize,
@@ -76,7 +76,7 @@ impl Backlog {
 
     /// Marks the backlog as drained if there is no more input. Calls `is_empty` only while there is
     /// a backlog.
-    pub(crate) fn check_drained(&mut self, is_empty: impl FnOnce() -> bool) {
+    pub fn check_drained(&mut self, is_empty: impl FnOnce() -> bool) {
         if self.piles.iter().any(|pile| pile.drained.is_none()) && is_empty() {
             let at = self.watch.moment();
             for pile in &mut self.piles {
@@ -88,7 +88,7 @@ impl Backlog {
 
     /// The time since which the current input may have been waiting, or `None` if it was not
     /// delayed.
-    pub(crate) fn delayed_since(&self) -> Option<Instant> {
+    pub fn delayed_since(&self) -> Option<Instant> {
         let at = self.watch.moment();
         let piles = self.piles.iter().filter(|pile| !pile.has_expired(at));
         piles.map(|pile| pile.since).chain(at.stalled_since).min()
@@ -96,13 +96,13 @@ impl Backlog {
 
     /// Whether requests should wait because the rest of the backlog, which may cancel them, is
     /// about to be read.
-    pub(crate) fn is_catching_up(&self) -> bool {
+    pub fn is_catching_up(&self) -> bool {
         self.piles.iter().any(|pile| pile.drained.is_none() && pile.noticed.elapsed() < GRACE)
     }
 
     /// Whether the backlog was so large that the rest of it may still be on its way, although the
     /// socket is empty.
-    pub(crate) fn may_continue(&self) -> bool {
+    pub fn may_continue(&self) -> bool {
         let is_open = |pile: &Pile| {
             pile.bytes >= WINDOW_BYTES
                 && pile.noticed.elapsed() < GRACE
@@ -114,19 +114,19 @@ impl Backlog {
 
 /// The backlog of an HTTP/2 connection, which all of its calls consult.
 #[derive(Clone, Debug)]
-pub(crate) struct SharedBacklog(Arc<Mutex<Backlog>>);
+pub struct SharedBacklog(Arc<Mutex<Backlog>>);
 
 impl SharedBacklog {
-    pub(crate) fn new(backlog: Backlog) -> Self {
+    pub fn new(backlog: Backlog) -> Self {
         Self(Arc::new(Mutex::new(backlog)))
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Backlog> {
+    pub fn lock(&self) -> MutexGuard<'_, Backlog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A backlog for one stream of the connection, which has a buffer of its own.
-    pub(super) fn for_stream(&self) -> Backlog {
+    pub fn for_stream(&self) -> Backlog {
         let connection = self.lock();
         Backlog::new(Arc::clone(&connection.watch), connection.delayed_since())
     }

@@ -1,14 +1,14 @@
 //! Keeps commands from starting after their client has given up.
 //!
-//! A Redis request has no deadline. A client that times out closes its connection, and may then
+//! Some protocols have no deadlines. A client that times out closes its connection, and may then
 //! write newer values through another node, which its old commands must not overwrite. But scripts
 //! also close a connection, or their side of it, right after sending. So a closed connection counts
 //! as abandoned only if its commands were delayed: by a stall of this node, or by a stuck command.
 
 use std::time::{Duration, Instant};
 
-use crate::net::arrival::Backlog;
-use crate::net::socket::Socket;
+use crate::arrival::Backlog;
+use crate::socket::Socket;
 
 /// After this long, even a client that closed before the delay no longer expects its commands to
 /// run.
@@ -17,7 +17,7 @@ const LONG_DELAY: Duration = Duration::from_secs(1);
 const MAX_WAIT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub enum Verdict {
     Proceed,
     /// Read on, and ask again.
     Wait,
@@ -27,7 +27,7 @@ pub(super) enum Verdict {
     },
 }
 
-pub(super) struct StallGuard {
+pub struct StallGuard {
     backlog: Backlog,
     /// Whether the end of the input arrived without delay; `None` until it arrives.
     has_ended_in_time: Option<bool>,
@@ -35,12 +35,12 @@ pub(super) struct StallGuard {
 }
 
 impl StallGuard {
-    pub(super) fn new(backlog: Backlog) -> Self {
+    pub fn new(backlog: Backlog) -> Self {
         Self { backlog, has_ended_in_time: None, waiting_since: None }
     }
 
     /// Call this in every poll, even if nothing was read.
-    pub(super) fn record_read(&mut self, bytes: usize, socket: &Socket, is_at_end: bool) {
+    pub fn record_read(&mut self, bytes: usize, socket: &Socket, is_at_end: bool) {
         self.backlog.record_read(None, || bytes);
         self.backlog.check_drained(|| is_at_end || !socket.has_unread_bytes());
         if is_at_end {
@@ -49,12 +49,12 @@ impl StallGuard {
     }
 
     /// Whether the last verdict was to wait.
-    pub(super) fn is_waiting(&self) -> bool {
+    pub fn is_waiting(&self) -> bool {
         self.waiting_since.is_some()
     }
 
     /// Decides whether commands may start. The oldest has `waited` for its reply.
-    pub(super) fn judge(
+    pub fn judge(
         &mut self,
         socket: &Socket,
         now: Instant,
@@ -88,8 +88,8 @@ mod tests {
     use tokio::io::Empty;
 
     use super::*;
-    use crate::net::arrival::StallWatch;
-    use crate::net::socket::ByteStream;
+    use crate::arrival::StallWatch;
+    use crate::socket::ByteStream;
 
     impl ByteStream for Empty {
         fn has_unread_bytes(&self) -> bool {

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 /// The time between two rounds of an idle thread.
 const TICK: Duration = Duration::from_millis(25);
 /// A gap of this length between two rounds is a stall.
-pub(crate) const STALL: Duration = Duration::from_millis(50);
+pub const STALL: Duration = Duration::from_millis(50);
 /// Within this many rounds the runtime has polled its sockets, and has run the tasks that they woke
 /// and the tasks that those spawned. One is spare: the poll that a pause interrupts finds nothing.
 pub(super) const SETTLE_ROUNDS: usize = 4;
@@ -16,7 +16,7 @@ pub(super) const SETTLE_ROUNDS: usize = 4;
 /// Watches one current-thread runtime with a task that records each *round* in which it runs. After
 /// a stall, rounds run back to back so that the stall is cleared quickly.
 #[derive(Debug)]
-pub(crate) struct StallWatch {
+pub struct StallWatch {
     rounds: Mutex<Rounds>,
     hurried: Notify,
 }
@@ -32,21 +32,21 @@ struct Rounds {
 
 /// The state of a thread at one moment.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
+pub struct Moment {
     pub(super) now: Instant,
     pub(super) round: usize,
     /// The start of a stall whose input may not have been read yet.
-    pub(crate) stalled_since: Option<Instant>,
+    pub stalled_since: Option<Instant>,
 }
 
 impl StallWatch {
     /// Watches the current runtime from now on, until the result is dropped.
-    pub(crate) fn start() -> Arc<Self> {
+    pub fn start() -> Arc<Self> {
         Self::start_at(Instant::now())
     }
 
     /// Like `start`, for a runtime whose input has been waiting since `since`.
-    pub(crate) fn start_at(since: Instant) -> Arc<Self> {
+    pub fn start_at(since: Instant) -> Arc<Self> {
         let rounds = Mutex::new(Rounds::new(since));
         let watch = Arc::new(Self { rounds, hurried: Notify::new() });
         let weak = Arc::downgrade(&watch);
@@ -64,7 +64,7 @@ impl StallWatch {
         watch
     }
 
-    pub(crate) fn moment(&self) -> Moment {
+    pub fn moment(&self) -> Moment {
         self.rounds().moment(Instant::now())
     }
 
@@ -118,7 +118,8 @@ mod tests {
     #[test]
     fn a_stall_is_seen_before_the_next_round_and_until_the_thread_has_settled() {
         let start = Instant::now();
-        let (mut rounds, now) = (Rounds::new(start), start + STALL);
+        let mut rounds = Rounds::new(start);
+        let now = start + STALL;
         for _ in 0..SETTLE_ROUNDS {
             assert_eq!(rounds.moment(now).stalled_since, Some(start));
             rounds.add(now);

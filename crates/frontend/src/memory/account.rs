@@ -8,16 +8,14 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
-use kvorum_redis::Error;
-
-use super::{Allowance, FLOOR_BYTES, FLOORS, Limits, lock};
+use super::{Allowance, FLOORS, Limits, MIN_FLOOR_BYTES, TooLarge, lock};
 
 /// The pool is charged in multiples of this, so that small commands touch no shared counter.
 const CHARGE_BYTES: usize = 4 << 10;
 const MAX_VALUE_BYTES: usize = 1 << 20;
 
 #[derive(Clone)]
-pub(crate) struct Account(Arc<Mutex<State>>);
+pub struct Account(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -61,19 +59,19 @@ enum Overdraft {
 
 /// What a connection may buffer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Grant {
+pub struct Grant {
     /// For each purpose, however full the pool is.
-    pub(crate) floor: usize,
+    pub floor: usize,
     /// In all, from the pool.
-    pub(crate) room: usize,
+    pub room: usize,
     /// In all, with the overdraft.
-    pub(crate) limit: usize,
-    pub(crate) has_overdraft: bool,
+    pub limit: usize,
+    pub has_overdraft: bool,
 }
 
 /// The memory of a permit.
 #[derive(Clone, Copy)]
-pub(crate) enum Cost {
+pub enum Cost {
     Known(usize),
     /// This much, or all that a command may still have.
     UpTo(usize),
@@ -83,36 +81,36 @@ pub(crate) enum Cost {
 
 /// Why there is no permit.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Shortage {
+pub enum Shortage {
     /// Only the job of the next reply may wait, since all others wait for that one.
     NotNext,
-    TooLarge(Error),
+    TooLarge(TooLarge),
     /// It has waited too long, the client has gone, or the node is stopping.
     GivenUp,
 }
 
 /// Memory for a request or a worker task that is under way, until this is dropped.
-pub(crate) struct Permit {
+pub struct Permit {
     account: Account,
-    pub(crate) bytes: usize,
+    pub bytes: usize,
     /// By how much a response may exceed that.
-    pub(crate) slack: usize,
+    pub slack: usize,
 }
 
 /// Memory that a running command holds, until this is dropped.
-pub(crate) struct Reservation {
+pub struct Reservation {
     account: Account,
     bytes: usize,
 }
 
 /// A place in the order of a connection's requests.
-pub(crate) struct Ticket<'a> {
+pub struct Ticket<'a> {
     account: &'a Account,
     number: u64,
 }
 
 impl Account {
-    pub(in crate::frontend::redis) fn open(allowance: &Arc<Allowance>, connection: u64) -> Self {
+    pub fn open(allowance: &Arc<Allowance>, connection: u64) -> Self {
         let mut state = State::default();
         state.allowance = Arc::clone(allowance);
         state.connection = connection;
@@ -120,16 +118,16 @@ impl Account {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    pub(crate) fn connection(&self) -> u64 {
+    pub fn connection(&self) -> u64 {
         lock(&self.0).connection
     }
 
-    pub(crate) fn limits(&self) -> Limits {
+    pub fn limits(&self) -> Limits {
         lock(&self.0).allowance.limits
     }
 
     /// Begins a poll of the connection.
-    pub(crate) fn grant(&self) -> Grant {
+    pub fn grant(&self) -> Grant {
         let state = &mut *lock(&self.0);
         if state.overdraft == Overdraft::Awaited && state.allowance.is_first(state.connection) {
             state.overdraft = Overdraft::Held { base: state.total(), is_used: false };
@@ -142,7 +140,7 @@ impl Account {
     }
 
     /// Begins a poll of the connection's jobs.
-    pub(crate) fn prepare(&self, buffers: usize, jobs: usize, next_job: Option<u64>) {
+    pub fn prepare(&self, buffers: usize, jobs: usize, next_job: Option<u64>) {
         let state = &mut *lock(&self.0);
         state.buffers = buffers;
         state.has_one_job = jobs == 1;
@@ -153,7 +151,7 @@ impl Account {
     }
 
     /// Counts the replies of a job among the buffers.
-    pub(crate) fn on_replies(&self, bytes: usize) {
+    pub fn on_replies(&self, bytes: usize) {
         let state = &mut *lock(&self.0);
         state.buffers += bytes;
         if let Overdraft::Held { is_used, .. } = &mut state.overdraft {
@@ -163,7 +161,7 @@ impl Account {
     }
 
     /// Ends a poll of the connection: asks for the overdraft, or passes it on.
-    pub(crate) fn settle(&self, buffers: usize, must_buffer_more: bool, waker: &Waker) {
+    pub fn settle(&self, buffers: usize, must_buffer_more: bool, waker: &Waker) {
         let state = &mut *lock(&self.0);
         state.buffers = buffers;
         let is_wanted = must_buffer_more || state.permits == 0 && !state.waiting.is_empty();
@@ -183,54 +181,57 @@ impl Account {
         state.charge();
     }
 
-    pub(crate) fn awaits_overdraft(&self) -> bool {
+    pub fn awaits_overdraft(&self) -> bool {
         lock(&self.0).overdraft == Overdraft::Awaited
     }
 
     /// Whether any connection waits for the overdraft.
-    pub(crate) fn is_contended(&self) -> bool {
+    pub fn is_contended(&self) -> bool {
         lock(&lock(&self.0).allowance.queue).len() > 1
     }
 
     /// Makes requests fail instead of waiting for other connections.
-    pub(crate) fn end(&self) {
+    pub fn end(&self) {
         lock(&self.0).is_ending = true;
     }
 
     /// Whether a job may wait for memory. `None` is one that runs alone.
-    pub(crate) fn is_next(&self, job: Option<u64>) -> bool {
+    pub fn is_next(&self, job: Option<u64>) -> bool {
         job.is_none() || job == lock(&self.0).next_job
     }
 
-    pub(crate) fn ticket(&self) -> Ticket<'_> {
+    pub fn ticket(&self) -> Ticket<'_> {
         let mut state = lock(&self.0);
         state.tickets += 1;
         Ticket { account: self, number: state.tickets }
     }
 
     /// Counts memory that is already in use.
-    pub(crate) fn hold(&self, bytes: usize) -> Reservation {
+    pub fn hold(&self, bytes: usize) -> Reservation {
         let mut reservation = Reservation { account: self.clone(), bytes: 0 };
         reservation.add(bytes);
         reservation
     }
 
     /// Whether this much can be held without waiting.
-    pub(crate) fn can_spare(&self, bytes: usize) -> bool {
-        bytes <= FLOOR_BYTES.0 || lock(&self.0).can_spare(bytes)
+    pub fn can_spare(&self, bytes: usize) -> bool {
+        bytes <= MIN_FLOOR_BYTES || lock(&self.0).can_spare(bytes)
     }
 
     /// Notes what a request has needed, as an estimate for the next ones.
-    pub(crate) fn expect(&self, bytes: usize) {
+    pub fn expect(&self, bytes: usize) {
         let mut state = lock(&self.0);
         state.last_value = bytes;
         state.recent_value = bytes.max(state.recent_value / 4 * 3);
     }
 
     /// Counts a value that has been read, unless it exceeds its permit and does not fit.
-    pub(crate) fn receive(&self, bytes: usize, permit_bytes: usize) -> Option<Reservation> {
+    pub fn receive(&self, bytes: usize, permit_bytes: usize) -> Option<Reservation> {
         self.expect(bytes);
-        self.can_spare(bytes.saturating_sub(permit_bytes)).then(|| self.hold(bytes))
+        if !self.can_spare(bytes.saturating_sub(permit_bytes)) {
+            return None;
+        }
+        Some(self.hold(bytes))
     }
 }
 
@@ -312,7 +313,9 @@ impl State {
     }
 
     fn wake_first(&self) {
-        self.waiting.values().take(1).for_each(Waker::wake_by_ref);
+        if let Some(first) = self.waiting.values().next() {
+            first.wake_by_ref();
+        }
     }
 
     fn charge(&mut self) {
@@ -339,7 +342,7 @@ impl Drop for State {
 
 impl Ticket<'_> {
     /// Waits for memory. The caller must have no other permit, and keep polling.
-    pub(crate) fn acquire(
+    pub fn acquire(
         &self,
         cost: Cost,
         job: Option<u64>,
@@ -347,13 +350,14 @@ impl Ticket<'_> {
         poll_fn(move |cx| {
             let state = &mut *lock(&self.account.0);
             let is_first = state.waiting.keys().next().is_none_or(|first| *first >= self.number);
-            let Some(Poll::Ready(result)) = is_first.then(|| state.admit(cost, job)) else {
+            let admitted = if is_first { state.admit(cost, job) } else { Poll::Pending };
+            let Poll::Ready(result) = admitted else {
                 state.waiting.insert(self.number, cx.waker().clone());
                 return Poll::Pending;
             };
             state.stop_waiting(self.number);
             let bytes = result?;
-            let slack = if state.permits == 0 { state.floor } else { FLOOR_BYTES.0 };
+            let slack = if state.permits == 0 { state.floor } else { MIN_FLOOR_BYTES };
             state.permits += 1;
             state.in_flight += bytes;
             state.charge();
@@ -379,12 +383,12 @@ impl Drop for Permit {
 }
 
 impl Reservation {
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Counts more memory. Beyond the limit of a command, no further request starts.
-    pub(crate) fn add(&mut self, bytes: usize) {
+    pub fn add(&mut self, bytes: usize) {
         let state = &mut *lock(&self.account.0);
         self.bytes += bytes;
         state.held += bytes;
@@ -392,7 +396,7 @@ impl Reservation {
     }
 
     /// Counts more memory, unless that exceeds the limit of a command.
-    pub(crate) fn grow(&mut self, bytes: usize, remedy: &str) -> Result<(), Error> {
+    pub fn grow(&mut self, bytes: usize, remedy: &'static str) -> Result<(), TooLarge> {
         let limits = self.account.limits();
         if lock(&self.account.0).held + bytes > limits.command {
             return Err(limits.too_large(remedy));

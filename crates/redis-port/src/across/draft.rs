@@ -5,36 +5,37 @@ use std::collections::BTreeMap;
 
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::{Entry, Error, Message, Notifications, Program, Reply, Slot, Step};
+use kvorum_redis_leader::tier::{Tier, within_limits};
 
-use crate::frontend::redis::store::evaluator::{Tier, within_limits};
-use crate::frontend::redis::store::task::{Key, Task};
+use crate::shared::Key;
+use crate::task::Task;
 
-pub(super) type Event = fn(Notifications, u8, &[u8]) -> Vec<Message>;
+pub(crate) type Event = fn(Notifications, u8, &[u8]) -> Vec<Message>;
 
 /// Copies of keys, and what the commands have done to them.
 #[derive(Clone, Default)]
-pub(super) struct Draft {
-    pub(super) slots: BTreeMap<Key, Slot>,
-    pub(super) writes: Vec<Write>,
+pub(crate) struct Draft {
+    pub(crate) slots: BTreeMap<Key, Slot>,
+    pub(crate) writes: Vec<Write>,
     /// The writes since the last removal or copy, by key. Their order does not matter.
     unordered: BTreeMap<Key, usize>,
-    pub(super) replies: Vec<Reply>,
+    pub(crate) replies: Vec<Reply>,
     /// What the copies between databases have to announce.
-    pub(super) events: Vec<(Key, Event)>,
+    pub(crate) events: Vec<(Key, Event)>,
 }
 
 #[derive(Clone)]
-pub(super) struct Write {
-    pub(super) key: Key,
-    pub(super) before: Option<Entry>,
-    pub(super) after: Option<Entry>,
+pub(crate) struct Write {
+    pub(crate) key: Key,
+    pub(crate) before: Option<Entry>,
+    pub(crate) after: Option<Entry>,
     /// The indexes of the first and the last command that it belongs to.
-    pub(super) commands: [usize; 2],
+    pub(crate) commands: [usize; 2],
 }
 
 impl Draft {
     /// Evaluates a command. If one of our limits stops it, no command may be applied.
-    pub(super) fn run(&mut self, task: &Task, tier: &mut Tier) -> Result<(), Error> {
+    pub(crate) fn run(&mut self, task: &Task, tier: &mut Tier) -> Result<(), Error> {
         let reply = match task {
             Task::Done(reply) => reply.clone(),
             Task::OnKey(key, step) => self.step(key, step.clone(), tier)?,

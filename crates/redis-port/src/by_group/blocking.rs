@@ -1,5 +1,5 @@
 //! A blocking command tries, and tries again whenever its turn comes among the
-//! [waiters](super::waiters).
+//! [waiters](crate::shared::waiters).
 //!
 //! Only a client's own request takes an element, so none goes to a client whose node has died. A
 //! timeout waits for the request in flight.
@@ -7,19 +7,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_journal::Range;
+use kvorum_frontend::{Feed, lock};
 use kvorum_redis::{Blocking, Reply};
+use kvorum_redis_leader::call::Mode;
+use kvorum_redis_leader::unit::kind_of;
+use kvorum_redis_leader::{Database, Prepared, declared_keys};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::call::Mode;
-use super::request::ANY_KEY;
-use super::unit::kind_of;
-use super::{Step, declared_keys, feed_of, run_step};
-use crate::api::database::Database;
-use crate::api::watch::feed::{Feed, WAIT_MS};
-use crate::frontend::redis::store::db::Db;
-use crate::frontend::redis::store::fault::Fault;
-use crate::frontend::redis::store::{Shared, lock, several};
+use super::request::{ANY_KEY, run_step};
+use crate::db::{Db, sizes};
+use crate::fault::Fault;
+use crate::shared::Shared;
 
 /// So many keys count as a part of their connection.
 const FEW_KEYS: usize = 16;
@@ -41,38 +39,42 @@ impl Drop for Place<'_> {
     }
 }
 
-pub(super) async fn run(
+pub(crate) async fn run(
     mut db: Db<'_>,
-    step: &mut Step,
+    step: &mut Prepared,
     blocking: Blocking,
 ) -> Result<Reply, Fault> {
     db.is_blocking = true;
-    let link = db.link;
+    let client = db.client;
     let _memory = match blocking.keys.len() {
         0..=FEW_KEYS => None,
-        keys => Some(Box::pin(several::reserve(db, keys)).await?),
+        keys => Some(Box::pin(sizes::reserve(db, keys)).await?),
     };
-    let waiters = || lock(&link.shared.waiters);
+    let waiters = || lock(&client.shared.waiters);
     let blocking_time = blocking.timeout.unwrap_or(Duration::MAX);
     let deadline = blocking.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let key = declared_keys(std::slice::from_ref(step)).next().cloned().unwrap_or(ANY_KEY);
     // Before the first attempt, because a push can follow it within the same entry.
-    let number =
-        waiters().join(link.account.connection(), db.database, blocking, Arc::clone(&link.wake));
-    let mut place = Place { shared: &link.shared, number, is_served: false };
+    let number = waiters().join(
+        client.account.connection(),
+        db.database,
+        blocking,
+        Arc::clone(&client.wake),
+    );
+    let mut place = Place { shared: &client.shared, number, is_served: false };
     let mut reply = run_step(db, step, Mode::Pipeline).await?;
     while matches!(reply, Reply::Null | Reply::NullArray) {
-        let feed = feed_of(db.database, &key);
+        let feed = db.shared().feed_of(db.database, &key);
         // A reader does not create its database.
         if feed.is_none() {
             sleep(blocking_time.min(WITHOUT_DATABASE)).await;
         }
         let is_new = waiters().sleep(number, feed);
         if let Some(feed) = feed.filter(|_| is_new) {
-            tokio::spawn(follow(Arc::clone(&link.shared), db.database, feed));
+            tokio::spawn(follow(Arc::clone(&client.shared), db.database, feed));
         }
         loop {
-            if let Some(error) = link.ending.get() {
+            if let Some(error) = client.ending.get() {
                 return Err(error.clone().into());
             }
             if let Some(reply) = waiters().take_interruption(number) {
@@ -85,8 +87,8 @@ pub(super) async fn run(
                 break;
             }
             match deadline {
-                Some(deadline) => drop(timeout_at(deadline, link.wake.notified()).await),
-                None => link.wake.notified().await,
+                Some(deadline) => drop(timeout_at(deadline, client.wake.notified()).await),
+                None => client.wake.notified().await,
             }
         }
         // The connection submits the request before its task runs again.
@@ -104,7 +106,7 @@ pub(super) async fn run(
 async fn follow(shared: Arc<Shared>, database: Database, feed: Feed) {
     let mut from = None;
     let mut checked_at = Instant::now();
-    while let Ok(changes) = feed.poll(from, &Range::default(), WAIT_MS, true).await {
+    while let Some(changes) = shared.host.poll_keys(feed, from).await {
         let mut waiters = lock(&shared.waiters);
         if from.replace(changes.next).is_none() {
             waiters.wake_all(feed);

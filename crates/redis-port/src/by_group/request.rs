@@ -5,34 +5,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_frontend::memory::{Cost, Limits, TooLarge};
+use kvorum_frontend::{ApiRequest, RequestKind, Right, lock, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{Attempt, ClientOperation};
 use kvorum_redis::database::Settings;
-use kvorum_redis::{Error, Exhausted, Outcome, Reason, Reply};
+use kvorum_redis::{Error, Exhausted, Reason, Reply};
+use kvorum_redis_leader::call::{GroupCall, Mode, Output, Stamp, Verdict, Words, decode_replies};
+use kvorum_redis_leader::tier::Tier;
+use kvorum_redis_leader::unit::{Empty, Scope, Stop};
+use kvorum_redis_leader::{Prepared, declared_keys, unit};
 use kvorum_ring::Placement;
 use prost::Message;
 
-use super::call::{Call, Mode, Output, Stamp, Verdict, Words};
-use super::unit::{self, Empty, Scope, Stop};
-use super::{Step, declared_keys, feed_of};
-use crate::api::Right;
-use crate::api::data::{ApiRequest, RequestKind};
-use crate::frontend::redis::memory::{Cost, Limits};
-use crate::frontend::redis::store::db::Db;
-use crate::frontend::redis::store::evaluator::{Tier, escalate};
-use crate::frontend::redis::store::fault::{Fault, Retry};
-use crate::frontend::redis::store::program::malformed;
-use crate::frontend::redis::store::several::{
-    BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys,
-};
-use crate::frontend::redis::store::{lock, random, workers};
+use crate::db::Db;
+use crate::db::escalation::escalate;
+use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
+use crate::fault::{Fault, Retry, malformed};
+use crate::shared::workers;
 
 /// Stands for the group of a call that declares no key.
-pub(super) const ANY_KEY: Bytes = Bytes::from_static(b"-");
+pub(crate) const ANY_KEY: Bytes = Bytes::from_static(b"-");
 /// What a large call or reply gets on top of the usual timeout, to travel between the nodes.
 const TIME_PER_MIB: Duration = Duration::from_millis(500);
 
-pub(super) fn cross_slot() -> Fault {
+pub(crate) fn cross_slot() -> Fault {
     Error::fixed(
         "CROSSSLOT Keys in request don't hash to the same slot; give them the same {tag}, or \
          use a database with placement `single`",
@@ -43,28 +40,28 @@ pub(super) fn cross_slot() -> Fault {
 
 /// Returns `None` if a watched key has changed. [`Mode::Watch`] updates `watched`, and a blocking
 /// command its step.
-pub(super) async fn run(
+pub(crate) async fn run(
     db: Db<'_>,
-    steps: &mut [Step],
+    steps: &mut [Prepared],
     mode: Mode,
     watched: &mut Vec<Stamp>,
 ) -> Result<Option<Vec<Reply>>, Fault> {
     let mut key = group_key(db, steps, watched)?;
-    let limits = db.link.account.limits();
+    let limits = db.client.account.limits();
     let key_bytes = key_bytes(limits, steps, watched)?;
-    let words = |Step { args, script, .. }: &Step| {
+    let words = |Prepared { args, script, .. }: &Prepared| {
         let mut args = args.clone();
         if let Some(script) = script {
             args[1] = script.digest.clone();
         }
         Words { args }
     };
-    let mut call = Call {
+    let mut call = GroupCall {
         database: db.database.number().into(),
         mode: mode.into(),
         commands: steps.iter().map(words).collect(),
         watched: watched.clone(),
-        ..Call::default()
+        ..GroupCall::default()
     };
     // A value is copied into the call, the entry, the record, the log and the messages.
     let copies = 5 * call.encoded_len() + key_bytes;
@@ -93,13 +90,13 @@ pub(super) async fn run(
         charged = 1;
         retry.waits_for_rate_limit = true;
         needed = output.reply_bytes as usize;
-        db.link.account.expect(needed);
+        db.client.account.expect(needed);
         match output.verdict {
             Some(Verdict::Replies(replies)) => {
                 if output.has_messages
-                    && let Some(feed) = feed_of(db.database, &call.key)
+                    && let Some(feed) = db.shared().feed_of(db.database, &call.key)
                 {
-                    lock(&db.link.unannounced).insert(feed);
+                    lock(&db.client.unannounced).insert(feed);
                 }
                 *watched = output.stamps;
                 if db.is_blocking && !output.resolved.is_empty() {
@@ -135,8 +132,13 @@ pub(super) async fn run(
     }
 }
 
+pub(crate) async fn run_step(db: Db<'_>, step: &mut Prepared, mode: Mode) -> Result<Reply, Fault> {
+    let replies = Box::pin(run(db, std::slice::from_mut(step), mode, &mut Vec::new())).await?;
+    replies.and_then(|mut replies| replies.pop()).ok_or_else(malformed)
+}
+
 /// The memory in which the leader loads all keys before it runs a command. A few are not counted.
-fn key_bytes(limits: Limits, steps: &[Step], watched: &[Stamp]) -> Result<usize, Error> {
+fn key_bytes(limits: Limits, steps: &[Prepared], watched: &[Stamp]) -> Result<usize, TooLarge> {
     let keys = || declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
     let most = most_keys(limits);
     let count = keys().count();
@@ -147,7 +149,7 @@ fn key_bytes(limits: Limits, steps: &[Step], watched: &[Stamp]) -> Result<usize,
 }
 
 /// One of the declared keys, which must be in one group.
-fn group_key(db: Db<'_>, steps: &[Step], watched: &[Stamp]) -> Result<Option<Bytes>, Fault> {
+fn group_key(db: Db<'_>, steps: &[Prepared], watched: &[Stamp]) -> Result<Option<Bytes>, Fault> {
     let mut keys = declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
     let Some(first) = keys.next() else { return Ok(None) };
     let slot = |key| Placement::Tag.token_of(key);
@@ -162,11 +164,11 @@ fn group_key(db: Db<'_>, steps: &[Step], watched: &[Stamp]) -> Result<Option<Byt
 /// Makes one request; `None` if the database does not exist.
 async fn send(
     db: Db<'_>,
-    steps: &[Step],
-    call: &Call,
+    steps: &[Prepared],
+    call: &GroupCall,
     charged: u32,
     reply_bytes: usize,
-    retry: &Retry,
+    retry: &Retry<'_>,
 ) -> Result<Option<Output>, Fault> {
     let writes = steps.iter().any(|step| step.command.is_write());
     if writes {
@@ -175,15 +177,18 @@ async fn send(
         return db.admit(Right::Read).map(|()| None);
     }
     // A client that has gone must not take a job.
-    if let Some(error) = db.link.ending.get().filter(|_| db.is_blocking) {
+    if let Some(error) = db.client.ending.get().filter(|_| db.is_blocking) {
         return Err(error.clone().into());
     }
     let mut invocation = Invocation::default();
     invocation.input = call.encode_to_vec().into();
     invocation.needs_space = steps.iter().any(|step| step.command.needs_space());
     let bytes = invocation.input.len();
-    let attempt =
-        writes.then(|| Attempt { id: random(), retried_after_ms: None, first_asked: None });
+    let attempt = if writes {
+        Some(Attempt { id: random(), retried_after_ms: None, first_asked: None })
+    } else {
+        None
+    };
     let operation = ClientOperation::procedure(call.key.clone(), invocation, attempt);
     let right = if writes { Right::Write } else { Right::Read };
     let timeout = retry.timeout() + TIME_PER_MIB * ((bytes + reply_bytes) >> 20) as u32;
@@ -191,26 +196,30 @@ async fn send(
         ApiRequest::procedure(db.database.keyspace().to_owned(), timeout, operation, right);
     request.bytes = Some(bytes);
     request.commands = charged;
-    let answer = db.link.send(RequestKind::Transact, bytes, usize::MAX, request).await?;
+    let answer = db.client.link.send(RequestKind::Transact, bytes, usize::MAX, request).await?;
     let (response, _) = answer.expect("the leader has kept the reply within its permit");
     let updated = response.into_updated()?;
-    if !updated.is_applied {
-        return Err(db.link.account.limits().too_large(FEWER_KEYS).into());
+    if updated.is_too_large {
+        return Err(db.client.account.limits().too_large(FEWER_KEYS).into());
     }
     Output::decode(updated.output).map(Some).map_err(|_| malformed())
 }
 
-async fn run_on_nothing(db: Db<'_>, steps: &mut [Step], mode: Mode) -> Result<Vec<Reply>, Fault> {
+async fn run_on_nothing(
+    db: Db<'_>,
+    steps: &mut [Prepared],
+    mode: Mode,
+) -> Result<Vec<Reply>, Fault> {
     let scope =
         Scope { settings: Settings::new(db.database.number(), db.context(&[])), slot: None };
-    let runtime = Arc::clone(&db.shared().runtime);
+    let leading = Arc::clone(&db.shared().leading);
     let unit = if mode == Mode::Pipeline { &steps[..1] } else { &*steps }.to_vec();
-    let task = move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, scope, tier, &runtime)
-    {
-        Ok(evaluated) => Ok(evaluated),
-        Err(Stop::Refused(error)) => Err(error),
-        Err(Stop::Interrupted(_)) => Err(Exhausted.into()),
-    };
+    let task =
+        move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, scope, tier, &*leading) {
+            Ok(evaluated) => Ok(evaluated),
+            Err(Stop::Refused(error)) => Err(error),
+            Err(Stop::Interrupted(_)) => Err(Exhausted.into()),
+        };
     let (evaluated, _) = escalate(db, task).await?;
     if let Some(args) = evaluated.resolved.filter(|_| db.is_blocking) {
         steps[0].args = args;
@@ -219,8 +228,5 @@ async fn run_on_nothing(db: Db<'_>, steps: &mut [Step], mode: Mode) -> Result<Ve
 }
 
 fn decode(replies: &Bytes) -> Result<Vec<Reply>, Fault> {
-    match Outcome::decode(replies) {
-        Ok(Outcome::Replies(replies)) => Ok(replies),
-        _ => Err(malformed()),
-    }
+    decode_replies(replies).ok_or_else(malformed)
 }

@@ -4,41 +4,48 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Reason, Reply};
+use kvorum_redis::{Attribute, Reason, Reply};
+use kvorum_redis_leader::Prepared;
+use kvorum_redis_leader::call::Mode;
 use kvorum_ring::Placement;
 
-use super::call::Mode;
-use super::{Step, run_step};
-use crate::api::Incompatibility;
-use crate::frontend::redis::store::db::Db;
-use crate::frontend::redis::store::fault::Fault;
-use crate::frontend::redis::store::several::{self, CONCURRENT_KEYS};
+use super::request::run_step;
+use crate::db::sizes::{CONCURRENT_KEYS, FEWER_KEYS};
+use crate::db::{Db, right_for, sizes};
+use crate::fault::Fault;
+use crate::usage::Incompatibility;
 
-pub(super) fn is_split(Step { command, args, .. }: &Step) -> bool {
+pub(crate) fn is_split(Prepared { command, args, .. }: &Prepared) -> bool {
     let slots = || command.keys(args).map(|key| Placement::Tag.token_of(key));
-    matches!(command.name(), "mget" | "mset" | "del" | "unlink" | "exists" | "touch")
-        && slots().min() != slots().max()
+    command.has(Attribute::PerKey) && slots().min() != slots().max()
 }
 
-pub(super) async fn run(db: Db<'_>, Step { command, args, .. }: &Step) -> Result<Reply, Fault> {
-    db.authorize(several::right(command))?;
-    several::check_sizes(db, command, args)?;
-    let mut memory = several::reserve(db, args.len() / 8).await?;
+pub(crate) async fn run(
+    db: Db<'_>,
+    Prepared { command, args, .. }: &Prepared,
+) -> Result<Reply, Fault> {
+    db.authorize(right_for(command))?;
+    sizes::check_sizes(db, command, args)?;
+    let mut memory = sizes::reserve(db, args.len() / 8).await?;
     let width = if command.needs_space() { 2 } else { 1 };
     let mut slots = BTreeMap::<_, Vec<_>>::new();
     for index in (1..args.len()).step_by(width) {
         slots.entry(Placement::Tag.token_of(&args[index])).or_default().push(index);
     }
     let run = |indexes: Vec<usize>| async move {
-        let mut step = Step { command, args: args[..1].to_vec(), script: None };
-        indexes.iter().for_each(|index| step.args.extend_from_slice(&args[*index..][..width]));
+        let mut step = Prepared { command, args: args[..1].to_vec(), script: None };
+        for index in &indexes {
+            step.args.extend_from_slice(&args[*index..][..width]);
+        }
         (indexes, run_step(db.patient(), &mut step, Mode::Pipeline).await)
     };
     let mut results = stream::iter(slots.into_values()).map(run).buffer_unordered(CONCURRENT_KEYS);
-    let mut combined = match command.name() {
-        "mget" => Reply::Array(vec![Reply::Null; args.len() - 1]),
-        "mset" => Reply::OK,
-        _ => Reply::Integer(0),
+    let mut combined = if command.has(Attribute::ReturnsEachKey) {
+        Reply::Array(vec![Reply::Null; args.len() - 1])
+    } else if command.has(Attribute::Stores) {
+        Reply::OK
+    } else {
+        Reply::Integer(0)
     };
     while let Some((indexes, result)) = results.next().await {
         let reply = result.and_then(|reply| match reply {
@@ -49,7 +56,7 @@ pub(super) async fn run(db: Db<'_>, Step { command, args, .. }: &Step) -> Result
             (Ok(Reply::Integer(count)), Reply::Integer(sum)) => *sum += count,
             (Ok(Reply::Array(values)), Reply::Array(all)) => {
                 for (index, value) in indexes.into_iter().zip(values) {
-                    memory.grow(reply_bytes(&value), several::FEWER_KEYS)?;
+                    memory.grow(reply_bytes(&value), FEWER_KEYS)?;
                     all[index - 1] = value;
                 }
             }
@@ -65,7 +72,7 @@ pub(super) async fn run(db: Db<'_>, Step { command, args, .. }: &Step) -> Result
         }
     }
     if command.is_write() {
-        db.shared().counters().count_incompatibility(&Incompatibility::NON_ATOMIC_WRITE);
+        db.client.counters().count_incompatibility(&Incompatibility::NON_ATOMIC_WRITE);
     }
     Ok(combined)
 }

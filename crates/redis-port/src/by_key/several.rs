@@ -6,43 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Command, Entry, Kind, Reason, Reply, Slot, Step};
+use kvorum_redis::{Command, Kind, Reason, Reply, Step};
 
-use super::db::{Db, check_key};
-use super::fault::Fault;
-use super::{Piece, program};
-use crate::api::Right;
-use crate::frontend::redis::memory::{Cost, Limits, Reservation};
-
-/// The keys of one command that are in flight together.
-pub(super) const CONCURRENT_KEYS: usize = 64;
-/// The memory that it takes to plan and track the work on a key.
-pub(super) const BYTES_PER_KEY: usize = 640;
-pub(super) const FEWER_KEYS: &str = "name fewer keys at a time";
-
-pub(super) fn right(command: &Command) -> Right {
-    if command.is_write() { Right::Write } else { Right::Read }
-}
-
-/// The keys that a command or transaction may hold at once.
-pub(super) fn most_keys(limits: Limits) -> usize {
-    limits.command / 4 * 3 / BYTES_PER_KEY
-}
-
-/// Waits for the memory to plan the work on so many keys.
-pub(super) async fn reserve(db: Db<'_>, keys: usize) -> Result<Reservation, Fault> {
-    let limits = db.link.account.limits();
-    if keys > most_keys(limits) {
-        return Err(limits.too_large(FEWER_KEYS).into());
-    }
-    let _permit = db.acquire(Cost::Known(keys * BYTES_PER_KEY)).await?;
-    Ok(db.link.account.hold(keys * BYTES_PER_KEY))
-}
+use crate::by_key::program;
+use crate::db::sizes::CONCURRENT_KEYS;
+use crate::db::{Db, right_for, sizes};
+use crate::fault::Fault;
+use crate::shared::client::Piece;
 
 /// `MGET`. A reply that is too large to hold is sent as it is read, except for its last element,
 /// which is returned. After a failure, the remaining elements of such a reply are errors.
-pub(super) async fn get(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
-    let account = &db.link.account;
+pub(crate) async fn get(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
+    let account = &db.client.account;
     let read = |index: usize| db.patient().read(&keys[index]);
     let mut reads = stream::iter(0..keys.len()).map(read).buffered(CONCURRENT_KEYS);
     let mut limit = account.limits().command / 4;
@@ -53,7 +28,7 @@ pub(super) async fn get(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
     for _ in keys {
         if memory.bytes() > limit {
             let elements = std::mem::take(&mut elements);
-            db.link.send_piece(Piece { header: header.take(), elements }).await;
+            db.client.send_piece(Piece { header: header.take(), elements }).await;
             memory = account.hold(0);
             limit = 1 << 20;
         }
@@ -71,18 +46,18 @@ pub(super) async fn get(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
     let Some(last) = elements.pop_if(|_| header.is_none()) else {
         return Ok(Reply::Array(elements));
     };
-    db.link.send_piece(Piece { header, elements }).await;
+    db.client.send_piece(Piece { header, elements }).await;
     Ok(last)
 }
 
 /// `DEL`, `EXISTS`, `MSET` and their like, as one command per key. After a failure, no more start.
-pub(super) async fn each(
+pub(crate) async fn each(
     db: Db<'_>,
     command: &'static Command,
     args: &[Bytes],
 ) -> Result<Reply, Fault> {
-    db.authorize(right(command))?;
-    check_sizes(db, command, args)?;
+    db.authorize(right_for(command))?;
+    sizes::check_sizes(db, command, args)?;
     let width = if command.needs_space() { 2 } else { 1 };
     let count = (args.len() - 1) / width;
     let of_key = |index: usize| &args[1 + index * width..][..width];
@@ -134,13 +109,4 @@ pub(super) async fn each(
         )),
         Some((_, fault)) => Err(fault),
     }
-}
-
-/// Checks the keys and values of an `MSET`, before any is written.
-pub(super) fn check_sizes(db: Db<'_>, command: &Command, args: &[Bytes]) -> Result<(), Fault> {
-    for [key, value] in args[1..].as_chunks().0.iter().filter(|_| command.needs_space()) {
-        check_key(key)?;
-        Slot::new(None, db.context(key)).set(Entry::new(Kind::String, value.clone(), None))?;
-    }
-    Ok(())
 }

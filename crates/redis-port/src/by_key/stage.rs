@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kvorum_redis::pipeline::{Access, Pipeline};
-use kvorum_redis::{Error, Program, Reply, Split, Step};
+use kvorum_redis::{Attribute, Error, Program, Reply, Split, Step};
+use kvorum_redis_leader::Database;
 
-use crate::api::database::Database;
-use crate::frontend::redis::store::task::Task;
+use crate::task::Task;
 
 #[derive(Default)]
-pub(super) struct Stage {
+pub(crate) struct Stage {
     batches: Vec<Batch>,
     by_key: BTreeMap<(Database, Bytes), usize>,
     /// One for each command.
@@ -19,10 +19,10 @@ pub(super) struct Stage {
 }
 
 /// All steps on one key.
-pub(super) struct Batch {
-    pub(super) database: Database,
-    pub(super) key: Bytes,
-    pub(super) program: Program,
+pub(crate) struct Batch {
+    pub(crate) database: Database,
+    pub(crate) key: Bytes,
+    pub(crate) program: Program,
     /// The position of its last command that may delete, else of its first write, else of its last
     /// read. So a lock is not released before a write that precedes the release.
     place: usize,
@@ -67,12 +67,12 @@ enum Source {
 }
 
 impl Stage {
-    pub(super) fn batches(&self) -> &[Batch] {
+    pub(crate) fn batches(&self) -> &[Batch] {
         &self.batches
     }
 
     /// Adds a task that is [per key](Task::is_per_key).
-    pub(super) fn push(&mut self, task: Task) {
+    pub(crate) fn push(&mut self, task: Task) {
         let source = match task {
             Task::Done(reply) => Source::Known(reply),
             Task::OnKey((database, key), step) => Source::Batch(self.add_step(database, key, step)),
@@ -89,13 +89,13 @@ impl Stage {
     }
 
     /// Makes the steps on a key, which may be none, conditional on its version.
-    pub(super) fn require(&mut self, database: Database, key: Bytes, version: u64) {
+    pub(crate) fn require(&mut self, database: Database, key: Bytes, version: u64) {
         let batch = self.batch_of(database, key);
         self.batches[batch].program.version = Some(version);
     }
 
     /// The batches that run concurrently, in order, by the rules of a pipeline.
-    pub(super) fn waves(&self, is_ordered: bool) -> Vec<Vec<usize>> {
+    pub(crate) fn waves(&self, is_ordered: bool) -> Vec<Vec<usize>> {
         let mut order: Vec<usize> = (0..self.batches.len()).collect();
         order.sort_by_key(|index| self.batches[*index].place);
         if is_ordered || order.len() == 1 {
@@ -118,7 +118,10 @@ impl Stage {
             for batch in &started {
                 pipeline.finish(batch.id, vec![Reply::Null; batch.commands.len()]);
             }
-            (!started.is_empty()).then(|| started.iter().map(|batch| batch.commands[0]).collect())
+            if started.is_empty() {
+                return None;
+            }
+            Some(started.iter().map(|batch| batch.commands[0]).collect())
         };
         std::iter::from_fn(next_wave).collect()
     }
@@ -140,8 +143,9 @@ impl Stage {
     }
 
     /// One reply for each command, from the result of each batch.
-    pub(super) fn into_replies(self, results: Vec<Result<Vec<Reply>, Error>>) -> Vec<Reply> {
-        let mut results: Vec<_> = results.into_iter().map(|it| it.map(Vec::into_iter)).collect();
+    pub(crate) fn into_replies(self, results: Vec<Result<Vec<Reply>, Error>>) -> Vec<Reply> {
+        let mut results: Vec<_> =
+            results.into_iter().map(|result| result.map(Vec::into_iter)).collect();
         let mut next = |batch: usize| match &mut results[batch] {
             Ok(replies) => replies.next().unwrap_or(Reply::Null),
             Err(error) => error.clone().into(),
@@ -160,7 +164,7 @@ impl Stage {
         let index = self.batch_of(database, key);
         let batch = &mut self.batches[index];
         let may_delete = match &step {
-            Step::Command(command, _) => matches!(command.name(), "del" | "unlink" | "getdel"),
+            Step::Command(command, _) => command.has(Attribute::Deletes),
             _ => true,
         };
         if may_delete || !batch.has_write {
@@ -188,7 +192,8 @@ mod tests {
 
     /// The keys of each wave.
     fn waves(commands: &[&'static str]) -> Vec<String> {
-        let (mut stage, database) = (Stage::default(), Database::new(0));
+        let mut stage = Stage::default();
+        let database = Database::new(0);
         for line in commands {
             let args: Vec<Bytes> = line.split(' ').map(Bytes::from).collect();
             let command = Command::resolve(&args).unwrap();

@@ -7,11 +7,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker, ready};
 
+use kvorum_frontend::lock;
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::socket::Socket;
 use tokio::io::AsyncWrite;
-
-use crate::frontend::redis::memory::lock;
-use crate::net::remote::Remote;
-use crate::net::socket::Socket;
 
 /// Smaller blocks are joined up to this size, to share a system call.
 const WRITE_BYTES: usize = 64 << 10;
@@ -82,7 +81,9 @@ impl Queue {
         state.slots.push_back(Slot(Arc::clone(block)));
         state.bytes += block.bytes.len();
         state.unclaimed += block.bytes.len();
-        state.waker.take().into_iter().for_each(Waker::wake);
+        if let Some(waker) = state.waker.take() {
+            waker.wake();
+        }
         Some(state.bytes)
     }
 

@@ -7,13 +7,13 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
+use kvorum_frontend::Rights;
+use kvorum_frontend::remote::Remote;
 use kvorum_redis::resp::{Protocol, encode};
 use kvorum_redis::{Error, Reason, Reply};
+use kvorum_redis_leader::messages::{Kind, check_name};
 
-use super::format::{Kind, check_name};
 use super::{Block, Channels, Queue, State, Subscriber, lock, topics};
-use crate::api::ServerAccess;
-use crate::net::remote::Remote;
 
 /// The memory of a subscription besides its name.
 const SUBSCRIPTION_BYTES: usize = 192;
@@ -56,7 +56,7 @@ impl Subscriptions {
         self.counts() == [0; 3]
     }
 
-    pub(crate) fn set_client(&self, access: Option<ServerAccess>, protocol: Protocol) {
+    pub(crate) fn set_client(&self, access: Option<Arc<dyn Rights>>, protocol: Protocol) {
         let mut state = lock(&self.channels.state);
         if state.oldest_access.is_none() {
             state.oldest_access.clone_from(&access);

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crc::{CRC_16_IBM_3740, Crc};
 use kvorum_node::broadcast::Topic;
+use kvorum_redis_leader::messages::Kind;
 
-use super::format::Kind;
 use super::{Channels, lock};
 
 /// StackExchange.Redis does not connect without this subscription, so it needs neither a right nor

@@ -6,10 +6,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
+use kvorum_frontend::socket::Socket;
 use kvorum_redis::resp::{Limits, ParseError, Parser, Request};
 use tokio::io::{AsyncRead, ReadBuf};
-
-use crate::net::socket::Socket;
 
 /// The size of one read.
 const CHUNK_BYTES: usize = 32 << 10;

@@ -5,9 +5,8 @@
 //! a deadlock, so the node must hold either their requests or their replies. It cannot know which
 //! are smaller, and lets both grow equally, which takes at most twice the least that would do.
 
+use kvorum_frontend::memory::Grant;
 use kvorum_redis::{Error, Reason};
-
-use crate::frontend::redis::memory::Grant;
 
 /// The input that is read ahead of the parser while the client reads its replies.
 const AHEAD_BYTES: usize = 128 << 10;

@@ -5,14 +5,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use kvorum_frontend::socket::Socket;
 use kvorum_redis::Reply;
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::resp::{Protocol, encode};
 use tokio::io::AsyncWrite;
 
-use crate::frontend::redis::channels::Queue;
-use crate::frontend::redis::store::Piece;
-use crate::net::socket::Socket;
+use crate::channels::Queue;
+use crate::shared::client::Piece;
 
 /// A chunk of this size takes no more replies, so that a large backlog is never moved.
 const CHUNK_BYTES: usize = 128 << 10;
@@ -66,7 +66,9 @@ impl Output {
         if let Some(length) = header {
             self.append(0, |chunk| chunk.extend(format!("*{length}\r\n").bytes()));
         }
-        elements.into_iter().for_each(|element| self.encode(element, protocol));
+        for element in elements {
+            self.encode(element, protocol);
+        }
     }
 
     /// Puts the messages that have arrived before all later replies.
@@ -96,7 +98,9 @@ impl Output {
 
     /// Writes what the socket takes, and returns whether the output has shrunk.
     pub(super) fn write(&mut self, socket: &mut Socket, cx: &mut Context<'_>) -> bool {
-        self.messages.iter().for_each(|queue| queue.register(cx.waker()));
+        if let Some(queue) = &self.messages {
+            queue.register(cx.waker());
+        }
         self.claim_messages();
         let before = self.len;
         if let Poll::Ready(Err(_)) = self.poll_write(socket, cx) {

@@ -6,7 +6,7 @@ use kvorum_redis::resp::Request;
 use kvorum_redis::{Error, Reply};
 
 use super::Connection;
-use crate::frontend::redis::dispatch::{Local, Step, weight};
+use crate::dispatch::{Local, Step, weight};
 
 /// The number of requests and replies that one poll handles before other tasks get their turn.
 const STEPS_PER_POLL: usize = 256;
@@ -85,9 +85,9 @@ impl Connection {
 
     fn queue(&mut self, step: Step) {
         match step {
-            Step::Data(access, args) => {
-                let bytes = weight(&args);
-                self.pipeline.push(access, args, bytes);
+            Step::Data(access, command) => {
+                let bytes = weight(&command.args);
+                self.pipeline.push(access, command, bytes);
             }
             Step::Local(local) => self.local = Some(local),
         }
@@ -108,8 +108,8 @@ impl Connection {
             }
             (Local::Later(_), _) => unreachable!("a step waits only once"),
             (Local::Command(..), Some(error)) => self.send(error.clone().into(), turn),
-            (Local::Command(command, args), None) => {
-                let step = self.dispatcher.run(command, args);
+            (Local::Command(command), None) => {
+                let step = self.dispatcher.run(command);
                 self.queue(step);
                 self.run_local(cx, turn);
             }
@@ -128,7 +128,9 @@ impl Connection {
             turn.steps += 1;
             if let Some(error) = &self.rejection {
                 self.dispatcher.cancel_exec();
-                batch.commands.iter().for_each(|args| self.dispatcher.count_rejected(args, error));
+                for command in &batch.commands {
+                    self.dispatcher.count_rejected(&command.args, error);
+                }
                 self.pipeline.finish(batch.id, vec![error.clone().into(); batch.commands.len()]);
             } else {
                 self.dispatcher.start(batch);
@@ -149,9 +151,9 @@ impl Connection {
         let next = self.pipeline.next_to_reply().filter(|_| usage.may_reply());
         self.dispatcher.account.prepare(usage.total(), self.pipeline.running(), next);
         self.dispatcher.poll(cx, &mut self.finished);
-        for (id, outcome) in self.finished.drain(..) {
+        for (id, result) in self.finished.drain(..) {
             turn.steps += 1;
-            let (replies, rest) = self.dispatcher.replies(outcome);
+            let (replies, rest) = self.dispatcher.replies(result);
             self.pipeline.suspend(id, replies, rest);
         }
     }

@@ -22,9 +22,13 @@ const PHRASES: &[(&str, Reason)] = &[
     ("name each key once", Reason::WorkLimit),
 ];
 
-pub(super) fn restore_reasons(reply: &mut Reply) {
+pub(crate) fn restore_reasons(reply: &mut Reply) {
     match reply {
-        Reply::Array(replies) => replies.iter_mut().for_each(restore_reasons),
+        Reply::Array(replies) => {
+            for reply in replies {
+                restore_reasons(reply);
+            }
+        }
         Reply::Error(error) if error.as_str().len() <= MAX_ERROR_BYTES => {
             *error = recognise(error.as_str());
         }

@@ -11,7 +11,7 @@ use kvorum_ring::Placement;
 
 use super::directory::{Directory, Health, SLOT_BITS, long_id};
 use super::{subcommand, unknown_subcommand};
-use crate::config::RedisPort::Cluster;
+use crate::settings::RedisPort::Cluster;
 
 const SLOTS: u16 = 1 << SLOT_BITS;
 /// Nodes that still disagree on an owner would redirect a client in circles.
@@ -34,10 +34,11 @@ pub(crate) fn redirection<'a>(
         && now >= directory.since + REDIRECT_AFTER
         && directory.health(owner) == Health::Ready
         && slots.all(|other| other == slot);
-    is_moved.then(|| {
-        let (host, port) = directory.address(owner, Cluster);
-        Error::new(format!("MOVED {slot} {host}:{port}"))
-    })
+    if !is_moved {
+        return None;
+    }
+    let (host, port) = directory.address(owner, Cluster);
+    Some(Error::new(format!("MOVED {slot} {host}:{port}")))
 }
 
 /// Runs `CLUSTER`.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use kvorum_gossip::State;
 use kvorum_node::{Address, NodeId, View, ViewMember};
+use kvorum_redis_leader::Database;
 use kvorum_ring::{PartitionId, Placement};
 
 use super::{STATE, STOPPING};
-use crate::api::database::Database;
-use crate::config::RedisPort;
+use crate::settings::RedisPort;
 
 pub(super) const SLOT_BITS: u32 = 14;
 

@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use kvorum_node::NodeId;
 use kvorum_redis::{Error, Message, Reply};
+use kvorum_redis_leader::Database;
 
 use super::directory::{Directory, Health, Master, long_id};
 use super::{subcommand, unknown_subcommand};
-use crate::api::database::Database;
-use crate::config::RedisPort::{Sentinel, Standalone};
+use crate::settings::RedisPort::{Sentinel, Standalone};
 
 const NO_MASTER: Error =
     Error::fixed("ERR No such master with that name; use db0 to db15, or mymaster for db0");

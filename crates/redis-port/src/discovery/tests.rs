@@ -9,7 +9,7 @@ use kvorum_ring::{PartitionId, Partitions, Placement, Replication};
 use super::directory::Health::{self, Down, Ready, Suspect};
 use super::directory::{Directory, Member};
 use super::{cluster, sentinel};
-use crate::config::RedisPort;
+use crate::settings::RedisPort;
 
 /// The directory of the last of three replicas, whose hosts are `a`, `b` and `c`.
 fn after(old: &Directory, health: [Health; 3], second: u64) -> Directory {

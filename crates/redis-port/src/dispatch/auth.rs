@@ -5,14 +5,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_frontend::{Bearer, Principal, Refusal, RefusalKind};
 use kvorum_redis::Error;
 use kvorum_redis::resp::Limits;
 
 use super::Dispatcher;
-use crate::api::data::SESSION;
-use crate::api::{Bearer, Credentials, Method, Origin, Principal, Refusal, RefusalKind};
-use crate::config::RedisPort;
-use crate::frontend::redis::store::{Store, refusal_error};
+use crate::fault::refusal_error;
+use crate::jobs::Jobs;
+use crate::server::Server;
+use crate::settings::RedisPort;
+use crate::shared::client::ClientState;
 
 /// The name that Redis clients send if they are given only a password.
 const DEFAULT_USER: &[u8] = b"default";
@@ -26,9 +28,9 @@ const NEEDS_TLS: Error = Error::fixed(
 );
 
 pub(super) struct Login {
-    principal: Principal,
-    pub(super) store: Store,
-    /// The store has not been polled, and so cannot wake the task yet.
+    principal: Arc<dyn Principal>,
+    pub(super) jobs: Jobs,
+    /// The jobs have not been polled, and so cannot wake the task yet.
     is_new: bool,
 }
 
@@ -38,31 +40,32 @@ impl Dispatcher {
     }
 
     /// Whether the client has logged in since the last call, so that a poll is due.
-    pub(in crate::frontend::redis) fn take_new_login(&mut self) -> bool {
+    pub(crate) fn take_new_login(&mut self) -> bool {
         self.login.as_mut().is_some_and(|login| std::mem::take(&mut login.is_new))
     }
 
     /// The limits of the next request.
-    pub(in crate::frontend::redis) fn limits(&self) -> Limits {
-        let needs_no_token = || {
-            let credentials = self.credentials(Bearer::Absent);
-            !self.has_failed_login && self.server.node.gate.accepts(credentials, SESSION)
-        };
-        if self.is_logged_in() || needs_no_token() {
-            self.server.store.memory.limits.request()
-        } else {
-            Limits::UNAUTHENTICATED
+    pub(crate) fn limits(&self) -> Limits {
+        let needs_no_token =
+            || !self.has_failed_login && self.server.host.accepts_without_token(&self.remote);
+        if !self.is_logged_in() && !needs_no_token() {
+            return Limits::UNAUTHENTICATED;
         }
+        let buffers = self.server.shared.memory.limits.buffers;
+        let mut limits = Limits::DEFAULT;
+        limits.request_bytes = limits.request_bytes.min(buffers);
+        limits.arguments = limits.arguments.min(buffers / 64);
+        limits
     }
 
     /// Why the connection must end, once its credentials are no longer accepted.
-    pub(in crate::frontend::redis) fn revocation(&self) -> Option<Error> {
-        self.login.as_ref()?.store.refusal().map(refusal_error)
+    pub(crate) fn revocation(&self) -> Option<Error> {
+        self.login.as_ref()?.jobs.refusal().map(refusal_error)
     }
 
     /// The client of a command that is not allowed before authentication.
-    pub(super) fn principal(&self) -> &Principal {
-        &self.login.as_ref().expect("the command follows a login").principal
+    pub(super) fn principal(&self) -> &dyn Principal {
+        &*self.login.as_ref().expect("the command follows a login").principal
     }
 
     pub(super) fn require_login(&mut self) -> Result<(), Error> {
@@ -77,7 +80,7 @@ impl Dispatcher {
         if self.has_failed_login {
             return Err(self.unauthenticated(error));
         }
-        let admitted = self.server.node.gate.admit(self.credentials(Bearer::Absent), SESSION);
+        let admitted = self.server.host.authenticate(&self.remote, Bearer::Absent, None);
         self.log_in(admitted.map_err(|refusal| self.refused(&refusal, error))?);
         Ok(())
     }
@@ -85,19 +88,14 @@ impl Dispatcher {
     /// After a failure, the client keeps a user that it had proved to be, but not `anonymous`.
     pub(super) fn authenticate(&mut self, user: Option<&Bytes>, token: &[u8]) -> Result<(), Error> {
         let token = str::from_utf8(token).map_or(Bearer::Malformed, Bearer::Text);
-        let (gate, credentials) = (&self.server.node.gate, self.credentials(token));
-        let admitted = match user.filter(|user| *user != DEFAULT_USER) {
-            Some(user) => gate.admit_user(credentials, user, SESSION),
-            None => gate.admit(credentials, SESSION),
-        };
-        match admitted {
+        let user = user.map(|user| &user[..]).filter(|user| *user != DEFAULT_USER);
+        match self.server.host.authenticate(&self.remote, token, user) {
             Ok(principal) => {
                 self.log_in(principal);
                 Ok(())
             }
             Err(refusal) => {
-                if self.login.as_ref().is_some_and(|it| it.principal.method() == Method::Anonymous)
-                {
+                if self.login.as_ref().is_some_and(|login| login.principal.is_anonymous()) {
                     self.log_out();
                 }
                 self.has_failed_login = true;
@@ -106,31 +104,24 @@ impl Dispatcher {
         }
     }
 
-    fn log_in(&mut self, principal: Principal) {
+    fn log_in(&mut self, principal: Arc<dyn Principal>) {
         self.log_out();
-        if principal.method() != Method::Anonymous {
-            self.remote.mark_authenticated();
-        }
-        self.client.set_user(&principal);
+        self.client.set_user(&*principal);
+        let Server { shared, shard, discovery, .. } = &*self.server;
         let cluster =
-            (self.client.port == RedisPort::Cluster).then(|| Arc::clone(&self.server.discovery));
-        let store = Store::open(
-            principal.clone(),
-            Arc::clone(&self.server.store),
+            if self.client.port == RedisPort::Cluster { Some(Arc::clone(discovery)) } else { None };
+        let (state, session) = ClientState::open(
+            Arc::clone(shared),
+            *shard,
+            Arc::clone(&principal),
             self.account.clone(),
             cluster,
         );
-        self.login = Some(Login { principal, store, is_new: true });
+        self.login = Some(Login { principal, jobs: Jobs::new(state, session), is_new: true });
     }
 
     fn log_out(&mut self) {
-        self.has_lost_watch |= self.login.take().is_some_and(|login| login.store.is_watching());
-    }
-
-    fn credentials<'a>(&'a self, token: Bearer<'a>) -> Credentials<'a> {
-        let remote = &self.remote;
-        let origin = Origin { address: remote.address(), is_encrypted: remote.is_encrypted() };
-        Credentials { origin, token, certificate_user: remote.certificate_user() }
+        self.has_lost_watch |= self.login.take().is_some_and(|login| login.jobs.is_watching());
     }
 
     /// Clients match Redis's texts, so `usual` replaces the reason for wrong credentials.
@@ -142,7 +133,7 @@ impl Dispatcher {
     }
 
     fn unauthenticated(&self, usual: Error) -> Error {
-        let needs_tls = !self.remote.is_encrypted() && self.server.node.gate.requires_tls();
+        let needs_tls = !self.remote.is_encrypted() && self.server.host.requires_tls();
         if needs_tls { NEEDS_TLS } else { usual }
     }
 }

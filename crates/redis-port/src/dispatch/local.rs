@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use kvorum_redis::number::parse_integer;
 use kvorum_redis::resp::Protocol;
-use kvorum_redis::{Command, Error, Reply, Route};
+use kvorum_redis::{Attribute, Command, Error, Reply, Route};
 
 use super::Dispatcher;
-use crate::frontend::redis::server;
-use crate::frontend::redis::store::parse_database;
+use crate::db::parse_database;
+use crate::server;
 
 const HELLO_NEEDS_AUTH: Error = Error::fixed(
     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH \
@@ -21,9 +21,9 @@ impl Dispatcher {
         command: &'static Command,
         args: &[Bytes],
     ) -> Result<Reply, Error> {
-        let since = self.server.node.clock.elapsed();
+        let since = self.server.host.elapsed();
         let result = self.evaluate(command, args);
-        if matches!(command.name(), "auth" | "hello") {
+        if command.has(Attribute::LogsIn) {
             self.update_subscriber();
         }
         self.count_run(command, since, matches!(result, Err(_) | Ok(Reply::Error(_))));

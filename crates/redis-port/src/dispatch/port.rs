@@ -1,13 +1,13 @@
 //! What the Sentinel and Cluster ports do differently from the standalone port.
 
 use bytes::Bytes;
-use kvorum_redis::{Command, Error, Reply};
+use kvorum_redis::{Attribute, Command, Error, Reply};
 
 use super::subscription::is_subscription;
 use super::{Dispatcher, Step};
-use crate::config::RedisPort;
-use crate::frontend::redis::discovery::{cluster, sentinel};
-use crate::frontend::redis::store::parse_database;
+use crate::db::parse_database;
+use crate::discovery::{cluster, sentinel};
+use crate::settings::RedisPort;
 
 const NOT_FOR_DATA: Error = Error::fixed(
     "ERR this is the Sentinel port; use a client in Sentinel mode, or the port of --redis-listen",
@@ -47,18 +47,19 @@ impl Dispatcher {
     pub(super) fn check_port(&mut self, command: &Command, args: &[Bytes]) -> Result<(), Error> {
         match self.client.port {
             RedisPort::Standalone => Ok(()),
-            RedisPort::Sentinel => match command.base_name() {
-                "ping" | "auth" | "hello" | "quit" | "reset" => Ok(()),
-                "client" | "command" | "info" | "role" | "acl" => Ok(()),
-                _ => is_subscription(command).then_some(()).ok_or(NOT_FOR_DATA),
-            },
+            RedisPort::Sentinel
+                if command.has(Attribute::AllowedOnSentinel) || is_subscription(command) =>
+            {
+                Ok(())
+            }
+            RedisPort::Sentinel => Err(NOT_FOR_DATA),
             RedisPort::Cluster => self.check_slots(command, args),
         }
     }
 
     fn check_slots(&mut self, command: &Command, args: &[Bytes]) -> Result<(), Error> {
         let directory = self.server.discovery.directory();
-        let now = self.server.node.clock.elapsed();
+        let now = self.server.host.elapsed();
         match command.name() {
             "select" if parse_database(&args[1]) != Ok(0) => {
                 return Err(Error::fixed("ERR SELECT is not allowed in cluster mode"));

@@ -2,30 +2,35 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use kvorum_frontend::Right;
 use kvorum_redis::resp::Protocol;
-use kvorum_redis::{Command, Error};
+use kvorum_redis::{Attribute, Command, Error};
+use kvorum_redis_leader::messages::Kind;
+use kvorum_redis_leader::{Database, Resolved};
 
 use super::{Dispatcher, Local, Step};
-use crate::api::database::Database;
-use crate::api::{Right, ServerAccess};
-use crate::config::RedisPort;
-use crate::frontend::redis::channels::format::Kind;
-use crate::frontend::redis::channels::topics::{Claim, NEW_PRIMARY};
-use crate::frontend::redis::channels::{Queue, Subscriptions};
-use crate::frontend::redis::store::{Args, await_in_force, refusal_error};
+use crate::channels::topics::{Claim, NEW_PRIMARY};
+use crate::channels::{Queue, Subscriptions};
+use crate::db::target_of;
+use crate::fault::refusal_error;
+use crate::keyless::pubsub::await_in_force;
+use crate::settings::RedisPort;
 
 pub(super) fn is_subscription(command: &Command) -> bool {
-    command.name().ends_with("subscribe")
+    command.has(Attribute::Subscribes) || command.has(Attribute::Unsubscribes)
 }
 
 impl Dispatcher {
     /// The connection's messages, once it has used a subscription.
-    pub(in crate::frontend::redis) fn messages(&self) -> Option<&Arc<Queue>> {
+    pub(crate) fn messages(&self) -> Option<&Arc<Queue>> {
         self.subscriptions.as_ref().map(|subscriptions| &subscriptions.queue)
     }
 
-    pub(in crate::frontend::redis) fn unsubscribe_all(&mut self) {
-        self.subscriptions.iter_mut().for_each(|subscriptions| subscriptions.clear());
+    pub(crate) fn unsubscribe_all(&mut self) {
+        if let Some(subscriptions) = &mut self.subscriptions {
+            subscriptions.clear();
+        }
     }
 
     /// Whether replies could be confused with messages, which restricts the commands.
@@ -38,7 +43,7 @@ impl Dispatcher {
     pub(super) fn check_subscription(&self, command: &Command) -> Result<(), Error> {
         let name = command.name();
         if !self.is_subscriber()
-            || matches!(name, "ping" | "quit" | "reset")
+            || command.has(Attribute::AllowedForSubscriber)
             || is_subscription(command)
         {
             return Ok(());
@@ -52,7 +57,7 @@ impl Dispatcher {
     /// Applies a new login or protocol to later messages.
     pub(super) fn update_subscriber(&self) {
         if let Some(subscriptions) = &self.subscriptions {
-            let access = self.login.as_ref().and_then(|_| ServerAccess::of(self.principal()).ok());
+            let access = self.login.as_ref().and_then(|_| self.principal().rights().ok());
             subscriptions.set_client(access, self.protocol);
         }
     }
@@ -60,37 +65,33 @@ impl Dispatcher {
     pub(super) fn change_subscriptions(
         &mut self,
         command: &'static Command,
-        args: Args,
+        args: Vec<Bytes>,
     ) -> Result<Step, Error> {
         let name = command.name();
-        let adds = !name.ends_with("unsubscribe");
-        let access =
-            ServerAccess::of(self.principal()).map_err(|refusal| refusal_error(&refusal))?;
+        let adds = command.has(Attribute::Subscribes);
+        let access = self.principal().rights().map_err(|refusal| refusal_error(&refusal))?;
         let is_sentinel = self.client.port == RedisPort::Sentinel;
         let channels = Arc::clone(if is_sentinel {
             &self.server.discovery.events
         } else {
-            &self.server.store.runtime.channels
+            &self.server.shared.leading.channels
         });
-        let kind = match name {
-            "psubscribe" | "punsubscribe" => Kind::Pattern,
-            "ssubscribe" | "sunsubscribe" => Kind::Shard,
-            _ => Kind::Channel,
-        };
+        let kind = Kind::named_by(command);
         // The claims of an earlier attempt and of this one last until the subscription begins.
         let mut claims = Vec::from_iter(self.claim.take());
         if adds && !is_sentinel && args[1..] != [NEW_PRIMARY] {
-            if access.readable_databases() == 0 {
-                Database::new(self.database)
-                    .authorize(&mut self.principal().clone(), Right::Read)
+            if !Database::all().any(|database| access.may_read(database.keyspace())) {
+                self.principal()
+                    .authorize(target_of(Database::new(self.database)), Right::Read)
                     .map_err(|refusal| refusal_error(&refusal))?;
             }
             let claim = Arc::new(Claim::new(&channels, kind, &args[1..]));
             if channels.unknown_since().is_some() || !claim.missing.is_empty() {
                 self.claim = Some(Arc::clone(&claim));
+                let host = Arc::clone(&self.server.host);
                 return Ok(Step::Local(Local::Later(Box::pin(async move {
-                    match await_in_force(&channels, &claim).await {
-                        Ok(()) => Local::Command(command, args),
+                    match await_in_force(&*host, &channels, &claim).await {
+                        Ok(()) => Local::Command(Resolved { command, args }),
                         Err(error) => Local::Reply(error.into()),
                     }
                 }))));

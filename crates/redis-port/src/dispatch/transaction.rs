@@ -3,11 +3,13 @@
 
 use bytes::Bytes;
 use kvorum_redis::pipeline::Access;
-use kvorum_redis::{Command, Error, Reason, Reply};
+use kvorum_redis::{Attribute, Command, Error, Reason, Reply};
+use kvorum_redis_leader::Resolved;
 
 use super::subscription::is_subscription;
 use super::{Dispatcher, Step, weight};
-use crate::frontend::redis::store::{Args, Job, parse_database};
+use crate::db::parse_database;
+use crate::jobs::Job;
 
 /// The maximum memory of a transaction's commands, unless a connection may buffer less.
 const MAX_BYTES: usize = 64 << 20;
@@ -18,9 +20,9 @@ const SERVER_COMMAND_BYTES: usize = 64 << 10;
 #[derive(Default)]
 pub(super) struct Transaction {
     /// The commands on data, each with its database.
-    data: Vec<(u8, Args)>,
+    data: Vec<(u8, Resolved)>,
     /// The other commands, each with the number of commands on data before it.
-    local: Vec<(usize, &'static Command, Args)>,
+    local: Vec<(usize, Resolved)>,
     /// The database after the queued `SELECT`s.
     pub(super) database: u8,
     bytes: usize,
@@ -29,29 +31,24 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
-    pub(super) fn take_job(&mut self) -> Job {
-        Job::Exec { commands: std::mem::take(&mut self.data) }
+    pub(super) fn take_job(&mut self, exec: Resolved) -> Job {
+        Job::Exec { exec, commands: std::mem::take(&mut self.data) }
     }
-}
-
-/// Whether a command runs at once inside a transaction.
-pub(super) fn is_immediate(command: &Command) -> bool {
-    matches!(command.name(), "exec" | "discard" | "multi" | "watch" | "quit" | "reset")
 }
 
 impl Dispatcher {
     /// Whether an `EXEC` is in the pipeline. It may change the database of later commands.
-    pub(in crate::frontend::redis) fn is_executing(&self) -> bool {
+    pub(crate) fn is_executing(&self) -> bool {
         self.executing.is_some()
     }
 
     /// Forgets an `EXEC` that will not start.
-    pub(in crate::frontend::redis) fn cancel_exec(&mut self) {
+    pub(crate) fn cancel_exec(&mut self) {
         self.executing = None;
     }
 
-    pub(in crate::frontend::redis) fn transaction_bytes(&self) -> usize {
-        self.queueing.as_ref().or(self.executing.as_ref()).map_or(0, |it| it.bytes)
+    pub(crate) fn transaction_bytes(&self) -> usize {
+        self.queueing.as_ref().or(self.executing.as_ref()).map_or(0, |open| open.bytes)
     }
 
     pub(super) fn multi(&mut self) -> Result<(), Error> {
@@ -71,7 +68,7 @@ impl Dispatcher {
     pub(super) fn unwatch(&mut self) {
         self.has_lost_watch = false;
         if let Some(login) = &mut self.login {
-            login.store.unwatch();
+            login.jobs.unwatch();
         }
     }
 
@@ -93,22 +90,17 @@ impl Dispatcher {
         args: &[Bytes],
         needs_store: bool,
     ) -> Step {
+        // They would take effect only after the commands on data that follow them.
+        if command.has(Attribute::LogsIn) || is_subscription(command) {
+            let error = Error::fixed("ERR Command not allowed inside a transaction");
+            return self.reject(error.with_reason(Reason::UnsupportedCommand));
+        }
         let transaction = self.queueing.as_mut().expect("a transaction is open");
-        let extra = match command.name() {
-            // They would take effect only after the commands on data that follow them.
-            name if matches!(name, "auth" | "hello") || is_subscription(command) => {
-                return self.reject(
-                    Error::fixed("ERR Command not allowed inside a transaction")
-                        .with_reason(Reason::UnsupportedCommand),
-                );
-            }
-            "ping" | "echo" | "select" | "unwatch" | "time" => 0,
-            _ if needs_store => 0,
-            _ => SERVER_COMMAND_BYTES,
-        };
+        let extra =
+            if needs_store || command.has(Attribute::Trivial) { 0 } else { SERVER_COMMAND_BYTES };
         if !transaction.has_failed {
             transaction.bytes += weight(args) + extra;
-            let limit = MAX_BYTES.min(self.server.store.memory.limits.buffers);
+            let limit = MAX_BYTES.min(self.server.shared.memory.limits.buffers);
             if transaction.bytes > limit {
                 let error = Error::new(format!(
                     "ERR the transaction exceeds the limit of {} MiB; split it, or send a pipeline \
@@ -118,19 +110,21 @@ impl Dispatcher {
                 return self.reject(error.with_reason(Reason::TransactionSize));
             }
             // A slice would keep all the input that arrived with it.
-            let args: Args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
+            let args: Vec<Bytes> = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
             if command.name() == "select" {
                 transaction.database = parse_database(&args[1]).unwrap_or(transaction.database);
             }
             match needs_store {
-                true => transaction.data.push((transaction.database, args)),
-                false => transaction.local.push((transaction.data.len(), command, args)),
+                true => transaction.data.push((transaction.database, Resolved { command, args })),
+                false => {
+                    transaction.local.push((transaction.data.len(), Resolved { command, args }))
+                }
             }
         }
         Step::reply(Reply::Status("QUEUED".into()))
     }
 
-    pub(super) fn exec(&mut self, args: Args) -> Step {
+    pub(super) fn exec(&mut self, exec: Resolved) -> Step {
         let Some(transaction) = self.queueing.take() else {
             return Step::reply(Error::fixed("ERR EXEC without MULTI"));
         };
@@ -140,7 +134,7 @@ impl Dispatcher {
             Reply::NullArray
         } else {
             self.executing = Some(transaction);
-            return Step::Data(Access::Alone, args);
+            return Step::Data(Access::Alone, exec);
         };
         self.unwatch();
         Step::reply(reply)
@@ -159,7 +153,7 @@ impl Dispatcher {
         let mut replies = Vec::with_capacity(from_store.len() + transaction.local.len());
         let mut from_store = from_store.into_iter();
         let mut taken = 0;
-        for (position, command, args) in transaction.local {
+        for (position, Resolved { command, args }) in transaction.local {
             replies.extend(from_store.by_ref().take(position - taken));
             taken = position;
             replies.push(self.answer(command, &args).into());

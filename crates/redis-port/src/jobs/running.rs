@@ -2,31 +2,30 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use kvorum_redis::{Command, Reply};
-use kvorum_ring::Placement;
+use kvorum_frontend::{Operation, Outcome, Session};
+use kvorum_redis::{Attribute, Command, Reply};
+use kvorum_redis_leader::{Database, Resolved};
 
-use super::scripts::is_eval;
-use super::{Job, Outcome as JobOutcome, Shared};
-use crate::api::data::{self, Session};
-use crate::api::database::Database;
-use crate::api::{Incompatibility, RedisCounters};
-use crate::frontend::redis::counting::{lookups, operation, outcome};
-use crate::runtime::usage::{Operation, Outcome};
+use crate::db::JobResult;
+use crate::jobs::Job;
+use crate::settings::has_journals;
+use crate::shared::client::ClientState;
+use crate::usage::counting::{lookups, operation, outcome};
+use crate::usage::{Incompatibility, RedisCounters};
 
-pub(super) struct Running {
-    /// That of a transaction is the database of its first command.
+pub(crate) struct Running {
+    /// For a transaction, the database of its first command.
     database: u8,
     /// The first command, or `EXEC`. Most jobs have no other, and thus need no allocation.
-    first: Call,
-    others: Vec<Call>,
+    first: CountedCommand,
+    others: Vec<CountedCommand>,
     is_transaction: bool,
     /// Its time is no measure of latency.
     may_block: bool,
     since: Duration,
 }
 
-struct Call {
+struct CountedCommand {
     command: &'static Command,
     /// The number of keys, with repetitions.
     keys: usize,
@@ -35,59 +34,63 @@ struct Call {
 
 impl Running {
     /// `selected` is the connection's database.
-    pub(super) fn of(job: &Job, selected: u8) -> Self {
-        let new = |database, first: &[Bytes], others| Self {
+    pub(crate) fn of(job: &Job, selected: u8, now: Duration) -> Self {
+        let new = |database, first: &Resolved, others| Self {
             database,
-            first: Call::of(first),
+            first: CountedCommand::of(first),
             others,
             is_transaction: matches!(job, Job::Exec { .. }),
             may_block: false,
-            since: data::now(),
+            since: now,
         };
         match job {
             Job::Key { db, commands, .. }
             | Job::Group { db, commands }
             | Job::Publish { db, commands } => {
-                new(*db, &commands[0], commands[1..].iter().map(|args| Call::of(args)).collect())
+                new(*db, &commands[0], commands[1..].iter().map(CountedCommand::of).collect())
             }
-            Job::Command { db, args } => {
-                let running = new(*db, args, Vec::new());
-                Self { may_block: running.first.command.blocking(args).is_some(), ..running }
+            Job::Command { db, command } => {
+                let running = new(*db, command, Vec::new());
+                Self {
+                    may_block: running.first.command.blocking(&command.args).is_some(),
+                    ..running
+                }
             }
-            Job::Exec { commands } => new(
+            Job::Exec { exec, commands } => new(
                 commands.first().map_or(selected, |(db, _)| *db),
-                &[Bytes::from_static(b"exec")],
-                commands.iter().map(|(_, args)| Call::of(args)).collect(),
+                exec,
+                commands.iter().map(|(_, command)| CountedCommand::of(command)).collect(),
             ),
         }
     }
 
     /// `unavailable` is the cause of the connection's latest failed request.
-    pub(super) fn finish(
+    pub(crate) fn finish(
         &self,
-        session: &Session,
-        shared: &Shared,
-        result: &JobOutcome,
+        session: &dyn Session,
+        client: &ClientState,
+        result: &JobResult,
         unavailable: Outcome,
     ) {
+        let now = client.shared.host.elapsed();
         let replies = result.replies();
         let outcomes = replies.iter().map(|reply| outcome(reply, unavailable));
         if self.is_transaction {
-            self.count(session, [outcomes.max().unwrap_or(Outcome::Ok)]);
+            self.count(session, now, [outcomes.max().unwrap_or(Outcome::Ok)]);
         } else {
-            self.count(session, outcomes);
+            self.count(session, now, outcomes);
         }
 
         // An `EXEC` that has results has succeeded, whatever they are.
-        let has_results = self.is_transaction && matches!(result, JobOutcome::Replies(_));
-        let of_exec = has_results.then_some(Reply::OK);
-        let counters = shared.counters();
-        let elapsed = data::now().saturating_sub(self.since());
-        for (call, reply) in self.calls().zip(of_exec.iter().chain(replies)) {
-            call.count(counters, elapsed, reply);
-            if call.is_multi_key_write
+        let has_results = self.is_transaction && matches!(result, JobResult::Replies(_));
+        let of_exec = if has_results { Some(Reply::OK) } else { None };
+        let counters = client.counters();
+        let elapsed = now.saturating_sub(self.since(now));
+        for (counted, reply) in self.commands().zip(of_exec.iter().chain(replies)) {
+            counted.count(counters, elapsed, reply);
+            if counted.is_multi_key_write
                 && !matches!(reply, Reply::Error(_))
-                && shared.placement(Database::new(self.database)) == Placement::Key
+                && !has_journals(client.shared.placement(Database::new(self.database)))
             {
                 counters.count_incompatibility(&Incompatibility::NON_ATOMIC_WRITE);
             }
@@ -95,42 +98,50 @@ impl Running {
     }
 
     /// The connection has ended, so the job is dropped wherever it is.
-    pub(super) fn abandon(&self, session: &Session) {
-        let outcome = |it: Operation| match it.is_read() {
+    pub(crate) fn abandon(&self, session: &dyn Session, now: Duration) {
+        let outcome = |operation: Operation| match operation.is_read() {
             true => Outcome::Rejected,
             false => Outcome::Indeterminate,
         };
-        self.count(session, self.operations().map(outcome));
+        self.count(session, now, self.operations().map(outcome));
     }
 
-    fn since(&self) -> Duration {
-        if self.may_block { data::now() } else { self.since }
+    fn since(&self, now: Duration) -> Duration {
+        if self.may_block { now } else { self.since }
     }
 
-    fn calls(&self) -> impl Iterator<Item = &Call> {
+    fn commands(&self) -> impl Iterator<Item = &CountedCommand> {
         std::iter::once(&self.first).chain(&self.others)
     }
 
     /// One for each command, or one for a whole transaction.
     fn operations(&self) -> impl Iterator<Item = Operation> {
         let count = if self.is_transaction { 1 } else { usize::MAX };
-        self.calls().take(count).map(|call| operation(call.command).unwrap_or(Operation::Get))
+        self.commands()
+            .take(count)
+            .map(|counted| operation(counted.command).unwrap_or(Operation::Get))
     }
 
-    fn count(&self, session: &Session, outcomes: impl IntoIterator<Item = Outcome>) {
+    fn count(
+        &self,
+        session: &dyn Session,
+        now: Duration,
+        outcomes: impl IntoIterator<Item = Outcome>,
+    ) {
         let keyspace = Database::new(self.database).keyspace();
-        session.count(keyspace, self.since(), self.operations().zip(outcomes));
+        session.count(keyspace, self.since(now), &mut self.operations().zip(outcomes));
     }
 }
 
-impl Call {
-    fn of(args: &[Bytes]) -> Self {
-        let command = Command::resolve(args).expect("a job has only valid commands");
+impl CountedCommand {
+    fn of(Resolved { command, args }: &Resolved) -> Self {
         let keys = command.keys(args).count();
         let has_distinct_keys =
             || command.keys(args).zip(command.keys(args).skip(1)).any(|(key, next)| key != next);
-        let is_multi_key_write =
-            keys > 1 && command.is_write() && !is_eval(command) && has_distinct_keys();
+        let is_multi_key_write = keys > 1
+            && command.is_write()
+            && !command.has(Attribute::Script)
+            && has_distinct_keys();
         Self { command, keys, is_multi_key_write }
     }
 

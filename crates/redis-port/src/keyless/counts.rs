@@ -1,22 +1,19 @@
 //! `DBSIZE` and `INFO keyspace`, from the counts that the journals keep.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
+use kvorum_frontend::{DEFAULT_TIMEOUT, lock};
 use kvorum_journal::Counts;
 use kvorum_node::ClientOperation;
+use kvorum_redis_leader::Database;
 use kvorum_ring::{PartitionId, Placement};
 use tokio::time::{Instant, timeout};
 
-use super::feed_of;
-use crate::api::data::{self, DEFAULT_TIMEOUT};
-use crate::api::database::Database;
-use crate::frontend::redis::store::fault::{Fault, Retry};
-use crate::frontend::redis::store::lock;
-use crate::frontend::redis::store::scan::CONCURRENT_PARTITIONS;
+use crate::db::sizes::CONCURRENT_PARTITIONS;
+use crate::fault::{Fault, Retry};
+use crate::shared::Shared;
 
 /// Clients send a plain `INFO` to connect. It takes counts of this age, and waits this long for
 /// others.
@@ -24,13 +21,14 @@ const MAX_AGE: Duration = Duration::from_secs(1);
 const MAX_WAIT: Duration = Duration::from_millis(250);
 
 /// Returns `None` if the database has no journals.
-pub(in crate::frontend::redis::store) async fn count(
+pub(crate) async fn count(
+    shared: &Shared,
     database: Database,
     covers: impl Fn(PartitionId) -> bool + Copy,
 ) -> Result<Option<Counts>, Fault> {
-    let mut retry = Retry::new(false);
+    let mut retry = Retry::new(&*shared.host, false);
     loop {
-        match count_once(database, covers, retry.timeout()).await {
+        match count_once(shared, database, covers, retry.timeout()).await {
             Err(fault) => retry.after(fault).await?,
             counts => return counts,
         }
@@ -38,20 +36,21 @@ pub(in crate::frontend::redis::store) async fn count(
 }
 
 async fn count_once(
+    shared: &Shared,
     database: Database,
     covers: impl Fn(PartitionId) -> bool,
     timeout: Duration,
 ) -> Result<Option<Counts>, Fault> {
-    let Some(feed) = feed_of(database, &[]) else { return Ok(None) };
+    let Some(feed) = shared.feed_of(database, &[]) else { return Ok(None) };
     let partitions =
-        data::with_view(|view| match (view.catalog.placement(feed.keyspace), &view.layout) {
+        shared.host.with_view(|view| match (view.catalog.placement(feed.keyspace), &view.layout) {
             (Placement::Tag, Some(layout)) => {
                 layout.partitions().iter().filter(|partition| covers(*partition)).collect()
             }
             _ => vec![feed.partition],
         });
     let ask = |partition| {
-        data::call_internal(
+        shared.host.call_internal(
             feed.keyspace,
             timeout,
             ClientOperation::count(feed.storage_id, partition),
@@ -68,36 +67,32 @@ async fn count_once(
     Ok(Some(total))
 }
 
-/// The latest counts of each database, and when they were last asked for.
-#[derive(Default)]
-pub(crate) struct CountCache(Mutex<BTreeMap<Database, (Option<Instant>, Counts)>>);
+/// The lines of the section `keyspace` of `INFO`. They are current if the client has named it.
+pub(crate) async fn lines(shared: &Shared, databases: Vec<Database>, is_named: bool) -> String {
+    let mut refreshes = Vec::new();
+    for &database in &databases {
+        let mut cache = lock(&shared.counts);
+        let cached = cache.entry(database).or_default();
+        if is_named || cached.asked_at.is_none_or(|at| at.elapsed() >= MAX_AGE) {
+            cached.asked_at = Some(Instant::now());
+            refreshes.push(refresh(shared, database));
+        }
+    }
+    let _ = timeout(if is_named { DEFAULT_TIMEOUT } else { MAX_WAIT }, join_all(refreshes)).await;
+    let cache = lock(&shared.counts);
+    let mut lines = String::new();
+    for database in databases {
+        let Counts { keys, expiring, .. } = cache[&database].counts;
+        if keys > 0 {
+            let name = database.keyspace();
+            lines += &format!("{name}:keys={keys},expires={expiring},avg_ttl=0\r\n");
+        }
+    }
+    lines
+}
 
-impl CountCache {
-    /// The lines of the section `keyspace`. They are current if the client has named it.
-    pub(crate) async fn lines(&self, databases: Vec<Database>, is_named: bool) -> String {
-        let is_due = |database: &Database| {
-            let mut cache = lock(&self.0);
-            let (asked_at, _) = cache.entry(*database).or_default();
-            let is_due = is_named || asked_at.is_none_or(|at| at.elapsed() >= MAX_AGE);
-            if is_due {
-                *asked_at = Some(Instant::now());
-            }
-            is_due
-        };
-        let refresh = |database| async move {
-            if let Ok(counts) = count(database, |_| true).await {
-                lock(&self.0).entry(database).or_default().1 = counts.unwrap_or_default();
-            }
-        };
-        let due: Vec<_> = databases.iter().copied().filter(is_due).map(refresh).collect();
-        let _ = timeout(if is_named { DEFAULT_TIMEOUT } else { MAX_WAIT }, join_all(due)).await;
-        let cache = lock(&self.0);
-        let line = |database: &Database| {
-            let (_, Counts { keys, expiring, .. }) = cache[database];
-            (keys > 0).then(|| {
-                format!("{}:keys={keys},expires={expiring},avg_ttl=0\r\n", database.keyspace())
-            })
-        };
-        databases.iter().filter_map(line).collect()
+async fn refresh(shared: &Shared, database: Database) {
+    if let Ok(counts) = count(shared, database, |_| true).await {
+        lock(&shared.counts).entry(database).or_default().counts = counts.unwrap_or_default();
     }
 }

@@ -4,25 +4,26 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::FuturesUnordered;
+use kvorum_frontend::{Right, random};
 use kvorum_node::View;
 use kvorum_redis::{Error, Notifications, Reply};
+use kvorum_redis_leader::Database;
+use kvorum_redis_leader::tier::weight;
 use tokio::time::Instant;
 
-use super::db::{Db, Page, out_of_date};
-use super::fault::{Fault, Retry};
-use super::program::weight;
-use super::random;
-use super::scan::{CONCURRENT_PARTITIONS, Pattern, TimeLimit};
-use crate::api::database::Database;
-use crate::api::{Right, data};
+use crate::db::sizes::CONCURRENT_PARTITIONS;
+use crate::db::{Db, Page, out_of_date, target_of};
+use crate::fault::{Fault, Retry};
+use crate::keyless::counts;
+use crate::keyless::scan::{Pattern, TimeLimit};
 
 const USE_SCAN: &str = "use SCAN";
 
-pub(super) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
+pub(crate) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
     let db = db.scanning();
     let pattern = Pattern::new(Some(glob));
     let mut keys = Vec::new();
-    let mut memory = db.link.account.hold(0);
+    let mut memory = db.client.account.hold(0);
     let mut pages = Pages::start(db, &pattern.prefix).await?;
     while let Some(page) = pages.next().await? {
         let selected = pattern.select(db, page.rows).await?;
@@ -32,16 +33,17 @@ pub(super) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
     Ok(Reply::Array(keys))
 }
 
-pub(super) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
+pub(crate) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
     if db.has_journals() {
         db.admit(Right::Read)?;
         if let Some(counts) =
-            super::group::counts::count(db.database, |partition| db.covers(partition)).await?
+            counts::count(db.shared(), db.database, |partition| db.covers(partition)).await?
         {
             return Ok(Reply::count(counts.keys as usize));
         }
     }
-    let (mut pages, mut count) = (Pages::start(db.scanning(), &Bytes::new()).await?, 0);
+    let mut pages = Pages::start(db.scanning(), &Bytes::new()).await?;
+    let mut count = 0;
     while let Some(page) = pages.next().await? {
         count += page.rows.len();
     }
@@ -49,7 +51,7 @@ pub(super) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
 }
 
 /// Chooses among the first keys of the next partitions after a random one.
-pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
+pub(crate) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
     let db = db.scanning();
     let time = TimeLimit::start();
     let partitions = db.partitions().await?;
@@ -65,7 +67,9 @@ pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
             after = page.next;
         }
     };
-    let (start, mut read, mut width) = (random() as u16, 0, 1);
+    let start = random() as u16;
+    let mut read = 0;
+    let mut width = 1;
     while read < partitions {
         let wave = read..partitions.min(read + width);
         let wave: Vec<_> =
@@ -79,12 +83,14 @@ pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
     Ok(Reply::Null)
 }
 
-pub(super) async fn flush(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault> {
+pub(crate) async fn flush(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault> {
     let mut retry = start_flush(db, options)?;
     loop {
         let attempt = async {
-            let existing = db.exists(&retry).await?.then_some(db.database);
-            truncate(db, existing.as_slice(), &retry).await
+            if !db.exists(&retry).await? {
+                return Ok(());
+            }
+            truncate(db, &[db.database], &retry).await
         };
         match attempt.await {
             Ok(()) => return Ok(Reply::OK),
@@ -94,17 +100,18 @@ pub(super) async fn flush(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault>
 }
 
 /// Truncates the databases that exist. It needs the right `write` on each of them.
-pub(super) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault> {
+pub(crate) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault> {
     let mut retry = start_flush(db, options)?;
     loop {
         let attempt = async {
             // A truncation brings the catalog up to date, so the voters need not be asked twice.
-            let known = data::with_view(existing);
+            let known = db.with_view(existing);
             let current = if known.is_empty() { db.current_catalog(&retry).await? } else { 0 };
             truncate(db, &known, &retry).await?;
-            let all =
-                data::with_view(|view| (view.catalog.version() >= current).then(|| existing(view)));
-            let mut others = all.ok_or_else(out_of_date)?;
+            if db.with_view(|view| view.catalog.version()) < current {
+                return Err(out_of_date());
+            }
+            let mut others = db.with_view(existing);
             others.retain(|database| !known.contains(database));
             truncate(db, &others, &retry).await.map_err(|fault| match known.is_empty() {
                 true => fault,
@@ -122,25 +129,17 @@ pub(super) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fa
 }
 
 /// `CONFIG SET notify-keyspace-events`, for the selected database.
-pub(super) async fn set_notifications(db: Db<'_>, classes: &[u8]) -> Result<Reply, Fault> {
+pub(crate) async fn set_notifications(db: Db<'_>, classes: &[u8]) -> Result<Reply, Fault> {
     db.authorize(Right::Write)?;
     let bits = Notifications::parse(classes)?.bits();
     let mut retry = db.retry();
     while bits != 0 || db.has_journals() {
         let attempt = async {
             db.open_for_writing(&retry).await?;
-            let principal = db.link.principal().clone();
-            Ok::<_, Fault>(
-                db.shared()
-                    .databases
-                    .set_notifications(
-                        principal,
-                        db.database,
-                        bits,
-                        Instant::now() + retry.timeout(),
-                    )
-                    .await?,
-            )
+            let deadline = Instant::now() + retry.timeout();
+            let changed =
+                db.client.principal.set_notifications(target_of(db.database), bits, deadline);
+            changed.await.map_err(Fault::from)
         };
         let Err(fault) = attempt.await else { break };
         retry.after(fault.in_preparation()).await?;
@@ -149,7 +148,7 @@ pub(super) async fn set_notifications(db: Db<'_>, classes: &[u8]) -> Result<Repl
 }
 
 /// Whether the options of a flush are valid. Both modes are synchronous.
-pub(super) fn is_flush_mode(options: &[Bytes]) -> bool {
+pub(crate) fn is_flush_mode(options: &[Bytes]) -> bool {
     match options {
         [] => true,
         [mode] => mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async"),
@@ -157,25 +156,28 @@ pub(super) fn is_flush_mode(options: &[Bytes]) -> bool {
     }
 }
 
-pub(super) async fn truncate(
+pub(crate) async fn truncate(
     db: Db<'_>,
     databases: &[Database],
-    retry: &Retry,
+    retry: &Retry<'_>,
 ) -> Result<(), Fault> {
     if databases.is_empty() {
         return Ok(());
     }
-    let (principal, deadline) = (db.link.principal().clone(), Instant::now() + retry.timeout());
-    Ok(db.shared().databases.truncate(principal, databases, deadline).await?)
+    let targets = databases.iter().copied().map(target_of).collect();
+    Ok(db.client.principal.truncate(targets, Instant::now() + retry.timeout()).await?)
 }
 
-fn start_flush(db: Db<'_>, options: &[Bytes]) -> Result<Retry, Fault> {
+fn start_flush<'a>(db: Db<'a>, options: &[Bytes]) -> Result<Retry<'a>, Fault> {
     db.authorize(Right::Write)?;
-    is_flush_mode(options).then(|| Retry::new(false)).ok_or(Error::SYNTAX.into())
+    if !is_flush_mode(options) {
+        return Err(Error::SYNTAX.into());
+    }
+    Ok(Retry::new(db.host(), false))
 }
 
 fn existing(View { catalog, .. }: &View) -> Vec<Database> {
-    let is_strong = |name| catalog.by_name(name).is_some_and(|it| catalog.is_strong(it.id));
+    let is_strong = |name| catalog.by_name(name).is_some_and(|found| catalog.is_strong(found.id));
     Database::all().filter(|database| is_strong(database.keyspace())).collect()
 }
 
@@ -190,7 +192,8 @@ struct Pages<'a> {
 
 impl<'a> Pages<'a> {
     async fn start(db: Db<'a>, prefix: &Bytes) -> Result<Self, Fault> {
-        let (unread, reading) = (0..db.partitions().await?, FuturesUnordered::new());
+        let unread = 0..db.partitions().await?;
+        let reading = FuturesUnordered::new();
         Ok(Self { db, prefix: prefix.clone(), unread, reading, time: TimeLimit::start() })
     }
 
@@ -211,7 +214,8 @@ impl<'a> Pages<'a> {
     }
 
     fn read(&mut self, partition: u32, after: Option<Bytes>) {
-        let (db, prefix) = (self.db, self.prefix.clone());
+        let db = self.db;
+        let prefix = self.prefix.clone();
         let page = async move { Ok((partition, db.page(partition, &prefix, after, None).await?)) };
         self.reading.push(Box::pin(page));
     }

@@ -3,21 +3,19 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kvorum_frontend::memory::Cost;
+use kvorum_frontend::{ApiRequest, Host, RequestKind, Right, lock};
 use kvorum_node::broadcast::{Audience, Broadcast};
 use kvorum_node::{ClientOperation, ClientResponse, DEFAULT_KEYSPACE};
-use kvorum_redis::{Command, Error, Message, Reason, Reply};
+use kvorum_redis::{Attribute, Command, Error, Message, Reason, Reply};
+use kvorum_redis_leader::Resolved;
+use kvorum_redis_leader::messages::{Answer, Kind, MAX_LIST_BYTES, Question, encode};
 use prost::Message as _;
 
-use crate::api::Right;
-use crate::api::data::{self, ApiRequest, RequestKind};
-use crate::frontend::redis::channels::Channels;
-use crate::frontend::redis::channels::format::{Answer, Kind, MAX_LIST_BYTES, Question, encode};
-use crate::frontend::redis::channels::topics::Claim;
-use crate::frontend::redis::memory::Cost;
-use crate::frontend::redis::store::db::Db;
-use crate::frontend::redis::store::fault::{Fault, Retry};
-use crate::frontend::redis::store::program::malformed;
-use crate::frontend::redis::store::{Args, Outcome, group};
+use crate::channels::Channels;
+use crate::channels::topics::Claim;
+use crate::db::{Db, JobResult};
+use crate::fault::{Fault, Retry, malformed};
 
 /// A request takes no more of a pipeline's messages once it has this size.
 const REQUEST_BYTES: usize = 128 << 10;
@@ -25,21 +23,25 @@ const REQUEST_BYTES: usize = 128 << 10;
 const COPIES: usize = 4;
 
 /// Waits until the live nodes send a new subscription's messages to this one.
-pub(crate) async fn await_in_force(channels: &Channels, claim: &Claim) -> Result<(), Error> {
+pub(crate) async fn await_in_force(
+    host: &dyn Host,
+    channels: &Channels,
+    claim: &Claim,
+) -> Result<(), Error> {
     if let Some(losses) = channels.unknown_since() {
-        broadcast_internally(Broadcast::Publish(Vec::new())).await?;
+        broadcast_internally(host, Broadcast::Publish(Vec::new())).await?;
         channels.set_known(losses);
     }
-    broadcast_internally(Broadcast::Subscribe(claim.missing.clone())).await?;
+    broadcast_internally(host, Broadcast::Subscribe(claim.missing.clone())).await?;
     claim.set_in_force();
     Ok(())
 }
 
-async fn broadcast_internally(broadcast: Broadcast) -> Result<(), Error> {
-    let mut retry = Retry::new(false);
+async fn broadcast_internally(host: &dyn Host, broadcast: Broadcast) -> Result<(), Error> {
+    let mut retry = Retry::new(host, false);
     let operation = || ClientOperation::Broadcast(broadcast.clone());
     while let ClientResponse::Failed(failure) =
-        data::call_internal(DEFAULT_KEYSPACE, retry.timeout(), operation()).await
+        host.call_internal(DEFAULT_KEYSPACE, retry.timeout(), operation()).await
     {
         retry.after(failure.into()).await?;
     }
@@ -47,34 +49,28 @@ async fn broadcast_internally(broadcast: Broadcast) -> Result<(), Error> {
 }
 
 /// Publishes the first of a pipeline's consecutive messages, and as many more as fit.
-pub(in crate::frontend::redis::store) async fn run_pipelined(
-    db: Db<'_>,
-    mut commands: Vec<Args>,
-) -> Outcome {
+pub(crate) async fn run_pipelined(db: Db<'_>, mut commands: Vec<Resolved>) -> JobResult {
     let mut bytes = 0;
-    let fitting = commands.iter().take_while(|args| {
-        bytes += size(args);
+    let fitting = commands.iter().take_while(|command| {
+        bytes += size(command);
         bytes <= REQUEST_BYTES
     });
     let rest = commands.split_off(fitting.count().max(1));
     let replies = match publish(db, &commands).await {
         Ok(replies) => replies,
-        Err(Fault::NotNext) => return Outcome::Suspended(Vec::new(), [commands, rest].concat()),
+        Err(Fault::NotNext) => return JobResult::Suspended(Vec::new(), [commands, rest].concat()),
         Err(fault) => vec![fault.into(); commands.len()],
     };
-    if rest.is_empty() { Outcome::Replies(replies) } else { Outcome::Suspended(replies, rest) }
+    JobResult::partial(replies, rest)
 }
 
 /// Returns a reply for each command.
-pub(in crate::frontend::redis::store) async fn publish(
-    db: Db<'_>,
-    commands: &[Args],
-) -> Result<Vec<Reply>, Fault> {
-    group::await_messages(db).await.map_err(Fault::in_preparation)?;
+pub(crate) async fn publish(db: Db<'_>, commands: &[Resolved]) -> Result<Vec<Reply>, Fault> {
+    await_messages(db).await.map_err(Fault::in_preparation)?;
     let bytes = commands.iter().map(size).sum();
     let _permit = db.acquire(Cost::UpTo(COPIES * bytes)).await?;
-    let encoded = |args: &Args| {
-        let is_sharded = args[0].eq_ignore_ascii_case(b"spublish");
+    let encoded = |Resolved { command, args }: &Resolved| {
+        let is_sharded = command.has(Attribute::OfShardChannels);
         encode(db.database.number(), &Message::new(args[1].clone(), args[2].clone(), is_sharded))
     };
     let messages: Vec<_> = commands.iter().map(encoded).collect();
@@ -88,20 +84,37 @@ pub(in crate::frontend::redis::store) async fn publish(
     Ok(messages.into_iter().map(|message| message.map(&mut count).into()).collect())
 }
 
+/// Waits until the messages of the connection's earlier commands have reached the live nodes.
+async fn await_messages(db: Db<'_>) -> Result<(), Fault> {
+    let mut retry = db.retry();
+    let first = || lock(&db.client.unannounced).first().copied();
+    while let Some(feed) = first() {
+        let operation = ClientOperation::await_messages(feed.storage_id, feed.partition);
+        match db
+            .host()
+            .call_internal(feed.keyspace, retry.timeout(), operation)
+            .await
+            .into_updated()
+        {
+            Err(failure) if !db.with_view(|view| view.catalog.is_retired(feed.storage_id)) => {
+                retry.after(failure.into()).await?;
+            }
+            _ => drop(lock(&db.client.unannounced).remove(&feed)),
+        }
+    }
+    Ok(())
+}
+
 /// Runs a subcommand of `PUBSUB`.
-pub(super) async fn inspect(db: Db<'_>, command: &Command, args: &[Bytes]) -> Result<Reply, Fault> {
-    let kind = match command.name() {
-        "pubsub|numpat" => Kind::Pattern,
-        "pubsub|shardchannels" | "pubsub|shardnumsub" => Kind::Shard,
-        _ => Kind::Channel,
-    };
+pub(crate) async fn inspect(db: Db<'_>, command: &Command, args: &[Bytes]) -> Result<Reply, Fault> {
+    let kind = Kind::named_by(command);
     let mut question = Question {
         database: db.database.number().into(),
         kind: kind.into(),
         ..Question::default()
     };
     match &args[2..] {
-        names if command.name().ends_with("numsub") => question.counted = names.to_vec(),
+        names if command.has(Attribute::CountsSubscribers) => question.counted = names.to_vec(),
         [] => question.listed = Some("*".into()),
         [pattern] => question.listed = Some(pattern.clone()),
         _ => {
@@ -120,9 +133,9 @@ pub(super) async fn inspect(db: Db<'_>, command: &Command, args: &[Bytes]) -> Re
     let listed_bytes = if question.listed.is_some() { MAX_LIST_BYTES } else { 0 };
     let _permit = db.acquire(Cost::UpTo(COPIES * bytes + listed_bytes)).await?;
     let encoded = Bytes::from(question.encode_to_vec());
-    let answers = if db.link.cluster.is_some() {
+    let answers = if db.client.cluster.is_some() {
         db.admit(Right::Read)?;
-        vec![db.shared().runtime.channels.answer(&encoded)]
+        vec![db.shared().leading.channels.answer(&encoded)]
     } else {
         match send(db, || Broadcast::Ask(encoded.clone()), 1, bytes).await? {
             ClientResponse::Broadcast { answers, .. } => answers,
@@ -163,13 +176,13 @@ async fn send(
             ApiRequest::new(db.database.keyspace().to_owned(), retry.timeout(), operation);
         request.bytes = Some(bytes);
         request.commands = commands as u32;
-        match db.link.send(RequestKind::Transact, bytes, usize::MAX, request).await {
+        match db.client.link.send(RequestKind::Transact, bytes, usize::MAX, request).await {
             Ok(answer) => return Ok(answer.expect("the reply to a write is always kept").0),
-            Err(fault) => retry.after(fault).await?,
+            Err(failure) => retry.after(failure.into()).await?,
         }
     }
 }
 
-fn size(args: &Args) -> usize {
+fn size(Resolved { args, .. }: &Resolved) -> usize {
     args[1].len() + args[2].len()
 }

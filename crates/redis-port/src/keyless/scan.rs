@@ -4,17 +4,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use kvorum_frontend::memory::Reservation;
 use kvorum_node::{Limits, Placement};
 use kvorum_redis::{Budget, Error, Exhausted, Kind, Reason, Reply, glob, number};
 use tokio::time::Instant;
 
-use super::cursor::Cursor;
-use super::db::{Db, Page};
-use super::fault::Fault;
-use crate::frontend::redis::memory::Reservation;
+use crate::db::sizes::CONCURRENT_PARTITIONS;
+use crate::db::{Db, Page};
+use crate::fault::Fault;
+use crate::shared::cursor::Cursor;
 
-/// The partitions that a command reads together. Their pages fit in a session's memory.
-pub(super) const CONCURRENT_PARTITIONS: u32 = 32;
 const DEFAULT_COUNT: usize = 10;
 const MAX_COUNT: usize = 10_000;
 /// A reply ends within a partition only after this many of its keys, or after [`MAX_PAGES`].
@@ -29,22 +28,22 @@ const SAME_NODE: &str = "continue the scan on the node that returned the cursor"
 type Rows = Vec<(Bytes, u8)>;
 
 /// Selects keys by a glob pattern.
-pub(super) struct Pattern {
+pub(crate) struct Pattern {
     /// `None` matches every key.
     glob: Option<Bytes>,
     /// What all matching keys start with.
-    pub(super) prefix: Bytes,
+    pub(crate) prefix: Bytes,
 }
 
 impl Pattern {
-    pub(super) fn new(glob: Option<&Bytes>) -> Self {
+    pub(crate) fn new(glob: Option<&Bytes>) -> Self {
         let mut prefix = glob.map(|glob| glob::literal_prefix(glob)).unwrap_or_default();
         prefix.truncate(Limits::default().key_bytes);
         Self { glob: glob.filter(|glob| *glob != "*").cloned(), prefix: prefix.into() }
     }
 
     /// The matching keys.
-    pub(super) async fn select(&self, db: Db<'_>, rows: Rows) -> Result<Vec<Reply>, Fault> {
+    pub(crate) async fn select(&self, db: Db<'_>, rows: Rows) -> Result<Vec<Reply>, Fault> {
         let select = |mut budget: Budget, glob: Option<&Bytes>, rows: &Rows| {
             let mut keys = Vec::new();
             for (key, _) in rows {
@@ -59,7 +58,7 @@ impl Pattern {
         }
         let glob = self.glob.clone();
         let keys =
-            db.shared().runtime.workers.run(move || select(Budget::FULL, glob.as_ref(), &rows));
+            db.shared().leading.workers.run(move || select(Budget::FULL, glob.as_ref(), &rows));
         keys.await?.map_err(|_| {
             Fault::limit(Reason::WorkLimit, "the pattern takes too long to match; simplify it")
         })
@@ -68,14 +67,14 @@ impl Pattern {
 
 /// The time limit of a command that reads an unknown number of pages.
 #[derive(Clone, Copy)]
-pub(super) struct TimeLimit(Instant);
+pub(crate) struct TimeLimit(Instant);
 
 impl TimeLimit {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self(Instant::now() + MAX_TIME)
     }
 
-    pub(super) fn check(self, remedy: &str) -> Result<(), Fault> {
+    pub(crate) fn check(self, remedy: &str) -> Result<(), Fault> {
         if Instant::now() < self.0 {
             return Ok(());
         }
@@ -94,9 +93,11 @@ struct Scan<'a> {
     time: TimeLimit,
 }
 
-pub(super) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
+pub(crate) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
     let cursor = Cursor::parse(&args[1])?;
-    let (mut glob, mut count, mut kind) = (None, DEFAULT_COUNT, None);
+    let mut glob = None;
+    let mut count = DEFAULT_COUNT;
+    let mut kind = None;
     for option in args[2..].chunks(2) {
         match option {
             [name, value] if name.eq_ignore_ascii_case(b"match") => glob = Some(value),
@@ -126,16 +127,20 @@ pub(super) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
 impl Scan<'_> {
     /// Reads more and more partitions at a time, until it has enough keys.
     async fn read_from(&self, cursor: Cursor) -> Result<(Cursor, Rows), Fault> {
-        let (partitions, first) = (self.db.partitions().await?, cursor.partition());
+        let partitions = self.db.partitions().await?;
+        let first = cursor.partition();
         if first >= partitions {
             return Ok((Cursor::ZERO, Rows::new()));
         }
-        let (mut after, end) = (self.resume(cursor).await?, partitions.min(first + MAX_PARTITIONS));
+        let mut after = self.resume(cursor).await?;
+        let end = partitions.min(first + MAX_PARTITIONS);
         if cursor.has_key() && after.is_none() {
             return self.read_again(first, partitions).await;
         }
-        let (mut next, mut width, mut rows) = (first, 1, Rows::new());
-        let mut memory = self.db.link.account.hold(0);
+        let mut next = first;
+        let mut width = 1;
+        let mut rows = Rows::new();
+        let mut memory = self.db.client.account.hold(0);
         while next < end && rows.len() < self.count {
             let wave = next..end.min(next + width);
             let pages = wave.clone().map(|partition| self.page(partition, after.take()));
@@ -156,8 +161,10 @@ impl Scan<'_> {
     /// Reads a whole partition, as far as memory allows. With less, a client that deletes keys and
     /// changes nodes could start the partition again and again.
     async fn read_again(&self, partition: u32, partitions: u32) -> Result<(Cursor, Rows), Fault> {
-        let (shared, mut rows, mut after) = (self.db.shared(), Rows::new(), None);
-        let mut memory = self.db.link.account.hold(0);
+        let shared = self.db.shared();
+        let mut rows = Rows::new();
+        let mut after = None;
+        let mut memory = self.db.client.account.hold(0);
         loop {
             self.time.check(SAME_NODE)?;
             let mut page = self.db.page(partition, &self.pattern.prefix, after, None).await?;
@@ -183,7 +190,8 @@ impl Scan<'_> {
         rows: &mut Rows,
         memory: &mut Reservation,
     ) -> Result<Option<Cursor>, Fault> {
-        let (before, mut pages) = (rows.len(), 1);
+        let before = rows.len();
+        let mut pages = 1;
         loop {
             rows.append(&mut page.rows);
             memory.add(page.memory.bytes());
@@ -204,7 +212,8 @@ impl Scan<'_> {
 
     /// The key after which a cursor goes on. `None` if it has none, or that key is gone.
     async fn resume(&self, cursor: Cursor) -> Result<Option<Bytes>, Fault> {
-        let (database, partition) = (self.db.database, cursor.partition());
+        let database = self.db.database;
+        let partition = cursor.partition();
         let remembered = self.db.shared().cursors.key(database, cursor);
         if !cursor.has_key() || remembered.is_some() {
             return Ok(remembered);

@@ -1,10 +1,11 @@
 //! The metrics of the Redis port.
 
-use crate::engine::Figure;
-use crate::frontend::redis::server::Server;
+use kvorum_frontend::Figure;
 
-pub(super) fn figures(server: &Server) -> Vec<Figure> {
-    let usage = &server.usage;
+use crate::server::Server;
+
+pub(crate) fn figures(server: &Server) -> Vec<Figure> {
+    let usage = &server.shared.usage;
     let pubsub = server.pubsub();
     let series = |counts: Vec<(&str, u64)>| -> Vec<_> {
         counts.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()

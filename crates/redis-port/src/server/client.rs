@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kvorum_frontend::{Rights, lock};
 use kvorum_redis::number::parse_integer;
 use kvorum_redis::{Error, Reply};
 
 use super::registry::{Client, Peer, label};
-use crate::api::ServerAccess;
-use crate::frontend::redis::memory::lock;
 
 /// Arguments are cut to this length in errors.
 const MAX_SHOWN_BYTES: usize = 128;
@@ -45,7 +44,7 @@ pub(super) fn info(client: &Client) -> Reply {
     Reply::Text(text.into())
 }
 
-pub(super) fn list(client: &Client, access: &ServerAccess, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn list(client: &Client, access: &dyn Rights, args: &[Bytes]) -> Result<Reply, Error> {
     let mut peers = client.server().clients.all();
     match args {
         [] => {}
@@ -67,14 +66,14 @@ pub(super) fn list(client: &Client, access: &ServerAccess, args: &[Bytes]) -> Re
     Ok(Reply::Text(text.into()))
 }
 
-pub(super) fn kill(client: &Client, access: &ServerAccess, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn kill(client: &Client, access: &dyn Rights, args: &[Bytes]) -> Result<Reply, Error> {
     let filter = match args {
         [address] => Filter { address: Some(address), includes_self: true, ..Filter::default() },
         _ => Filter::parse(args)?,
     };
     let peers = client.server().clients.all();
     let killed = (peers.iter().filter(|peer| filter.matches(client, peer)))
-        .filter(|peer| access.close(peer.user().as_deref(), || client.kill(peer)))
+        .filter(|peer| access.close(peer.user().as_deref(), &|| client.kill(peer)))
         .count();
     match (args, killed) {
         ([_], 0) => Err(Error::fixed("ERR No such client")),
@@ -85,7 +84,7 @@ pub(super) fn kill(client: &Client, access: &ServerAccess, args: &[Bytes]) -> Re
 
 pub(super) fn unblock(
     client: &Client,
-    access: &ServerAccess,
+    access: &dyn Rights,
     args: &[Bytes],
 ) -> Result<Reply, Error> {
     let reply = match &args[1..] {
@@ -101,7 +100,7 @@ pub(super) fn unblock(
     let server = client.server();
     let controls =
         server.clients.get(id).is_some_and(|peer| access.controls(peer.user().as_deref()));
-    Ok(Reply::Integer((controls && lock(&server.store.waiters).interrupt(id, reply)).into()))
+    Ok(Reply::Integer((controls && lock(&server.shared.waiters).interrupt(id, reply)).into()))
 }
 
 /// The connections that `CLIENT KILL` selects.
@@ -139,7 +138,7 @@ impl<'a> Filter<'a> {
     }
 
     fn matches(&self, client: &Client, peer: &Peer) -> bool {
-        let local_address = || client.server().usage.address().to_string();
+        let local_address = || client.server().shared.usage.address().to_string();
         self.kind.is_none_or(|kind| kind == peer.kind())
             && (self.includes_self || peer.id != client.id())
             && self.id.is_none_or(|id| id == peer.id)

@@ -2,13 +2,12 @@
 //! node.
 
 use bytes::Bytes;
+use kvorum_frontend::Durability;
 use kvorum_redis::{Budget, Error, Reply, glob};
+use kvorum_redis_leader::DATABASES;
 
 use super::{Client, MAX_CONNECTIONS};
-
-use crate::config::RedisPort;
-use crate::engine::Durability;
-use crate::frontend::redis::store::DATABASES;
+use crate::settings::RedisPort;
 
 pub(super) fn get(client: &Client, patterns: &[Bytes]) -> Result<Reply, Error> {
     let mut left = parameters(client);
@@ -35,14 +34,16 @@ pub(super) fn get(client: &Client, patterns: &[Bytes]) -> Result<Reply, Error> {
 
 fn parameters(client: &Client) -> Vec<(&'static str, String)> {
     let server = client.server();
-    let notifications = client.database().notifications().to_string();
-    let sync = match server.durability {
+    let database = client.database();
+    let durability = server.host.facts().durability;
+    let notifications = server.host.with_view(|view| database.notifications(view)).to_string();
+    let sync = match durability {
         Some(Durability::Always) => "always",
         Some(Durability::Interval) => "everysec",
         Some(Durability::Never) | None => "no",
     };
     let texts = [
-        ("appendonly", if server.durability.is_some() { "yes" } else { "no" }),
+        ("appendonly", if durability.is_some() { "yes" } else { "no" }),
         ("appendfsync", sync),
         ("save", ""),
         // The data is on disk, and nothing is evicted.
@@ -61,7 +62,7 @@ fn parameters(client: &Client) -> Vec<(&'static str, String)> {
     let numbers = [
         ("databases", DATABASES.to_string()),
         ("maxclients", MAX_CONNECTIONS.to_string()),
-        ("port", server.usage.address().port().to_string()),
+        ("port", server.shared.usage.address().port().to_string()),
     ];
     numbers.into_iter().chain(texts.map(|(name, value)| (name, value.to_owned()))).collect()
 }

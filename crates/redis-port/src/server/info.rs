@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kvorum_frontend::{Principal, Rights};
 use kvorum_redis::Reply;
+use kvorum_redis_leader::Database;
 
 use super::{MAX_CONNECTIONS, Server, VERSION};
-use crate::api::database::Database;
-use crate::api::{CommandStats, Principal, ServerAccess};
-use crate::config::RedisPort;
-use crate::host::resident::resident_bytes;
+use crate::keyless::counts;
+use crate::settings::RedisPort;
+use crate::shared::Shared;
+use crate::usage::CommandStats;
 
 /// Writes the fields of a section.
 type Fields = fn(&mut Report<'_>);
@@ -42,10 +44,11 @@ struct Report<'a> {
 pub(super) fn info(
     server: &Server,
     port: RedisPort,
-    access: &ServerAccess,
+    access: &dyn Rights,
     sections: &[Bytes],
 ) -> Reply {
-    let is_named = |name: &str| sections.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
+    let is_named =
+        |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name.as_bytes()));
     let wants_all = is_named("all") || is_named("everything");
     let wants_default = sections.is_empty() || is_named("default");
     let mut report =
@@ -61,19 +64,20 @@ pub(super) fn info(
 }
 
 /// Fills in the last section of a reply, for the databases that the client may read.
-pub(in crate::frontend::redis) fn with_counts(
+pub(crate) fn with_counts(
     server: &Server,
-    principal: &Principal,
+    principal: &dyn Principal,
     sections: &[Bytes],
     reply: &Reply,
 ) -> Option<BoxFuture<'static, Reply>> {
     let Reply::Text(text) = reply.clone() else { return None };
-    let access = ServerAccess::of(principal).ok().filter(|_| text.ends_with(b"# Keyspace\r\n"))?;
-    let databases = Database::all().filter(|database| access.may_read(*database)).collect();
+    let access = principal.rights().ok().filter(|_| text.ends_with(b"# Keyspace\r\n"))?;
+    let databases =
+        Database::all().filter(|database| access.may_read(database.keyspace())).collect();
     let is_named = sections.iter().any(|section| section.eq_ignore_ascii_case(b"keyspace"));
-    let store = Arc::clone(&server.store);
+    let shared = Arc::clone(&server.shared);
     Some(Box::pin(async move {
-        let lines = store.counts.lines(databases, is_named).await;
+        let lines = counts::lines(&shared, databases, is_named).await;
         Reply::Text([&text, lines.as_bytes()].concat().into())
     }))
 }
@@ -89,17 +93,18 @@ impl Report<'_> {
 }
 
 fn server(report: &mut Report<'_>) {
-    let Server { node, id, started, usage, .. } = report.server;
-    let now = node.clock.now();
+    let Server { host, started, shared, .. } = report.server;
+    let node = host.facts();
+    let now = host.now();
     let uptime = now.elapsed.saturating_sub(started.elapsed).as_secs();
     report.field("redis_version", VERSION);
     report.field("redis_mode", report.port.mode());
-    report.field("kvorum_version", kvorum_wire::RELEASE);
+    report.field("kvorum_version", node.release);
     report.field("kvorum_node", &node.name);
     report.field("arch_bits", usize::BITS);
     report.field("process_id", std::process::id());
-    report.field("run_id", format_args!("{:016x}{:024x}", id.0, started.unix_ms));
-    report.field("tcp_port", usage.address().port());
+    report.field("run_id", format_args!("{:016x}{:024x}", node.id.0, started.unix_ms));
+    report.field("tcp_port", shared.usage.address().port());
     report.field("server_time_usec", now.unix_ms * 1000);
     report.field("uptime_in_seconds", uptime);
     report.field("uptime_in_days", uptime / (24 * 60 * 60));
@@ -107,7 +112,7 @@ fn server(report: &mut Report<'_>) {
 
 fn clients(report: &mut Report<'_>) {
     if report.has_figures {
-        report.field("connected_clients", report.server.usage.open_connections());
+        report.field("connected_clients", report.server.shared.usage.open_connections());
         report.field("pubsub_clients", report.server.pubsub().subscribers);
     }
     report.field("maxclients", MAX_CONNECTIONS);
@@ -117,14 +122,14 @@ fn clients(report: &mut Report<'_>) {
 
 fn memory(report: &mut Report<'_>) {
     if report.has_figures {
-        if let Some(bytes) = resident_bytes() {
+        if let Some(bytes) = report.server.host.resident_bytes() {
             for name in ["used_memory", "used_memory_rss"] {
                 report.field(name, bytes);
                 let mebibytes = bytes as f64 / f64::from(1 << 20);
                 report.line(format_args!("{name}_human:{mebibytes:.2}M"));
             }
         }
-        report.field("number_of_cached_scripts", report.server.store.cached_scripts());
+        report.field("number_of_cached_scripts", report.server.shared.cached_scripts());
     }
     report.field("maxmemory", 0);
     report.field("maxmemory_human", "0B");
@@ -135,18 +140,18 @@ fn persistence(report: &mut Report<'_>) {
     report.field("loading", 0);
     report.field("async_loading", 0);
     report.field("rdb_bgsave_in_progress", 0);
-    report.field("aof_enabled", u8::from(report.server.durability.is_some()));
+    report.field("aof_enabled", u8::from(report.server.host.facts().durability.is_some()));
     report.field("aof_rewrite_in_progress", 0);
 }
 
 fn stats(report: &mut Report<'_>) {
-    let Server { usage, rejections, .. } = report.server;
+    let Shared { usage, host, .. } = &*report.server.shared;
     if report.has_figures {
         let total = |counts: Vec<(&str, u64)>| counts.iter().map(|(_, count)| count).sum::<u64>();
         report.field("total_connections_received", usage.accepted_connections());
         report.field("total_commands_processed", total(usage.commands()));
         report.field("kvorum_unsupported_commands", total(usage.unsupported()));
-        report.field("rejected_connections", rejections.count());
+        report.field("rejected_connections", host.rejected_connections());
         let lookups = usage.lookups();
         report.field("keyspace_hits", lookups.hits);
         report.field("keyspace_misses", lookups.misses);
@@ -165,7 +170,7 @@ fn replication(report: &mut Report<'_>) {
 
 fn command_stats(report: &mut Report<'_>) {
     if report.has_figures {
-        for stats in report.server.usage.command_stats() {
+        for stats in report.server.shared.usage.command_stats() {
             let CommandStats { name, calls, elapsed_us, rejected, failed } = stats;
             let mean_us = elapsed_us as f64 / calls as f64;
             report.line(format_args!(

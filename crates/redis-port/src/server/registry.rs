@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use kvorum_auth::ANONYMOUS;
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{Principal, lock};
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Command, Error, Reason};
+use kvorum_redis_leader::Database;
 
 use super::{Server, protocol_version};
-use crate::api::Principal;
-use crate::api::database::Database;
-use crate::config::RedisPort;
-use crate::net::remote::Remote;
+use crate::settings::RedisPort;
 
 /// The limit on a connection's name, and on its library's name and version.
 const MAX_LABEL_BYTES: usize = 256;
@@ -50,11 +50,11 @@ pub(super) struct State {
 }
 
 /// A connection's entry in the registry, which is removed when this is dropped.
-pub(in crate::frontend::redis) struct Client {
+pub(crate) struct Client {
     server: Arc<Server>,
     peer: Arc<Peer>,
     is_killed: AtomicBool,
-    pub(in crate::frontend::redis) port: RedisPort,
+    pub(crate) port: RedisPort,
 }
 
 impl Registry {
@@ -70,9 +70,9 @@ impl Registry {
 
 impl Client {
     pub(super) fn register(server: Arc<Server>, remote: Remote, port: RedisPort) -> Self {
-        let now = server.node.clock.elapsed().as_secs();
+        let now = server.host.elapsed().as_secs();
         let peer = Arc::new(Peer {
-            id: server.usage.on_connect(),
+            id: server.shared.usage.on_connect(),
             remote,
             connected_at: now,
             active_at: AtomicU64::new(now),
@@ -95,58 +95,59 @@ impl Client {
         &self.peer
     }
 
-    pub(in crate::frontend::redis) fn id(&self) -> u64 {
+    pub(crate) fn id(&self) -> u64 {
         self.peer.id
     }
 
     /// Counts a command as it is received; `None` is an unknown one. It is also counted as
     /// unsupported if it is unknown, or the table says so. Returns the time on the node's clock.
-    pub(in crate::frontend::redis) fn record(&self, command: Option<&'static Command>) -> Duration {
-        let (server, peer) = (&self.server, &self.peer);
+    pub(crate) fn record(&self, command: Option<&'static Command>) -> Duration {
+        let server = &self.server;
+        let peer = &self.peer;
         server.counters().count_received(command);
         if command.is_none_or(|command| command.unsupported().is_some()) {
             self.record_unsupported(command);
         }
         peer.last_command.store(command.map_or(NO_COMMAND, Command::index), Ordering::Relaxed);
-        let now = server.node.clock.elapsed();
+        let now = server.host.elapsed();
         peer.active_at.store(now.as_secs(), Ordering::Relaxed);
         now
     }
 
     /// Counts a command that is supported, but not with these arguments.
-    pub(in crate::frontend::redis) fn record_unsupported(&self, command: Option<&'static Command>) {
+    pub(crate) fn record_unsupported(&self, command: Option<&'static Command>) {
         self.server.counters().count_unsupported(command);
     }
 
-    pub(in crate::frontend::redis) fn set_user(&self, principal: &Principal) {
-        self.peer.state().user = principal.user_name().cloned();
+    pub(crate) fn set_user(&self, principal: &dyn Principal) {
+        self.peer.state().user = principal.user_name();
     }
 
-    pub(in crate::frontend::redis) fn set_database(&self, database: u8) {
+    pub(crate) fn set_database(&self, database: u8) {
         self.peer.state().database = database;
     }
 
-    pub(in crate::frontend::redis) fn set_protocol(&self, protocol: Protocol) {
+    pub(crate) fn set_protocol(&self, protocol: Protocol) {
         self.peer.state().protocol = protocol;
     }
 
-    pub(in crate::frontend::redis) fn set_subscriptions(&self, counts: [usize; 3]) {
+    pub(crate) fn set_subscriptions(&self, counts: [usize; 3]) {
         self.peer.state().subscriptions = counts;
     }
 
     /// An empty name removes the name.
-    pub(in crate::frontend::redis) fn set_name(&self, name: &[u8]) -> Result<(), Error> {
+    pub(crate) fn set_name(&self, name: &[u8]) -> Result<(), Error> {
         self.peer.state().name = label("Client names", name)?;
         Ok(())
     }
 
     /// Forgets everything that the client has set, and its user.
-    pub(in crate::frontend::redis) fn reset(&self) {
+    pub(crate) fn reset(&self) {
         *self.peer.state() = State::default();
     }
 
     /// Whether the client has killed its own connection, which must end after the reply.
-    pub(in crate::frontend::redis) fn is_killed(&self) -> bool {
+    pub(crate) fn is_killed(&self) -> bool {
         self.is_killed.load(Ordering::Relaxed)
     }
 
@@ -165,7 +166,7 @@ impl Client {
 impl Drop for Client {
     fn drop(&mut self) {
         lock(&self.server.clients.0).remove(&self.peer.id);
-        self.server.usage.on_disconnect();
+        self.server.shared.usage.on_disconnect();
     }
 }
 
@@ -195,13 +196,15 @@ impl Peer {
     /// Appends the connection's line of `CLIENT LIST`. Libraries require the fields about buffers
     /// and transactions, which are not tracked and have their resting values.
     pub(super) fn describe(&self, server: &Server, out: &mut String) {
-        let now = server.node.clock.elapsed().as_secs();
+        let now = server.host.elapsed().as_secs();
         let age = now.saturating_sub(self.connected_at);
         let idle = now.saturating_sub(self.active_at.load(Ordering::Relaxed));
         let command = Command::all().get(self.last_command.load(Ordering::Relaxed));
-        let (id, address, user) = (self.id, self.address(), self.shown_user());
+        let id = self.id;
+        let address = self.address();
+        let user = self.shown_user();
         let [sub, psub, ssub] = self.state().subscriptions;
-        let flags = match (sub + psub + ssub, lock(&server.store.waiters).is_blocked(id)) {
+        let flags = match (sub + psub + ssub, lock(&server.shared.waiters).is_blocked(id)) {
             (0, false) => "N",
             (0, true) => "b",
             (_, false) => "P",
@@ -215,7 +218,7 @@ impl Peer {
              multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 \
              obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={user} redir=-1 resp={} \
              lib-name={library} lib-ver={library_version}",
-            server.usage.address(),
+            server.shared.usage.address(),
             command.map_or("NULL", Command::name),
             protocol_version(*protocol),
         )
@@ -236,8 +239,4 @@ pub(super) fn label(what: &str, text: &[u8]) -> Result<String, Error> {
         .with_reason(Reason::RequestSize));
     }
     Ok(String::from_utf8_lossy(text).into_owned())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,7 +12,7 @@ pub(super) fn wait(server: &Server, replicas: &[u8], timeout: &[u8]) -> Result<R
     match parse_integer(timeout) {
         Err(_) => Err(Error::fixed("ERR timeout is not an integer or out of range")),
         Ok(..0) => Err(Error::fixed("ERR timeout is negative")),
-        Ok(_) => Ok(Reply::count(further_copies(&server.node.snapshot.borrow().view))),
+        Ok(_) => Ok(Reply::count(server.host.with_view(further_copies))),
     }
 }
 
@@ -25,7 +25,7 @@ pub(super) fn role() -> Reply {
 fn further_copies(view: &View) -> usize {
     let partitions = view.layout.iter().flat_map(|layout| layout.table().rows());
     let settled = partitions.map(|(partition, _)| {
-        view.replicas(partition).filter(|it| !it.joins && !it.leaves).count()
+        view.replicas(partition).filter(|replica| !replica.joins && !replica.leaves).count()
     });
     // A majority of n is n / 2 + 1.
     settled.min().unwrap_or(0) / 2

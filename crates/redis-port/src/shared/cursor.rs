@@ -6,11 +6,10 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use kvorum_frontend::lock;
 use kvorum_node::Placement;
 use kvorum_redis::Error;
-
-use super::lock;
-use crate::api::database::Database;
+use kvorum_redis_leader::Database;
 
 const PARTITION_BITS: u32 = 16;
 const HASH_BITS: u32 = 37;
@@ -19,14 +18,14 @@ const PLACEMENT_SHIFT: u32 = PARTITION_BITS + HASH_BITS - 2;
 const REMEMBERED: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Cursor(u64);
+pub(crate) struct Cursor(u64);
 
 impl Cursor {
     /// The start and the end of a scan.
-    pub(super) const ZERO: Self = Self(0);
+    pub(crate) const ZERO: Self = Self(0);
 
     /// Like Redis, accepts whatever `strtoul` does, except for leading spaces.
-    pub(super) fn parse(text: &[u8]) -> Result<Self, Error> {
+    pub(crate) fn parse(text: &[u8]) -> Result<Self, Error> {
         let number = str::from_utf8(text).ok().and_then(|text| match text.strip_prefix('-') {
             _ if text.is_empty() => Some(0),
             Some(digits) if !digits.starts_with('+') => digits.parse().ok().map(u64::wrapping_neg),
@@ -35,11 +34,11 @@ impl Cursor {
         number.map(Self).ok_or(Error::fixed("ERR invalid cursor"))
     }
 
-    pub(super) fn at_start_of(partition: u32) -> Self {
+    pub(crate) fn at_start_of(partition: u32) -> Self {
         Self(partition.into())
     }
 
-    pub(super) fn after(database: Database, partition: u32, key: &[u8]) -> Self {
+    pub(crate) fn after(database: Database, partition: u32, key: &[u8]) -> Self {
         let mut hasher = blake3::Hasher::new();
         let hash =
             hasher.update(database.keyspace().as_bytes()).update(&[0]).update(key).finalize();
@@ -49,7 +48,7 @@ impl Cursor {
     }
 
     /// The cursor as clients see it. The other methods use that of placement `key`.
-    pub(super) fn under(self, placement: Placement) -> Self {
+    pub(crate) fn under(self, placement: Placement) -> Self {
         let code = match placement {
             _ if self == Self::ZERO => 0,
             Placement::Tag => 1,
@@ -59,22 +58,22 @@ impl Cursor {
         Self(self.0 & !(3 << PLACEMENT_SHIFT) | code << PLACEMENT_SHIFT)
     }
 
-    pub(super) fn partition(self) -> u32 {
+    pub(crate) fn partition(self) -> u32 {
         (self.0 % (1 << PARTITION_BITS)) as u32
     }
 
-    pub(super) fn has_key(self) -> bool {
+    pub(crate) fn has_key(self) -> bool {
         self.0 >> PARTITION_BITS != 0
     }
 
-    pub(super) fn to_bytes(self) -> Bytes {
+    pub(crate) fn to_bytes(self) -> Bytes {
         self.0.to_string().into()
     }
 }
 
 /// The keys of the latest cursors that this node has returned.
 #[derive(Default)]
-pub(super) struct Cursors(Mutex<Remembered>);
+pub(crate) struct Cursors(Mutex<Remembered>);
 
 #[derive(Default)]
 struct Remembered {
@@ -83,9 +82,10 @@ struct Remembered {
 }
 
 impl Cursors {
-    pub(super) fn remember(&self, database: Database, partition: u32, key: &[u8]) -> Cursor {
+    pub(crate) fn remember(&self, database: Database, partition: u32, key: &[u8]) -> Cursor {
         let cursor = Cursor::after(database, partition, key);
-        let (id, mut remembered) = ((cursor, database.keyspace()), lock(&self.0));
+        let id = (cursor, database.keyspace());
+        let mut remembered = lock(&self.0);
         if remembered.keys.insert(id, Bytes::copy_from_slice(key)).is_none() {
             remembered.oldest_first.push_back(id);
         }
@@ -97,7 +97,7 @@ impl Cursors {
         cursor
     }
 
-    pub(super) fn key(&self, database: Database, cursor: Cursor) -> Option<Bytes> {
+    pub(crate) fn key(&self, database: Database, cursor: Cursor) -> Option<Bytes> {
         lock(&self.0).keys.get(&(cursor, database.keyspace())).cloned()
     }
 }
@@ -108,7 +108,8 @@ mod tests {
 
     #[test]
     fn cursors_fit_in_a_double_and_only_the_latest_are_remembered() {
-        let (cursors, db) = (Cursors::default(), Database::new(0));
+        let cursors = Cursors::default();
+        let db = Database::new(0);
         let key = |number: usize| Bytes::from(number.to_string());
         let all: Vec<_> =
             (0..=REMEMBERED).map(|it| cursors.remember(db, 65_535, &key(it))).collect();

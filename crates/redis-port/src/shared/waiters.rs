@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_frontend::Feed;
 use kvorum_redis::{Blocking, Kind, Reply};
+use kvorum_redis_leader::Database;
 use tokio::sync::Notify;
 
-use crate::api::database::Database;
-use crate::api::watch::feed::Feed;
-use crate::frontend::redis::store::task::Key;
+use crate::shared::Key;
 
 #[derive(Default)]
 pub(crate) struct Waiters {
@@ -68,11 +68,11 @@ impl Waiters {
         true
     }
 
-    pub(super) fn take_interruption(&mut self, number: u64) -> Option<Reply> {
+    pub(crate) fn take_interruption(&mut self, number: u64) -> Option<Reply> {
         self.get(number).interruption.take()
     }
 
-    pub(super) fn join(
+    pub(crate) fn join(
         &mut self,
         connection: u64,
         database: Database,
@@ -103,7 +103,7 @@ impl Waiters {
     }
 
     /// Passes on a wake-up that the waiter may not have used.
-    pub(super) fn leave(&mut self, number: u64, is_served: bool) {
+    pub(crate) fn leave(&mut self, number: u64, is_served: bool) {
         self.pass_turn(number);
         let Some(waiter) = self.all.remove(&number) else { return };
         self.blocked.remove(&waiter.connection);
@@ -122,7 +122,7 @@ impl Waiters {
     }
 
     /// Ends an attempt that has found nothing. Returns whether the journal needs a poll.
-    pub(super) fn sleep(&mut self, number: u64, feed: Option<Feed>) -> bool {
+    pub(crate) fn sleep(&mut self, number: u64, feed: Option<Feed>) -> bool {
         let waiter = self.get(number);
         waiter.sleeps_on = feed;
         waiter.was_woken = false;
@@ -135,7 +135,7 @@ impl Waiters {
     }
 
     /// Returns false unless it is the waiter's turn.
-    pub(super) fn begin_attempt(&mut self, number: u64) -> bool {
+    pub(crate) fn begin_attempt(&mut self, number: u64) -> bool {
         if self.turns.first() != Some(&number) {
             return false;
         }
@@ -145,14 +145,14 @@ impl Waiters {
         true
     }
 
-    pub(super) fn pass_turn(&mut self, number: u64) {
+    pub(crate) fn pass_turn(&mut self, number: u64) {
         if self.turns.remove(&number) {
             self.announce_turn();
         }
     }
 
     /// Takes keys, and the types of their new values.
-    pub(super) fn on_changes(&mut self, changes: impl Iterator<Item = (Key, Option<Kind>)>) {
+    pub(crate) fn on_changes(&mut self, changes: impl Iterator<Item = (Key, Option<Kind>)>) {
         let mut due = BTreeMap::<_, (_, usize)>::new();
         for (key, kind) in changes {
             let Some(queue) = self.queues.get_mut(&key) else { continue };
@@ -163,13 +163,17 @@ impl Waiters {
             *count = if was_filled { *count + 2 } else { 1 };
         }
         for (key, (kind, count)) in due {
-            self.queues[&key].readers.clone().into_iter().for_each(|reader| self.wake(reader));
-            kind.into_iter().for_each(|kind| self.wake_next(&key, kind, count));
+            for reader in self.queues[&key].readers.clone() {
+                self.wake(reader);
+            }
+            if let Some(kind) = kind {
+                self.wake_next(&key, kind, count);
+            }
         }
     }
 
     /// Wakes all that may have missed a change of this journal.
-    pub(super) fn wake_all(&mut self, feed: Feed) {
+    pub(crate) fn wake_all(&mut self, feed: Feed) {
         let missed =
             self.all.iter().filter(|(_, waiter)| waiter.sleeps_on.is_none_or(|own| own == feed));
         for number in missed.map(|(number, _)| *number).collect::<Vec<_>>() {
@@ -177,12 +181,12 @@ impl Waiters {
         }
     }
 
-    pub(super) fn end_poll(&mut self, feed: Feed) {
+    pub(crate) fn end_poll(&mut self, feed: Feed) {
         self.polls.remove(&feed);
         self.wake_all(feed);
     }
 
-    pub(super) fn end_poll_if_unused(&mut self, feed: Feed) -> bool {
+    pub(crate) fn end_poll_if_unused(&mut self, feed: Feed) -> bool {
         self.all.values().all(|waiter| waiter.sleeps_on != Some(feed)) && self.polls.remove(&feed)
     }
 
@@ -193,7 +197,9 @@ impl Waiters {
         };
         let next: Vec<_> =
             self.queues[key].waiters.iter().filter(is_next).take(count).copied().collect();
-        next.into_iter().for_each(|number| self.wake(number));
+        for number in next {
+            self.wake(number);
+        }
     }
 
     fn wake(&mut self, number: u64) {

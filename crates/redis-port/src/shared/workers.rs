@@ -5,14 +5,16 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
+use kvorum_frontend::lock;
 use tokio::sync::oneshot;
 
-use super::fault::Fault;
-use super::lock;
+use crate::fault::Fault;
 
 const QUEUE: usize = 64;
 /// A task that has waited this long is not started.
 const MAX_WAIT: Duration = Duration::from_secs(3);
+/// The time that the scripts of one task have.
+const SCRIPT_TIME: Duration = Duration::from_secs(2);
 /// Lua recurses on the native stack.
 const STACK_BYTES: usize = 8 << 20;
 
@@ -22,7 +24,7 @@ static THREADS: LazyLock<usize> =
 type Task = Box<dyn FnOnce() + Send>;
 
 #[derive(Default)]
-pub(super) struct Workers {
+pub(crate) struct Workers {
     queue: OnceLock<SyncSender<Task>>,
     /// Each task that waits or runs holds a reference.
     tasks: Arc<()>,
@@ -30,7 +32,7 @@ pub(super) struct Workers {
 
 impl Workers {
     /// Queues a task without side effects. It is skipped if the result is dropped first.
-    pub(super) fn run<T: Send + 'static>(
+    pub(crate) fn run<T: Send + 'static>(
         &self,
         task: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = Result<T, Fault>> {
@@ -44,7 +46,7 @@ impl Workers {
     }
 
     /// Starts a task, or drops it if no thread is idle.
-    pub(super) fn spawn_now(&self, task: impl FnOnce() + Send + 'static) {
+    pub(crate) fn spawn_now(&self, task: impl FnOnce() + Send + 'static) {
         if Arc::strong_count(&self.tasks) <= *THREADS {
             self.spawn(task);
         }
@@ -63,7 +65,12 @@ impl Workers {
     }
 }
 
-pub(super) fn busy() -> Fault {
+/// The limits of the scripts of a task that starts now.
+pub(crate) fn script_limits() -> kvorum_script::Limits {
+    kvorum_script::Limits::WORKER.until(Instant::now() + SCRIPT_TIME)
+}
+
+pub(crate) fn busy() -> Fault {
     let why = "this node's workers are busy with slow scripts or large commands";
     Fault::Unavailable(why.to_owned(), None)
 }
@@ -98,7 +105,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_pool_refuses_at_once_and_recovers() {
-        let (workers, gate) = (Workers::default(), Arc::new(RwLock::new(())));
+        let workers = Workers::default();
+        let gate = Arc::new(RwLock::new(()));
         let blocked = {
             let _closed = gate.write().unwrap();
             let block = |_| {

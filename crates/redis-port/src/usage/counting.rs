@@ -2,34 +2,37 @@
 //! however many requests and retries it takes. Commands on the connection or server do not count.
 
 use bytes::Bytes;
-use kvorum_redis::{Command, Group, Reply};
+use kvorum_frontend::{Operation, Outcome};
+use kvorum_redis::{Attribute, Command, Group, Reply};
 
-use crate::api::database::Database;
-use crate::api::{Lookups, data};
-use crate::runtime::usage::{Operation, Outcome};
+use super::Lookups;
 
 /// `None` for a command that is not counted.
-pub(super) fn operation(command: &Command) -> Option<Operation> {
-    Some(match command.base_name() {
-        "set" | "setex" | "psetex" | "setnx" | "mset" | "msetnx" => Operation::Put,
-        "del" | "unlink" => Operation::Delete,
-        "scan" | "keys" | "dbsize" | "randomkey" => Operation::Scan,
-        "incr" | "incrby" | "incrbyfloat" | "decr" | "decrby" => Operation::Increment,
-        "eval" | "evalsha" | "exec" | "script" => Operation::Update,
-        "config" if command.name() == "config|set" => Operation::Update,
-        "eval_ro" | "evalsha_ro" | "watch" => Operation::Get,
-        _ if command.is_write() => Operation::Update,
-        _ if command.is_read() => Operation::Get,
-        _ => return None,
-    })
+pub(crate) fn operation(command: &Command) -> Option<Operation> {
+    let operation = if command.has(Attribute::Stores) {
+        Operation::Put
+    } else if command.has(Attribute::Deletes) && !command.has(Attribute::ReturnsValue) {
+        Operation::Delete
+    } else if command.has(Attribute::ListsKeys) {
+        Operation::Scan
+    } else if command.has(Attribute::Increments) {
+        Operation::Increment
+    } else if command.is_write() || command.has(Attribute::CountsAsUpdate) {
+        Operation::Update
+    } else if command.is_read() {
+        Operation::Get
+    } else {
+        return None;
+    };
+    Some(operation)
 }
 
-pub(super) fn operation_of(args: &[Bytes]) -> Option<Operation> {
+pub(crate) fn operation_of(args: &[Bytes]) -> Option<Operation> {
     operation(Command::find(args.first()?)?)
 }
 
 /// `unavailable` is the outcome of `TRYAGAIN`, which does not tell its cause.
-pub(super) fn outcome(reply: &Reply, unavailable: Outcome) -> Outcome {
+pub(crate) fn outcome(reply: &Reply, unavailable: Outcome) -> Outcome {
     let Reply::Error(error) = reply else { return Outcome::Ok };
     let text = error.as_str();
     // In Redis, the code of the reason follows these words.
@@ -44,38 +47,29 @@ pub(super) fn outcome(reply: &Reply, unavailable: Outcome) -> Outcome {
 
 /// The hits and misses of a command that has succeeded on this many keys. They are told from the
 /// reply, since a read may have run on another node.
-pub(super) fn lookups(command: &Command, keys: usize, reply: &Reply) -> Lookups {
-    let name = command.name();
-    let is_read = command.is_read() || matches!(name, "getdel" | "getex" | "getset");
+pub(crate) fn lookups(command: &Command, keys: usize, reply: &Reply) -> Lookups {
+    let is_read = command.is_read() || command.has(Attribute::ReturnsValue);
     if keys == 0 || !is_read || matches!(command.group(), Group::Scripting | Group::Transactions) {
         return Lookups::default();
     }
     let is_value = |reply: &&Reply| !matches!(reply, Reply::Null | Reply::NullArray);
     let of_keys = |hits: u64| Lookups { hits, misses: (keys as u64).saturating_sub(hits) };
     let is_hit = match reply {
-        Reply::Array(values) if name == "mget" => {
+        Reply::Array(values) if command.has(Attribute::ReturnsEachKey) => {
             return of_keys(values.iter().filter(is_value).count() as u64);
         }
-        Reply::Integer(number) => match name {
-            "exists" | "touch" => return of_keys(number.unsigned_abs()),
-            "ttl" | "pttl" | "expiretime" | "pexpiretime" => *number != -2,
-            "zrank" | "zrevrank" | "lpos" | "bitpos" => *number >= 0,
-            _ => *number != 0,
-        },
+        Reply::Integer(count) if command.has(Attribute::ReturnsKeyCount) => {
+            return of_keys(count.unsigned_abs());
+        }
+        Reply::Integer(time) if command.has(Attribute::ReturnsExpiry) => *time != -2,
+        Reply::Integer(position) if command.has(Attribute::ReturnsPosition) => *position >= 0,
+        Reply::Integer(number) => *number != 0,
         Reply::Status(kind) => kind != "none",
         Reply::Array(values) | Reply::Set(values) => values.iter().any(|value| is_value(&value)),
         Reply::Map(pairs) | Reply::Pairs(pairs) => !pairs.is_empty(),
         _ => is_value(&reply),
     };
     Lookups { hits: is_hit.into(), misses: (!is_hit).into() }
-}
-
-/// Counts a command that gets its reply without being run.
-pub(super) fn count_unstarted(operation: Option<Operation>, database: u8, reply: &Reply) {
-    if let Some(operation) = operation {
-        let request = (operation, Some(Database::new(database).keyspace()));
-        data::count_unstarted([request], outcome(reply, Outcome::Rejected));
-    }
 }
 
 #[cfg(test)]

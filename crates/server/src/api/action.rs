@@ -1,42 +1,10 @@
 //! What a client asks to do, and the right that it needs.
 
-use std::fmt;
-
+use kvorum_frontend::{Right, Target};
 use kvorum_node::DEFAULT_KEYSPACE_NAME;
 
 /// Names in requests are cut to this length in messages and records. No valid name is as long.
 const MAX_SHOWN_BYTES: usize = 256;
-
-/// A class of requests that is granted as a whole.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Right {
-    /// See what every client needs for routing. All users have it, and so has `anonymous` as long
-    /// as it has another right.
-    Connect,
-    /// Get and scan the keys of a keyspace, and inspect their replicas.
-    Read,
-    /// Put and delete the keys of a keyspace.
-    Write,
-    /// Create, alter, truncate and drop a keyspace.
-    Manage,
-    /// See the state of the cluster.
-    Monitor,
-    /// Change the cluster and its users, and start maintenance.
-    Admin,
-}
-
-impl fmt::Display for Right {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Connect => "connect",
-            Self::Read => "read",
-            Self::Write => "write",
-            Self::Manage => "manage",
-            Self::Monitor => "monitor",
-            Self::Admin => "admin",
-        })
-    }
-}
 
 /// One thing that a client asks to do.
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +21,10 @@ pub(crate) struct Action<'a> {
 impl<'a> Action<'a> {
     pub(crate) const fn new(name: &'static str, right: Right) -> Self {
         Self { name, right, keyspace: None, target: None }
+    }
+
+    pub(super) fn on_target(self, target: Target) -> Self {
+        Self { target: target.stored_in, ..self.on_keyspace(target.keyspace) }
     }
 
     /// An empty name means the default keyspace, as it does in the catalog.

@@ -19,16 +19,18 @@ mod verify;
 mod viewer;
 mod watch_status;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use kvorum_frontend::{Failure, PortStatus, Refusal, Right, Service};
 use kvorum_node::control::{
     ChangeError, ChangeErrorKind, ClusterStatus, ConversionStatus, Health, Status,
 };
 use kvorum_node::{FailureKind, HintQueue, Keyspace, Layout, Placement, RequestError, View};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-use super::{Action, Gate, Principal, RedisUsage, Refusal, Right};
+use super::{Action, Gate, Principal};
 use crate::host::clock::Clock;
 use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
@@ -95,6 +97,24 @@ impl From<ChangeError> for AdminError {
     }
 }
 
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Request(failure) => failure.into(),
+            AdminError::Refused(refusal) => refusal.into(),
+            AdminError::Internal(why) => Self::Indeterminate(why),
+            AdminError::Change(error) => match error.kind {
+                // The last two mean that this node's catalog was out of date.
+                ChangeErrorKind::Rejected | ChangeErrorKind::Exists | ChangeErrorKind::Missing => {
+                    Self::Unavailable(error.message)
+                }
+                ChangeErrorKind::Indeterminate => Self::Indeterminate(error.message),
+                ChangeErrorKind::Invalid | ChangeErrorKind::Refused => Self::Invalid(error.message),
+            },
+        }
+    }
+}
+
 /// The parts of a running node that operator actions use.
 pub(crate) struct NodeHandle {
     pub(crate) name: String,
@@ -111,9 +131,9 @@ pub(crate) struct NodeHandle {
     pub(crate) monitor: Monitor,
     pub(crate) stopped: watch::Receiver<bool>,
     /// The setting `redis-placement`, which imports follow even without a Redis port.
-    pub(crate) redis_placement: Option<Placement>,
-    /// `None` without a Redis port.
-    pub(crate) redis: Option<Arc<RedisUsage>>,
+    pub(crate) database_placement: Option<Placement>,
+    /// The protocols by name. They start after this handle, and hold it.
+    pub(crate) services: OnceLock<BTreeMap<&'static str, Weak<dyn Service>>>,
 }
 
 /// The cluster as this node sees it.
@@ -124,7 +144,7 @@ pub(crate) struct StatusReport {
     pub(crate) snapshot: Snapshot,
     pub(crate) unix_ms: u64,
     pub(crate) conversion: Option<ConversionStatus>,
-    pub(crate) redis: Option<Arc<RedisUsage>>,
+    pub(crate) redis: Option<PortStatus>,
 }
 
 /// One principal's access to a node.
@@ -227,6 +247,10 @@ impl NodeHandle {
         Arc::clone(&self.snapshot.borrow().view)
     }
 
+    fn port_status(&self, protocol: &str) -> Option<PortStatus> {
+        self.services.get()?.get(protocol)?.upgrade()?.status()
+    }
+
     async fn until_stopped(&self) {
         let _ = self.stopped.clone().wait_for(|stopped| *stopped).await;
     }
@@ -248,7 +272,7 @@ impl NodeHandle {
             status,
             snapshot,
             unix_ms: self.clock.now().unix_ms,
-            redis: self.redis.clone(),
+            redis: self.port_status(kvorum_redis_port::NAME),
         })
     }
 }

@@ -8,196 +8,25 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use kvorum_node::broadcast::Broadcast;
-use kvorum_node::strong::{ClientAnchor, Transaction, Update};
+use kvorum_frontend::{ApiRequest, Operation, Outcome, Refusal, ReplySink, RequestKind, Right};
+use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
-    Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, DEFAULT_KEYSPACE, FailureKind,
-    Keyspace, KeyspaceId, Now, Placement, RangeRead, RequestError, View, request,
+    ClientOperation, ClientRequest, ClientResponse, FailureKind, Keyspace, KeyspaceId, Now,
+    RequestError, View,
 };
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-use super::{Action, Principal, Refusal, Right};
+use super::{Action, Principal};
+use crate::api::request::resolve;
 use crate::net::meter::Meter;
 use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
-pub(crate) use crate::runtime::shard_loop::{
-    CallReply, Reply, ReplySink, RequestKind, Ticket, Unread,
-};
-use crate::runtime::usage::{self, Client, Outcome, Port, Started};
+use crate::runtime::usage::{Client, Port, Started};
 
-/// The timeout of a request that specifies none.
-pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) use crate::runtime::shard_loop::{CallReply, Ticket, Unread};
 
 /// Opening a session needs no particular right, because each of its requests is authorised.
 pub(crate) const SESSION: Action<'static> = Action::new("session", Right::Connect);
-
-/// The name of the action of a transaction.
-pub(super) const TRANSACT: &str = "transact";
-
-/// A request as a client states it. Its keyspace is looked up only after it has been authorised, so
-/// that a client without the right cannot tell whether the keyspace exists.
-pub(crate) struct ApiRequest {
-    pub(crate) keyspace: String,
-    pub(crate) timeout: Duration,
-    pub(crate) operation: ClientOperation,
-    pub(crate) anchor: Option<ClientAnchor>,
-    /// For the first page of a scan: follow the keyspace's placement instead of the keys' hashes.
-    pub(crate) any_placement: bool,
-    /// For a scan that follows the placement: as in [`RangeRead`].
-    pub(crate) with_roots: bool,
-    pub(crate) of_pages: bool,
-    /// Whether it concerns a stream, a root or pages.
-    pub(crate) needs_journals: bool,
-    /// The keyspace that holds the data, if it is not the one whose rights apply.
-    pub(super) stored_in: Option<&'static str>,
-    /// The name and the right of the action, if the operation only stands in for it.
-    pub(super) acts_as: Option<(&'static str, Right)>,
-    /// Its size for rate limits, if the operation does not tell.
-    pub(crate) bytes: Option<usize>,
-    /// The number of requests that it counts as in its user's rate limit.
-    pub(crate) commands: u32,
-}
-
-impl ApiRequest {
-    pub(crate) fn new(keyspace: String, timeout: Duration, operation: ClientOperation) -> Self {
-        Self {
-            keyspace,
-            timeout,
-            operation,
-            anchor: None,
-            any_placement: false,
-            with_roots: false,
-            of_pages: false,
-            needs_journals: false,
-            stored_in: None,
-            acts_as: None,
-            bytes: None,
-            commands: 1,
-        }
-    }
-
-    /// A read-modify-write in a strong keyspace.
-    pub(crate) fn update(
-        keyspace: String,
-        timeout: Duration,
-        key: Bytes,
-        update: Update,
-        attempt: Option<Attempt>,
-    ) -> Self {
-        Self::new(keyspace, timeout, ClientOperation::update(key, update, attempt))
-    }
-
-    /// A transaction. It needs the right `write` if either branch writes, and otherwise `read`.
-    pub(crate) fn transaction(
-        keyspace: String,
-        timeout: Duration,
-        transaction: Transaction,
-        attempt: Option<Attempt>,
-    ) -> Self {
-        let operation = ClientOperation::transaction(transaction, attempt);
-        let right = if operation.is_write() { Right::Write } else { Right::Read };
-        Self { acts_as: Some((TRANSACT, right)), ..Self::new(keyspace, timeout, operation) }
-    }
-
-    /// A procedure that needs [`Right::Read`] or [`Right::Write`]. The caller sets `bytes`.
-    pub(crate) fn procedure(
-        keyspace: String,
-        timeout: Duration,
-        operation: ClientOperation,
-        right: Right,
-    ) -> Self {
-        let name = if right == Right::Read { "get" } else { "update" };
-        Self { acts_as: Some((name, right)), ..Self::new(keyspace, timeout, operation) }
-    }
-
-    #[deny(clippy::wildcard_enum_match_arm)]
-    pub(super) fn action(&self) -> Action<'_> {
-        let (name, right) = match &self.operation {
-            ClientOperation::Get { .. } => ("get", Right::Read),
-            ClientOperation::Scan(_) | ClientOperation::Range(_) => ("scan", Right::Read),
-            ClientOperation::Why { .. } => ("why", Right::Read),
-            ClientOperation::Put { .. } => ("put", Right::Write),
-            ClientOperation::Delete { .. } => ("delete", Right::Write),
-            ClientOperation::Broadcast(Broadcast::Ask(_)) => ("pubsub", Right::Read),
-            ClientOperation::Broadcast(_) => ("publish", Right::Write),
-            ClientOperation::Command(command) => match command.update() {
-                Some(Update::Increment { .. }) => ("increment", Right::Write),
-                Some(Update::Call { .. }) => ("update", Right::Write),
-                _ => ("cas", Right::Write),
-            },
-            _ => unreachable!("every operation of a front end has a right"),
-        };
-        let (name, right) = self.acts_as.unwrap_or((name, right));
-        Action { target: self.stored_in, ..Action::new(name, right).on_keyspace(&self.keyspace) }
-    }
-
-    pub(super) fn resolve(self, view: &View) -> Result<ClientRequest, RequestError> {
-        // Its keyspace only decides the rights, and need not exist.
-        if let ClientOperation::Broadcast(_) = self.operation {
-            return Ok(ClientRequest::new(DEFAULT_KEYSPACE, self.timeout, self.operation));
-        }
-        let keyspace = keyspace(view, self.stored_in.unwrap_or(&self.keyspace))?.id;
-        if let ClientOperation::Put { context, .. } | ClientOperation::Delete { context, .. } =
-            &self.operation
-            && !context.is_empty()
-        {
-            let invalid = |why| Err(RequestError::new(FailureKind::Invalid, why));
-            if view.catalog.is_strong(keyspace) {
-                return invalid(
-                    "a strong keyspace takes no causal context; omit it, or use compare-and-set",
-                );
-            }
-            // A peer would take a put with such a context for a command.
-            if matches!(self.operation, ClientOperation::Put { .. })
-                && matches!(context[0], 0xf5 | 0xf6)
-            {
-                return invalid("the causal context is malformed; pass one that a get returned");
-            }
-        }
-        if self.needs_journals && !view.catalog.has_journals(keyspace) {
-            let why = "streams and large collections need a strong keyspace with placement \
-                       `single` or `tag`; see `kvctl keyspace convert --help`";
-            let mut error = RequestError::new(FailureKind::Precondition, why);
-            error.cause = Some(Cause::WrongMode);
-            return Err(error);
-        }
-        let mut operation = match self.operation {
-            ClientOperation::Scan(mut page) if self.any_placement => {
-                let placement = view.catalog.placement(keyspace);
-                if let Placement::Single(only) = placement {
-                    page.partition = only;
-                }
-                scan_in(placement, page)
-            }
-            operation => operation,
-        };
-        if let ClientOperation::Range(range) = &mut operation {
-            range.with_roots |= self.with_roots;
-            range.of_pages |= self.of_pages;
-        }
-        let mut request = ClientRequest::new(keyspace, self.timeout, operation);
-        if let Some(anchor) = self.anchor {
-            anchor.attach(&mut request, view);
-        }
-        Ok(request)
-    }
-}
-
-/// Reads a page of the keys that `placement` puts in a partition.
-pub(crate) fn scan_in(placement: Placement, page: request::Scan) -> ClientOperation {
-    if placement == Placement::Key {
-        return ClientOperation::Scan(page);
-    }
-    let mut range = RangeRead::default();
-    range.partition = Some((placement, page.partition));
-    range.prefix = page.prefix;
-    range.after = page.after;
-    range.limit_rows = page.limit_rows;
-    range.keys_only = page.keys_only;
-    range.level = page.level;
-    ClientOperation::Range(Box::new(range))
-}
 
 /// How a request appears in the request metrics.
 #[derive(Clone, Copy, Debug)]
@@ -227,8 +56,8 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn open(principal: Principal, port: Port, sink: impl ReplySink + 'static) -> Self {
-        let sink = Destination::Stream(Box::new(sink), port);
+    pub(crate) fn open(principal: Principal, port: Port, sink: Box<dyn ReplySink>) -> Self {
+        let sink = Destination::Stream(sink, port);
         let id = shard_loop::with(|shard| shard.sessions.open(sink, client(&principal)));
         let refusal = Arc::new(OnceLock::new());
         let (refused, slot) = (principal.clone().until_refused(SESSION), Arc::clone(&refusal));
@@ -268,12 +97,12 @@ impl Session {
         &self,
         keyspace: &str,
         since: Duration,
-        commands: impl Iterator<Item = (usage::Operation, Outcome)>,
+        commands: impl Iterator<Item = (Operation, Outcome)>,
     ) {
         shard_loop::with(|shard| shard.count(self.id, (keyspace, since), commands));
     }
 
-    /// Releases replies of this total [`Reply::weight`], which have been sent to the client.
+    /// Releases replies of this total weight, which have been sent to the client.
     pub(crate) fn mark_sent(&self, weight: usize) {
         shard_loop::with(|shard| shard.sessions.mark_sent(self.id, weight));
     }
@@ -368,7 +197,7 @@ impl<'a> Turn<'a> {
             Ok(Some(observer)) => self.shard.observe(&ticket, observer),
             Err(refusal) => return self.shard.refuse(ticket, refusal.kind, refusal.into()),
         }
-        match request.resolve(&self.view) {
+        match resolve(request, &self.view) {
             Ok(request) => self.shard.start(ticket, request, deadline, &self.view, self.now),
             Err(failure) => self.fail(ticket, failure),
         }
@@ -433,7 +262,7 @@ pub(crate) async fn call_internal(
 /// Counts requests that are turned away before they are reserved, each with the keyspace that it
 /// names, if that is known.
 pub(crate) fn count_unstarted<'a>(
-    requests: impl IntoIterator<Item = (usage::Operation, Option<&'a str>)>,
+    requests: impl IntoIterator<Item = (Operation, Option<&'a str>)>,
     outcome: Outcome,
 ) {
     shard_loop::with(|shard| shard.count_unstarted(requests, outcome));
@@ -456,11 +285,6 @@ fn client(principal: &Principal) -> Client {
 /// The current time, on the clock used for deadlines.
 pub(crate) fn now() -> Duration {
     shard_loop::with(|shard| shard.clock().elapsed())
-}
-
-/// The index of this thread's shard.
-pub(crate) fn shard_index() -> usize {
-    shard_loop::with(|shard| shard.index().0.into())
 }
 
 /// Runs `f` with the newest view of this thread's shard.
@@ -507,5 +331,17 @@ pub(super) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, R
         }
         let message = format!("there is no keyspace `{name}`; see `kvctl keyspace list`");
         RequestError::new(FailureKind::Invalid, message)
+    })
+}
+
+/// Brings a client's rights up to date, and returns the time.
+pub(super) fn refresh(principal: &mut Principal) -> Now {
+    shard_loop::with(|shard| {
+        shard.adopt_posted_view();
+        let now = shard.clock().now();
+        if let Some(refreshed) = principal.refreshed(shard.view(), now) {
+            *principal = refreshed;
+        }
+        now
     })
 }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use kvorum_auth::{Change, Circumstances, RateLimits, Rights, Security, Token};
+use kvorum_frontend::{Bearer, Credentials, Origin};
 use kvorum_node::{Catalog, Layout, LayoutMember, NodeId, View};
 use kvorum_ring::{Partitions, Replication};
 
-use super::{Bearer, Credentials, Gate, Origin, Principal};
+use super::{Gate, Principal};
 
 pub(super) fn token(seed: u8) -> Token {
     Token::from_random([seed; 32])

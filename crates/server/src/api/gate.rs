@@ -4,13 +4,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kvorum_frontend::{Credentials, Refusal};
 use tokio::sync::watch;
 
 use super::action::Action;
-use super::identity::{Credentials, Method};
+use super::identity::Method;
 use super::observer::Observer;
 use super::principal::Principal;
-use super::refusal::Refusal;
+use super::refusal;
 use crate::host::clock::Clock;
 use crate::peer::credentials::PeerCredentials;
 use crate::runtime::control_loop::Snapshot;
@@ -72,7 +73,7 @@ impl Gate {
         let caller = principal.caller();
         let is_named = caller.user.as_ref().is_some_and(|user| user.as_bytes() == name);
         if !is_named && caller.method != Method::Anonymous {
-            let refusal = Refusal::unauthenticated("the token belongs to another user");
+            let refusal = refusal::unauthenticated("the token belongs to another user");
             self.observer.refused(caller, action, &refusal);
             return Err(refusal);
         }

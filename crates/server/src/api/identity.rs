@@ -8,40 +8,15 @@
 #[cfg(test)]
 mod tests;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kvorum_auth::{ANONYMOUS, Access, AuthError, CLUSTER_KEY_USER, Token, TokenId, User};
+use kvorum_frontend::{Bearer, Credentials, Origin, Refusal, Right};
 use kvorum_gossip::State;
 use kvorum_node::View;
 
-use super::action::{Action, Right};
-use super::refusal::Refusal;
-
-/// What a client presents. It has no `Debug`, because it holds a secret.
-#[derive(Clone, Copy)]
-pub(crate) struct Credentials<'a> {
-    pub(crate) origin: Origin,
-    pub(crate) token: Bearer<'a>,
-    /// The name in a client certificate that the handshake has verified.
-    pub(crate) certificate_user: Option<&'a str>,
-}
-
-/// A client's connection.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Origin {
-    pub(crate) address: Option<SocketAddr>,
-    pub(crate) is_encrypted: bool,
-}
-
-/// What a front end found in the place of a token.
-#[derive(Clone, Copy)]
-pub(crate) enum Bearer<'a> {
-    Absent,
-    Text(&'a str),
-    /// Something else, such as another authentication scheme.
-    Malformed,
-}
+use super::action::Action;
+use super::refusal;
 
 /// How a client has tried to authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,10 +138,10 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
             caller.method = Method::Certificate;
             certificate_user(name, facts)
         }
-        Proof::MalformedHeader => Err(Refusal::unauthenticated(
+        Proof::MalformedHeader => Err(refusal::unauthenticated(
             "the authorization header is malformed; send it once, as `Bearer TOKEN`",
         )),
-        Proof::Token(Err(malformed)) => Err(Refusal::unauthenticated(malformed)),
+        Proof::Token(Err(malformed)) => Err(refusal::unauthenticated(malformed)),
         Proof::Token(Ok(token)) if token.is_from_cluster_key() => {
             (caller.method, caller.token_id) = (Method::ClusterKey, Some(token.id()));
             cluster_key(facts)
@@ -183,7 +158,7 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
                     if let AuthError::Expired { user, .. } = &error {
                         caller.user = Some(Arc::clone(user));
                     }
-                    Err(Refusal::unauthenticated(error))
+                    Err(refusal::unauthenticated(error))
                 }
             }
         }
@@ -194,7 +169,7 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
         Ok(Holder::Waiting(_)) | Err(_) => {}
     }
     if !origin.is_encrypted && facts.view.catalog.security().policy().clients_need_tls() {
-        holder = Err(Refusal::unauthenticated(
+        holder = Err(refusal::unauthenticated(
             "this cluster requires TLS, and the connection is not encrypted; connect with \
              --tls-ca FILE",
         ));
@@ -205,10 +180,10 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
 fn anonymous(facts: Facts<'_>) -> Result<Holder, Refusal> {
     let anonymous = facts.view.catalog.security().anonymous();
     if facts.has_peer_credentials && !knows_cluster(facts.view) {
-        let refusal = Refusal::not_ready(facts.view);
+        let refusal = refusal::not_ready(facts.view);
         if facts.has_certificate { Err(refusal) } else { Ok(Holder::Waiting(refusal)) }
     } else if anonymous.rights().is_empty() {
-        Err(Refusal::unauthenticated(
+        Err(refusal::unauthenticated(
             "this cluster requires a token; pass it with --token-file or KVORUM_TOKEN, or in the \
              header `authorization: Bearer TOKEN`",
         ))
@@ -231,7 +206,7 @@ fn certificate_user(name: &str, facts: Facts<'_>) -> Result<Holder, Refusal> {
 
 fn cluster_key(facts: Facts<'_>) -> Result<Holder, Refusal> {
     facts.is_cluster_key.then_some(Holder::ClusterKey).ok_or_else(|| {
-        Refusal::unauthenticated(
+        refusal::unauthenticated(
             "this node does not have that cluster key; use the file that the node was given with \
              --cluster-key-file",
         )
@@ -243,11 +218,11 @@ fn cluster_key(facts: Facts<'_>) -> Result<Holder, Refusal> {
 fn unknown(why: impl std::fmt::Display, view: &View) -> Refusal {
     let version = view.catalog.version();
     if !knows_cluster(view) {
-        Refusal::not_ready(view)
+        refusal::not_ready(view)
     } else if view.members.values().any(|it| it.state == State::Up && it.catalog > version) {
-        Refusal::out_of_date()
+        refusal::out_of_date()
     } else {
-        Refusal::unauthenticated(why)
+        refusal::unauthenticated(why)
     }
 }
 

@@ -10,17 +10,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvorum_auth::Security;
+use kvorum_frontend::{Refusal, RefusalKind};
 
 use super::action::Action;
 use super::audit::{AuditLog, Class, Entry, Text};
 use super::identity::{Caller, Method};
-use super::refusal::{Refusal, RefusalKind};
 use crate::host::clock::Clock;
 use allowances::Allowances;
+use open_clients::OpenClients;
+
 pub(crate) use exposure::Listeners;
 pub(super) use meter::Meter;
 pub(crate) use open_clients::OpenClient;
-use open_clients::OpenClients;
 
 /// The reasons for refusals, as metrics and the audit log name them.
 const REASONS: [&str; 4] = ["unauthenticated", "permission_denied", "not_ready", "rate_limited"];
@@ -79,7 +80,7 @@ impl Observer {
     pub(crate) fn detached() -> Self {
         let address = (std::net::Ipv4Addr::LOCALHOST, 0).into();
         let listeners =
-            Listeners { client: address, peer: address, http: address, redis: Default::default() };
+            Listeners { client: address, peer: address, http: address, protocols: Vec::new() };
         Self::new("n1", Clock::start(), listeners, None)
     }
 

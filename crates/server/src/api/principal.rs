@@ -8,16 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_auth::User;
+use kvorum_frontend::{ApiRequest, Credentials, Origin, Refusal};
 use kvorum_node::{Catalog, Now, View};
 
 use super::action::Action;
-use super::data::ApiRequest;
 use super::gate::Gate;
-use super::identity::{
-    Caller, Credentials, Facts, Holder, Identity, Method, Origin, Proof, identify,
-};
+use super::identity::{Caller, Facts, Holder, Identity, Method, Proof, identify};
 use super::observer::Meter;
-use super::refusal::Refusal;
+use super::refusal;
+use crate::api::request::action_of;
 use crate::runtime::shard_loop::ReplyObserver;
 
 /// How often an idle stream checks what can change without a new view: the time and the keys.
@@ -122,7 +121,7 @@ impl Principal {
         let refusal = match &self.0.identity.holder {
             Ok(holder) if holder.may(action) => return Ok(()),
             Ok(Holder::Waiting(refusal)) | Err(refusal) => refusal.clone(),
-            Ok(_) => Refusal::permission_denied(self.caller(), action.shown()),
+            Ok(_) => refusal::permission_denied(self.caller(), action.shown()),
         };
         self.gate().observer.refused(self.caller(), action.shown(), &refusal);
         Err(refusal)
@@ -135,7 +134,7 @@ impl Principal {
         request: &ApiRequest,
         now: Now,
     ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
-        self.authorize(request.action())?;
+        self.authorize(action_of(request))?;
         self.0.meter.admit(&self.gate().observer, self.caller(), request, now)
     }
 

@@ -1,14 +1,16 @@
 //! What a client may learn about the node that it is connected to, and do to its other connections.
 
-use super::database::Database;
+use std::sync::Arc;
+
+use kvorum_frontend::{Refusal, Right, Rights};
+
 use super::observer::Outcome;
-use super::{Action, Principal, Refusal, Right};
+use super::{Action, Principal};
 
 const MONITOR: Action<'static> = Action::new("info", Right::Monitor);
 const CLOSE_ANY: Action<'static> = Action::new("client.kill", Right::Admin);
 
 /// The present rights of a client whose credentials are still accepted.
-#[derive(Clone)]
 pub(crate) struct ServerAccess(Principal);
 
 impl ServerAccess {
@@ -17,40 +19,29 @@ impl ServerAccess {
         principal.authorize(Action::new("session", Right::Connect))?;
         Ok(Self(principal))
     }
+}
 
-    /// Looks the rights up again if the users may have changed, and returns whether it did.
-    pub(crate) fn refresh(&mut self) -> bool {
-        let is_stale = self.0.has_old_catalog();
-        if is_stale {
-            self.0 = self.0.resolve_again();
+impl Rights for ServerAccess {
+    fn refreshed(&self) -> Option<Arc<dyn Rights>> {
+        if !self.0.has_old_catalog() {
+            return None;
         }
-        is_stale
+        Some(Arc::new(Self(self.0.resolve_again())))
     }
 
-    /// A bit for each database that the client may read.
-    pub(crate) fn readable_databases(&self) -> u16 {
-        Database::all()
-            .map(|database| u16::from(self.may_read(database)) << database.number())
-            .sum()
-    }
-
-    /// Whether the client may see figures that describe the activity of others.
-    pub(crate) fn may_monitor(&self) -> bool {
+    fn may_monitor(&self) -> bool {
         self.0.may(MONITOR)
     }
 
-    pub(crate) fn may_read(&self, database: Database) -> bool {
-        self.0.may(database.action("get", Right::Read))
+    fn may_read(&self, keyspace: &str) -> bool {
+        self.0.may(Action::new("get", Right::Read).on_keyspace(keyspace))
     }
 
-    /// Whether the client may see and close a connection of `user`, which is `None` before a login.
-    pub(crate) fn controls(&self, user: Option<&str>) -> bool {
+    fn controls(&self, user: Option<&str>) -> bool {
         self.0.may(CLOSE_ANY) || user.is_some() && user == self.0.caller().user.as_deref()
     }
 
-    /// Closes a connection of `user` if the client may, and returns whether it did. Closing that of
-    /// another user is audited.
-    pub(crate) fn close(&self, user: Option<&str>, close: impl FnOnce()) -> bool {
+    fn close(&self, user: Option<&str>, close: &dyn Fn()) -> bool {
         if !self.controls(user) {
             return false;
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use kvorum_frontend::{ApiRequest, Feed, Refusal, Right};
 use kvorum_journal::{Cursor, Event, Range};
 use kvorum_node::strong::Outcome;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, RequestError, View};
@@ -18,10 +19,11 @@ use kvorum_ring::PartitionId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::data::{self, ApiRequest, Unread};
-use super::database::refresh;
-use super::{Action, Principal, Refusal, Right};
-use feed::{Feed, Subscription};
+use super::data::refresh;
+use super::data::{self, Unread};
+use super::{Action, Principal};
+use crate::api::request::action_of;
+use feed::Subscription;
 
 /// The most watches of a shard thread, and the most partitions that they follow in sum.
 const MAX_WATCHES: usize = 4096;
@@ -111,7 +113,7 @@ pub(crate) async fn start(
     // The transport does not poll an unread stream, which must end nevertheless.
     tokio::spawn(async move {
         let principal = watch.principal.clone();
-        let ended = until_ended(principal, admission.action(), watch.cursor.storage_id);
+        let ended = until_ended(principal, action_of(&admission), watch.cursor.storage_id);
         let error = tokio::select! {
             biased;
             () = out.closed() => return,
@@ -221,7 +223,8 @@ impl Watch {
             partitions: feeds.len(),
         };
         for wave in feeds.chunks(OPENING_POLLS) {
-            let polls: Vec<_> = wave.iter().map(|(feed, from)| feed.subscribe(*from)).collect();
+            let polls: Vec<_> =
+                wave.iter().map(|(feed, from)| feed::subscribe(*feed, *from)).collect();
             for subscription in try_join_all(polls).await? {
                 watch.follow(subscription);
             }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use kvorum_gossip::MAX_VALUE_BYTES;
+use kvorum_redis_port::{Redis, RedisPort};
 use kvorum_ring::{PartitionId, Placement};
 
-use super::Config;
 use super::error::{Result, invalid};
 use super::layers::Settings;
 use super::validate::{self, address, switch};
+use super::{Config, Validated};
 
 /// The settings of the Redis protocol. By default it is off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,58 +31,42 @@ pub struct RedisSettings {
     pub cluster_listen: Option<SocketAddr>,
 }
 
-/// The ports that speak the Redis protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RedisPort {
-    Standalone,
-    Sentinel,
-    Cluster,
-}
-
-impl RedisPort {
-    pub(crate) const ALL: [Self; 3] = [Self::Standalone, Self::Sentinel, Self::Cluster];
-
-    pub(crate) fn listen_key(self) -> &'static str {
-        ["redis-listen", "redis-sentinel-listen", "redis-cluster-listen"][self as usize]
-    }
-
-    /// The prefix of its settings.
-    pub(crate) fn name(self) -> &'static str {
-        self.listen_key().trim_end_matches("-listen")
-    }
-
-    /// As in `INFO` and `HELLO`.
-    pub(crate) fn mode(self) -> &'static str {
-        ["standalone", "sentinel", "cluster"][self as usize]
-    }
-
-    /// The port number that errors suggest.
-    fn usual(self) -> u16 {
-        [6379, 26379, 7000][self as usize]
-    }
-}
-
 impl RedisSettings {
-    pub(crate) fn listen_mut(&mut self, port: RedisPort) -> &mut Option<SocketAddr> {
+    fn listen_mut(&mut self, port: RedisPort) -> &mut Option<SocketAddr> {
         match port {
             RedisPort::Standalone => &mut self.listen,
             RedisPort::Sentinel => &mut self.sentinel_listen,
             RedisPort::Cluster => &mut self.cluster_listen,
         }
     }
+}
 
-    /// The ports that are open.
-    pub(crate) fn ports(mut self) -> impl Iterator<Item = (RedisPort, SocketAddr)> {
-        RedisPort::ALL
-            .into_iter()
-            .filter_map(move |port| Some((port, self.listen.and(*self.listen_mut(port))?)))
+impl Validated {
+    pub(crate) fn redis_protocol(&self) -> Redis {
+        let mut given = self.redis;
+        let mut listens = BTreeMap::new();
+        for port in RedisPort::ALL {
+            if given.listen.is_some()
+                && let Some(address) = *given.listen_mut(port)
+            {
+                listens.insert(port, address);
+            }
+        }
+        let RedisSettings { is_ordered, has_single_key_transactions, placement, .. } = given;
+        Redis {
+            settings: kvorum_redis_port::Settings {
+                is_ordered,
+                has_single_key_transactions,
+                placement,
+            },
+            listens,
+            advertised: self.redis_advertise.clone(),
+        }
     }
 
-    /// The port that has accepted a connection to this address.
-    pub(crate) fn port_at(self, local: Option<SocketAddr>) -> RedisPort {
-        let found =
-            self.ports().find(|(_, bound)| local.is_some_and(|local| overlap(local, *bound)));
-        found.map_or(RedisPort::Standalone, |(port, _)| port)
+    /// The placement of new numbered databases, instead of the cluster's default.
+    pub(crate) fn database_placement(&self) -> Option<Placement> {
+        self.redis.placement
     }
 }
 

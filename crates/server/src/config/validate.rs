@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
+use kvorum_redis_port::RedisPort;
 use kvorum_ring::{MAX_WEIGHT, Partitions, Replication};
 use tracing_subscriber::EnvFilter;
 
@@ -18,7 +19,7 @@ use super::address::{self, Advice};
 use super::console::{self, ConsoleSettings};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Source, Value, parse_switch};
-use super::redis::{self, RedisPort, RedisSettings};
+use super::redis::{self, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
 use super::{

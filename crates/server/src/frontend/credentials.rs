@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
-use crate::api::{Action, Bearer, Credentials, Gate, Method, Origin, Principal, Refusal};
-use crate::net::remote::Remote;
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{Bearer, Credentials, Refusal};
+
+use crate::api::{Action, Gate, Method, Principal};
 
 pub(super) const AUTHORIZATION: &str = "authorization";
 
@@ -15,11 +17,7 @@ pub(super) fn admit<'a>(
     headers: impl Iterator<Item = &'a [u8]>,
     action: Action<'_>,
 ) -> Result<Principal, Refusal> {
-    let credentials = Credentials {
-        origin: Origin { address: remote.address(), is_encrypted: remote.is_encrypted() },
-        token: bearer_token(headers),
-        certificate_user: remote.certificate_user(),
-    };
+    let credentials = Credentials::of(remote, bearer_token(headers));
     let principal = gate.admit(credentials, action)?;
     if principal.method() != Method::Anonymous {
         remote.mark_authenticated();

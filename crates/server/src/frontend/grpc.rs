@@ -20,6 +20,7 @@ mod update;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::arrival::StallWatch;
 use kvorum_node::ActorId;
 use kvorum_wire::internal::v1;
 use kvorum_wire::{MAX_REQUEST_BYTES, plain};
@@ -41,15 +42,16 @@ use v1::strong_server::StrongServer;
 use crate::api::admin::NodeHandle;
 use crate::api::data;
 use crate::net::accept::{Accepted, for_grpc};
-use crate::net::arrival::{Arrivals, StallWatch};
+use crate::net::arrivals::Arrivals;
 use crate::runtime::usage::Port;
 use admin::AdminService;
-pub(super) use admin::why::why;
 use cluster_guard::ClusterGuard;
 use kv::KvService;
 use rules::Enforcer;
 use session::SessionStream;
 use strong::StrongService;
+
+pub(super) use admin::why::why;
 
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
@@ -90,7 +92,7 @@ pub(crate) async fn serve(
     // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guards = (guard.clone(), enforcer.clone());
-    let meter = data::meter(Port::Client);
+    let meter = data::meter(Port::CLIENT);
     let clients = for_grpc(connections, stalls, meter, move |socket, remote, backlog| {
         let (guard, enforcer) = plain_guards.clone();
         let is_open = is_open.clone();

@@ -11,6 +11,8 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use futures_core::Stream;
+use kvorum_frontend::arrival::StallWatch;
+use kvorum_frontend::remote::Remote;
 use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
 use kvorum_wire::internal::v1;
 use kvorum_wire::limits::Limited;
@@ -28,10 +30,9 @@ use v1::peer_server::PeerServer;
 use super::grpc::builder;
 use crate::codec;
 use crate::net::accept::{Accepted, ConnectionInfo};
-use crate::net::arrival::{Arrivals, StallWatch};
+use crate::net::arrivals::Arrivals;
 use crate::net::meter::Meter;
 use crate::net::outbox::ResponseStream;
-use crate::net::remote::Remote;
 use crate::net::transit::Transit;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::credentials::PeerCredentials;
@@ -54,7 +55,7 @@ pub(crate) async fn serve_lanes(
     stalls: Arc<StallWatch>,
     peer_service: Arc<PeerService>,
 ) {
-    let meter = shard_loop::with(|shard| shard.meter(Port::Peer));
+    let meter = shard_loop::with(|shard| shard.meter(Port::PEER));
     while let Some(accepted) = connections.recv().await {
         let lanes = Arc::clone(&peer_service);
         accepted.metered(&meter).spawn(&stalls, move |socket, remote, backlog| {

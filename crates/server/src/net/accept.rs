@@ -10,12 +10,14 @@ mod unauthenticated;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use kvorum_frontend::Sharing;
+use kvorum_frontend::arrival::StallWatch;
+use kvorum_frontend::socket::Socket;
 use kvorum_wire::plain::Preface;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -24,10 +26,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::host::descriptors::Bound;
-use crate::net::arrival::StallWatch;
 use crate::net::handshake::{Opened, Opener};
-use crate::net::socket::Socket;
-use protocol::{PREFACE, keep_alive, read_preface};
+use crate::net::input::AdjustedInput;
+use protocol::{Opening, PREFACE, keep_alive, read_opening};
 use unauthenticated::Unauthenticated;
 
 pub(crate) use crate::net::handshake::Acceptor;
@@ -39,8 +40,8 @@ pub(crate) use rejections::Rejections;
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long another thread gets to close an evicted connection before one more is evicted.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
-/// A Redis connection that sends nothing for this long does not start with a handshake, unless its
-/// port has TLS.
+/// A connection that needs no preface, and sends nothing for this long, does not start with a
+/// handshake, unless its port has TLS.
 const SILENCE: Duration = Duration::from_millis(250);
 
 /// A connection that is being handed to a shard thread.
@@ -50,22 +51,33 @@ pub(crate) struct Accepted {
     /// The preface that the client sent, if its protocol has one.
     preface: Option<&'static Preface>,
     handed_over: Instant,
-    /// The address that the client has connected to.
-    pub(crate) local: Option<SocketAddr>,
+    /// The index of the socket that has accepted it, on the ports of a protocol's own.
+    pub(crate) listener: Option<usize>,
+    /// The index of its protocol among the guests.
+    guest: Option<usize>,
 }
 
 /// The threads that serve a port's connections.
 pub(crate) struct Threads {
-    /// For raw TCP streams and Redis.
+    /// For everything but HTTP/2 and guests.
     pub(crate) plain: Vec<mpsc::Sender<Accepted>>,
     pub(crate) grpc: Vec<mpsc::Sender<Accepted>>,
+    pub(crate) guests: Vec<Guest>,
+}
+
+/// A protocol that shares a gRPC port.
+pub(crate) struct Guest {
+    pub(crate) sharing: Sharing,
+    /// What a client over the port's limit is sent.
+    pub(crate) rejection: &'static [u8],
+    pub(crate) threads: Vec<mpsc::Sender<Accepted>>,
 }
 
 impl FromIterator<mpsc::Sender<Accepted>> for Threads {
     /// Threads that serve both kinds.
     fn from_iter<I: IntoIterator<Item = mpsc::Sender<Accepted>>>(threads: I) -> Self {
         let plain = Vec::from_iter(threads);
-        Self { grpc: plain.clone(), plain }
+        Self { grpc: plain.clone(), plain, guests: Vec::new() }
     }
 }
 
@@ -136,16 +148,21 @@ struct Port {
 type Arriving = VecDeque<(Instant, JoinHandle<()>)>;
 
 impl Port {
-    async fn listen(self: &Arc<Self>, mut listeners: Vec<TcpListener>) {
+    async fn listen(self: &Arc<Self>, listeners: Vec<TcpListener>) {
+        let mut listeners: Vec<_> = listeners.into_iter().enumerate().collect();
         let mut arriving = Arriving::new();
         let mut delayed_since = None;
         loop {
             // A flood on one socket must not starve another.
             listeners.rotate_left(1);
             match next_connection(&listeners, &self.stalls, &mut delayed_since).await {
-                Ok(stream) => match self.make_room(stream, &mut arriving).await {
+                Ok((listener, stream)) => match self.make_room(stream, &mut arriving).await {
                     Ok(stream) => {
-                        let task = tokio::spawn(Arc::clone(self).hand_over(stream, delayed_since));
+                        let task = tokio::spawn(Arc::clone(self).hand_over(
+                            stream,
+                            listener,
+                            delayed_since,
+                        ));
                         arriving.push_back((Instant::now(), task));
                     }
                     Err(stream) => self.rejections.reject(&stream),
@@ -200,9 +217,14 @@ impl Port {
     }
 
     /// `delayed_since` is the start of a stall that may have delayed the connection.
-    async fn hand_over(self: Arc<Self>, stream: TcpStream, mut delayed_since: Option<Instant>) {
+    async fn hand_over(
+        self: Arc<Self>,
+        stream: TcpStream,
+        listener: usize,
+        mut delayed_since: Option<Instant>,
+    ) {
         let mut is_plaintext = false;
-        if self.speaks == Speaks::Redis {
+        if self.speaks == Speaks::Only {
             // Fails only if the connection has ended, which the next read reports.
             let _ = keep_alive(&stream);
             if timeout(SILENCE, stream.peek(&mut [0])).await.is_err() {
@@ -216,6 +238,9 @@ impl Port {
         }
         let admitted = timeout(self.limits.preface_timeout, self.admit(stream, is_plaintext));
         let Ok(Some(mut accepted)) = admitted.await else { return };
+        if self.speaks == Speaks::Only {
+            accepted.listener = Some(listener);
+        }
         let opened = &mut accepted.opened;
         opened.socket.detach();
         let stalls = [delayed_since, opened.delayed_since, self.stalls.moment().stalled_since];
@@ -225,7 +250,11 @@ impl Port {
             unauthenticated.close_beyond(self.limits.unauthenticated);
         }
         let is_grpc = accepted.preface == Some(PREFACE);
-        let threads = if is_grpc { &self.threads.grpc } else { &self.threads.plain };
+        let threads = match accepted.guest {
+            Some(index) => &self.threads.guests[index].threads,
+            None if is_grpc => &self.threads.grpc,
+            None => &self.threads.plain,
+        };
         let turn = self.turns[usize::from(is_grpc)].fetch_add(1, Ordering::Relaxed);
         let thread = &threads[turn % threads.len()];
         // Sending fails only when the node is stopping.
@@ -243,20 +272,35 @@ impl Port {
     }
 
     async fn admit(&self, stream: TcpStream, is_plaintext: bool) -> Option<Accepted> {
-        let local = stream.local_addr().ok();
         let mut opened = match is_plaintext {
             true => Opened::plaintext(stream)?,
             false => self.opener.open(stream).await?,
         };
-        let preface = match self.speaks {
-            Speaks::Grpc(plain) => Some(read_preface(&mut opened.socket, plain).await?),
-            Speaks::Redis => None,
-        };
+        let mut preface = None;
+        let mut guest = None;
+        if let Speaks::Grpc(plain) = self.speaks {
+            match read_opening(&mut opened, plain, &self.threads.guests).await? {
+                Opening::Preface(found) => preface = Some(found),
+                Opening::Guest(index, start) => {
+                    opened.socket = AdjustedInput::starting_with(start, opened.socket);
+                    guest = Some(index);
+                }
+            }
+        }
         let Some(permit) = self.permit().await else {
-            say_last(&mut opened.socket, self.rejections.record()).await;
+            let usual = self.rejections.record();
+            let notice = guest.map_or(usual, |index| self.threads.guests[index].rejection);
+            say_last(&mut opened.socket, notice).await;
             return None;
         };
-        Some(Accepted { opened, permit, preface, handed_over: Instant::now(), local })
+        Some(Accepted {
+            opened,
+            permit,
+            preface,
+            handed_over: Instant::now(),
+            listener: None,
+            guest,
+        })
     }
 
     /// At the limit, takes the permit of the oldest connection that should have authenticated.
@@ -302,19 +346,21 @@ async fn abort_oldest(arriving: &mut Arriving) -> bool {
 /// Accepts a connection. After a stall, `delayed_since` holds its start until the listen backlog is
 /// empty.
 async fn next_connection(
-    listeners: &[TcpListener],
+    listeners: &[(usize, TcpListener)],
     stalls: &StallWatch,
     delayed_since: &mut Option<Instant>,
-) -> io::Result<TcpStream> {
+) -> io::Result<(usize, TcpStream)> {
     poll_fn(|cx| {
         let has_budget = tokio::task::coop::has_budget_remaining();
-        let mut polls = listeners.iter().map(|listener| listener.poll_accept(cx));
+        let mut polls = listeners.iter().map(|(index, listener)| {
+            listener.poll_accept(cx).map_ok(|(stream, _)| (*index, stream))
+        });
         let accepted = polls.find(Poll::is_ready).unwrap_or(Poll::Pending);
         *delayed_since = match accepted {
             Poll::Pending if has_budget => None,
             _ => delayed_since.or(stalls.moment().stalled_since),
         };
-        accepted.map_ok(|(stream, _)| stream)
+        accepted
     })
     .await
 }

@@ -5,12 +5,11 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use futures_core::Stream;
+use kvorum_frontend::arrival::{Backlog, SharedBacklog};
+use kvorum_frontend::socket::Socket;
 use kvorum_wire::plain::Incoming;
 use prost::Message;
 use tonic::{Status, Streaming};
-
-use super::backlog::{Backlog, SharedBacklog};
-use crate::net::socket::Socket;
 
 pub(crate) struct Arrivals<M> {
     transport: Transport<M>,

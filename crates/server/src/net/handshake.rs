@@ -8,15 +8,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvorum_frontend::remote::{Closed, Remote, Transport};
+use kvorum_frontend::socket::{ByteStream, Movable, Socket};
 use kvorum_tls::rustls::ServerConfig;
 use kvorum_tls::{TlsAcceptor, is_handshake};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::net::remote::{Closed, Remote, Transport};
-use crate::net::socket::{ByteStream, Movable, Socket};
-pub(crate) use thread::HandshakeThread;
 use thread::{MAX_HANDSHAKES, Slots};
+
+pub(crate) use thread::HandshakeThread;
 
 /// The response to TLS on a port without a certificate. TLS libraries recognise bytes that are not
 /// TLS and say so, whereas an alert would suggest a problem with a certificate or a cipher.
@@ -61,6 +62,8 @@ pub(crate) struct Opened {
     pub(crate) socket: Socket,
     pub(crate) remote: Remote,
     pub(crate) closed: Closed,
+    /// The protocol that a TLS handshake has chosen.
+    pub(super) alpn: Option<Vec<u8>>,
     /// The start of a stall of the handshake thread. The first requests follow the client's last
     /// handshake message, so they may have waited as long.
     pub(super) delayed_since: Option<Instant>,
@@ -72,7 +75,7 @@ impl Opened {
         stream.set_nodelay(true).ok()?;
         let (remote, closed) = Remote::new(stream.peer_addr().ok(), Transport::Plaintext);
         let socket = Box::new(Movable::Attached(stream));
-        Some(Self { socket, remote, closed, delayed_since: None })
+        Some(Self { socket, remote, closed, alpn: None, delayed_since: None })
     }
 }
 
@@ -105,7 +108,8 @@ impl Opener {
             stream.detach();
             let (remote, closed) = Remote::new(address, Transport::tls(&stream));
             let delayed_since = stalls.moment().stalled_since;
-            io::Result::Ok(Opened { socket: Box::new(stream), remote, closed, delayed_since })
+            let alpn = stream.get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
+            io::Result::Ok(Opened { socket: Box::new(stream), remote, closed, alpn, delayed_since })
         };
         let opened = slots.run(handshake).await?;
         opened.inspect_err(|error| self.acceptor.on_handshake_failure(address, Some(error))).ok()

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
+use kvorum_frontend::socket::{ByteStream, Socket};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use super::socket::{ByteStream, Socket};
 
 /// One per port and thread. The alignment keeps threads off each other's cache lines.
 #[derive(Debug, Default)]

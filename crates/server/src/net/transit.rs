@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use crate::net::arrival::STALL;
+use kvorum_frontend::arrival::STALL;
 
 /// Two clocks drift apart by at most one part in this many, since NTP slews each by at most half of
 /// that.

@@ -29,6 +29,10 @@ use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
+use next_batch::NextBatch;
+use peers::Peers;
+use saving::Saving;
+use sessions::Sessions;
 
 mod counting;
 mod hot_keys;
@@ -38,14 +42,7 @@ mod saving;
 mod sessions;
 mod unread;
 
-use next_batch::NextBatch;
-use peers::Peers;
-use saving::Saving;
-use sessions::Sessions;
-pub(crate) use sessions::{
-    CallReply, Destination, RefusalKind, Reply, ReplyObserver, ReplySink, RequestKind, SessionId,
-    Ticket,
-};
+pub(crate) use sessions::{CallReply, Destination, ReplyObserver, SessionId, Ticket};
 pub(crate) use unread::Unread;
 
 thread_local! {

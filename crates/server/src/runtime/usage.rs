@@ -17,19 +17,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvorum_frontend::{Operation, PortSettings};
 use kvorum_stats::Histogram;
 use tokio::sync::watch;
 
 use crate::net::meter::Meter;
 use crate::runtime::control_loop::Snapshot;
-pub(crate) use labels::{Counts, Operation, Outcome, Port};
 use ledger::{Ledger, Tally};
-pub(crate) use recorder::{Client, Recorder, Started};
 use slow_log::SlowLog;
+
+pub(crate) use labels::{Counts, Port};
+pub(crate) use recorder::{Client, Recorder, Started};
 
 /// The usage of a node since its run began.
 pub(crate) struct Usage {
     snapshot: watch::Receiver<Snapshot>,
+    /// The ports that are open, with their names.
+    ports: Vec<(Port, &'static str)>,
     threads: Box<[Arc<ThreadUsage>]>,
     ledger: Mutex<Ledger>,
     slow_log: Arc<SlowLog>,
@@ -37,14 +41,25 @@ pub(crate) struct Usage {
 }
 
 /// What one shard thread writes. The alignment keeps threads off each other's cache lines.
-#[derive(Default)]
 #[repr(align(128))]
 struct ThreadUsage {
     tally: Mutex<Tally>,
     in_flight: AtomicU64,
     /// Indexed by [`Port`].
-    sessions: [AtomicU64; Port::ALL.len()],
-    meters: [Arc<Meter>; Port::ALL.len()],
+    sessions: Vec<AtomicU64>,
+    meters: Vec<Arc<Meter>>,
+}
+
+impl ThreadUsage {
+    fn new(protocols: usize) -> Arc<Self> {
+        let ports = 0..Port::of_protocol(protocols).0;
+        Arc::new(Self {
+            tally: Mutex::default(),
+            in_flight: AtomicU64::default(),
+            sessions: ports.clone().map(|_| AtomicU64::default()).collect(),
+            meters: ports.map(|_| Arc::default()).collect(),
+        })
+    }
 }
 
 /// Cumulative counts, and the gauges that go with them.
@@ -61,14 +76,15 @@ pub(crate) struct Totals {
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
     pub(crate) connections: u64,
-    /// Indexed by [`Port`].
-    pub(crate) ports: [PortTotals; Port::ALL.len()],
+    pub(crate) ports: Vec<PortTotals>,
     /// The estimated size of each keyspace on this node; `None` if the engine cannot tell.
     pub(crate) keyspace_bytes: Option<BTreeMap<String, u64>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PortTotals {
+    pub(crate) name: &'static str,
+    pub(crate) is_for_clients: bool,
     pub(crate) connections: u64,
     pub(crate) sessions: u64,
     pub(crate) received_bytes: u64,
@@ -86,12 +102,20 @@ impl Usage {
     /// Requests that take at least `slow_request` are logged.
     pub(crate) fn new(
         threads: usize,
+        protocols: &[PortSettings],
         snapshot: watch::Receiver<Snapshot>,
         slow_request: Option<Duration>,
     ) -> Arc<Self> {
+        let mut ports = vec![(Port::CLIENT, "client"), (Port::PEER, "peer")];
+        for (index, settings) in protocols.iter().enumerate() {
+            if settings.is_open() {
+                ports.push((Port::of_protocol(index), settings.name));
+            }
+        }
         Arc::new(Self {
             snapshot,
-            threads: (0..threads).map(|_| Arc::default()).collect(),
+            ports,
+            threads: (0..threads).map(|_| ThreadUsage::new(protocols.len())).collect(),
             ledger: Mutex::default(),
             slow_log: Arc::new(SlowLog::new(slow_request)),
             keyspace_bytes: Mutex::default(),
@@ -117,19 +141,25 @@ impl Usage {
             let tally = std::mem::take(&mut *lock(&thread.tally));
             ledger.add(tally, &catalog);
             totals.in_flight += thread.in_flight.load(Ordering::Relaxed);
-            for (index, port) in totals.ports.iter_mut().enumerate() {
-                let meter = &thread.meters[index];
-                port.sessions += thread.sessions[index].load(Ordering::Relaxed);
-                port.connections += meter.connections();
-                port.received_bytes += meter.received_bytes();
-                port.sent_bytes += meter.sent_bytes();
-            }
         }
-        let clients = [Port::Client, Port::Redis].map(|port| totals.ports[port as usize]);
+        for &(port, name) in &self.ports {
+            let mut sum =
+                PortTotals { name, is_for_clients: port != Port::PEER, ..PortTotals::default() };
+            for thread in &self.threads {
+                let meter = &thread.meters[port.0];
+                sum.sessions += thread.sessions[port.0].load(Ordering::Relaxed);
+                sum.connections += meter.connections();
+                sum.received_bytes += meter.received_bytes();
+                sum.sent_bytes += meter.sent_bytes();
+            }
+            if sum.is_for_clients {
+                totals.bytes_in += sum.received_bytes;
+                totals.bytes_out += sum.sent_bytes;
+                totals.connections += sum.connections;
+            }
+            totals.ports.push(sum);
+        }
         Totals {
-            bytes_in: clients.iter().map(|port| port.received_bytes).sum(),
-            bytes_out: clients.iter().map(|port| port.sent_bytes).sum(),
-            connections: clients.iter().map(|port| port.connections).sum(),
             requests: ledger.requests.clone(),
             latency: ledger.latency.clone(),
             slow: ledger.slow,

@@ -1,4 +1,4 @@
-//! TLS on the client, HTTP and Redis ports: loads their certificate, and tells the listener how to
+//! TLS on all ports but the peer port: loads their certificate, and tells the listener how to
 //! treat their connections.
 
 use std::io;
@@ -33,24 +33,37 @@ pub(crate) fn load(
     Ok(Some(certificate))
 }
 
-/// The acceptor of a port that speaks `protocol`.
+/// The acceptor of a port that speaks `protocol`, and those with the ALPN ids in `guests`.
 pub(crate) fn acceptor(
     protocol: Protocol,
+    guests: Vec<&'static [u8]>,
     certificate: Option<&ServerCertificate>,
     snapshot: &watch::Receiver<Snapshot>,
 ) -> Arc<dyn Acceptor> {
-    Arc::new(ClientPort { protocol, certificate: certificate.cloned(), snapshot: snapshot.clone() })
+    Arc::new(ClientPort {
+        protocol,
+        guests,
+        certificate: certificate.cloned(),
+        snapshot: snapshot.clone(),
+    })
 }
 
 struct ClientPort {
     protocol: Protocol,
+    guests: Vec<&'static [u8]>,
     certificate: Option<ServerCertificate>,
     snapshot: watch::Receiver<Snapshot>,
 }
 
 impl Acceptor for ClientPort {
     fn tls(&self) -> Option<Arc<ServerConfig>> {
-        self.certificate.as_ref().map(|certificate| certificate.config(self.protocol))
+        let mut config = self.certificate.as_ref()?.config(self.protocol);
+        for guest in &self.guests {
+            if !config.alpn_protocols.iter().any(|id| id == guest) {
+                Arc::make_mut(&mut config).alpn_protocols.push(guest.to_vec());
+            }
+        }
+        Some(config)
     }
 
     fn must_authenticate(&self) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle as ThreadHandle;
 use std::time::Instant;
 
+use kvorum_frontend::arrival::StallWatch;
 use kvorum_wire::plain;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -15,10 +16,9 @@ use super::server::ServerError;
 use super::shard_thread::{ACCEPT_QUEUE, ShardThread, runtime};
 use crate::frontend::http::{self, console::Console, metrics::Sources};
 use crate::frontend::peer::{self, PeerService};
-use crate::frontend::redis::server::{MAX_CONNECTIONS, Server};
+use crate::frontend::protocol::RunningProtocol;
 use crate::host::descriptors::{self, Bounds};
-use crate::net::accept::{Acceptor, Limits, Speaks, Threads, accept};
-use crate::net::arrival::StallWatch;
+use crate::net::accept::{Acceptor, Guest, Limits, Speaks, Threads, accept};
 use crate::net::handshake::{HandshakeThread, Opener};
 use crate::net::wrong_port::WrongPort;
 use crate::runtime::usage::Port;
@@ -31,7 +31,7 @@ pub(crate) struct Acceptors {
     pub(crate) clients: Arc<dyn Acceptor>,
     pub(crate) peers: Arc<dyn Acceptor>,
     pub(crate) http: Arc<dyn Acceptor>,
-    pub(crate) redis: Arc<dyn Acceptor>,
+    pub(crate) protocols: Arc<dyn Acceptor>,
 }
 
 /// What the thread serves by itself.
@@ -68,22 +68,42 @@ impl ListenerThread {
         let adopt = |listener: TcpListener| listener.into_std().and_then(TcpListener::from_std);
         let listeners = [ports.client, ports.peer, ports.http].map(|port| adopt(port.listener));
         let [clients, peers, probes] = listeners.map(|listener| listener.map_err(no_thread));
-        let acceptors = [acceptors.clients, acceptors.peers, acceptors.http, acceptors.redis];
-        let has_tls = acceptors.iter().any(|acceptor| acceptor.tls().is_some());
-        let handshakes = has_tls.then(HandshakeThread::start).transpose().map_err(no_thread)?;
-        let [for_clients, for_peers, for_probes, for_redis] =
-            acceptors.map(|acceptor| Opener::new(acceptor, handshakes.clone()));
+        let has_tls = acceptors.clients.tls().is_some() || acceptors.peers.tls().is_some();
+        let handshakes =
+            if has_tls { Some(HandshakeThread::start().map_err(no_thread)?) } else { None };
+        let opener = |acceptor| Opener::new(acceptor, handshakes.clone());
         let loopback = ports.loopback.map(adopt).transpose().map_err(no_thread)?;
-        let clients = (loopback.into_iter().chain([clients?]).collect(), for_clients);
-        let peers = (vec![peers?], for_peers);
-        let probes = (probes?, for_probes);
-        let redis =
-            ports.redis.into_iter().map(adopt).collect::<Result<_, _>>().map_err(no_thread)?;
-
+        let clients = (loopback.into_iter().chain([clients?]).collect(), opener(acceptors.clients));
+        let peers = (vec![peers?], opener(acceptors.peers));
+        let probes = (probes?, opener(acceptors.http));
         let stalls = StallWatch::start_at(opened);
         let descriptors = Bounds::of(descriptors::limit());
         let [client_rejections, peer_rejections] = sources.rejections.clone();
-        let queues = shards.iter().map(|shard| shard.clients.clone()).collect();
+        let mut tasks = Vec::new();
+        let mut queues: Threads = shards.iter().map(|shard| shard.clients.clone()).collect();
+        for (index, sockets) in ports.protocols.into_iter().enumerate() {
+            let RunningProtocol { settings, rejections, .. } = &sources.protocols[index];
+            let threads = shards.iter().map(|shard| shard.protocols[index].clone());
+            if let Some(sharing) = settings.sharing {
+                queues.guests.push(Guest {
+                    sharing,
+                    rejection: settings.rejection,
+                    threads: threads.clone().collect(),
+                });
+            }
+            if sockets.is_empty() {
+                continue;
+            }
+            let sockets: Result<_, _> = sockets.into_iter().map(adopt).collect();
+            tasks.push(tokio::spawn(accept(
+                (sockets.map_err(no_thread)?, opener(Arc::clone(&acceptors.protocols))),
+                Speaks::Only,
+                threads.collect(),
+                Limits::new(settings.max_connections, descriptors.clients),
+                Arc::clone(rejections),
+                Arc::clone(&stalls),
+            )));
+        }
         let limits = Limits::new(MAX_CLIENT_CONNECTIONS, descriptors.clients);
         let speaks = Speaks::Grpc(plain::SESSION);
         let clients =
@@ -97,27 +117,14 @@ impl ListenerThread {
             Arc::clone(&stalls),
             peer_service,
             shards.iter().map(|shard| shard.handle.clone()).collect(),
-            sources.usage.recorder(0).meter(Port::Peer),
+            sources.usage.recorder(0).meter(Port::PEER),
             wrong_port.clone(),
         ));
         let lanes = shards.iter().map(|shard| shard.peers.clone()).collect();
-        let queues = Threads { plain: lanes, grpc: vec![here] };
+        let queues = Threads { plain: lanes, grpc: vec![here], guests: Vec::new() };
         let speaks = Speaks::Grpc(plain::LANE);
         let peers = accept(peers, speaks, queues, limits, peer_rejections, Arc::clone(&stalls));
-        let mut tasks = vec![tokio::spawn(clients), tokio::spawn(peers)];
-        if let Some(rejections) = sources.redis.as_ref().map(Server::rejections).cloned() {
-            let queues = shards.iter().map(|shard| shard.redis.clone()).collect();
-            let limits = Limits::new(MAX_CONNECTIONS, descriptors.clients);
-            let port = (redis, for_redis);
-            tasks.push(tokio::spawn(accept(
-                port,
-                Speaks::Redis,
-                queues,
-                limits,
-                rejections,
-                stalls,
-            )));
-        }
+        tasks.extend([tokio::spawn(clients), tokio::spawn(peers)]);
         let accepting = tasks.iter().map(JoinHandle::abort_handle).collect();
         tokio::spawn(http::serve(probes, descriptors.http, sources, console, stopped, wrong_port));
         drop(entered);
@@ -130,7 +137,7 @@ impl ListenerThread {
         Ok(Self { thread, accepting, stop })
     }
 
-    /// Closes the client, peer and Redis ports. HTTP is still served.
+    /// Closes all ports but that of HTTP.
     pub(crate) fn stop_accepting(&self) {
         self.accepting.iter().for_each(AbortHandle::abort);
     }

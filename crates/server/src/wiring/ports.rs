@@ -2,9 +2,10 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use kvorum_frontend::PortSettings;
 use tokio::net::TcpListener;
 
-use crate::config::{Config, RedisSettings};
+use crate::config::Config;
 use crate::wiring::server::ServerError;
 
 pub(crate) struct Ports {
@@ -13,7 +14,8 @@ pub(crate) struct Ports {
     pub(crate) loopback: Option<TcpListener>,
     pub(crate) peer: Port,
     pub(crate) http: Port,
-    pub(crate) redis: Vec<TcpListener>,
+    /// The sockets of each protocol.
+    pub(crate) protocols: Vec<Vec<TcpListener>>,
 }
 
 pub(crate) struct Port {
@@ -26,17 +28,20 @@ impl Ports {
     /// when the node restarts within this process.
     pub(crate) async fn open(
         config: &mut Config,
-        redis: &mut RedisSettings,
+        protocols: &mut [PortSettings],
     ) -> Result<Self, ServerError> {
         let client = Port::open(&mut config.listen, "listen").await?;
         let peer = Port::open(&mut config.peer_listen, "peer-listen").await?;
         let http = Port::open(&mut config.http_listen, "http-listen").await?;
         let mut listeners = Vec::new();
-        for (port, mut address) in redis.ports() {
-            listeners.push(Port::open(&mut address, port.listen_key()).await?.listener);
-            *redis.listen_mut(port) = Some(address);
+        for settings in protocols {
+            let mut sockets = Vec::new();
+            for listen in &mut settings.listens {
+                sockets.push(Port::open(&mut listen.address, listen.flag).await?.listener);
+            }
+            listeners.push(sockets);
         }
-        Ok(Self { client, loopback: None, peer, http, redis: listeners })
+        Ok(Self { client, loopback: None, peer, http, protocols: listeners })
     }
 
     /// Opens the client port on loopback too, where `kvctl` looks by default.

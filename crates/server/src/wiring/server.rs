@@ -1,7 +1,6 @@
 //! A node's lifecycle. It serves until it is asked to stop, and restarts within the process after
 //! taking over another member's identity or to reopen its store.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -9,10 +8,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use futures_util::FutureExt as _;
+use kvorum_frontend::Protocol;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{RedisPort, SecuritySettings, Validated};
+use crate::config::{SecuritySettings, Validated};
 use crate::host::cpu;
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
@@ -21,6 +21,8 @@ use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::store_failure::ReopenBackoff;
 use crate::wiring::bootstrap_settings::BootstrapSetting;
+use crate::wiring::built_in::{self, Serving};
+use crate::wiring::components::Lasting;
 use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
 use crate::wiring::running::{Ended, Running};
@@ -111,32 +113,6 @@ pub struct Ready {
     pub http: SocketAddr,
 }
 
-/// [`Ready`] with the addresses of optional ports. `Display` formats it as `kvnode run` prints it.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Serving {
-    /// The node's identity, and the addresses that every node has.
-    pub ready: Ready,
-    /// The bound address for Redis clients.
-    pub redis: Option<SocketAddr>,
-    /// The bound address for Sentinel discovery.
-    pub redis_sentinel: Option<SocketAddr>,
-    /// The bound address for Redis Cluster clients.
-    pub redis_cluster: Option<SocketAddr>,
-}
-
-impl fmt::Display for Serving {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ready { name, id, client, peer, http } = &self.ready;
-        write!(f, "ready name={name} id={id} client={client} peer={peer} http={http}")?;
-        let mut ports =
-            RedisPort::ALL.into_iter().zip([self.redis, self.redis_sentinel, self.redis_cluster]);
-        ports.try_for_each(|(port, address)| {
-            address.map_or(Ok(()), |address| write!(f, " {}={address}", port.name()))
-        })
-    }
-}
-
 /// Runs a node until `stop` completes. Calls `ready` once, when the node starts serving.
 ///
 /// The `settings` come from [`Settings::validate`](crate::config::Settings::validate), or from a
@@ -153,60 +129,58 @@ pub fn serve(
     ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    let Validated {
-        config,
-        tuning,
-        gc_grace,
-        verify,
-        slow_request,
-        security,
-        mut redis,
-        redis_advertise,
-        console,
-        redacted,
-        is_listen_detected,
-        ..
-    } = settings;
+    serve_with(settings, Vec::new(), explicit, ready, stop)
+}
+
+/// Like [`serve`], with further protocols. It has no stable signature.
+#[doc(hidden)]
+pub fn serve_with(
+    mut settings: Validated,
+    further: Vec<Arc<dyn Protocol>>,
+    explicit: &[BootstrapSetting],
+    ready: impl FnOnce(&Serving),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
+    let protocols = [built_in::protocols(&settings), further].concat();
     // The first call fixes the time.
     cpu::start_time();
     let runtime = runtime("kvorum-control")?;
     let systemd = Systemd::connect()
         .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
     runtime.block_on(async {
-        if config.cluster_key_file.is_some() || security != SecuritySettings::default() {
+        let Validated { config, tuning, security, .. } = &settings;
+        if config.cluster_key_file.is_some() || *security != SecuritySettings::default() {
             // A SIGHUP that announces new files must not kill a node that is still starting.
             drop(Reloads::subscribe());
         }
-        let certificate = client_tls::load(&config, &security)?;
-        let peer_security = PeerSecurity::load(&config, &tuning, &security)?;
-        let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
+        let mut lasting = Lasting {
+            certificate: client_tls::load(config, security)?,
+            peer_security: PeerSecurity::load(config, tuning, security)?,
+            data_dir: Arc::new(DataDir::open(&config.data_dir)?),
+            corrupt_tables: Arc::new(CorruptTables::default()),
+            ports: protocols.iter().map(|protocol| protocol.ports()).collect(),
+            protocols,
+        };
         // The task ends with the runtime.
         tokio::spawn(checkup::check(config.clone()));
         tokio::pin!(stop);
-        let (mut config, mut stop) = (config, Stop { asked: stop, is_asked: false });
+        let mut stop = Stop { asked: stop, is_asked: false };
         let mut ready = Some(ready);
+        let mut on_ready = |serving: &Serving| {
+            if let Some(ready) = ready.take() {
+                ready(serving);
+            }
+        };
         let backoff = Mutex::new(ReopenBackoff::default());
-        let corrupt_tables = Arc::new(CorruptTables::default());
         let mut is_reopening = false;
         loop {
-            let mut on_ready = |it: &Serving| ready.take().into_iter().for_each(|ready| ready(it));
             let run = async {
-                let mut ports = Ports::open(&mut config, &mut redis).await?;
-                if is_listen_detected {
+                let mut ports = Ports::open(&mut settings.config, &mut lasting.ports).await?;
+                if settings.is_listen_detected {
                     ports.open_loopback().await;
                 }
-                let (data_dir, corrupt_tables) =
-                    (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
-                let mut running = Running::start(
-                    (&config, &tuning, &console, redis, &redis_advertise),
-                    (&security, certificate.clone()),
-                    peer_security.clone(),
-                    (gc_grace, verify, slow_request),
-                    ports,
-                    (data_dir, corrupt_tables),
-                    &redacted,
-                )?;
-                running.check_bootstrap_settings(&config, explicit);
+                let mut running = Running::start(&settings, &lasting, ports)?;
+                running.check_bootstrap_settings(&settings.config, explicit);
                 // The first poll installs the caller's signal handlers. systemd may send SIGHUP as
                 // soon as it hears that the node is ready.
                 (&mut stop).now_or_never();
@@ -229,7 +203,9 @@ pub fn serve(
                     tracing::info!("reopening the store without the corrupt tables");
                     is_reopening = true;
                 }
-                Err(_) if !stop.is_asked && corrupt_tables.mark_after_failed_open(&data_dir) => {}
+                Err(_)
+                    if !stop.is_asked
+                        && lasting.corrupt_tables.mark_after_failed_open(&lasting.data_dir) => {}
                 Err(error) if is_reopening && !stop.is_asked => {
                     let pause = backoff.lock().unwrap_or_else(PoisonError::into_inner).next();
                     tracing::error!("cannot reopen the store: {error}; retrying in {pause:?}");

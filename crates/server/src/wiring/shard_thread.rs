@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use kvorum_frontend::arrival::StallWatch;
 use kvorum_node::{Shard, ShardIndex};
 use tokio::runtime::Handle;
 use tokio::sync::{Barrier, mpsc};
@@ -12,9 +13,8 @@ use super::server::ServerError;
 use crate::api::admin::NodeHandle;
 use crate::frontend::grpc;
 use crate::frontend::peer::{self, PeerService};
-use crate::frontend::redis::{self, server::Server};
+use crate::frontend::protocol::{self, RunningProtocol};
 use crate::net::accept::Accepted;
-use crate::net::arrival::StallWatch;
 use crate::runtime::shard_loop::{self, ShardLoop, Shared};
 
 /// How long a stopping node waits for in-flight requests, across all threads.
@@ -47,8 +47,7 @@ pub(crate) fn runtime(name: &str) -> Result<tokio::runtime::Runtime, ServerError
 pub(crate) struct Services {
     pub(crate) node: Arc<NodeHandle>,
     pub(crate) peers: Arc<PeerService>,
-    /// `None` without a Redis port.
-    pub(crate) redis: Option<Server>,
+    pub(crate) protocols: Vec<RunningProtocol>,
     /// Each thread waits here after it has responded to all its clients.
     pub(crate) all_drained: Arc<Barrier>,
 }
@@ -61,7 +60,7 @@ pub(crate) struct ShardThread {
     pub(crate) handle: Handle,
     pub(crate) clients: mpsc::Sender<Accepted>,
     pub(crate) peers: mpsc::Sender<Accepted>,
-    pub(crate) redis: mpsc::Sender<Accepted>,
+    pub(crate) protocols: Vec<mpsc::Sender<Accepted>>,
 }
 
 impl ShardThread {
@@ -73,8 +72,13 @@ impl ShardThread {
     ) -> Result<Self, ServerError> {
         let (clients, client_connections) = mpsc::channel(ACCEPT_QUEUE);
         let (peers, peer_connections) = mpsc::channel(ACCEPT_QUEUE);
-        let (redis, redis_connections) = mpsc::channel(ACCEPT_QUEUE);
-        let connections = [client_connections, peer_connections, redis_connections];
+        let (protocols, protocol_connections) =
+            services.protocols.iter().map(|_| mpsc::channel(ACCEPT_QUEUE)).unzip();
+        let connections = Connections {
+            clients: client_connections,
+            peers: peer_connections,
+            protocols: protocol_connections,
+        };
         let runtime = runtime("kvorum-shard")?;
         let handle = runtime.handle().clone();
         let thread = std::thread::Builder::new()
@@ -94,7 +98,7 @@ impl ShardThread {
                 saved
             })
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
-        Ok(Self { thread, handle, clients, peers, redis })
+        Ok(Self { thread, handle, clients, peers, protocols })
     }
 }
 
@@ -104,27 +108,33 @@ async fn finish_loads() {
     }
 }
 
-type Connections = mpsc::Receiver<Accepted>;
+struct Connections {
+    clients: mpsc::Receiver<Accepted>,
+    peers: mpsc::Receiver<Accepted>,
+    protocols: Vec<mpsc::Receiver<Accepted>>,
+}
 
 /// Serves the connections of one shard thread until the node stops and has drained.
-async fn run_services(index: ShardIndex, services: Services, connections: [Connections; 3]) {
-    let [clients, peers, redis_clients] = connections;
-    let Services { node, peers: peer_service, redis, all_drained } = services;
+async fn run_services(index: ShardIndex, services: Services, connections: Connections) {
+    let Services { node, peers: peer_service, protocols, all_drained } = services;
     let stalls = StallWatch::start();
     let mut stopped = node.stopped.clone();
     let process = peer_service.process;
-    let clients_task = tokio::spawn(grpc::serve(clients, Arc::clone(&stalls), node, process));
-    let redis_task = redis.map(|server| {
-        let server = Arc::new(server.on_shard(index.0.into()));
-        tokio::spawn(redis::listener::serve(redis_clients, Arc::clone(&stalls), server))
-    });
-    let peers_task = tokio::spawn(peer::serve_lanes(peers, stalls, peer_service));
+    let grpc = grpc::serve(connections.clients, Arc::clone(&stalls), node, process);
+    let mut client_tasks = vec![tokio::spawn(grpc)];
+    for (running, connections) in protocols.into_iter().zip(connections.protocols) {
+        let stalls = Arc::clone(&stalls);
+        let serving =
+            protocol::serve(running, index.0.into(), connections, stalls, stopped.clone());
+        client_tasks.push(tokio::spawn(serving));
+    }
+    let peers_task = tokio::spawn(peer::serve_lanes(connections.peers, stalls, peer_service));
     let _ = stopped.wait_for(|stopped| *stopped).await;
     let drained = async {
         while shard_loop::with(|shard_loop| shard_loop.sessions.in_flight()) > 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        for task in [clients_task].into_iter().chain(redis_task) {
+        for task in client_tasks {
             let _ = task.await;
         }
     };

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_auth::{Change, Circumstances, Import, Security};
+use kvorum_frontend::{RefusalKind, Right};
 use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::{BackupRecord, BadBackupRecord, KeyspaceChange};
 use kvorum_vclock::Timestamp;
 use tokio::time::{Instant, timeout_at};
 
 use super::changes::MAX_TIMEOUT;
-use super::{Action, Admin, AdminError, Right, layout_of};
-use crate::api::RefusalKind;
+use super::{Action, Admin, AdminError, layout_of};
 
 /// Only a right on this pattern matches it as a name.
 const ALL_KEYSPACES: &str = "*";

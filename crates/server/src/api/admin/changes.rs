@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::Right;
 use kvorum_gossip::State;
 use kvorum_node::control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
 use kvorum_node::{CatalogChange, Keyspace, KeyspaceChange, Layout, View};
@@ -12,7 +13,7 @@ use kvorum_ring::Replication;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Action, Admin, AdminError, NodeHandle, Right};
+use super::{Action, Admin, AdminError, NodeHandle};
 use crate::host::random;
 use crate::runtime::control_loop::ControlEvent;
 

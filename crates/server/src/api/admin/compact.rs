@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::Right;
 use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{FailureKind, RequestError, StoreError};
 use tokio::sync::mpsc;
 
-use super::{Action, Admin, AdminError, NodeHandle, Right, access};
+use super::{Action, Admin, AdminError, NodeHandle, access};
 use crate::storage::compaction::Compacted;
 
 const COMPACT: Action<'static> = Action::new("compact", Right::Admin);

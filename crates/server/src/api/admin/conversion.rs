@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytesize::ByteSize;
+use kvorum_frontend::Right;
 use kvorum_node::control::{
     ChangeError, ChangeErrorKind, ClusterChange, ConversionStatus, Proposal,
 };
@@ -11,7 +12,7 @@ use kvorum_node::{Cluster, Keyspace, KeyspaceChange, Layout, NodeId};
 use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 
-use super::{Action, Admin, AdminError, NodeHandle, Right, layout_of};
+use super::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::memory::Shares;
 use crate::report::{MemberStats, NodeGauges};
 use crate::runtime::control_loop::ControlEvent;

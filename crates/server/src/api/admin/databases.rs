@@ -1,63 +1,61 @@
-//! Creates, alters and truncates numbered databases, and decides when one may be read as missing.
+//! Creates, alters and truncates *databases*: the keyspaces that a protocol creates with their
+//! first write. It also decides when one may be read as missing.
 //!
 //! A node whose catalog lacks a database may just be out of date. So it asks the voters, and trusts
 //! their answer for a short lease. In return, no node writes to a new database before all members
 //! have it, or every lease from before its creation has ended.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kvorum_frontend::{Right, Target};
 use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::{
     Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
     PLACEMENT_PROTOCOL, Placement, View,
 };
+use kvorum_redis_leader::Database;
 use kvorum_ring::PartitionId;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Admin, AdminError, NodeHandle, layout_of};
-use crate::api::database::{Database, KEYSPACES};
-use crate::api::{Principal, Right};
+use crate::api::{Action, Principal};
 
 /// How long the voters' answer is trusted.
 const LEASE: Duration = Duration::from_millis(250);
 
-/// One per node.
+/// One per protocol.
 pub(crate) struct Databases {
     node: Arc<NodeHandle>,
     /// When the voters were last asked, and the catalog version that they had.
     lease: Mutex<Option<(Instant, u64)>>,
-    /// For each keyspace, the id under which this node may write to it.
-    writable: [AtomicU64; KEYSPACES.len()],
-    /// For each keyspace, held during its creation, so that many first writes make one proposal.
-    creating: [Mutex<()>; KEYSPACES.len()],
+    creations: std::sync::Mutex<BTreeMap<&'static str, Arc<Creation>>>,
 }
+
+/// The id under which this node may write to a keyspace. It is locked during the creation, so that
+/// many first writes make one proposal.
+type Creation = Mutex<Option<KeyspaceId>>;
 
 impl Databases {
     pub(crate) fn new(node: Arc<NodeHandle>) -> Self {
-        let writable = std::array::from_fn(|_| AtomicU64::new(u64::MAX));
-        Self { node, lease: Mutex::default(), writable, creating: Default::default() }
-    }
-
-    /// Whether [`Self::create`] has completed for the keyspace with this id.
-    pub(crate) fn is_writable(&self, database: Database, id: KeyspaceId) -> bool {
-        self.writable[database.index()].load(Ordering::Relaxed) == u64::from(id.0)
+        Self { node, lease: Mutex::default(), creations: Default::default() }
     }
 
     /// Creates a database unless it exists, and waits until it may be written.
     pub(crate) async fn create(
         &self,
         principal: Principal,
-        database: Database,
+        database: Target,
         deadline: Instant,
-    ) -> Result<(), AdminError> {
+    ) -> Result<KeyspaceId, AdminError> {
         let admin = Admin::new(Arc::clone(&self.node), principal);
-        let (name, action) =
-            (database.keyspace(), database.action("keyspace.create", Right::Write));
+        let name = database.storage();
+        let action = Action::new("keyspace.create", Right::Write).on_target(database);
         admin.authorize(action)?;
-        let _creating = lock(&self.creating[database.index()], deadline).await?;
+        let creation = Arc::clone(kvorum_frontend::lock(&self.creations).entry(name).or_default());
+        let mut writable = lock(&creation, deadline).await?;
         let mut view = self.node.view();
         layout_of(&view)?;
         let (keyspace, version) = if let Some(keyspace) = view.catalog.by_name(name) {
@@ -85,7 +83,7 @@ impl Databases {
         let since = Instant::now();
         let missing = || AdminError::Internal("the creation returned no keyspace".into());
         let id = keyspace.ok_or_else(missing)?.id;
-        if !self.is_writable(database, id) {
+        if *writable != Some(id) {
             self.node.wait_until_known(version, deadline).await;
             let mut snapshot = self.node.snapshot.clone();
             let confirmed = async {
@@ -96,9 +94,9 @@ impl Databases {
                 }
             };
             let _ = timeout_at(since + LEASE, confirmed).await;
-            self.writable[database.index()].store(id.0.into(), Ordering::Relaxed);
+            *writable = Some(id);
         }
-        Ok(())
+        Ok(id)
     }
 
     /// A catalog version that has every database to which a write has completed.
@@ -118,13 +116,15 @@ impl Databases {
     pub(crate) async fn set_notifications(
         &self,
         principal: Principal,
-        database: Database,
+        database: Target,
         bits: u32,
         deadline: Instant,
     ) -> Result<(), AdminError> {
         let admin = Admin::new(Arc::clone(&self.node), principal);
-        let action = database.action("keyspace.alter", Right::Write).on("notify-keyspace-events");
-        let change = KeyspaceChange::SetNotifications { name: database.keyspace().into(), bits };
+        let action = Action::new("keyspace.alter", Right::Write)
+            .on_target(database)
+            .on("notify-keyspace-events");
+        let change = KeyspaceChange::SetNotifications { name: database.storage().into(), bits };
         let proposal = proposal(change, admin.requester(&[action]));
         admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
         Ok(())
@@ -134,13 +134,16 @@ impl Databases {
     pub(crate) async fn truncate(
         &self,
         principal: Principal,
-        databases: &[Database],
+        databases: &[Target],
         deadline: Instant,
     ) -> Result<(), AdminError> {
         let admin = Admin::new(Arc::clone(&self.node), principal);
-        let actions: Vec<_> =
-            databases.iter().map(|it| it.action("keyspace.truncate", Right::Write)).collect();
-        let names: Vec<Arc<str>> = databases.iter().map(|it| it.keyspace().into()).collect();
+        let actions: Vec<_> = databases
+            .iter()
+            .map(|database| Action::new("keyspace.truncate", Right::Write).on_target(*database))
+            .collect();
+        let names: Vec<Arc<str>> =
+            databases.iter().map(|database| database.storage().into()).collect();
         let change = KeyspaceChange::Truncate { names: names.clone() };
         let proposal = proposal(change, admin.requester(&actions));
         let changed = admin
@@ -158,7 +161,7 @@ impl NodeHandle {
             Some(_) => view.catalog.redis_placement(),
             None => Placement::Single(PartitionId(0)),
         };
-        self.redis_placement.unwrap_or(default)
+        self.database_placement.unwrap_or(default)
     }
 }
 

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_frontend::Right;
 use kvorum_journal::Range;
 use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::strong::history::{AbandonedRegister, CopyState, HistoryChoice, JournalCopy};
 use kvorum_node::{FailureKind, RequestError, StoreError};
 
-use super::{Action, Admin, AdminError, NodeHandle, Right, layout_of};
+use super::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::runtime::control_loop::ControlEvent;
 
 /// The start of a range of registers.

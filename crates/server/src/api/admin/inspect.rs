@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_frontend::{ApiRequest, Refusal, RequestKind, Right};
 use kvorum_node::{
     Agreement, ClientOperation, ClientResponse, Explanation, FailureKind, KeyspaceMode, PurgeWait,
     RequestError, merge, purge_waits,
 };
 use kvorum_ring::PartitionId;
 
-use super::{Action, Admin, AdminError, Refusal, Right, StatusReport, layout_of};
-use crate::api::data::{self, ApiRequest, RequestKind};
+use super::{Action, Admin, AdminError, StatusReport, layout_of};
+use crate::api::data::{self};
+use crate::api::request::resolve;
 use crate::runtime::control_loop::{ControlEvent, RepairChange};
 use crate::runtime::mailbox::Traced;
 use crate::runtime::shard_loop;
@@ -83,7 +85,7 @@ impl Admin {
         let report = |response: &ClientResponse| {
             observer.iter().for_each(|observer| observer.on_reply(response));
         };
-        let request = request.resolve(&self.view());
+        let request = resolve(request, &self.view());
         let request =
             request.inspect_err(|failure| report(&ClientResponse::Failed(failure.clone())))?;
         let is_write = request.operation.is_write();

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::Right;
 use kvorum_node::control::{
     ClusterChange, LayoutRequest, MemberStatus, MoveForecast, NodeWorkload, Proposal, Status,
 };
 use kvorum_node::{Layout, NodeId};
 use kvorum_ring::Replication;
 
-use super::{Action, Admin, AdminError, NodeHandle, Right, layout_of};
+use super::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::runtime::control_loop::ControlEvent;
 
 /// A current or planned layout.

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::Right;
 use kvorum_node::control::ChangeErrorKind;
 
 use super::{Admin, AdminError};
-use crate::api::{Action, Right};
+use crate::api::Action;
 use crate::report::{Diagnostics, HotKeys, Stats, step_for};
 
 impl Admin {

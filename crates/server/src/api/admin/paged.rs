@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use kvorum_frontend::{DEFAULT_TIMEOUT, Feed, RequestKind};
 use kvorum_journal::{Cursor, Extent, Range, Row};
 use kvorum_node::strong::ROOT_TAG;
 use kvorum_node::{ClientOperation, ClientResponse, RangeRead};
 
 use super::Reader;
-use crate::api::data::{self, DEFAULT_TIMEOUT, RequestKind};
-use crate::api::watch::feed::Feed;
+use crate::api::data::{self};
+use crate::api::watch::feed;
 
 pub(crate) struct PagedValue {
     pub(crate) root: Row,
@@ -59,7 +60,7 @@ impl PagedValue {
         let ClientResponse::Page { position: Some(position), .. } = response else { return None };
         let keys = Range::of_key(self.read.prefix.clone());
         while self.cursor < position.cursor {
-            let changes = self.feed.poll_pages(self.cursor, &keys, &prefix).await.ok()?;
+            let changes = feed::poll_pages(self.feed, self.cursor, &keys, &prefix).await.ok()?;
             self.cursor = changes.next;
             for event in changes.events {
                 if event.is_page {

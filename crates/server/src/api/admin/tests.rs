@@ -1,14 +1,13 @@
 use std::future::pending;
 
 use kvorum_auth::{Access, Rights, Security};
+use kvorum_frontend::{ApiRequest, RefusalKind};
 use kvorum_gossip::State;
 use kvorum_node::control::{Figures, LayoutRequest, MemberChange, MemberEvent, Requester};
 use kvorum_node::{CatalogChange, ClientOperation, NodeId, Phase};
 
 use super::watch_status::feed;
 use super::*;
-use crate::api::RefusalKind;
-use crate::api::data::ApiRequest;
 use crate::api::fixtures::{principal, token, view, with_user};
 
 /// A mock control plane that has published `last` events and retains the latest three.
@@ -68,8 +67,8 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         ),
         monitor: crate::runtime::monitor::Monitor::new().0,
         stopped,
-        redis_placement: None,
-        redis: None,
+        database_placement: None,
+        services: Default::default(),
     };
     (Arc::new(node), Control { events, last, stop, snapshot: publisher })
 }

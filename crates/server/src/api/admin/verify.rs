@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::Right;
 use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{FailureKind, RequestError};
 use tokio::sync::{mpsc, watch};
 
-use super::{Action, Admin, AdminError, NodeHandle, Right, access};
+use super::{Action, Admin, AdminError, NodeHandle, access};
 use crate::engine::Checked;
 use crate::runtime::control_loop::ControlEvent;
 use crate::storage::scrub::Progress;

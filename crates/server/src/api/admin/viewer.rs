@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_frontend::{ApiRequest, Refusal, RefusalKind, RequestKind, Right};
 use kvorum_node::{ClientOperation, ClientResponse, Placement, Record, RequestError, request};
 
 use super::{Admin, AdminError, NodeHandle};
-use crate::api::data::{self, ApiRequest, RequestKind};
-use crate::api::{Action, Method, Principal, Refusal, RefusalKind, Right};
+use crate::api::data::{self};
+use crate::api::{Action, Method, Principal};
 use crate::config::ConsoleMode;
 use crate::runtime::mailbox::Traced;
 
@@ -114,7 +115,10 @@ impl Reader {
         if matches!(placement, Placement::Single(only) if only != page.partition) {
             return Ok(KeyPage { keys: Vec::new(), next: None });
         }
-        match self.call(RequestKind::Scan, data::scan_in(placement, page), timeout).await? {
+        match self
+            .call(RequestKind::Scan, kvorum_frontend::scan_in(placement, page), timeout)
+            .await?
+        {
             ClientResponse::Page { rows, next, .. } => {
                 let keys = rows.into_iter().map(|(key, record)| (key, record.tag())).collect();
                 Ok(KeyPage { keys, next })

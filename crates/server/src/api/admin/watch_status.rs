@@ -4,10 +4,11 @@
 
 use std::sync::Arc;
 
+use kvorum_frontend::Right;
 use kvorum_node::control::MemberEvent;
 use tokio::sync::mpsc;
 
-use super::{Action, Admin, AdminError, NodeHandle, Right, StatusReport};
+use super::{Action, Admin, AdminError, NodeHandle, StatusReport};
 use crate::runtime::control_loop::ControlEvent;
 
 const QUEUE: usize = 8;

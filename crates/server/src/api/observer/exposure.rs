@@ -4,19 +4,17 @@ use std::net::SocketAddr;
 
 use kvorum_auth::Security;
 
-use crate::config::RedisSettings;
-
 /// The addresses that a node's ports are bound to.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Listeners {
     pub(crate) client: SocketAddr,
     pub(crate) peer: SocketAddr,
     pub(crate) http: SocketAddr,
-    pub(crate) redis: RedisSettings,
+    pub(crate) protocols: Vec<SocketAddr>,
 }
 
 impl Listeners {
-    pub(super) fn warning(self, node: &str, security: &Security) -> Option<String> {
+    pub(super) fn warning(&self, node: &str, security: &Security) -> Option<String> {
         let (rights, policy) = (security.anonymous().rights(), security.policy());
         // Whether a stranger gains anything by reaching the port.
         let ports = [
@@ -26,7 +24,7 @@ impl Listeners {
         ];
         let exposed: Vec<String> = ports
             .into_iter()
-            .chain(self.redis.ports().map(|(_, redis)| (redis, true)))
+            .chain(self.protocols.iter().map(|address| (*address, true)))
             .filter(|(address, is_open)| *is_open && !address.ip().to_canonical().is_loopback())
             .map(|(address, _)| address.to_string())
             .collect();
@@ -61,7 +59,7 @@ mod tests {
             client: at(client, 1),
             peer: at(peer, 2),
             http: at(http, 3),
-            redis: RedisSettings::default(),
+            protocols: Vec::new(),
         }
         .warning("n1", security)
     }
@@ -73,8 +71,8 @@ mod tests {
     #[test]
     fn an_exposed_redis_port_is_named() {
         let [local, redis] = ["127.0.0.1:1", "0.0.0.0:6379"].map(|it| it.parse().unwrap());
-        let redis = RedisSettings { listen: Some(redis), ..RedisSettings::default() };
-        let listeners = Listeners { client: local, peer: local, http: local, redis };
+        let listeners =
+            Listeners { client: local, peer: local, http: local, protocols: vec![redis] };
         let warning = listeners.warning("n1", &Security::default()).unwrap();
         assert!(warning.contains("beyond loopback, on 0.0.0.0:6379, and"), "{warning}");
     }

@@ -9,15 +9,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_auth::Security;
 use kvorum_auth::rate::Exceeded;
+use kvorum_frontend::{ApiRequest, Refusal, RefusalKind, TRANSACT};
 use kvorum_node::strong::Update;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, Now};
 
 use super::allowances::Allowance;
 use super::{Observer, Outcome, entry, is_open};
 use crate::api::audit::{AuditLog, Class, Entry};
-use crate::api::data::{ApiRequest, TRANSACT};
 use crate::api::identity::{Caller, Holder, Identity};
-use crate::api::refusal::{Refusal, RefusalKind};
+use crate::api::request::action_of;
 use crate::runtime::shard_loop::ReplyObserver;
 
 /// The part of a principal that is looked up once, and used for each request.
@@ -60,7 +60,7 @@ impl Meter {
             let refusal = rate_limited(caller, exceeded);
             // A line for each would let one user's flood push out the refusals of all others.
             if is_first_in_second(&allowance.audited_second, now) {
-                observer.refused(caller, request.action(), &refusal);
+                observer.refused(caller, action_of(request), &refusal);
             } else {
                 observer.count(refusal.kind);
             }
@@ -76,7 +76,7 @@ impl Meter {
         let allowance = self.allowance.as_ref().filter(|_| returns_data).cloned();
         Ok(match &self.auditing {
             Some((security, log)) if security.policy().audits(&request.keyspace) => {
-                let entry = Some(entry(caller, request.action(), Outcome::Indeterminate.name()));
+                let entry = Some(entry(caller, action_of(request), Outcome::Indeterminate.name()));
                 let (log, outcome) = (Arc::clone(log), OnceLock::new());
                 Some(Arc::new(AuditedRequest { log, entry, outcome, allowance }))
             }

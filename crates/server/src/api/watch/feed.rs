@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_frontend::Feed;
 use kvorum_journal::{Changes, Cursor, Event, Range, Watch};
-use kvorum_node::{ClientOperation, FailureKind, KeyspaceId};
-use kvorum_ring::PartitionId;
+use kvorum_node::{ClientOperation, FailureKind};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
@@ -36,103 +36,96 @@ thread_local! {
     static OWN_POLLS: Arc<Semaphore> = Arc::new(Semaphore::new(MAX_OWN_POLLS));
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Feed {
-    pub(crate) keyspace: KeyspaceId,
-    pub(crate) storage_id: KeyspaceId,
-    pub(crate) partition: PartitionId,
+/// Follows the changes after a cursor, which the leader checks first, or else from now on.
+pub(super) async fn subscribe(
+    feed: Feed,
+    from: Option<Cursor>,
+) -> Result<Subscription, WatchError> {
+    // No key is empty, so this returns no events.
+    let checked = poll(feed, from, &Range::of_key(Bytes::new()), 0, false).await?;
+    let buffer = SHARED.with_borrow_mut(|shared| {
+        let sender = shared.entry(feed).or_insert_with(|| {
+            let sender = watch::Sender::new(Buffer::default());
+            tokio::spawn(fill(feed, sender.clone()));
+            sender
+        });
+        sender.subscribe()
+    });
+    Ok(Subscription { feed, cursor: from.unwrap_or(checked.next), buffer })
 }
 
-impl Feed {
-    /// Follows the changes after a cursor, which the leader checks first, or else from now on.
-    pub(super) async fn subscribe(self, from: Option<Cursor>) -> Result<Subscription, WatchError> {
-        // No key is empty, so this returns no events.
-        let checked = self.poll(from, &Range::of_key(Bytes::new()), 0, false).await?;
-        let buffer = SHARED.with_borrow_mut(|shared| {
-            let sender = shared.entry(self).or_insert_with(|| {
-                let sender = watch::Sender::new(Buffer::default());
-                tokio::spawn(self.fill(sender.clone()));
-                sender
-            });
-            sender.subscribe()
-        });
-        Ok(Subscription { feed: self, cursor: from.unwrap_or(checked.next), buffer })
-    }
-
-    /// Runs the shared poll. It is never abandoned, so short watches cannot pile polls up.
-    async fn fill(self, sender: watch::Sender<Buffer>) {
-        let mut from = None;
-        while !sender.is_closed() {
-            match self.poll(from, &Range::default(), WAIT_MS, false).await {
-                Ok(changes) => {
-                    let limit = BUFFER_BYTES.min(THREAD_BYTES / SHARED.with_borrow(BTreeMap::len));
-                    let previous = from.replace(changes.next);
-                    sender.send_if_modified(|buffer| {
-                        if previous.is_none() {
-                            *buffer = Buffer { start: changes.next, ..Buffer::default() };
-                        }
-                        buffer.push(changes, limit);
-                        previous != from
-                    });
-                }
-                // Each subscriber finds out whether its own cursor has expired too.
-                Err(WatchError::Expired) if from.is_some() => from = None,
-                Err(error) => {
-                    sender.send_modify(|buffer| buffer.error = Some(error));
-                    break;
-                }
+/// Runs the shared poll. It is never abandoned, so short watches cannot pile polls up.
+async fn fill(feed: Feed, sender: watch::Sender<Buffer>) {
+    let mut from = None;
+    while !sender.is_closed() {
+        match poll(feed, from, &Range::default(), WAIT_MS, false).await {
+            Ok(changes) => {
+                let limit = BUFFER_BYTES.min(THREAD_BYTES / SHARED.with_borrow(BTreeMap::len));
+                let previous = from.replace(changes.next);
+                sender.send_if_modified(|buffer| {
+                    if previous.is_none() {
+                        *buffer = Buffer { start: changes.next, ..Buffer::default() };
+                    }
+                    buffer.push(changes, limit);
+                    previous != from
+                });
+            }
+            // Each subscriber finds out whether its own cursor has expired too.
+            Err(WatchError::Expired) if from.is_some() => from = None,
+            Err(error) => {
+                sender.send_modify(|buffer| buffer.error = Some(error));
+                break;
             }
         }
-        SHARED.with_borrow_mut(|shared| shared.remove(&self));
     }
+    SHARED.with_borrow_mut(|shared| shared.remove(&feed));
+}
 
-    /// Only a shared poll may wait for changes.
-    pub(crate) async fn poll(
-        self,
-        from: Option<Cursor>,
-        keys: &Range,
-        wait_ms: u32,
-        keys_only: bool,
-    ) -> Result<Changes, WatchError> {
-        let mut request = Watch::default();
-        request.from = from;
-        request.keys = keys.clone();
-        request.wait_ms = wait_ms;
-        request.keys_only = keys_only;
-        self.send(request).await
-    }
+/// Only a shared poll may wait for changes.
+pub(crate) async fn poll(
+    feed: Feed,
+    from: Option<Cursor>,
+    keys: &Range,
+    wait_ms: u32,
+    keys_only: bool,
+) -> Result<Changes, WatchError> {
+    let mut request = Watch::default();
+    request.from = from;
+    request.keys = keys.clone();
+    request.wait_ms = wait_ms;
+    request.keys_only = keys_only;
+    send(feed, request).await
+}
 
-    /// The next changes of some keys, and of the pages with a prefix.
-    pub(crate) async fn poll_pages(
-        self,
-        from: Cursor,
-        keys: &Range,
-        prefix: &Bytes,
-    ) -> Result<Changes, WatchError> {
-        let mut request = Watch::default();
-        request.from = Some(from);
-        request.keys = keys.clone();
-        request.pages = Some(prefix.clone());
-        self.send(request).await
-    }
+/// The next changes of some keys, and of the pages with a prefix.
+pub(crate) async fn poll_pages(
+    feed: Feed,
+    from: Cursor,
+    keys: &Range,
+    prefix: &Bytes,
+) -> Result<Changes, WatchError> {
+    let mut request = Watch::default();
+    request.from = Some(from);
+    request.keys = keys.clone();
+    request.pages = Some(prefix.clone());
+    send(feed, request).await
+}
 
-    async fn send(self, request: Watch) -> Result<Changes, WatchError> {
-        let own_polls = OWN_POLLS.with(Arc::clone);
-        let give_up = Instant::now() + RETRY_TIME;
-        loop {
-            let permit = if request.wait_ms == 0 { own_polls.acquire().await.ok() } else { None };
-            let operation =
-                ClientOperation::watch(self.storage_id, self.partition, request.clone());
-            let response = data::call_internal(self.keyspace, POLL_TIMEOUT, operation).await;
-            drop(permit);
-            match response.into_changes() {
-                Ok(changes) => return changes.map(detach).ok_or(WatchError::Expired),
-                Err(failure) if Instant::now() >= give_up => {
-                    let why = format!("cannot read the changes: {}", failure.message);
-                    return Err(WatchError::new(FailureKind::Rejected, why));
-                }
-                Err(_) => sleep(RETRY_PAUSE).await,
+async fn send(feed: Feed, request: Watch) -> Result<Changes, WatchError> {
+    let own_polls = OWN_POLLS.with(Arc::clone);
+    let give_up = Instant::now() + RETRY_TIME;
+    loop {
+        let permit = if request.wait_ms == 0 { own_polls.acquire().await.ok() } else { None };
+        let operation = ClientOperation::watch(feed.storage_id, feed.partition, request.clone());
+        let response = data::call_internal(feed.keyspace, POLL_TIMEOUT, operation).await;
+        drop(permit);
+        match response.into_changes() {
+            Ok(changes) => return changes.map(detach).ok_or(WatchError::Expired),
+            Err(failure) if Instant::now() >= give_up => {
+                let why = format!("cannot read the changes: {}", failure.message);
+                return Err(WatchError::new(FailureKind::Rejected, why));
             }
+            Err(_) => sleep(RETRY_PAUSE).await,
         }
     }
 }
@@ -160,9 +153,9 @@ impl Subscription {
         let buffered = self.buffer.borrow().read(self.cursor, keys)?;
         let changes = match (pages, buffered) {
             // The buffer has no pages.
-            (Some(prefix), _) => self.feed.poll_pages(self.cursor, keys, prefix).await?,
+            (Some(prefix), _) => poll_pages(self.feed, self.cursor, keys, prefix).await?,
             (None, Some(buffered)) => return Ok(buffered),
-            (None, None) => self.feed.poll(Some(self.cursor), keys, 0, false).await?,
+            (None, None) => poll(self.feed, Some(self.cursor), keys, 0, false).await?,
         };
         Ok((changes.events, changes.next))
     }

@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 
+use kvorum_frontend::Outcome;
 use kvorum_node::DEFAULT_PAIR_BYTES;
 use kvorum_wire::internal::v1;
 use prost::Message as _;
@@ -19,7 +20,6 @@ use super::convert;
 use super::session::PART;
 use crate::api::Principal;
 use crate::api::data::{self, Unread};
-use crate::runtime::usage::Outcome;
 
 /// The maximum number of operations in one call.
 const MAX_BATCH: usize = 1000;

@@ -4,6 +4,7 @@ use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_frontend::{ApiRequest, RefusalKind, Reply, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientOperation, ClientResponse, FailureKind, RangeRead, Record, RequestError, request,
@@ -12,8 +13,7 @@ use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::internal::v1;
 
 use super::{journal, update};
-use crate::api::RefusalKind;
-use crate::api::data::{self, ApiRequest, Reply, RequestKind, Turn};
+use crate::api::data::Turn;
 use crate::codec::client::{
     delete_from_wire, error_to_wire, get_from_wire, invalid, level_from_wire, put_from_wire,
     replicas_to_wire,
@@ -27,7 +27,7 @@ const ROW_BYTES: usize = 1 << 10;
 
 /// A `timeout_ms` field, in which 0 means the default.
 pub(super) fn timeout(ms: u32) -> Duration {
-    if ms == 0 { data::DEFAULT_TIMEOUT } else { Duration::from_millis(ms.into()) }
+    if ms == 0 { kvorum_frontend::DEFAULT_TIMEOUT } else { Duration::from_millis(ms.into()) }
 }
 
 pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
@@ -171,8 +171,11 @@ fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
         keys_only: scan.keys_only,
         level: level_from_wire(scan.level)?,
     };
-    let mut request =
-        ApiRequest::new(scan.keyspace, timeout(scan.timeout_ms), data::scan_in(placement, page));
+    let mut request = ApiRequest::new(
+        scan.keyspace,
+        timeout(scan.timeout_ms),
+        kvorum_frontend::scan_in(placement, page),
+    );
     request.any_placement = any_placement;
     request.with_roots = scan.roots;
     request.of_pages = scan.pages;

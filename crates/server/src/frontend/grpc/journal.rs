@@ -1,6 +1,7 @@
 //! Transactions and watches in protobuf.
 
 use bytes::Bytes;
+use kvorum_frontend::ApiRequest;
 use kvorum_journal::{Cursor, Event, Row};
 use kvorum_node::strong::{FeedPosition, MAX_TRANSACTION_BYTES, ROOT_TAG, Step, Test, Transaction};
 use kvorum_node::{ClientResponse, KeyspaceId, RequestError};
@@ -14,7 +15,7 @@ use v1::watch_event::Type;
 use v1::watch_request::Keys as WireKeys;
 
 use super::convert::{MAX_SCAN_BOUND, timeout};
-use crate::api::data::{ApiRequest, Turn};
+use crate::api::data::Turn;
 use crate::api::watch::{Batch, Keys, WatchCursor, WatchRequest};
 use crate::codec::client::{attempt_from_wire, error_to_wire, invalid, replicas_to_wire};
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::Outcome;
 use kvorum_node::ActorId;
 use kvorum_wire::internal::v1;
 use kvorum_wire::plain;
@@ -22,9 +23,8 @@ use super::{convert, status, unread};
 use crate::api::Principal;
 use crate::api::data::{self, Unread};
 use crate::net::accept::ConnectionInfo;
-use crate::net::arrival::Arrivals;
+use crate::net::arrivals::Arrivals;
 use crate::net::outbox::ResponseStream;
-use crate::runtime::usage::{self, Outcome};
 
 /// The maximum number of streaming scans per shard thread. Each can buffer a few unread pages.
 const MAX_SCANS: usize = 32;
@@ -56,7 +56,7 @@ impl KvService {
         first: Option<Answer>,
     ) -> Result<ResponseStream<Answer>, Status> {
         let permit = self.acquire_scan_permit().inspect_err(|_| {
-            let scan = (usage::Operation::Scan, Some(convert::keyspace_of(&operation)));
+            let scan = (kvorum_frontend::Operation::Scan, Some(convert::keyspace_of(&operation)));
             data::count_unstarted([scan], Outcome::Overloaded);
         })?;
         let (pages, stream) = tokio::sync::mpsc::channel(1);

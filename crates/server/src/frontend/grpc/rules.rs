@@ -6,17 +6,18 @@
 
 use std::sync::Arc;
 
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{Operation, Outcome, Right};
 use kvorum_wire::OUTCOME_HEADER;
 use tonic::codegen::http;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use crate::api::{Action, Gate, Principal, Right, data};
+use super::status::of_refusal;
+use crate::api::{Action, Gate, Principal, data};
 use crate::frontend::credentials::{self, AUTHORIZATION};
 use crate::net::accept::ConnectionInfo;
-use crate::net::remote::Remote;
-use crate::runtime::usage::{Operation, Outcome};
 
 #[derive(Clone, Copy, Debug)]
 enum Rule {
@@ -140,7 +141,7 @@ impl Enforcer {
     ) -> Result<Principal, Status> {
         let headers = metadata.get_all(AUTHORIZATION).into_iter();
         let headers = headers.map(MetadataValue::as_encoded_bytes);
-        Ok(credentials::admit(&self.0, remote, headers, action)?)
+        credentials::admit(&self.0, remote, headers, action).map_err(of_refusal)
     }
 }
 

@@ -12,15 +12,17 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures_core::Stream;
+use kvorum_frontend::{Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{ActorId, FailureKind, RequestError};
 use kvorum_wire::internal::v1;
 use tonic::{Code, Response, Status};
 
 use super::convert;
+use super::status::of_refusal;
 use crate::api::Principal;
-use crate::api::data::{self, Counted, Reply, ReplySink, RequestKind, Session, Ticket};
-use crate::net::arrival::Arrivals;
+use crate::api::data::{self, Counted, Session, Ticket};
+use crate::net::arrivals::Arrivals;
 use crate::net::outbox::Outbox;
 use crate::net::transit::Transit;
 use crate::runtime::usage::Port;
@@ -113,7 +115,11 @@ impl SessionStream {
         let outbox = Outbox::new(usize::MAX);
         let anchor = data::anchor();
         let mut response = Response::new(Self {
-            session: Session::open(principal, Port::Client, OutboxSink(Arc::clone(&outbox))),
+            session: Session::open(
+                principal,
+                Port::CLIENT,
+                Box::new(OutboxSink(Arc::clone(&outbox))),
+            ),
             transit: Transit::accepted(data::now(), incoming.is_delayed()),
             admitted: VecDeque::new(),
             incoming,
@@ -233,7 +239,8 @@ impl Stream for SessionStream {
             return Poll::Ready(Some(Err(status)));
         }
         if let Some(refusal) = self.session.refusal().filter(|_| self.error.is_none()).cloned() {
-            (self.ended, self.error) = (true, Some(refusal.into()));
+            self.ended = true;
+            self.error = Some(of_refusal(refusal));
         }
         let has_responses = self.outbox.bytes() > 0;
         // After a stall, the client's cancellation may be right behind its requests.

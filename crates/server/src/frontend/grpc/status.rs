@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use kvorum_frontend::Refusal;
 use kvorum_node::RequestError;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};
 use kvorum_wire::RETRY_AFTER_HEADER;
@@ -11,7 +12,6 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use super::convert::failure_to_wire;
-use crate::api::Refusal;
 use crate::api::admin::AdminError;
 use crate::api::watch::WatchError;
 use crate::codec::client::error_to_wire;
@@ -21,18 +21,16 @@ impl From<AdminError> for Status {
     fn from(error: AdminError) -> Self {
         match error {
             AdminError::Request(failure) => of_failure(failure),
-            AdminError::Refused(refusal) => refusal.into(),
+            AdminError::Refused(refusal) => of_refusal(refusal),
             AdminError::Change(error) => of_change(error),
             AdminError::Internal(message) => Self::internal(message),
         }
     }
 }
 
-impl From<Refusal> for Status {
-    fn from(refusal: Refusal) -> Self {
-        let kind = refusal.kind;
-        of_error(failure_to_wire(refusal.into(), Some(kind)))
-    }
+pub(super) fn of_refusal(refusal: Refusal) -> Status {
+    let kind = refusal.kind;
+    of_error(failure_to_wire(refusal.into(), Some(kind)))
 }
 
 impl From<WatchError> for Status {
@@ -42,7 +40,7 @@ impl From<WatchError> for Status {
                 "the cursor has expired: its changes are no longer retained, or the keyspace was \
                  truncated, converted or dropped; read the keys again, and watch from there",
             ),
-            WatchError::Refused(refusal) => refusal.into(),
+            WatchError::Refused(refusal) => of_refusal(refusal),
             WatchError::Failed(failure) => of_failure(failure),
         }
     }

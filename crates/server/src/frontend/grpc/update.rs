@@ -1,6 +1,7 @@
 //! Compare-and-set, staged pages and increment in protobuf.
 
 use bytes::Bytes;
+use kvorum_frontend::ApiRequest;
 use kvorum_journal::Extent;
 use kvorum_node::strong::{Condition, Expiry, MAX_TRANSACTION_BYTES, ROOT_TAG, Staging, Update};
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, PAIR_BYTES_RANGE, RequestError};
@@ -10,7 +11,6 @@ use v1::compare_and_set_request::{Change, Condition as WireCondition};
 use v1::response::Result as Answer;
 
 use super::convert::timeout;
-use crate::api::data::ApiRequest;
 use crate::codec::client::{attempt_from_wire, error_to_wire, invalid, replicas_to_wire};
 
 /// The largest entry of any keyspace. A keyspace's own limit does not apply to an expected value,

@@ -9,6 +9,8 @@ use std::task::{Context, Poll, ready};
 
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
+use kvorum_frontend::remote::{Closed, Remote};
+use kvorum_frontend::socket::Socket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -18,8 +20,6 @@ use tokio::time::{Sleep, sleep_until};
 use super::lease::{Lease, MAX_READ_BYTES};
 use crate::host::descriptors::Bound;
 use crate::net::handshake::{Opened, Opener};
-use crate::net::remote::{Closed, Remote};
-use crate::net::socket::Socket;
 
 /// The maximum number of connections. A new one evicts the oldest, so that idle clients cannot lock
 /// out probes and scrapes.

@@ -6,7 +6,6 @@ mod exposition;
 mod gc;
 mod journals;
 mod process;
-mod redis;
 mod requests;
 mod tls;
 mod verify;
@@ -27,7 +26,7 @@ use tokio::sync::watch;
 
 use crate::api::Gate;
 use crate::engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
-use crate::frontend::redis::server::Server as RedisServer;
+use crate::frontend::protocol::RunningProtocol;
 use crate::host::clock::Clock;
 use crate::host::descriptors;
 use crate::host::resident::resident_bytes;
@@ -67,8 +66,7 @@ pub(crate) struct Sources {
     pub(crate) traffic: Arc<Traffic>,
     /// Those of the client and peer ports.
     pub(crate) rejections: [Arc<Rejections>; 2],
-    /// `None` without a Redis port.
-    pub(crate) redis: Option<RedisServer>,
+    pub(crate) protocols: Vec<RunningProtocol>,
     pub(crate) peer_credentials: PeerCredentials,
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) shards: Shards,
@@ -218,7 +216,7 @@ impl Sources {
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));
         figures.extend(self.connections());
-        figures.extend(self.redis.iter().flat_map(redis::figures));
+        figures.extend(self.protocols.iter().flat_map(|protocol| protocol.service.figures()));
         figures.extend(tls::expiry(self.certificate.as_ref(), &self.peer_credentials));
         figures.push(tls::peer_tls_required(&self.peer_credentials));
         figures.extend(self.disk());
@@ -370,10 +368,12 @@ impl Sources {
 
     /// Rejected connections and file descriptor usage.
     fn connections(&self) -> Vec<Figure> {
+        let listening =
+            self.protocols.iter().filter(|protocol| !protocol.settings.listens.is_empty());
         let rejected = self
             .rejections
             .iter()
-            .chain(self.redis.iter().map(RedisServer::rejections))
+            .chain(listening.map(|protocol| &protocol.rejections))
             .map(|rejections| (rejections.port().to_owned(), rejections.count()));
         let mut figures = vec![
             Figure::counter(
@@ -408,8 +408,8 @@ impl Collector for Sources {
             MetricType::Info,
         )?;
         info.encode_info(&self.node)?;
-        let (totals, has_redis) = (self.usage.totals(), self.redis.is_some());
-        let figures = self.figures().into_iter().chain(requests::figures(&totals, has_redis));
+        let totals = self.usage.totals();
+        let figures = self.figures().into_iter().chain(requests::figures(&totals));
         for Figure { name, help, unit, kind, numbers } in figures {
             let unit = unit.map(|unit| match unit {
                 FigureUnit::Bytes => Unit::Bytes,
@@ -427,7 +427,7 @@ impl Collector for Sources {
                 }
             }
         }
-        requests::encode_families(&totals, has_redis, &mut encoder)?;
+        requests::encode_families(&totals, &mut encoder)?;
         self.encode_phases(&mut encoder)
     }
 }

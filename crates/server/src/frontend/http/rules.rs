@@ -8,8 +8,9 @@ use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
+use kvorum_frontend::{Refusal, RefusalKind, Right};
 
-use crate::api::{Action, Gate, Refusal, RefusalKind, Right};
+use crate::api::{Action, Gate};
 use crate::frontend::credentials::{self, AUTHORIZATION};
 use crate::frontend::http::listener::Connection;
 
@@ -79,8 +80,8 @@ mod tests {
     use super::*;
     use crate::frontend::http::lease::Lease;
     use crate::host::clock::Clock;
-    use crate::net::remote::Remote;
     use crate::runtime::control_loop::Snapshot;
+    use kvorum_frontend::remote::Remote;
 
     #[tokio::test]
     async fn a_route_without_a_rule_is_denied_even_in_an_open_cluster() {

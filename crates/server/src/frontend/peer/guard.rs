@@ -1,10 +1,10 @@
 //! Applies the trust that is in force to an inbound peer connection: when a stream opens, and
 //! whenever the trust changes while it lasts.
 
+use kvorum_frontend::remote::Remote;
 use kvorum_wire::internal::v1;
 use tokio::sync::Semaphore;
 
-use crate::net::remote::Remote;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::rejection::Rejection;
 use crate::peer::seal::Seal;

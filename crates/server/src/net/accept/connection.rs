@@ -5,6 +5,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use kvorum_frontend::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
+use kvorum_frontend::remote::{Closed, Remote};
+use kvorum_frontend::socket::Socket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -12,11 +15,8 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::transport::server::Connected;
 
 use super::{Accepted, PREFACE};
-use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
 use crate::net::handshake::Opened;
 use crate::net::meter::Meter;
-use crate::net::remote::{Closed, Remote};
-use crate::net::socket::Socket;
 
 /// A connection on its shard thread. It counts against the limit until it is dropped.
 pub(crate) struct Connection {

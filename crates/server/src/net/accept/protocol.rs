@@ -3,13 +3,14 @@
 use std::io;
 use std::time::Duration;
 
+use bytes::Bytes;
 use kvorum_wire::plain::Preface;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use super::say_last;
-use crate::net::socket::Socket;
+use super::{Guest, say_last};
+use crate::net::handshake::Opened;
 
 /// The HTTP/2 client preface (RFC 9113, section 3.4).
 pub(super) const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -31,31 +32,55 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) enum Speaks {
     /// HTTP/2, or a raw TCP stream with this preface.
     Grpc(&'static Preface),
-    /// The Redis protocol. It has no preface, and its pools open connections long before they use
-    /// them.
-    Redis,
+    /// A protocol that has the port to itself, and so needs no preface. Its pools may open
+    /// connections long before they use them.
+    Only,
 }
 
-/// Reads the preface. Returns `None` if the client sends other data.
-pub(super) async fn read_preface(
-    socket: &mut Socket,
+/// How a connection has told its protocol.
+pub(super) enum Opening {
+    Preface(&'static Preface),
+    /// It speaks that of the guest with this index, and these bytes of it have been read.
+    Guest(usize, Bytes),
+}
+
+/// Reads as much as tells the protocol. Returns `None` if the client speaks another.
+pub(super) async fn read_opening(
+    Opened { socket, alpn, .. }: &mut Opened,
     plain: &'static Preface,
-) -> Option<&'static Preface> {
-    let mut first = Preface::default();
-    let mut seen = 0;
-    loop {
-        let more = socket.read(&mut first[seen..]).await.ok()?;
-        seen += more;
-        let fits = |preface: &&Preface| more > 0 && preface.starts_with(&first[..seen]);
-        let Some(preface) = [PREFACE, plain].into_iter().find(fits) else {
-            // A Redis command is an array, and so starts with an asterisk.
-            say_last(socket, if first[0] == b'*' { NOT_REDIS } else { WRONG_PROTOCOL }).await;
-            return None;
-        };
-        if seen == preface.len() {
-            return Some(preface);
+    guests: &[Guest],
+) -> Option<Opening> {
+    if let Some(chosen) = alpn.as_deref()
+        && let Some(index) = guests.iter().position(|guest| guest.sharing.alpn.contains(&chosen))
+    {
+        return Some(Opening::Guest(index, Bytes::new()));
+    }
+    let mut buffer = Preface::default();
+    let mut length = 0;
+    while let more @ 1.. = socket.read(&mut buffer[length..]).await.ok()? {
+        length += more;
+        let seen = &buffer[..length];
+        match [PREFACE, plain].into_iter().find(|preface| preface.starts_with(seen)) {
+            Some(preface) if preface.len() == length => return Some(Opening::Preface(preface)),
+            Some(_) => continue,
+            None => {}
+        }
+        let mut may_match = false;
+        for (index, guest) in guests.iter().enumerate() {
+            for start in guest.sharing.first_bytes {
+                if seen.starts_with(start) {
+                    return Some(Opening::Guest(index, Bytes::copy_from_slice(seen)));
+                }
+                may_match |= start.starts_with(seen);
+            }
+        }
+        if !may_match {
+            break;
         }
     }
+    // A Redis command is an array, and so starts with an asterisk.
+    say_last(socket, if buffer[0] == b'*' { NOT_REDIS } else { WRONG_PROTOCOL }).await;
+    None
 }
 
 /// Lets the kernel detect a client that has vanished, for a protocol in which the server cannot

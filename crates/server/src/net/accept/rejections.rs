@@ -16,9 +16,6 @@ const GOAWAY: &[u8; 64] = b"\0\0\0\x04\0\0\0\0\0\
     \0\0\x2e\x07\0\0\0\0\0\0\0\0\0\0\0\0\x0b\
     too many connections; ask another node";
 
-/// The error by which Redis clients recognise a full server.
-const REDIS_ERROR: &[u8] = b"-ERR max number of clients reached\r\n";
-
 /// Counts the rejected connections of one port.
 #[derive(Debug)]
 pub(crate) struct Rejections {
@@ -36,9 +33,8 @@ impl Rejections {
         Self { port, notice: GOAWAY, count: AtomicU64::new(0), logged: Mutex::default() }
     }
 
-    /// For the Redis port.
-    pub(crate) fn redis() -> Self {
-        Self { notice: REDIS_ERROR, ..Self::new("redis") }
+    pub(crate) fn with_notice(port: &'static str, notice: &'static [u8]) -> Self {
+        Self { notice, ..Self::new(port) }
     }
 
     pub(crate) fn port(&self) -> &'static str {

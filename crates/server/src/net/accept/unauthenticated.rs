@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use crate::net::remote::Remote;
+use kvorum_frontend::remote::Remote;
 
 #[derive(Debug, Default)]
 pub(super) struct Unauthenticated {

@@ -6,12 +6,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::arrival::StallWatch;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Mutex, Semaphore, oneshot};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{Instant, timeout_at};
-
-use crate::net::arrival::StallWatch;
 
 /// The maximum number of concurrent handshakes on one port. Each may buffer a message of 64 KiB.
 pub(super) const MAX_HANDSHAKES: usize = 512;

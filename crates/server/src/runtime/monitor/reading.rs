@@ -1,5 +1,6 @@
 //! Reads this node's counters for the sampler, without waiting for any other thread.
 
+use kvorum_frontend::Operation;
 use kvorum_node::View;
 use kvorum_ring::PartitionId;
 
@@ -7,7 +8,6 @@ use super::Sources;
 use super::sampler::{Reading, Series};
 use crate::host::cpu::cpu_time;
 use crate::runtime::control_loop::Snapshot;
-use crate::runtime::usage::Operation;
 
 pub(super) fn read(sources: &Sources) -> Reading {
     let Snapshot { view, figures, in_step, .. } = sources.snapshot.borrow().clone();

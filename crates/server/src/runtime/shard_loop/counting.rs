@@ -6,11 +6,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::{Operation, Outcome, RefusalKind};
 use kvorum_node::{ClientRef, ClientResponse, KeyspaceId};
 
-use super::{RefusalKind, RequestKind, SessionId, ShardLoop};
+use super::{SessionId, ShardLoop};
 use crate::net::meter::Meter;
-use crate::runtime::usage::{Client, Operation, Outcome, Port, Recorder, Started};
+use crate::runtime::usage::{Client, Port, Recorder, Started};
 
 pub(super) struct Counting {
     pub(super) recorder: Recorder,
@@ -45,20 +46,6 @@ impl Counting {
     pub(super) fn on_orphan_reply(&mut self, to: ClientRef, response: &ClientResponse) {
         if let Some((request, client)) = self.orphans.remove(&(to.session, to.request)) {
             self.on_reply(Some(request), response, None, &client);
-        }
-    }
-}
-
-impl From<RequestKind> for Operation {
-    fn from(kind: RequestKind) -> Self {
-        match kind {
-            RequestKind::Get | RequestKind::Internal => Self::Get,
-            RequestKind::Put => Self::Put,
-            RequestKind::Delete => Self::Delete,
-            RequestKind::Scan | RequestKind::Range => Self::Scan,
-            RequestKind::CompareAndSet => Self::Cas,
-            RequestKind::Increment => Self::Increment,
-            RequestKind::Transact => Self::Update,
         }
     }
 }

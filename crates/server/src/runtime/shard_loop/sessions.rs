@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::{RefusalKind, Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_PAIR_BYTES, FailureKind,
@@ -38,71 +39,10 @@ const UNREAD: &str =
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionId(u64);
 
-/// Encodes and queues the replies of one session. It is called inside the shard's loop, so it must
-/// neither block nor call the API.
-pub(crate) trait ReplySink {
-    fn send(&mut self, reply: Reply);
-
-    /// The session may have to end: the node is shutting down, or the client has lost its access.
-    fn wake(&self);
-}
-
 /// Is shown the response to a request, under the same rules as a [`ReplySink`]. If the session is
 /// closed first, it is only dropped.
 pub(crate) trait ReplyObserver: Send + Sync {
     fn on_reply(&self, response: &ClientResponse);
-}
-
-/// The type of a request, which is all that admission needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequestKind {
-    Get,
-    Put,
-    Delete,
-    Scan,
-    Range,
-    CompareAndSet,
-    Increment,
-    Transact,
-    /// A journal's poll or flush. It does not count as in flight, so no shutdown waits for it.
-    Internal,
-}
-
-impl RequestKind {
-    /// Whether the request may change data. Its outcome is then always delivered.
-    pub(crate) fn is_write(self) -> bool {
-        !matches!(self, Self::Get | Self::Scan | Self::Range | Self::Internal)
-    }
-}
-
-/// Why the API did not let a request start. It refines the [`RequestError`], whose kinds are fixed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RefusalKind {
-    /// The credentials are missing or not valid, or the connection must be encrypted.
-    Unauthenticated,
-    /// The user lacks a right.
-    PermissionDenied,
-    /// This node does not know the users yet. Another node may accept the request.
-    NotReady,
-    /// The user has used up a rate limit.
-    RateLimited { retry_after_ms: u32 },
-}
-
-#[derive(Debug)]
-pub(crate) struct Reply {
-    /// The id under which the request was reserved.
-    pub(crate) id: u64,
-    pub(crate) kind: RequestKind,
-    pub(crate) response: ClientResponse,
-    pub(crate) refusal: Option<RefusalKind>,
-    /// If a write failed because its anchor is stale: the version for a new one.
-    pub(crate) anchor_version: Option<u64>,
-    /// The number of partitions, used to detect the end of a scan.
-    pub(crate) partitions: u32,
-    /// The placement that a scan's partition refers to.
-    pub(crate) placement: Placement,
-    /// The approximate size, which counts against the thread's memory until it is marked as sent.
-    pub(crate) weight: usize,
 }
 
 /// The reply to a single call, which counts against the thread's memory until `unread` is dropped.
@@ -314,7 +254,7 @@ impl Sessions {
             );
             let fits = || self.unread.session_fits(session.unread_bytes, sessions, reply.weight);
             if has_data && !fits() {
-                reply.reject_unread();
+                reject_unread(&mut reply);
             }
             session.unread_bytes += reply.weight;
             self.unread.add(reply.weight);
@@ -345,7 +285,7 @@ impl Sessions {
             ClientResponse::Page { .. } if reply.kind == RequestKind::Scan => Unread::default(),
             ClientResponse::Value { .. } | ClientResponse::Page { .. } => {
                 self.unread.add_call(caller, reply.weight).unwrap_or_else(|| {
-                    reply.reject_unread();
+                    reject_unread(reply);
                     Unread::default()
                 })
             }
@@ -354,11 +294,9 @@ impl Sessions {
     }
 }
 
-impl Reply {
-    fn reject_unread(&mut self) {
-        self.response = ClientResponse::Failed(RequestError::new(FailureKind::Overloaded, UNREAD));
-        self.weight = weight(&self.response);
-    }
+fn reject_unread(reply: &mut Reply) {
+    reply.response = ClientResponse::Failed(RequestError::new(FailureKind::Overloaded, UNREAD));
+    reply.weight = weight(&reply.response);
 }
 
 impl ShardLoop {

@@ -1,110 +1,18 @@
 //! The fixed categories by which usage is counted.
 
-use kvorum_node::FailureKind;
+use kvorum_frontend::{Operation, Outcome};
 
-/// What a request does, in any protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Operation {
-    Get,
-    Put,
-    Delete,
-    Scan,
-    Cas,
-    Increment,
-    /// A transaction, or any other Redis command that may write, including scripts.
-    Update,
-}
-
-impl Operation {
-    pub(crate) const ALL: [Self; 7] =
-        [Self::Get, Self::Put, Self::Delete, Self::Scan, Self::Cas, Self::Increment, Self::Update];
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Get => "get",
-            Self::Put => "put",
-            Self::Delete => "delete",
-            Self::Scan => "scan",
-            Self::Cas => "cas",
-            Self::Increment => "increment",
-            Self::Update => "update",
-        }
-    }
-
-    pub(crate) fn is_read(self) -> bool {
-        matches!(self, Self::Get | Self::Scan)
-    }
-}
-
-/// How a request ended, in ascending order of severity.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Outcome {
-    /// Includes a key that is not found and a comparison that fails.
-    Ok,
-    /// The client's own mistake.
-    Invalid,
-    Rejected,
-    Overloaded,
-    TimedOut,
-    Indeterminate,
-}
-
-impl Outcome {
-    pub(crate) const ALL: [Self; 6] = [
-        Self::Ok,
-        Self::Invalid,
-        Self::Rejected,
-        Self::Overloaded,
-        Self::TimedOut,
-        Self::Indeterminate,
-    ];
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Ok => "ok",
-            Self::Invalid => "invalid",
-            Self::Rejected => "rejected",
-            Self::Overloaded => "overloaded",
-            Self::TimedOut => "timed_out",
-            Self::Indeterminate => "indeterminate",
-        }
-    }
-
-    /// Whether the cluster failed to serve a well-formed request.
-    pub(crate) fn is_error(self) -> bool {
-        !matches!(self, Self::Ok | Self::Invalid)
-    }
-}
-
-impl From<FailureKind> for Outcome {
-    fn from(kind: FailureKind) -> Self {
-        match kind {
-            FailureKind::Invalid | FailureKind::Precondition => Self::Invalid,
-            FailureKind::Rejected | FailureKind::DataLoss => Self::Rejected,
-            FailureKind::Overloaded => Self::Overloaded,
-            FailureKind::TimedOut => Self::TimedOut,
-            FailureKind::Indeterminate => Self::Indeterminate,
-        }
-    }
-}
-
-/// A port whose connections live on the shard threads.
+/// A port whose connections live on the shard threads. All ports of a protocol count as one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Port {
-    Client,
-    Peer,
-    Redis,
-}
+pub(crate) struct Port(pub(super) usize);
 
 impl Port {
-    pub(crate) const ALL: [Self; 3] = [Self::Client, Self::Peer, Self::Redis];
+    pub(crate) const CLIENT: Self = Self(0);
+    pub(crate) const PEER: Self = Self(1);
 
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Client => "client",
-            Self::Peer => "peer",
-            Self::Redis => "redis",
-        }
+    /// The port of the protocol with this index.
+    pub(crate) fn of_protocol(index: usize) -> Self {
+        Self(Self::PEER.0 + 1 + index)
     }
 }
 

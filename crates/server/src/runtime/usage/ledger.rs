@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use kvorum_frontend::Operation;
 use kvorum_node::{Catalog, KeyspaceId};
 use kvorum_stats::Histogram;
 
-use super::{Counts, Operation};
+use super::Counts;
 
 /// The number of keyspaces that get a label of their own.
 pub(super) const MAX_KEYSPACE_LABELS: usize = 100;

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kvorum_frontend::{Operation, Outcome};
 use kvorum_node::{Catalog, KeyspaceId};
 
 use super::ledger::OTHER;
 use super::slow_log::{SlowLog, SlowRequest};
-use super::{Operation, Outcome, Port, ThreadUsage, lock};
+use super::{Port, ThreadUsage, lock};
 use crate::net::meter::Meter;
 
 /// The capacity that the list of ended requests keeps after a burst.
@@ -48,7 +49,7 @@ impl Recorder {
     /// A recorder whose counts are never read.
     #[cfg(test)]
     pub(crate) fn detached() -> Self {
-        Self::new(Arc::default(), Arc::new(SlowLog::new(None)))
+        Self::new(ThreadUsage::new(0), Arc::new(SlowLog::new(None)))
     }
 
     /// The outcomes that have not been flushed.
@@ -58,15 +59,15 @@ impl Recorder {
     }
 
     pub(crate) fn meter(&self, port: Port) -> Arc<Meter> {
-        Arc::clone(&self.thread.meters[port as usize])
+        Arc::clone(&self.thread.meters[port.0])
     }
 
     pub(crate) fn session_opened(&self, port: Port) {
-        self.thread.sessions[port as usize].fetch_add(1, Ordering::Relaxed);
+        self.thread.sessions[port.0].fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn session_closed(&self, port: Port) {
-        self.thread.sessions[port as usize].fetch_sub(1, Ordering::Relaxed);
+        self.thread.sessions[port.0].fetch_sub(1, Ordering::Relaxed);
     }
 
     pub(crate) fn set_in_flight(&self, requests: usize) {

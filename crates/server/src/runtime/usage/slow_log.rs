@@ -3,7 +3,9 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use super::{Client, Operation, Outcome, lock};
+use kvorum_frontend::{Operation, Outcome};
+
+use super::{Client, lock};
 
 /// A node logs at most this many requests in a window.
 const LINES_PER_WINDOW: u32 = 10;

@@ -18,7 +18,7 @@ impl Node {
     fn new() -> Self {
         let catalog = Catalog::found(Secret([0; 32]));
         let (snapshot, receiver) = watch::channel(snapshot_of(&catalog));
-        Self { usage: Usage::new(2, receiver, Some(SLOW)), snapshot, catalog }
+        Self { usage: Usage::new(2, &[], receiver, Some(SLOW)), snapshot, catalog }
     }
 
     fn change(&mut self, change: &CatalogChange) -> KeyspaceId {

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use kvorum_auth::Security;
+use kvorum_frontend::Right;
 use kvorum_node::SECURITY_PROTOCOL;
 
 use crate::api::admin::{Admin, AdminError, NodeHandle};
-use crate::api::{Action, OpenClient, Right};
+use crate::api::{Action, OpenClient};
 use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, Snapshot};
 

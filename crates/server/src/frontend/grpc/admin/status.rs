@@ -1,5 +1,6 @@
 //! The status and membership events in protobuf.
 
+use kvorum_frontend::PortStatus;
 use kvorum_node::control::{ConversionStatus, MemberChange, MemberEvent, MemberStatus};
 use kvorum_node::{GcHoldup, GcStatus};
 use kvorum_ring::PartitionId;
@@ -7,7 +8,6 @@ use kvorum_wire::internal::v1;
 use v1::watch_status_response::Update;
 
 use super::backup::with_age;
-use crate::api::RedisUsage;
 use crate::api::admin::{Admin, StatusReport, StatusUpdate};
 use crate::runtime::control_loop::Snapshot;
 
@@ -72,7 +72,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         ready,
         in_step: in_step.iter().map(in_step_for).collect(),
         gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),
-        redis: redis.as_deref().map(redis_to_wire),
+        redis: redis.as_ref().map(redis_to_wire),
         last_backup: view.catalog.last_backup().map(|it| with_age(it, unix_ms)),
         verification,
         conversion: conversion.map(conversion_to_wire),
@@ -91,19 +91,19 @@ pub(super) fn conversion_to_wire(status: ConversionStatus) -> v1::ConversionStat
     }
 }
 
-fn redis_to_wire(usage: &RedisUsage) -> v1::RedisStatus {
+fn redis_to_wire(port: &PortStatus) -> v1::RedisStatus {
     let count = |(name, count): (&str, u64)| v1::RedisCommandCount { command: name.into(), count };
-    let seen = usage.incompatibilities().filter(|(_, count)| *count > 0);
-    let incompatibilities = seen.map(|(found, count)| v1::RedisIncompatibility {
+    let seen = port.shortfalls.iter();
+    let incompatibilities = seen.map(|found| v1::RedisIncompatibility {
         kind: found.kind.into(),
-        count,
+        count: found.count,
         description: found.description.into(),
         remedy: found.remedy.into(),
     });
     v1::RedisStatus {
-        address: usage.address().to_string(),
-        connections: usage.open_connections(),
-        unsupported_commands: usage.unsupported().into_iter().map(count).collect(),
+        address: port.address.to_string(),
+        connections: port.connections,
+        unsupported_commands: port.unsupported.iter().copied().map(count).collect(),
         incompatibilities: incompatibilities.collect(),
     }
 }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_frontend::ApiRequest;
 use kvorum_node::{ClientOperation, ClientResponse, TraceEvent, TraceStep};
 use kvorum_wire::internal::v1;
 
 use super::timeout;
 use crate::api::admin::{Admin, AdminError};
-use crate::api::data::ApiRequest;
 use crate::codec;
 use crate::frontend::grpc::call_time::CallTime;
 use crate::runtime::mailbox::Traced;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_frontend::PortStatus;
 use kvorum_node::control::{ClusterStatus, Health, MemberStatus, VerifyProgress};
 use kvorum_node::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceMode, View};
 use kvorum_quorum::Level;
@@ -16,7 +17,6 @@ use super::hosts::without_port;
 use super::query::Query;
 use super::shared::Shared;
 use super::{render, statistics};
-use crate::api::RedisUsage;
 use crate::api::admin::{Admin, NodeHandle, StatusReport, Viewer};
 use crate::report::{KeyspaceStats, MemberStats};
 
@@ -96,7 +96,7 @@ async fn overview(
             "last_backup": snapshot.view.catalog.last_backup().map(|it| last_backup(it, unix_ms)),
             "health": verdict(&health),
             "warnings": status.warnings,
-            "redis_notes": redis.as_deref().map(redis_notes).unwrap_or_default(),
+            "redis_notes": redis.as_ref().map(redis_notes).unwrap_or_default(),
             "members": members.collect::<Value>(),
             "stats": statistics::total(&stats),
             "missing": statistics::missing(stats.members.iter().map(|it| &it.member)),
@@ -108,14 +108,14 @@ async fn overview(
 }
 
 /// The requests that this node's Redis port has refused, or has run without atomicity.
-fn redis_notes(usage: &RedisUsage) -> Vec<String> {
-    let seen = usage.incompatibilities().filter(|(_, count)| *count > 0);
+fn redis_notes(port: &PortStatus) -> Vec<String> {
+    let seen = port.shortfalls.iter();
     let mut notes: Vec<_> = seen
-        .map(|(found, count)| format!("{} ({count}); {}", found.description, found.remedy))
+        .map(|found| format!("{} ({}); {}", found.description, found.count, found.remedy))
         .collect();
     let entry =
         |(name, count): (&str, u64)| format!("{} ({count})", name.to_uppercase().replace('|', " "));
-    let commands: Vec<_> = usage.unsupported().into_iter().map(entry).collect();
+    let commands: Vec<_> = port.unsupported.iter().copied().map(entry).collect();
     if !commands.is_empty() {
         notes.push(format!("unsupported commands: {}", commands.join(", ")));
     }

@@ -3,12 +3,12 @@
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use kvorum_frontend::{Refusal, RefusalKind};
 use kvorum_node::{FailureKind, RequestError};
 use serde_json::{Value, json};
 
 use super::{json_response, to_bytes};
 use crate::api::admin::AdminError;
-use crate::api::{Refusal, RefusalKind};
 
 #[derive(Debug)]
 pub(super) struct ApiError {

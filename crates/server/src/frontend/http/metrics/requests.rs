@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use kvorum_frontend::Operation;
 use kvorum_stats::Histogram;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
@@ -11,15 +12,15 @@ use prometheus_client::registry::Unit as PrometheusUnit;
 
 use super::{NO_EXEMPLARS, encode};
 use crate::engine::{Figure, FigureKind, Number, Unit};
-use crate::runtime::usage::{Operation, Port, PortTotals, Totals};
+use crate::runtime::usage::{PortTotals, Totals};
 
 /// The bounds of the latency buckets are these powers of two, in microseconds: 64 µs to 16.8 s.
 const BUCKET_POWERS: std::ops::RangeInclusive<u32> = 6..=24;
 
-pub(super) fn figures(totals: &Totals, has_redis: bool) -> Vec<Figure> {
+pub(super) fn figures(totals: &Totals) -> Vec<Figure> {
     let by_port = |of: fn(&PortTotals) -> u64, with_peers: bool| -> Vec<_> {
-        let ports = ports(totals, has_redis).filter(|(port, _)| with_peers || *port != Port::Peer);
-        ports.map(|(port, totals)| (port.name().to_owned(), of(totals))).collect()
+        let ports = totals.ports.iter().filter(|port| with_peers || port.is_for_clients);
+        ports.map(|port| (port.name.to_owned(), of(port))).collect()
     };
     let mut figures = vec![
         Figure::counter(
@@ -50,11 +51,7 @@ pub(super) fn figures(totals: &Totals, has_redis: bool) -> Vec<Figure> {
 }
 
 /// Encodes the metrics that a [`Figure`] cannot express: those with several labels, and histograms.
-pub(super) fn encode_families(
-    totals: &Totals,
-    has_redis: bool,
-    encoder: &mut DescriptorEncoder<'_>,
-) -> fmt::Result {
+pub(super) fn encode_families(totals: &Totals, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let help = "Requests of the clients that are connected to this node";
     let mut family =
         encoder.encode_descriptor("kvorum_requests", help, None, MetricType::Counter)?;
@@ -86,18 +83,13 @@ pub(super) fn encode_families(
     let help = "Bytes exchanged with clients, without the overhead of TLS";
     let (unit, kind) = (Some(&PrometheusUnit::Bytes), MetricType::Counter);
     let mut family = encoder.encode_descriptor("kvorum_network", help, unit, kind)?;
-    for (port, totals) in ports(totals, has_redis).filter(|(port, _)| *port != Port::Peer) {
-        for (way, bytes) in [("received", totals.received_bytes), ("sent", totals.sent_bytes)] {
-            let labels = [("port", port.name()), ("way", way)];
+    for port in totals.ports.iter().filter(|port| port.is_for_clients) {
+        for (way, bytes) in [("received", port.received_bytes), ("sent", port.sent_bytes)] {
+            let labels = [("port", port.name), ("way", way)];
             encode(&mut family.encode_family(&labels)?, FigureKind::Counter, Number::Whole(bytes))?;
         }
     }
     Ok(())
-}
-
-fn ports(totals: &Totals, has_redis: bool) -> impl Iterator<Item = (Port, &PortTotals)> {
-    let ports = Port::ALL.into_iter().zip(&totals.ports);
-    ports.filter(move |(port, _)| has_redis || *port != Port::Redis)
 }
 
 /// The bound and the count of each bucket. The encoder makes the counts cumulative.

@@ -133,7 +133,7 @@ async fn a_port_without_a_certificate_says_so_in_clear_text() {
 }
 
 #[tokio::test]
-async fn a_redis_client_may_stay_silent_unless_it_has_to_authenticate() {
+async fn a_client_without_a_preface_may_stay_silent_unless_it_has_to_authenticate() {
     struct Guarded(Tls);
 
     impl Acceptor for Guarded {
@@ -149,8 +149,8 @@ async fn a_redis_client_may_stay_silent_unless_it_has_to_authenticate() {
     let authentication_timeout = Duration::from_millis(100);
     let limits = Limits { authentication_timeout, ..Limits::new(8, Bound::NONE) };
     let (server, tls) = pair();
-    let (open, mut accepted, _) = listening_for(Speaks::Redis, server, limits).await;
-    let (guarded, _queue, _) = listening_for(Speaks::Redis, Guarded(pair().0), limits).await;
+    let (open, mut accepted, _) = listening_for(Speaks::Only, server, limits).await;
+    let (guarded, _queue, _) = listening_for(Speaks::Only, Guarded(pair().0), limits).await;
     let patient = TcpStream::connect(open).await.unwrap();
     // Two timeouts in a row are longer than one on the open port.
     for _ in 0..2 {

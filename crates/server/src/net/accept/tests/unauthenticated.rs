@@ -1,12 +1,12 @@
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 
+use kvorum_frontend::remote::Remote;
 use kvorum_tls::rustls::ServerConfig;
 use kvorum_wire::plain::SESSION;
 use tokio_stream::StreamExt;
 
 use super::*;
-use crate::net::remote::Remote;
 
 struct Guarded(Arc<AtomicBool>);
 

@@ -1,11 +1,11 @@
 use std::mem::ManuallyDrop;
 use std::sync::mpsc;
 
+use kvorum_frontend::Outcome;
 use kvorum_node::{ActorId, Record, strong};
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::*;
-use crate::runtime::usage::Outcome;
 
 fn sessions() -> Sessions {
     Sessions::new(ShardIndex(0), Recorder::detached())
@@ -39,7 +39,7 @@ fn respond(sessions: &mut Sessions, session: SessionId, kind: RequestKind) {
 fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
     let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
     let session =
-        sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
+        sessions.open(Destination::Stream(Box::new(sink), Port::CLIENT), Client::default());
     let mut is_delivered = |kind| {
         respond(&mut sessions, session, kind);
         replies.recv().unwrap().response.record().is_some()
@@ -52,7 +52,7 @@ fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
 fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
     let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
     let session =
-        sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
+        sessions.open(Destination::Stream(Box::new(sink), Port::CLIENT), Client::default());
     (0..64).for_each(|_| respond(&mut sessions, session, RequestKind::Get));
     let seen = replies.try_iter().map(|reply| match reply.response {
         ClientResponse::Failed(_) => Outcome::Overloaded,
@@ -67,7 +67,7 @@ fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
 fn a_request_whose_client_has_gone_is_counted_once_by_its_reply() {
     let (mut sessions, (sink, _replies)) = (sessions(), mpsc::channel());
     let session =
-        sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
+        sessions.open(Destination::Stream(Box::new(sink), Port::CLIENT), Client::default());
     let requests = [Some(started(RequestKind::Put)), None].map(|counted| {
         sessions.register(session, Pending::new(0, RequestKind::Put, 0, counted)).unwrap().0
     });

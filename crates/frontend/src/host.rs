@@ -1,0 +1,234 @@
+//! A node as a protocol sees it. Every request passes the node's authorisation, rate limits and
+//! audit log, so a protocol has no code for those.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use kvorum_engine::Durability;
+use kvorum_journal::{Changes, Cursor};
+use kvorum_node::{
+    Address, ClientOperation, ClientResponse, KeyspaceId, NodeId, Now, Placement, View,
+};
+use kvorum_ring::PartitionId;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::remote::Remote;
+use crate::{
+    ApiRequest, Bearer, Failure, Operation, Outcome, Refusal, ReplySink, RequestKind, Right, Target,
+};
+
+/// The node. Its methods before [`visit_view`](Self::visit_view) work on any thread. The
+/// others, and those of a [`Principal`], need the shard thread that runs a connection.
+pub trait Host: Send + Sync {
+    fn facts(&self) -> &NodeFacts;
+
+    fn now(&self) -> Now;
+
+    /// Only [`Now::elapsed`], which is cheaper.
+    fn elapsed(&self) -> Duration;
+
+    /// Becomes true when the node begins to stop.
+    fn stopped(&self) -> watch::Receiver<bool>;
+
+    /// The present standing, and then the latest one after each change.
+    fn standings(&self) -> BoxStream<'static, Standing>;
+
+    /// Gossips a text about this node, which others read with [`View::label`].
+    fn announce_label(&self, name: &'static str, text: &'static str) -> BoxFuture<'_, ()>;
+
+    /// The placement that [`Principal::create`] gives a numbered database.
+    fn new_database_placement(&self, view: &View) -> Placement;
+
+    /// A catalog version with every created keyspace to which a write has completed. A keyspace
+    /// that a view of that version lacks may be read as empty.
+    fn current_catalog(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, Failure>>;
+
+    fn resident_bytes(&self) -> Option<u64>;
+
+    /// The number of connections that the protocol's ports have rejected.
+    fn rejected_connections(&self) -> u64;
+
+    /// Logs a connection in. If the client names its `user`, the token must be that user's.
+    fn authenticate(
+        &self,
+        remote: &Remote,
+        token: Bearer<'_>,
+        user: Option<&[u8]>,
+    ) -> Result<Arc<dyn Principal>, Refusal>;
+
+    /// Whether a connection could log in without a token. Nothing is recorded.
+    fn accepts_without_token(&self, remote: &Remote) -> bool;
+
+    /// Whether the cluster refuses unencrypted clients.
+    fn requires_tls(&self) -> bool;
+
+    /// Lends out the newest view of this thread's shard. `visit` must not use the shard.
+    fn visit_view(&self, visit: &mut dyn FnMut(&View));
+
+    /// Whether this thread's shard rejects new requests, because the node is stopping.
+    fn is_draining(&self) -> bool;
+
+    /// Runs a request of the node's own, which is not authorised, charged or counted.
+    fn call_internal(
+        &self,
+        keyspace: KeyspaceId,
+        timeout: Duration,
+        operation: ClientOperation,
+    ) -> BoxFuture<'static, ClientResponse>;
+
+    /// Waits some seconds for the changes of a journal, without their values. Returns `None` if
+    /// they cannot be read, or the cursor has expired.
+    fn poll_keys(&self, feed: Feed, from: Option<Cursor>) -> BoxFuture<'static, Option<Changes>>;
+
+    /// Counts a command that gets its reply without being run.
+    fn count_unstarted(&self, operation: Operation, keyspace: &str, outcome: Outcome);
+}
+
+impl dyn Host + '_ {
+    /// [`Host::visit_view`] with a result.
+    pub fn with_view<T>(&self, mut read: impl FnMut(&View) -> T) -> T {
+        let mut result = None;
+        self.visit_view(&mut |view| result = Some(read(view)));
+        result.expect("a host visits its view")
+    }
+}
+
+/// A client that has logged in. Each method applies its present rights.
+pub trait Principal: Send + Sync {
+    /// `None` if its credentials match no user.
+    fn user_name(&self) -> Option<Arc<str>>;
+
+    fn is_anonymous(&self) -> bool;
+
+    /// Runs one request, and counts it in the request metrics.
+    fn call(
+        &self,
+        kind: RequestKind,
+        request: ApiRequest,
+    ) -> BoxFuture<'static, Result<ClientResponse, Failure>>;
+
+    /// Opens a stream of requests, which needs no task or channel for each.
+    fn open(&self, sink: Box<dyn ReplySink>) -> Box<dyn Session>;
+
+    /// Checks [`Right::Read`] or [`Right::Write`] before a command of several requests starts, so
+    /// that it is refused as a whole.
+    fn authorize(&self, target: Target, right: Right) -> Result<(), Refusal>;
+
+    /// Authorises, charges and audits a request that is answered without the shards: a read of a
+    /// keyspace that does not exist, or with [`Right::Write`], a script that touches no key.
+    fn admit(&self, target: Target, right: Right) -> Result<(), Refusal>;
+
+    /// Fails if the credentials are no longer accepted.
+    fn rights(&self) -> Result<Arc<dyn Rights>, Refusal>;
+
+    /// Creates a strong keyspace unless it exists, and waits until it may be written. This and the
+    /// next two need only [`Right::Write`].
+    fn create(
+        &self,
+        target: Target,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<KeyspaceId, Failure>>;
+
+    /// Removes all keys of keyspaces that exist.
+    fn truncate(
+        &self,
+        targets: Vec<Target>,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<(), Failure>>;
+
+    /// Sets the notification bits of a keyspace that exists, and waits for the live members.
+    fn set_notifications(
+        &self,
+        target: Target,
+        bits: u32,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<(), Failure>>;
+}
+
+/// What a client may learn about the node, and do to its other connections, as of one moment.
+pub trait Rights: Send + Sync {
+    /// The present rights, if the users may have changed.
+    fn refreshed(&self) -> Option<Arc<dyn Rights>>;
+
+    fn may_read(&self, keyspace: &str) -> bool;
+
+    /// Whether the client may see figures that describe the activity of others.
+    fn may_monitor(&self) -> bool;
+
+    /// Whether the client may see and close a connection of `user`, which is `None` before a login.
+    fn controls(&self, user: Option<&str>) -> bool;
+
+    /// Closes a connection of `user` if the client may, and returns whether it did. Closing that of
+    /// another user is audited.
+    fn close(&self, user: Option<&str>, close: &dyn Fn()) -> bool;
+}
+
+/// A stream of requests from one client. Dropping it discards the outstanding replies.
+pub trait Session: Send {
+    /// Takes a batch of requests. Each gets exactly one reply, perhaps before this returns.
+    fn submit(&mut self, batch: &mut Vec<Submission>);
+
+    /// Releases replies of this total [`weight`](crate::Reply::weight).
+    fn mark_sent(&self, weight: usize);
+
+    /// Why the session must end, once the client's credentials are no longer accepted. The sink is
+    /// woken when that happens.
+    fn refusal(&self) -> Option<&Refusal>;
+
+    /// Notes commands that have run since `since`. A session does not count its requests, because
+    /// one command may take several.
+    fn count(
+        &self,
+        keyspace: &str,
+        since: Duration,
+        commands: &mut dyn Iterator<Item = (Operation, Outcome)>,
+    );
+
+    /// Publishes what [`count`](Self::count) has noted.
+    fn flush_counts(&self);
+}
+
+pub struct Submission {
+    /// The reply carries it.
+    pub id: u64,
+    pub kind: RequestKind,
+    /// The size of what it writes.
+    pub bytes: usize,
+    pub request: ApiRequest,
+}
+
+/// What does not change while a node runs.
+#[derive(Clone, Debug)]
+pub struct NodeFacts {
+    pub name: String,
+    pub id: NodeId,
+    /// The version of Kvorum.
+    pub release: &'static str,
+    pub shards: usize,
+    /// The setting `--memory`.
+    pub memory_budget: u64,
+    /// `None` if the engine keeps nothing on disk.
+    pub durability: Option<Durability>,
+}
+
+/// The node's place in its cluster.
+#[derive(Clone)]
+pub struct Standing {
+    pub view: Arc<View>,
+    /// Whether it serves data.
+    pub is_ready: bool,
+    /// The peers whose control connection is down, which shows a crash before gossip does.
+    pub disconnected: BTreeSet<Address>,
+}
+
+/// Names a journal.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Feed {
+    pub keyspace: KeyspaceId,
+    pub storage_id: KeyspaceId,
+    pub partition: PartitionId,
+}

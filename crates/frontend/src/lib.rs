@@ -1,0 +1,40 @@
+#![doc = include_str!("../README.md")]
+#![doc(hidden)]
+
+mod access;
+pub mod arrival;
+mod failure;
+mod host;
+mod link;
+pub mod memory;
+mod protocol;
+pub mod remote;
+mod request;
+mod retry;
+pub mod socket;
+mod usage;
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use access::{Bearer, Credentials, Origin, Refusal, RefusalKind, Right, Target};
+pub use failure::Failure;
+pub use host::{Feed, Host, NodeFacts, Principal, Rights, Session, Standing, Submission};
+pub use kvorum_engine::{Durability, Figure};
+pub use link::{Answer, Dropped, Link};
+pub use protocol::{
+    Accepted, Listen, PortSettings, PortStatus, Protocol, Service, ShardAccess, Sharing, Shortfall,
+};
+pub use request::{ApiRequest, DEFAULT_TIMEOUT, Reply, ReplySink, RequestKind, TRANSACT, scan_in};
+pub use retry::{Prospect, Retry, Transient};
+pub use usage::{Operation, Outcome};
+
+/// An unpredictable number, for attempt ids and seeds. Every `RandomState` has new keys.
+pub fn random() -> u64 {
+    RandomState::new().hash_one(())
+}
+
+/// Locks state that is valid at any point, even after a panic.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

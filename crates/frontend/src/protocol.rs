@@ -1,0 +1,149 @@
+//! A protocol as a node sees it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use kvorum_engine::Figure;
+use kvorum_node::{Control, Record, ShardOptions, StoredKey};
+
+use crate::Host;
+use crate::arrival::Backlog;
+use crate::remote::Remote;
+use crate::socket::Socket;
+
+/// A client protocol with its settings. Every node of a cluster must have the same protocols, even
+/// if it opens no port for them, because it may lead their keys.
+pub trait Protocol: Send + Sync {
+    fn ports(&self) -> PortSettings;
+
+    /// The part of `--memory` that the store must give up.
+    fn reserved_memory(&self, _budget: u64) -> u64 {
+        0
+    }
+
+    /// Tells the control plane about settings that concern the cluster, before the node joins it.
+    fn announce(&self, _control: &mut Control) {}
+
+    /// Begins a run of the node. `bound` has the address of each of [`PortSettings::listens`].
+    fn start(&self, host: Arc<dyn Host>, bound: &[SocketAddr]) -> Arc<dyn Service>;
+}
+
+/// A protocol during one run of a node.
+pub trait Service: Send + Sync {
+    /// Serves a connection on its shard thread.
+    fn serve(&self, connection: Accepted) -> BoxFuture<'static, ()>;
+
+    /// Gives a shard the protocol's interpreter.
+    fn equip(&self, _options: &mut ShardOptions, _shard: Arc<dyn ShardAccess>) {}
+
+    /// Work that belongs to no connection. It does not run on a shard thread.
+    fn background(&self) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+
+    /// Metrics besides those of connections, traffic and requests, which the node keeps.
+    fn figures(&self) -> Vec<Figure> {
+        Vec::new()
+    }
+
+    fn status(&self) -> Option<PortStatus> {
+        None
+    }
+}
+
+/// What an interpreter needs from the node that runs it.
+pub trait ShardAccess: Send + Sync {
+    /// For [`Interpreter::try_load`](kvorum_node::strong::Interpreter::try_load).
+    fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
+
+    /// Has the shard run its busy procedures again.
+    fn resume(&self);
+}
+
+/// How clients reach a protocol. Its ports have the TLS settings of the client port.
+#[derive(Clone, Debug)]
+pub struct PortSettings {
+    /// The label `port` of its metrics.
+    pub name: &'static str,
+    /// Its own ports.
+    pub listens: Vec<Listen>,
+    /// The limit for all of those together.
+    pub max_connections: usize,
+    /// What a client over that limit is sent.
+    pub rejection: &'static [u8],
+    /// How it is recognised on the client port, whose limit applies there.
+    pub sharing: Option<Sharing>,
+    /// Whether its connections watch [`Host::stopped`]. Otherwise their input ends at that moment.
+    pub drains_itself: bool,
+}
+
+impl PortSettings {
+    /// A protocol that clients cannot reach yet.
+    pub fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            listens: Vec::new(),
+            max_connections: 4096,
+            rejection: b"",
+            sharing: None,
+            drains_itself: false,
+        }
+    }
+
+    pub fn is_open(&self) -> bool {
+        !self.listens.is_empty() || self.sharing.is_some()
+    }
+}
+
+/// A port of a protocol's own.
+#[derive(Clone, Debug)]
+pub struct Listen {
+    /// The label under which the node gossips its address.
+    pub name: &'static str,
+    /// The flag that sets it, for errors.
+    pub flag: &'static str,
+    pub address: SocketAddr,
+    /// The address for clients, instead of the node's host with this port.
+    pub advertised: Option<String>,
+}
+
+/// A connection to the client port belongs to the protocol if either matches.
+#[derive(Clone, Copy, Debug)]
+pub struct Sharing {
+    /// Its ALPN ids, other than `h2`.
+    pub alpn: &'static [&'static [u8]],
+    /// The bytes that its clients may begin with, at most 24 each. gRPC's prefaces come first.
+    pub first_bytes: &'static [&'static [u8]],
+}
+
+/// A new connection, after its TLS handshake if it has one.
+pub struct Accepted {
+    pub socket: Socket,
+    pub remote: Remote,
+    /// For a [`StallGuard`](crate::arrival::StallGuard).
+    pub backlog: Backlog,
+    /// The index in [`PortSettings::listens`]; `None` for the client port.
+    pub listen: Option<usize>,
+    /// The index of the shard whose thread serves it.
+    pub shard: usize,
+}
+
+/// What `kvctl status` shows about a protocol.
+#[derive(Debug)]
+pub struct PortStatus {
+    pub address: SocketAddr,
+    pub connections: u64,
+    /// The commands that were refused as unsupported, the most frequent first.
+    pub unsupported: Vec<(&'static str, u64)>,
+    pub shortfalls: Vec<Shortfall>,
+}
+
+/// Requests that were refused, or have run with weaker guarantees than their clients expect.
+#[derive(Debug)]
+pub struct Shortfall {
+    pub kind: &'static str,
+    pub count: u64,
+    pub description: &'static str,
+    pub remedy: &'static str,
+}

@@ -1,0 +1,116 @@
+//! What a shard calls: it decodes calls, and knows the types of Redis values.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvorum_journal::{Miss, Row, Transaction};
+use kvorum_node::strong::{Interpreter, Procedure};
+use kvorum_node::{Record, StoredKey};
+use kvorum_redis::{Attribute, Command, Notifications, paged};
+use prost::Message;
+
+use crate::call::{GroupCall, Words};
+use crate::command::{Prepared, ScriptSource, declared_keys};
+use crate::database::Database;
+use crate::procedure::CallProcedure;
+use crate::script_cache::Storage;
+use crate::services::Leader;
+use crate::{messages, unit};
+
+/// A value that has shrunk may have far more pages, which are free.
+const BYTES_PER_PREFETCH: usize = 512;
+
+#[derive(Debug)]
+pub struct RedisInterpreter(pub Arc<Leader>);
+
+impl RedisInterpreter {
+    /// Takes the commands out of a call; `None` if this node does not know one of them.
+    fn prepare(&self, call: &mut GroupCall) -> Option<Vec<Prepared>> {
+        let cache = &self.0.scripts;
+        // The cache may not hold all scripts of one call.
+        let mut sent = BTreeMap::new();
+        for source in call.sources.drain(..) {
+            let digest = kvorum_script::sha1_hex(&source);
+            cache.insert(&digest, &source, Storage::default());
+            sent.insert(digest, source);
+        }
+        let find = |digest: &Bytes| {
+            let name = str::from_utf8(digest).ok()?;
+            let source = sent.get(name).cloned().or_else(|| cache.get(name, Storage::default()))?;
+            Some(ScriptSource { digest: digest.clone(), source })
+        };
+        let mut steps = Vec::with_capacity(call.commands.len());
+        for Words { args } in call.commands.drain(..) {
+            let command = Command::resolve(&args).ok()?;
+            let script = if command.has(Attribute::Script) { find(&args[1]) } else { None };
+            steps.push(Prepared { command, args, script });
+        }
+        Some(steps)
+    }
+}
+
+impl Interpreter for RedisInterpreter {
+    fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
+        let mut call = GroupCall::decode(input.clone()).ok()?;
+        let steps = self.prepare(&mut call)?;
+        let watched = call.watched.iter().map(|stamp| &stamp.key);
+        let keys = declared_keys(&steps).chain(watched).cloned().collect();
+        Some((Box::new(CallProcedure::new(Arc::clone(&self.0), call, steps)), keys))
+    }
+
+    fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.0.services.try_load(key)
+    }
+
+    fn limit_bytes(&self) -> usize {
+        2 * self.0.command_bytes
+    }
+
+    fn flatten(
+        &self,
+        root: &Row,
+        rows: &mut Transaction<'_>,
+        limit_bytes: usize,
+    ) -> Result<Option<Bytes>, Miss> {
+        let Some((kind, extent)) = unit::kind_of(root).zip(root.extent) else { return Ok(None) };
+        let entry = unit::entry_of(kind, root.clone());
+        let bytes = paged::flat_bytes(&entry) as usize;
+        if bytes > 2 * limit_bytes {
+            return Ok(None);
+        }
+        rows.load_pages(extent.id(), (0..extent.count).take(bytes.div_ceil(BYTES_PER_PREFETCH)))?;
+        let mut first_miss = None;
+        // An uploaded root can understate its size.
+        let mut room = 16 * limit_bytes;
+        let flat = paged::flatten(&entry, &mut |number| {
+            let page = match rows.get_page(extent.id(), number) {
+                Ok(page) => page?,
+                Err(miss) => {
+                    first_miss = Some(miss);
+                    return None;
+                }
+            };
+            room = room.checked_sub(page.len())?;
+            Some(page)
+        });
+        match first_miss {
+            Some(miss) => Err(miss),
+            None => Ok(flat.ok().filter(|flat| flat.len() <= limit_bytes)),
+        }
+    }
+
+    fn needs_journal(&self, row: &Row) -> bool {
+        unit::kind_of(row) == Some(kvorum_redis::Kind::Stream)
+    }
+
+    fn expired(&self, keyspace: &str, notifications: u32, key: &[u8]) -> Vec<Bytes> {
+        let Some(number) =
+            Database::all().find(|database| database.keyspace() == keyspace).map(Database::number)
+        else {
+            return Vec::new();
+        };
+        let messages = Notifications::from_bits(notifications).expired(number, key);
+        messages.iter().flat_map(|message| messages::encode(number, message)).collect()
+    }
+}

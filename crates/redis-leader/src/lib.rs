@@ -1,0 +1,23 @@
+#![doc = include_str!("../README.md")]
+#![doc(hidden)]
+#![forbid(unsafe_code)]
+
+pub mod call;
+mod command;
+mod database;
+pub mod envelope;
+pub mod evaluator;
+mod interpreter;
+pub mod messages;
+mod procedure;
+pub mod script_cache;
+mod services;
+pub mod slow_unit;
+pub mod tier;
+pub mod unit;
+mod watch;
+
+pub use command::{Prepared, Resolved, ScriptSource, check_key, declared_keys, keys_and_arguments};
+pub use database::{DATABASES, Database};
+pub use interpreter::RedisInterpreter;
+pub use services::{Leader, LeaderServices, Mutant, UnitServices};

@@ -1,0 +1,7 @@
+//! The commands that name no key: those on whole databases, on scripts and on channels.
+
+pub(crate) mod counts;
+pub(crate) mod keyspace;
+pub(crate) mod pubsub;
+pub(crate) mod scan;
+pub(crate) mod scripts;

@@ -1,0 +1,141 @@
+//! The whole protocol in one process: from a socket to a leader and back.
+
+use std::time::Duration;
+
+use kvorum_frontend::arrival::{Backlog, StallWatch};
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::socket::Movable;
+use kvorum_ring::{PartitionId, Placement};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::one_shard::OneShard;
+use super::*;
+
+const SINGLE: Placement = Placement::Single(PartitionId(0));
+
+struct Client(BufReader<TcpStream>);
+
+impl Client {
+    /// Sends a pipeline of inline commands, which semicolons separate.
+    async fn send(&mut self, commands: &str) {
+        let lines = commands.replace("; ", "\r\n") + "\r\n";
+        self.0.write_all(lines.as_bytes()).await.unwrap();
+    }
+
+    /// The first word of the next line, other than the length of a string.
+    async fn word(&mut self) -> String {
+        loop {
+            let mut line = String::new();
+            let read = tokio::time::timeout(Duration::from_secs(60), self.0.read_line(&mut line));
+            read.await.expect("a reply is missing").unwrap();
+            if !line.starts_with('$') || line.starts_with("$-1") {
+                return line.split_whitespace().next().unwrap_or("closed").to_owned();
+            }
+        }
+    }
+
+    async fn expect(&mut self, words: &str) {
+        for word in words.split(' ') {
+            assert_eq!(self.word().await, word, "in `{words}`");
+        }
+    }
+
+    async fn check(&mut self, commands: &str, words: &str) {
+        self.send(commands).await;
+        self.expect(words).await;
+    }
+}
+
+async fn start(placement: Placement) -> (OneShard, Client, Client) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let redis = Redis { listens: [(RedisPort::Standalone, address)].into(), ..Redis::default() };
+    let (host, service) = OneShard::start(&redis, placement);
+    let connect = async || {
+        let client = TcpStream::connect(address).await.unwrap();
+        let (stream, _) = listener.accept().await.unwrap();
+        tokio::spawn(service.serve(Accepted {
+            socket: Box::new(Movable::Attached(stream)),
+            remote: Remote::detached(None, false, None),
+            backlog: Backlog::new(StallWatch::start(), None),
+            listen: Some(0),
+            shard: 0,
+        }));
+        Client(BufReader::new(client))
+    };
+    (host, connect().await, connect().await)
+}
+
+async fn check_pipeline(placement: Placement) {
+    let (_, mut client, _) = start(placement).await;
+    client.check("GET a; SET a 1; INCR a; MSET b 7 c 8", "$-1 +OK :2 +OK").await;
+    client.check("MGET a b x; LPUSH a x; DEL b c; DBSIZE", "*3 2 7 $-1 -WRONGTYPE :2 :1").await;
+    client.check("COPY a d DB 1; SELECT 1; GET d", ":1 +OK 2").await;
+}
+
+#[tokio::test]
+async fn a_pipeline_runs_in_order_on_one_journal() {
+    check_pipeline(SINGLE).await;
+}
+
+#[tokio::test]
+async fn a_pipeline_runs_in_order_across_slots() {
+    check_pipeline(Placement::Tag).await;
+}
+
+#[tokio::test]
+async fn a_pipeline_runs_in_order_without_a_journal() {
+    check_pipeline(Placement::Key).await;
+}
+
+#[tokio::test]
+async fn any_write_breaks_a_watch_and_no_read_does() {
+    let (_, mut client, mut other) = start(SINGLE).await;
+    client.check("SET a 1", "+OK").await;
+    for (between, replies, result) in [
+        ("SET a 1", "+OK", "*-1"),
+        ("SET absent 1; DEL absent", "+OK :1", "*-1"),
+        ("GET a; SET b 1", "1 +OK", "*1 :1"),
+    ] {
+        client.check("WATCH a absent", "+OK").await;
+        for (command, reply) in between.split("; ").zip(replies.split(' ')) {
+            other.check(command, reply).await;
+        }
+        client.check("MULTI; INCR runs; EXEC", "+OK +QUEUED").await;
+        client.expect(result).await;
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_that_meets_a_limit_writes_nothing() {
+    let (_, mut client, _) = start(SINGLE).await;
+    client.check("MULTI; SET a 1; SETRANGE b 100000 x", "+OK +QUEUED +QUEUED").await;
+    client.check("EXEC; EXISTS a b", "-EXECABORT :0").await;
+}
+
+#[tokio::test]
+async fn a_unit_on_a_worker_sees_the_commands_before_it_and_runs_once() {
+    let (_, mut client, _) = start(SINGLE).await;
+    // Only a worker lists keys.
+    let script = "return redis.call('INCRBY', 'n', #redis.call('KEYS', '*'))";
+    client.check(&format!("SET a 1; SET b 1; EVAL \"{script}\" 0; GET n"), "+OK +OK :2 2").await;
+}
+
+#[tokio::test]
+async fn a_subscriber_gets_the_message_of_a_transaction() {
+    let (_, mut subscriber, mut client) = start(SINGLE).await;
+    subscriber.check("SUBSCRIBE news; GET a", "*3 subscribe news :1 -ERR").await;
+    client.check("MULTI; PUBLISH news hello; EXEC", "+OK +QUEUED *1 :1").await;
+    subscriber.expect("*3 message news hello").await;
+}
+
+#[tokio::test]
+async fn a_blocked_client_gets_a_push_or_hears_that_the_node_stops() {
+    let (host, mut worker, mut client) = start(SINGLE).await;
+    worker.check("PING; BLPOP jobs 0; BLPOP jobs 0", "+PONG").await;
+    client.check("RPUSH jobs first", ":1").await;
+    worker.expect("*2 jobs first").await;
+    host.stopping.send_replace(true);
+    worker.expect("-TRYAGAIN closed").await;
+}

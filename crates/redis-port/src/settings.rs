@@ -1,0 +1,49 @@
+//! The settings of the Redis protocol, and its kinds of ports.
+
+use kvorum_ring::Placement;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Settings {
+    /// Whether the commands of a connection take effect in order, even on different keys.
+    pub is_ordered: bool,
+    /// Whether a transaction over several keys is refused, instead of being atomic per key.
+    pub has_single_key_transactions: bool,
+    /// The placement of new databases, instead of the cluster's default.
+    pub placement: Option<Placement>,
+}
+
+/// The ports that speak the Redis protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RedisPort {
+    Standalone,
+    Sentinel,
+    Cluster,
+}
+
+impl RedisPort {
+    pub const ALL: [Self; 3] = [Self::Standalone, Self::Sentinel, Self::Cluster];
+
+    pub fn listen_key(self) -> &'static str {
+        ["redis-listen", "redis-sentinel-listen", "redis-cluster-listen"][self as usize]
+    }
+
+    /// The prefix of its settings.
+    pub fn name(self) -> &'static str {
+        self.listen_key().trim_end_matches("-listen")
+    }
+
+    /// As in `INFO` and `HELLO`.
+    pub fn mode(self) -> &'static str {
+        ["standalone", "sentinel", "cluster"][self as usize]
+    }
+
+    /// The port number that errors suggest.
+    pub fn usual(self) -> u16 {
+        [6379, 26379, 7000][self as usize]
+    }
+}
+
+/// Whether a database's commands run `by_group`, and not `by_key`.
+pub(crate) fn has_journals(placement: Placement) -> bool {
+    placement != Placement::Key
+}

@@ -1,0 +1,109 @@
+//! The state that commands work with: that of the node, and that of one client.
+
+pub(crate) mod client;
+pub(crate) mod cursor;
+pub(crate) mod leading;
+pub(crate) mod waiters;
+pub(crate) mod workers;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use kvorum_frontend::memory::Allowance;
+use kvorum_frontend::{Feed, Host};
+use kvorum_journal::Counts;
+use kvorum_node::KeyspaceId;
+use kvorum_redis_leader::script_cache::{ScriptCache, Storage};
+use kvorum_redis_leader::{DATABASES, Database};
+use kvorum_ring::Placement;
+use tokio::time::Instant;
+
+use crate::settings::Settings;
+use crate::shared::cursor::Cursors;
+use crate::shared::leading::Leading;
+use crate::shared::waiters::Waiters;
+use crate::usage::RedisUsage;
+
+pub(crate) type Key = (Database, Bytes);
+
+/// What the connections of a node share.
+pub(crate) struct Shared {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) settings: Settings,
+    pub(crate) usage: RedisUsage,
+    pub(crate) leading: Arc<Leading>,
+    pub(crate) waiters: Mutex<Waiters>,
+    pub(crate) counts: Mutex<BTreeMap<Database, CachedCounts>>,
+    pub(crate) memory: Arc<Allowance>,
+    pub(crate) scripts: ScriptCache,
+    pub(crate) cursors: Cursors,
+    /// By [`Database::index`], the id of the keyspace whose creation this node has waited for.
+    writable: [AtomicU64; DATABASES as usize + 1],
+}
+
+#[derive(Default)]
+pub(crate) struct CachedCounts {
+    pub(crate) counts: Counts,
+    pub(crate) asked_at: Option<Instant>,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        settings: Settings,
+        address: SocketAddr,
+        leading: Arc<Leading>,
+    ) -> Arc<Self> {
+        let memory = Allowance::new(host.facts().memory_budget, Arc::clone(&leading.channels.used));
+        Arc::new(Self {
+            usage: RedisUsage::new(address, host.facts().shards),
+            host,
+            settings,
+            leading,
+            waiters: Mutex::default(),
+            counts: Mutex::default(),
+            scripts: ScriptCache::new(memory.limits.cached_scripts),
+            memory,
+            cursors: Cursors::default(),
+            writable: std::array::from_fn(|_| AtomicU64::new(u64::MAX)),
+        })
+    }
+
+    /// The placement that a database has, or gets with its first write.
+    pub(crate) fn placement(&self, database: Database) -> Placement {
+        self.host.with_view(|view| match view.catalog.by_name(database.keyspace()) {
+            Some(keyspace) => view.catalog.placement(keyspace.id),
+            None => self.host.new_database_placement(view),
+        })
+    }
+
+    /// The journal that holds a key.
+    pub(crate) fn feed_of(&self, database: Database, key: &[u8]) -> Option<Feed> {
+        self.host.with_view(|view| {
+            let keyspace = view.catalog.by_name(database.keyspace())?.id;
+            let storage_id =
+                view.catalog.storage_id(keyspace).filter(|id| view.catalog.has_journals(*id))?;
+            let partition = view
+                .catalog
+                .placement(keyspace)
+                .partition_of(view.layout.as_ref()?.partitions(), key);
+            Some(Feed { keyspace, storage_id, partition })
+        })
+    }
+
+    /// The number of scripts in this node's cache.
+    pub(crate) fn cached_scripts(&self) -> usize {
+        self.scripts.count(self.host.with_view(Storage::of))
+    }
+
+    pub(crate) fn is_writable(&self, database: Database, id: KeyspaceId) -> bool {
+        self.writable[database.index()].load(Ordering::Relaxed) == u64::from(id.0)
+    }
+
+    pub(crate) fn set_writable(&self, database: Database, id: KeyspaceId) {
+        self.writable[database.index()].store(id.0.into(), Ordering::Relaxed);
+    }
+}

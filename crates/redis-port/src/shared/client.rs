@@ -1,0 +1,113 @@
+//! What the jobs of one connection share. They run in one task, so no lock is ever contended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use bytes::Bytes;
+use kvorum_frontend::memory::{Account, Reservation};
+use kvorum_frontend::{Feed, Link, Principal, Session, lock};
+use kvorum_redis::{Error, Reply};
+use kvorum_redis_leader::Database;
+use kvorum_redis_leader::call::Stamp;
+use tokio::sync::{Notify, oneshot};
+
+use crate::discovery::Discovery;
+use crate::shared::Shared;
+use crate::usage::RedisCounters;
+
+pub(crate) struct ClientState {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) principal: Arc<dyn Principal>,
+    pub(crate) account: Account,
+    pub(crate) link: Arc<Link>,
+    /// Set on the Cluster port, whose clients add up the replies of all nodes.
+    pub(crate) cluster: Option<Arc<Discovery>>,
+    /// Held by a program that may need a worker, and all the memory of a command.
+    pub(crate) slow_program: tokio::sync::Mutex<()>,
+    pub(crate) group_watch: Mutex<Option<GroupWatch>>,
+    pub(crate) key_watch: Mutex<Option<KeyWatch>>,
+    /// The journals that may not have delivered this connection's messages yet.
+    pub(crate) unannounced: Mutex<BTreeSet<Feed>>,
+    /// Wakes a blocked command.
+    pub(crate) wake: Arc<Notify>,
+    /// The reply to a blocked command, once the connection is ending.
+    pub(crate) ending: OnceLock<Error>,
+    /// Its job waits until the sender is dropped.
+    piece: Mutex<Option<(Piece, oneshot::Sender<()>)>>,
+    shard: usize,
+}
+
+/// A part of an array that is sent while its job runs. The job's reply is the last element.
+pub(crate) struct Piece {
+    /// In the first piece, the length of the array.
+    pub(crate) header: Option<usize>,
+    pub(crate) elements: Vec<Reply>,
+}
+
+/// The watched keys in a database with journals.
+pub(crate) struct GroupWatch {
+    pub(crate) database: Database,
+    pub(crate) stamps: BTreeMap<Bytes, Stamp>,
+    /// Why the transaction must fail: its client may not have waited for the reply to a `WATCH`.
+    /// Repeating that with the same keys helps.
+    pub(crate) failure: Option<(Error, Vec<Bytes>)>,
+    pub(crate) memory: Reservation,
+}
+
+/// The watched key in a database without journals.
+pub(crate) struct KeyWatch {
+    pub(crate) database: Database,
+    pub(crate) key: Bytes,
+    pub(crate) version: u64,
+    /// Why the transaction must fail, if the client may believe that more is watched.
+    pub(crate) flaw: Option<Flaw>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Flaw {
+    Failed,
+    SecondKey,
+}
+
+impl ClientState {
+    pub(crate) fn open(
+        shared: Arc<Shared>,
+        shard: usize,
+        principal: Arc<dyn Principal>,
+        account: Account,
+        cluster: Option<Arc<Discovery>>,
+    ) -> (Self, Box<dyn Session>) {
+        let (link, session) = Link::open(&*principal, account.clone());
+        let client = Self {
+            shared,
+            principal,
+            account,
+            link,
+            cluster,
+            slow_program: tokio::sync::Mutex::default(),
+            group_watch: Mutex::default(),
+            key_watch: Mutex::default(),
+            unannounced: Mutex::default(),
+            wake: Arc::default(),
+            ending: OnceLock::new(),
+            piece: Mutex::default(),
+            shard,
+        };
+        (client, session)
+    }
+
+    pub(crate) fn counters(&self) -> &RedisCounters {
+        self.shared.usage.of_shard(self.shard)
+    }
+
+    /// Waits until the connection has taken a part of a reply.
+    pub(crate) async fn send_piece(&self, piece: Piece) {
+        let (sender, taken) = oneshot::channel();
+        *lock(&self.piece) = Some((piece, sender));
+        let _ = taken.await;
+    }
+
+    pub(crate) fn take_piece(&self) -> Option<Piece> {
+        lock(&self.piece).take().map(|(piece, _)| piece)
+    }
+}

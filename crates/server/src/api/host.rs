@@ -1,0 +1,159 @@
+//! This node as the [`Host`] of a protocol from another crate.
+
+mod client;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream};
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{
+    Bearer, Credentials, Failure, Feed, Host, NodeFacts, Operation, Outcome, Principal, Refusal,
+    Standing,
+};
+use kvorum_journal::{Changes, Cursor, Range};
+use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId, Now, Placement, View};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::Method;
+use super::admin::{Databases, NodeHandle};
+use super::data::{self, SESSION};
+use super::watch::feed;
+use crate::host::resident::resident_bytes;
+use crate::net::accept::Rejections;
+use crate::runtime::control_loop::ControlEvent;
+use crate::runtime::usage::Port;
+use client::ProtocolClient;
+
+pub(crate) struct ProtocolHost {
+    node: Arc<NodeHandle>,
+    facts: NodeFacts,
+    port: Port,
+    rejections: Arc<Rejections>,
+    databases: Arc<Databases>,
+}
+
+impl ProtocolHost {
+    pub(crate) fn new(
+        node: Arc<NodeHandle>,
+        facts: NodeFacts,
+        port: Port,
+        rejections: Arc<Rejections>,
+    ) -> Self {
+        let databases = Arc::new(Databases::new(Arc::clone(&node)));
+        Self { node, facts, port, rejections, databases }
+    }
+}
+
+impl Host for ProtocolHost {
+    fn facts(&self) -> &NodeFacts {
+        &self.facts
+    }
+
+    fn now(&self) -> Now {
+        self.node.clock.now()
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.node.clock.elapsed()
+    }
+
+    fn stopped(&self) -> watch::Receiver<bool> {
+        self.node.stopped.clone()
+    }
+
+    fn standings(&self) -> BoxStream<'static, Standing> {
+        let mut snapshots = self.node.snapshot.clone();
+        snapshots.mark_changed();
+        let standings = stream::unfold(snapshots, |mut snapshots| async {
+            snapshots.changed().await.ok()?;
+            let snapshot = snapshots.borrow_and_update().clone();
+            let standing = Standing {
+                view: snapshot.view,
+                is_ready: snapshot.ready,
+                disconnected: snapshot.disconnected,
+            };
+            Some((standing, snapshots))
+        });
+        Box::pin(futures_util::StreamExt::fuse(standings))
+    }
+
+    fn announce_label(&self, name: &'static str, text: &'static str) -> BoxFuture<'_, ()> {
+        // Sending fails only when the node is stopping.
+        Box::pin(async move { drop(self.node.control.send(ControlEvent::Label(name, text)).await) })
+    }
+
+    fn new_database_placement(&self, view: &View) -> Placement {
+        self.node.new_database_placement(view)
+    }
+
+    fn current_catalog(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, Failure>> {
+        Box::pin(async move { Ok(self.databases.current_version(deadline).await?) })
+    }
+
+    fn resident_bytes(&self) -> Option<u64> {
+        resident_bytes()
+    }
+
+    fn rejected_connections(&self) -> u64 {
+        self.rejections.count()
+    }
+
+    fn authenticate(
+        &self,
+        remote: &Remote,
+        token: Bearer<'_>,
+        user: Option<&[u8]>,
+    ) -> Result<Arc<dyn Principal>, Refusal> {
+        let credentials = Credentials::of(remote, token);
+        let principal = match user {
+            Some(user) => self.node.gate.admit_user(credentials, user, SESSION)?,
+            None => self.node.gate.admit(credentials, SESSION)?,
+        };
+        if principal.method() != Method::Anonymous {
+            remote.mark_authenticated();
+        }
+        Ok(Arc::new(ProtocolClient {
+            principal: principal.into(),
+            port: self.port,
+            databases: Arc::clone(&self.databases),
+        }))
+    }
+
+    fn accepts_without_token(&self, remote: &Remote) -> bool {
+        self.node.gate.accepts(Credentials::of(remote, Bearer::Absent), SESSION)
+    }
+
+    fn requires_tls(&self) -> bool {
+        self.node.gate.requires_tls()
+    }
+
+    fn visit_view(&self, visit: &mut dyn FnMut(&View)) {
+        data::with_view(visit);
+    }
+
+    fn is_draining(&self) -> bool {
+        data::is_draining()
+    }
+
+    fn call_internal(
+        &self,
+        keyspace: KeyspaceId,
+        timeout: Duration,
+        operation: ClientOperation,
+    ) -> BoxFuture<'static, ClientResponse> {
+        Box::pin(data::call_internal(keyspace, timeout, operation))
+    }
+
+    fn poll_keys(&self, feed: Feed, from: Option<Cursor>) -> BoxFuture<'static, Option<Changes>> {
+        Box::pin(async move {
+            feed::poll(feed, from, &Range::default(), feed::WAIT_MS, true).await.ok()
+        })
+    }
+
+    fn count_unstarted(&self, operation: Operation, keyspace: &str, outcome: Outcome) {
+        data::count_unstarted([(operation, Some(keyspace))], outcome);
+    }
+}

@@ -1,0 +1,165 @@
+//! A client of a protocol from another crate, and its session.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use kvorum_frontend::{
+    ApiRequest, Failure, Operation, Outcome, Refusal, ReplySink, RequestKind, Right, Rights,
+    Submission, Target, lock,
+};
+use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId, strong};
+use tokio::time::Instant;
+
+use crate::api::admin::Databases;
+use crate::api::data::{self, Counted, Session};
+use crate::api::server_access::ServerAccess;
+use crate::api::{Action, Method, Principal};
+use crate::runtime::usage::Port;
+
+pub(super) struct ProtocolClient {
+    pub(super) principal: Mutex<Principal>,
+    pub(super) port: Port,
+    pub(super) databases: Arc<Databases>,
+}
+
+impl ProtocolClient {
+    fn principal(&self) -> Principal {
+        lock(&self.principal).clone()
+    }
+}
+
+impl kvorum_frontend::Principal for ProtocolClient {
+    fn user_name(&self) -> Option<Arc<str>> {
+        self.principal().user_name().cloned()
+    }
+
+    fn is_anonymous(&self) -> bool {
+        self.principal().method() == Method::Anonymous
+    }
+
+    fn call(
+        &self,
+        kind: RequestKind,
+        request: ApiRequest,
+    ) -> BoxFuture<'static, Result<ClientResponse, Failure>> {
+        let counted = Counted::in_keyspace(&request.keyspace);
+        let called = data::call(&mut lock(&self.principal), kind, counted, |turn| {
+            let deadline = turn.now() + request.timeout;
+            Ok((request, deadline))
+        });
+        Box::pin(async move {
+            let Ok(called) = called.await else {
+                let why = "the node has stopped during the request".to_owned();
+                return Err(if kind.is_write() {
+                    Failure::Indeterminate(why)
+                } else {
+                    Failure::Unavailable(why)
+                });
+            };
+            match called.reply.response {
+                ClientResponse::Failed(error) => {
+                    Err(Failure::of_reply(error, called.reply.refusal))
+                }
+                response => Ok(response),
+            }
+        })
+    }
+
+    fn open(&self, sink: Box<dyn ReplySink>) -> Box<dyn kvorum_frontend::Session> {
+        Box::new(ProtocolSession(Session::open(self.principal(), self.port, sink)))
+    }
+
+    fn authorize(&self, target: Target, right: Right) -> Result<(), Refusal> {
+        let mut principal = lock(&self.principal);
+        data::refresh(&mut principal);
+        let name = if right == Right::Read { "get" } else { "update" };
+        principal.authorize(Action::new(name, right).on_target(target))
+    }
+
+    fn admit(&self, target: Target, right: Right) -> Result<(), Refusal> {
+        let mut principal = lock(&self.principal);
+        let now = data::refresh(&mut principal);
+        let get = ClientOperation::Get { key: Bytes::new(), level: None, consistency: None };
+        let mut request = target.request(Duration::ZERO, get);
+        if right == Right::Write {
+            request.acts_as = Some(("script", right));
+        }
+        if let Some(observer) = principal.admit(&request, now)? {
+            observer.on_reply(&strong::Outcome::unapplied(None).into_value());
+        }
+        Ok(())
+    }
+
+    fn rights(&self) -> Result<Arc<dyn Rights>, Refusal> {
+        Ok(Arc::new(ServerAccess::of(&self.principal())?))
+    }
+
+    fn create(
+        &self,
+        target: Target,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<KeyspaceId, Failure>> {
+        Box::pin(
+            async move { Ok(self.databases.create(self.principal(), target, deadline).await?) },
+        )
+    }
+
+    fn truncate(
+        &self,
+        targets: Vec<Target>,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(
+            async move { Ok(self.databases.truncate(self.principal(), &targets, deadline).await?) },
+        )
+    }
+
+    fn set_notifications(
+        &self,
+        target: Target,
+        bits: u32,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            Ok(self.databases.set_notifications(self.principal(), target, bits, deadline).await?)
+        })
+    }
+}
+
+struct ProtocolSession(Session);
+
+impl kvorum_frontend::Session for ProtocolSession {
+    fn submit(&mut self, batch: &mut Vec<Submission>) {
+        self.0.turn(|turn| {
+            for Submission { id, kind, bytes, request } in batch.drain(..) {
+                if let Some(ticket) = turn.reserve(id, kind, bytes, Counted::No) {
+                    let deadline = turn.now() + request.timeout;
+                    turn.submit(ticket, request, deadline);
+                }
+            }
+        });
+    }
+
+    fn mark_sent(&self, weight: usize) {
+        self.0.mark_sent(weight);
+    }
+
+    fn refusal(&self) -> Option<&Refusal> {
+        self.0.refusal()
+    }
+
+    fn count(
+        &self,
+        keyspace: &str,
+        since: Duration,
+        commands: &mut dyn Iterator<Item = (Operation, Outcome)>,
+    ) {
+        self.0.count(keyspace, since, commands);
+    }
+
+    fn flush_counts(&self) {
+        data::flush_counts();
+    }
+}

@@ -1,0 +1,84 @@
+//! The right that a data request needs, and what it becomes for a shard.
+
+use kvorum_frontend::{ApiRequest, Right, scan_in};
+use kvorum_node::broadcast::Broadcast;
+use kvorum_node::strong::Update;
+use kvorum_node::{
+    Cause, ClientOperation, ClientRequest, DEFAULT_KEYSPACE, FailureKind, Placement, RequestError,
+    View,
+};
+
+use super::Action;
+use super::data::keyspace;
+
+#[deny(clippy::wildcard_enum_match_arm)]
+pub(super) fn action_of(request: &ApiRequest) -> Action<'_> {
+    let (name, right) = match &request.operation {
+        ClientOperation::Get { .. } => ("get", Right::Read),
+        ClientOperation::Scan(_) | ClientOperation::Range(_) => ("scan", Right::Read),
+        ClientOperation::Why { .. } => ("why", Right::Read),
+        ClientOperation::Put { .. } => ("put", Right::Write),
+        ClientOperation::Delete { .. } => ("delete", Right::Write),
+        ClientOperation::Broadcast(Broadcast::Ask(_)) => ("pubsub", Right::Read),
+        ClientOperation::Broadcast(_) => ("publish", Right::Write),
+        ClientOperation::Command(command) => match command.update() {
+            Some(Update::Increment { .. }) => ("increment", Right::Write),
+            Some(Update::Call { .. } | Update::InterpreterCall { .. }) => ("update", Right::Write),
+            _ => ("cas", Right::Write),
+        },
+        _ => unreachable!("every operation of a front end has a right"),
+    };
+    let (name, right) = request.acts_as.unwrap_or((name, right));
+    Action { target: request.stored_in, ..Action::new(name, right).on_keyspace(&request.keyspace) }
+}
+
+pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest, RequestError> {
+    // Its keyspace only decides the rights, and need not exist.
+    if let ClientOperation::Broadcast(_) = request.operation {
+        return Ok(ClientRequest::new(DEFAULT_KEYSPACE, request.timeout, request.operation));
+    }
+    let keyspace = keyspace(view, request.stored_in.unwrap_or(&request.keyspace))?.id;
+    if let ClientOperation::Put { context, .. } | ClientOperation::Delete { context, .. } =
+        &request.operation
+        && !context.is_empty()
+    {
+        let invalid = |why| Err(RequestError::new(FailureKind::Invalid, why));
+        if view.catalog.is_strong(keyspace) {
+            return invalid(
+                "a strong keyspace takes no causal context; omit it, or use compare-and-set",
+            );
+        }
+        // A peer would take a put with such a context for a command.
+        if matches!(request.operation, ClientOperation::Put { .. })
+            && matches!(context[0], 0xf5 | 0xf6)
+        {
+            return invalid("the causal context is malformed; pass one that a get returned");
+        }
+    }
+    if request.needs_journals && !view.catalog.has_journals(keyspace) {
+        let why = "streams and large collections need a strong keyspace with placement \
+                   `single` or `tag`; see `kvctl keyspace convert --help`";
+        let mut error = RequestError::new(FailureKind::Precondition, why);
+        error.cause = Some(Cause::WrongMode);
+        return Err(error);
+    }
+    let mut operation = match request.operation {
+        ClientOperation::Scan(mut page) if request.any_placement => {
+            let placement = view.catalog.placement(keyspace);
+            if let Placement::Single(only) = placement {
+                page.partition = only;
+            }
+            scan_in(placement, page)
+        }
+        operation => operation,
+    };
+    if let ClientOperation::Range(range) = &mut operation {
+        range.with_roots |= request.with_roots;
+        range.of_pages |= request.of_pages;
+    }
+    let mut resolved = ClientRequest::new(keyspace, request.timeout, operation);
+    if let Some(anchor) = request.anchor {
+        anchor.attach(&mut resolved, view);
+    }
+    Ok(resolved)
+}

@@ -1,0 +1,126 @@
+//! The shard threads, with their limits and interpreters.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_frontend::ShardAccess;
+use kvorum_node::{
+    HintsConfig, Limits, Record, Shard, ShardIndex, ShardInput, ShardOptions, StoredKey,
+};
+
+use super::Parts;
+use crate::config::{Config, Tuning, Validated, VerifySettings, default_hints};
+use crate::engine::{Engine, TryGet};
+use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::shard_loop::Shared;
+use crate::storage::disk_space::{self};
+use crate::wiring::process::Process;
+use crate::wiring::server::ServerError;
+use crate::wiring::shard_thread::{Services, ShardThread};
+use crate::wiring::store::Store;
+
+/// The most that a source sends for one request of a stream.
+const MAX_WINDOW_BYTES: usize = 4 << 20;
+
+pub(crate) fn start(
+    parts: &mut Parts<'_>,
+    services: &Services,
+) -> Result<Vec<ShardThread>, ServerError> {
+    let Validated { config, tuning, verify, .. } = parts.settings;
+    let shared = Shared {
+        usage: Arc::clone(&parts.usage),
+        me: parts.process.identity.node(),
+        clock: parts.process.clock,
+        engine: Arc::clone(&parts.store.engine),
+        disks: Arc::clone(&parts.store.disks),
+        disk_space: Arc::clone(&parts.disk_space),
+        mailboxes: Arc::clone(&parts.mailboxes),
+        reports: parts.to_control.reports.clone(),
+        credentials: parts.credentials(),
+        protocols: parts.settings.tuning.peer_protocols.clone(),
+    };
+    let limits = limits(config, tuning, &parts.store);
+    let all = shard_options(config, &parts.process, limits, *verify, &mut parts.store)?;
+    let first_view = Arc::clone(&parts.snapshots.borrow().view);
+    let mut threads = Vec::new();
+    for (mut options, mailbox) in all.into_iter().zip(parts.mailboxes.iter().cloned()) {
+        let access: Arc<dyn ShardAccess> =
+            Arc::new(Access { engine: Arc::clone(&parts.store.engine), mailbox });
+        for protocol in &services.protocols {
+            protocol.service.equip(&mut options, Arc::clone(&access));
+        }
+        let index = options.config.index;
+        let shard = Shard::with_options(options, Arc::clone(&first_view));
+        threads.push(ShardThread::start(index, shard, shared.clone(), services.clone())?);
+    }
+    Ok(threads)
+}
+
+struct Access {
+    engine: Arc<dyn Engine>,
+    mailbox: Arc<Mailbox>,
+}
+
+impl ShardAccess for Access {
+    fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        match self.engine.try_get(key) {
+            TryGet::Hit(record) => Some(Some(record)),
+            TryGet::Absent => Some(None),
+            TryGet::Failed(_) | TryGet::WouldBlock => None,
+        }
+    }
+
+    fn resume(&self) {
+        self.mailbox.post([Mail::Input(ShardInput::Resume)]);
+    }
+}
+
+/// The limits of each shard.
+fn limits(config: &Config, tuning: &Tuning, store: &Store) -> Limits {
+    let part = |rate: u64| (rate / config.shards.max(1) as u64).max(1);
+    let (repair_rate, transfer_rate) =
+        (tuning.repair_rate.map(part), tuning.transfer_rate.map(part));
+    let limits = store.memory.limits(config.shards);
+    let in_flight = part(disk_space::max_in_flight_bytes(store.disk_bytes));
+    let undurable_bytes = limits.undurable_bytes.min(in_flight.try_into().unwrap_or(usize::MAX));
+    Limits { hints: hints(config), repair_rate, transfer_rate, undurable_bytes, ..limits }
+}
+
+/// The options of each shard, which take the store's saved states.
+fn shard_options(
+    config: &Config,
+    process: &Process,
+    limits: Limits,
+    verify: VerifySettings,
+    store: &mut Store,
+) -> Result<Vec<ShardOptions>, ServerError> {
+    let version_bytes = crate::memory::Shares::of(config.memory).version_bytes() as usize;
+    let mut saved = std::mem::take(&mut store.saved).into_iter();
+    let options = |index: ShardIndex| {
+        let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
+        options.batches = true;
+        options.histories = true;
+        options.version_cache_bytes = version_bytes / config.shards;
+        options.openings.clone_from(&store.openings);
+        if let Some(saved) = saved.next() {
+            options.saved = Some(saved.state);
+            options.unsaved = saved.unsaved;
+        }
+        options.window_bytes = (limits.undurable_bytes / 3).min(MAX_WINDOW_BYTES) as u32;
+        options.verify_rate = verify.bytes_per_second.div_ceil(config.shards as u64);
+        options.verify_interval = verify.active_interval().unwrap_or(Duration::MAX);
+        Ok(options)
+    };
+    (0..).map(ShardIndex).take(config.shards).map(options).collect()
+}
+
+/// One shard's share of the hint limits.
+fn hints(config: &Config) -> HintsConfig {
+    let (parts, hints) = (config.shards.max(1) as u64, default_hints());
+    HintsConfig {
+        bytes: config.hint_bytes / parts,
+        max_age: config.hint_age,
+        bytes_per_second: hints.bytes_per_second / parts,
+        ..hints
+    }
+}
