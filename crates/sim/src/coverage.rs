@@ -75,6 +75,10 @@ pub struct Coverage {
     pub messages: u64,
     /// Writes that were sent through a relay, or by one.
     pub relayed: u64,
+    /// Redis transactions and scripts whose writes were acknowledged.
+    pub redis_writes: u64,
+    /// Redis transactions that did not run, because a watched key had changed.
+    pub broken_watches: u64,
     /// Records that streams have stored without the log.
     pub backfilled: u64,
     /// Those that the engine has left out, because their key was written or deleted.

@@ -14,6 +14,7 @@ use kvorum_node::broadcast::BroadcastMutant::{
 };
 use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, GC_PROTOCOL, Mode, PlacementMutant};
+use kvorum_redis_leader::Mutant::{KeepProgress, SkipWatchCheck};
 use kvorum_sim::{
     Coverage, GcSabotage, GcScenario, IoSabotage, MOST_NODES, Outcome, PEER_PROTOCOLS,
     PlacementScenario, Sabotage, Scenario, SimConfig, Simulation, Stats, StrongScenario,
@@ -185,6 +186,14 @@ struct Options {
         requires = "journal"
     )]
     broadcast_sabotage: Option<BroadcastMutant>,
+    /// Omit a rule of the Redis leader, in the strong scenario `redis`
+    #[arg(
+        long,
+        value_name = "BUG",
+        value_parser = |text: &str| parse_mutant(text, &[SkipWatchCheck, KeepProgress]),
+        requires = "strong_scenario"
+    )]
+    redis_sabotage: Option<kvorum_redis_leader::Mutant>,
     /// Run a scenario of range reads or conversions
     #[arg(
         long,
@@ -307,6 +316,9 @@ impl Options {
         }
         if let Some(mutant) = self.strong_sabotage {
             simulation = simulation.with_strong_sabotage(mutant);
+        }
+        if let Some(mutant) = self.redis_sabotage {
+            simulation = simulation.with_redis_sabotage(mutant);
         }
         if let Some(mutant) = self.broadcast_sabotage {
             simulation = simulation.with_broadcast_sabotage(mutant);

@@ -37,7 +37,8 @@ use crate::environment::event::{HostIndex, Local};
 use crate::environment::packet::{Content, Packet, message_in};
 use crate::gc::GRACE;
 use crate::strong::StrongScenario;
-use crate::strong::procedure::Worker;
+use crate::strong::procedure::Probe;
+use crate::strong::redis::services;
 use crate::verdict::watch::Place;
 use crate::workload::attempt_of;
 use broadcast::{Heard, Subscribers, Topics};
@@ -110,7 +111,7 @@ pub(crate) struct Process {
     /// The latency of a message between threads.
     hop: Duration,
     observer: Observer,
-    worker: Arc<Worker>,
+    probe: Arc<Probe>,
     heard: mpsc::Receiver<Heard>,
     topics: Arc<Topics>,
     saved_at: Duration,
@@ -211,7 +212,7 @@ impl Process {
         let saved = disk.store.take_saved();
         env.coverage.saved_states_loaded += u64::from(saved.is_some());
         let mut saved = saved.into_iter().flatten();
-        let worker = Arc::new(Worker::new(disk.store.reader()));
+        let probe = Arc::new(Probe::new(disk.store.reader()));
         let (listener, heard) = mpsc::channel();
         let topics = Arc::default();
         env.messages.start_process(settings.host, env.now);
@@ -222,7 +223,7 @@ impl Process {
                     config,
                     saved.next(),
                     &view,
-                    &worker,
+                    &probe,
                     Subscribers { listener: listener.clone(), topics: Arc::clone(&topics) },
                     disk,
                     env,
@@ -244,7 +245,7 @@ impl Process {
             shards,
             hop: env.disk_random.micros(5, 200),
             observer: Observer::new(disk.ceiling),
-            worker,
+            probe,
             heard,
             topics,
             saved_at: Duration::ZERO,
@@ -570,7 +571,7 @@ impl Process {
         env.coverage.situations.extend(self.shards[shard].situations());
         self.submit_gc_effects(shard, env);
         self.check_heard(env);
-        if self.worker.take_busy() {
+        if self.probe.take_busy() {
             let delay = env.disk_random.micros(50, 5000);
             env.local(self.host, delay, Local::Shard { shard, input: ShardInput::Resume });
         }
@@ -646,14 +647,20 @@ fn new_shard(
     config: ShardConfig,
     saved: Option<SavedShard>,
     view: &Arc<View>,
-    worker: &Arc<Worker>,
+    probe: &Arc<Probe>,
     subscribers: Subscribers,
     disk: &Disk,
     env: &Environment,
 ) -> Shard {
     let mut options = ShardOptions::new(config);
-    options.evaluator = Some(crate::strong::calls::evaluate);
-    options.interpreter = Some(worker.clone());
+    options.evaluator = Some(kvorum_redis_leader::evaluator::evaluate);
+    options.interpreter = match env.strong {
+        Some(strong) if strong.scenario == Some(StrongScenario::Redis) => {
+            let seed = options.config.seed;
+            Some(Arc::new(services::interpreter(Arc::clone(probe), seed, strong.redis_sabotage)))
+        }
+        _ => Some(probe.clone()),
+    };
     options.version_cache_bytes = env.version_cache_bytes;
     options.histories = true;
     options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);

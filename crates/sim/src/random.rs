@@ -59,6 +59,8 @@ pub(crate) enum Purpose {
     JournalShape,
     /// Transfers, watches and backups.
     Bank,
+    /// Redis commands, and their leaders' seeds.
+    Redis,
 }
 
 impl Random {

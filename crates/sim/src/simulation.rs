@@ -324,6 +324,7 @@ impl Simulation {
         flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {}", name(it))));
         flags.extend(strong.has_journals.then(|| "--journal".to_owned()));
         flags.extend(strong.journal_sabotage.map(|bug| format!("--journal-sabotage {bug:?}")));
+        flags.extend(strong.redis_sabotage.map(|bug| format!("--redis-sabotage {bug:?}")));
         flags.extend(strong.broadcast_sabotage.map(|bug| format!("--broadcast-sabotage {bug:?}")));
         flags.extend(self.placement_sabotage.map(|bug| format!("--placement-sabotage {bug:?}")));
         flags.extend(strong.sabotage.map(|it| format!("--strong-sabotage {it:?}")));

@@ -4,13 +4,14 @@
 //! `world::strong` has the operator and the healing phase.
 
 pub(crate) mod bank;
-pub(crate) mod calls;
+mod calls;
 pub(crate) mod clients;
 pub(crate) mod history;
 mod journal;
 pub(crate) mod messages;
 mod pages;
 pub(crate) mod procedure;
+pub(crate) mod redis;
 pub(crate) mod script;
 pub(crate) mod violation;
 mod workload;
@@ -50,6 +51,7 @@ pub struct StrongConfig {
     pub(crate) has_journals: bool,
     pub(crate) journal_sabotage: Option<kvorum_journal::Mutant>,
     pub(crate) broadcast_sabotage: Option<kvorum_node::broadcast::BroadcastMutant>,
+    pub(crate) redis_sabotage: Option<kvorum_redis_leader::Mutant>,
 }
 
 /// A situation that matters to strong keyspaces. They also run with every [`GcScenario`], and every
@@ -95,6 +97,9 @@ pub enum StrongScenario {
     /// Writes cross between two data centres through relays, while operators move the leaders. With
     /// journals, subscribers come and go. `any` does not choose this.
     Centres,
+    /// Clients send Redis transactions, watches and scripts, some of them slow. The seed chooses
+    /// between frequent elections, growth and ordinary faults. `any` does not choose this.
+    Redis,
 }
 
 /// How the clients of a run behave.
@@ -106,6 +111,7 @@ pub(crate) struct Habits {
     /// soon wait for the slowest. All use ids and anchors if any does, because an indeterminate
     /// update with a late deadline can explain away one that ran twice.
     pub(crate) is_patient: bool,
+    pub(crate) uses_redis: bool,
 }
 
 impl StrongConfig {
@@ -113,12 +119,14 @@ impl StrongConfig {
         let mut random = Random::stream(seed, Purpose::StrongHabits);
         let has_calls = random.permille(300) && self.script.is_none();
         let is_patient = random.permille(200);
+        let uses_redis = self.scenario == Some(StrongScenario::Redis);
+        let drawn = Habits { has_calls, is_patient, uses_redis };
         match self.scenario {
-            Some(StrongScenario::Calls) => Habits { has_calls: true, is_patient },
+            Some(StrongScenario::Calls) => Habits { has_calls: true, ..drawn },
             Some(StrongScenario::Delays | StrongScenario::WideArea) => {
-                Habits { has_calls, is_patient: true }
+                Habits { is_patient: true, ..drawn }
             }
-            _ => Habits { has_calls, is_patient },
+            _ => drawn,
         }
     }
 
@@ -177,6 +185,7 @@ impl Simulation {
         simulation.strong.get_or_insert_default().scenario = Some(scenario);
         match scenario {
             StrongScenario::Conversions
+            | StrongScenario::Redis
             | StrongScenario::Rollbacks
             | StrongScenario::SlowLeaderDisk => simulation.with_journal(),
             _ => simulation,
@@ -298,6 +307,14 @@ impl StrongScenario {
             Self::Centres => {
                 let config = SimConfig { centres: 2, limits: Limits::default(), ..drawn };
                 config.with_replication(5, 6)
+            }
+            Self::Redis => {
+                let config = match drawn.seed % 3 {
+                    0 => drawn,
+                    1 => drawn.with_scenario(Scenario::Growth),
+                    _ => Self::Elections.configure(drawn),
+                };
+                SimConfig { limits: Limits::default(), clients: 6, ..config }
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),

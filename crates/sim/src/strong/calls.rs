@@ -1,21 +1,21 @@
-//! Increments as calls, which is how Redis commands reach a leader.
+//! Increments as Redis commands on one key.
 
-use bytes::{Buf, Bytes};
-use kvorum_node::strong::{CallInput, Entry, Evaluation, Update};
+use bytes::Bytes;
+use kvorum_node::strong::Update;
+use kvorum_redis::{Command, Program, Reply, Step};
+use kvorum_redis_leader::call::decode_replies;
 
-pub(super) fn increment(amount: i64) -> Update {
-    Update::Call { call: amount.to_be_bytes().to_vec().into(), needs_space: true }
+pub(super) fn increment(key: Bytes, amount: i64) -> Update {
+    let args = vec!["incrby".into(), key, amount.to_string().into()];
+    let command = Command::resolve(&args).expect("INCRBY has two arguments");
+    let program = Program::new(vec![Step::Command(command, args)]);
+    Update::Call { call: program.encode(), needs_space: program.needs_space() }
 }
 
-/// The evaluator of all simulated nodes.
-pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
-    let number = |entry: &Entry| str::from_utf8(&entry.value).ok()?.parse::<i64>().ok();
-    let current = input.current.map_or(Some(0), number).expect("only counters are incremented");
-    let output = Bytes::from((current + call.clone().get_i64()).to_string());
-    let expires_at_ms = input.current.and_then(|entry| entry.expires_at_ms);
-    Evaluation::Change {
-        next: Some(Entry::new(output.clone(), 0, expires_at_ms)),
-        output,
-        steps: 1,
+/// The value that an increment with this output has stored.
+pub(super) fn sum(output: &Bytes) -> Bytes {
+    match decode_replies(output).as_deref() {
+        Some([Reply::Integer(sum)]) => sum.to_string().into(),
+        other => panic!("INCRBY has replied {other:?}"),
     }
 }

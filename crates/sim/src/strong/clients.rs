@@ -20,6 +20,7 @@ use super::history::History;
 use super::messages::Post;
 use super::pages::Edit;
 use super::procedure::publish;
+use super::redis::{RedisClients, RedisRequest};
 use super::script::step::Action;
 use super::violation::StrongViolationKind;
 use super::workload::{Task, Workload, name};
@@ -45,6 +46,8 @@ const TRANSFER_RETRIES: u8 = 4;
 const PROCEDURES: u16 = 150;
 /// The same for edits of values with pages.
 const EDITS: u16 = 200;
+/// Per-mille share of Redis calls among the requests of the other clients, if they use Redis.
+const REDIS_CALLS: u16 = 800;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -53,6 +56,7 @@ pub(crate) struct StrongClients {
     pub(crate) placement: Placement,
     /// Its clients are the last of those that loop.
     pub(crate) bank: Option<Bank>,
+    redis: RedisClients,
     workload: Workload,
     random: Random,
     sessions: Vec<Session>,
@@ -80,6 +84,7 @@ pub(crate) enum Final {
     Read(KeyIndex),
     Write(KeyIndex),
     Scan(PartitionId),
+    RedisLog,
 }
 
 #[derive(Default)]
@@ -130,10 +135,14 @@ enum Query {
     /// A procedure, with the id of its message.
     Publish(u64),
     Edit(Edit),
+    Redis(RedisRequest),
 }
 
 impl Query {
     fn is_writing_transaction(&self) -> bool {
+        if let Self::Redis(request) = self {
+            return request.is_write();
+        }
         matches!(
             self,
             Self::Publish(_) | Self::Edit(_) | Self::Bank(bank::Request { transfer: Some(_), .. })
@@ -155,6 +164,7 @@ impl StrongClients {
             keyspace: config.keyspace(),
             placement: Placement::Key,
             bank,
+            redis: RedisClients::new(config.seed),
             workload: Workload::new(config, is_churn, habits),
             random: Random::stream(config.seed, Purpose::Client),
             sessions: (0..looping).map(|_| Session::default()).collect(),
@@ -208,6 +218,7 @@ impl StrongClients {
         let query = match what {
             Final::Read(key) => Query::One(Workload::get(key)),
             Final::Write(key) => Query::One(self.workload.overwrite(key)),
+            Final::RedisLog => Query::Redis(self.redis.read_all()),
             Final::Scan(partition) => Query::Page(scan(partition, 4096), self.scanned_placement()),
         };
         self.sessions.push(Session::default());
@@ -315,6 +326,10 @@ impl StrongClients {
         if let Some(bank) = &mut self.bank
             && let Some(client) = session.checked_sub(self.looping - bank::CLIENTS)
         {
+            // The nodes have the Redis interpreter instead of the probe.
+            if self.habits.uses_redis {
+                return bank.draw(client).map(Query::Bank);
+            }
             // Messages have no order across the two journals of a conversion.
             if !env.strong.is_some_and(StrongConfig::converts) && self.random.permille(PROCEDURES) {
                 return Some(Query::Publish(env.messages.next_id()));
@@ -324,6 +339,9 @@ impl StrongClients {
                 return Some(Query::Edit(Edit { serial: self.edits, seed: self.random.next() }));
             }
             return bank.draw(client).map(Query::Bank);
+        }
+        if self.habits.uses_redis && self.random.permille(REDIS_CALLS) {
+            return Some(Query::Redis(self.redis.draw()));
         }
         let key = self.workload.key(now);
         if let Some(task) = self.workload.draw(key, now) {
@@ -403,6 +421,7 @@ impl StrongClients {
             Query::Bank(request) => request.operation.clone(),
             Query::Publish(id) => publish(*id),
             Query::Edit(edit) => edit.operation(),
+            Query::Redis(request) => request.operation(),
         };
         if let Some(Some(attempt)) = attempt_of(&mut operation) {
             let age_ms = (env.now - pending.invoked).as_millis() as u64;
@@ -484,6 +503,18 @@ impl StrongClients {
                 env.messages.observe(Post::decode(&updated.output));
                 return self.finish(session, true, env);
             }
+            (Some(response), Query::Redis(request)) => {
+                let output = response.into_updated().expect("it has not failed").output;
+                match self.redis.record(request, output, &mut env.coverage) {
+                    Ok(Some(next)) => {
+                        let query = Query::Redis(next);
+                        return self.begin(session, pending.host, query, pending.timeout, env);
+                    }
+                    Ok(None) => {}
+                    Err(why) => self.judge(Err(format!("at {:?}, {why}", env.now))),
+                }
+                return self.finish(session, true, env);
+            }
             (Some(response), Query::Edit(_)) => {
                 let output = response.into_updated().expect("it has not failed").output;
                 if !output.is_empty() {
@@ -517,6 +548,10 @@ impl StrongClients {
         } else if !pending.is_in_doubt && pending.redirects > 0 {
             pending.redirects -= 1;
             env.stats.retried += 1;
+        } else if let Query::Redis(request) = &pending.query {
+            let verdict = if pending.is_in_doubt { Ok(()) } else { self.redis.reject(request) };
+            self.judge(verdict);
+            return self.finish(session, false, env);
         } else if let Some((transfer, bank)) = transfer.zip(self.bank.as_mut()) {
             let verdict = if pending.is_in_doubt { Ok(()) } else { bank.ledger.reject(transfer) };
             self.judge(verdict);

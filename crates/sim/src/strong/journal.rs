@@ -39,6 +39,14 @@ impl Simulation {
         simulation
     }
 
+    /// Omits a rule of the Redis leader, which only scenario `redis` runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_redis_sabotage(mut self, mutant: kvorum_redis_leader::Mutant) -> Self {
+        self.strong.get_or_insert_default().redis_sabotage = Some(mutant);
+        self
+    }
+
     pub(crate) fn has_journals(&self) -> bool {
         self.strong.is_some_and(|strong| strong.has_journals)
     }
@@ -70,6 +78,13 @@ impl Simulation {
         }
         if strong.scenario == Some(StrongScenario::SlowLeaderDisk) {
             config.entry_bytes = 8 << 10;
+            return Some(config);
+        }
+        if strong.scenario == Some(StrongScenario::Redis) {
+            // Writers often wait for slots, and then overtake a unit that has begun.
+            config.entry_bytes = 4 << 10;
+            config.transaction_bytes = 32 << 10;
+            config.slots = 64 << random.below(3);
             return Some(config);
         }
         let row_bytes = self.config.max_entry_bytes();

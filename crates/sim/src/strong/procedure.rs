@@ -1,5 +1,5 @@
-//! The interpreter of simulated nodes, and a procedure that announces a message. It numbers that by
-//! an undeclared row, and is mostly busy between the read and the write, as if on another thread.
+//! An interpreter that probes a journal's messages and pages directly. Its procedure that announces
+//! a message numbers that by an undeclared row, and is mostly busy between the read and the write.
 
 use core::panic::AssertUnwindSafe;
 use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,7 +19,7 @@ const KEY: &[u8] = b"post{bank}";
 
 /// The interpreter of one process.
 #[derive(Debug)]
-pub(crate) struct Worker {
+pub(crate) struct Probe {
     is_busy: Arc<AtomicBool>,
     engine: AssertUnwindSafe<Weak<Db>>,
     loads: AtomicU64,
@@ -49,9 +49,14 @@ pub(super) fn attempt(id: u64) -> Attempt {
     Attempt { id, retried_after_ms: None, first_asked: None }
 }
 
-impl Worker {
+impl Probe {
     pub(crate) fn new(engine: Weak<Db>) -> Self {
         Self { is_busy: Arc::default(), engine: AssertUnwindSafe(engine), loads: AtomicU64::new(0) }
+    }
+
+    /// Asks for the shard to be resumed after a while.
+    pub(super) fn set_busy(&self) {
+        self.is_busy.store(true, Ordering::Relaxed);
     }
 
     /// Whether a procedure was busy since the last call.
@@ -60,7 +65,7 @@ impl Worker {
     }
 }
 
-impl Interpreter for Worker {
+impl Interpreter for Probe {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
         if let Some(edit) = Edit::decode(input) {
             return Some((Box::new(edit), Vec::new()));

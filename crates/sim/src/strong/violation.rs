@@ -29,7 +29,8 @@ pub enum StrongViolationKind {
     BelowVersionFloor,
     /// An update failed at an intact node, long after one disk hung or the links became slow.
     NoProgress,
-    /// A transaction, a page, a feed or a backup contradicts the history of the transfers.
+    /// A transaction, a page, a feed or a backup contradicts the history of the transfers. Or
+    /// Redis transactions and scripts have no serial order.
     NotSerializable,
     /// The rows that a journal has flushed differ between replicas, or are stale or expired. Or
     /// a page is leaked, missing or shared.

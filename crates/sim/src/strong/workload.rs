@@ -200,8 +200,11 @@ impl Workload {
         if self.habits.has_calls && ttl.is_none() {
             let attempt =
                 Attempt { id: self.random.next(), retried_after_ms: None, first_asked: None };
-            let operation =
-                ClientOperation::update(name(key), super::calls::increment(amount), Some(attempt));
+            let operation = ClientOperation::update(
+                name(key),
+                super::calls::increment(name(key), amount),
+                Some(attempt),
+            );
             return Task { key, command, operation, ttl, is_call: true };
         }
         let update = Update::Increment { amount, expiry: Expiry::Ttl(ttl.map(millis)) };

@@ -104,6 +104,7 @@ impl World {
             .retain(|it| !matches!(it.fault, Fault::RestoredDisk(_)) || it.lasts >= DETECTABLE_AGE);
         if self.is_in(StrongScenario::Elections)
             || self.is_in(StrongScenario::Delays)
+            || self.is_in(StrongScenario::Redis) && self.config.seed % 3 == 2
             || self.is_in(StrongScenario::VersionFloors) && self.config.seed.is_multiple_of(2)
         {
             let brief = self.schedule.iter_mut();
@@ -113,7 +114,9 @@ impl World {
         }
         if self.is_in(StrongScenario::Conversions) {
             self.env.after(Duration::from_secs(2), Event::Convert);
-        } else if self.is_in(StrongScenario::Truncations) || self.simulation.has_truncations(5) {
+        } else if self.is_in(StrongScenario::Truncations)
+            || self.simulation.has_truncations(5) && !self.is_in(StrongScenario::Redis)
+        {
             self.schedule_truncation();
         }
         if self.is_in(StrongScenario::VersionFloors) {
@@ -241,6 +244,9 @@ impl World {
             self.expect_cleared();
         }
         self.expect_success(reads);
+        if self.is_in(StrongScenario::Redis) {
+            self.expect_success(vec![(0, Final::RedisLog)]);
+        }
         self.expect_rows_current();
         // Nothing is owed to a node that has left.
         if !self.grows() {
@@ -269,6 +275,7 @@ impl World {
         }
         self.violations.extend(missing.into_iter().map(|(node, what)| match what {
             Final::Read(key) => Violation::Unreadable { node, key },
+            Final::RedisLog => Violation::Unreadable { node, key: 0 },
             Final::Write(key) => Violation::Unwritable { node, key },
             Final::Scan(PartitionId(partition)) => Violation::Unscannable { node, partition },
         }));

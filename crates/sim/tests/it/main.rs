@@ -14,6 +14,7 @@ mod journal;
 mod mistakes;
 mod placement;
 mod recovery;
+mod redis;
 mod repair;
 mod retries;
 mod simulation;

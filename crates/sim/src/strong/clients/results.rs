@@ -88,7 +88,7 @@ impl StrongClients {
             }
             (Command::Increment { .. }, _) => {
                 env.coverage.increments += 1;
-                Some(output)
+                Some(if task.is_call { crate::strong::calls::sum(&output) } else { output })
             }
             _ => None,
         };

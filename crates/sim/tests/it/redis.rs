@@ -1,0 +1,34 @@
+//! The Redis leader that real nodes run: transactions, watches, scripts, trees and slow units.
+
+use kvorum_redis_leader::Mutant;
+use kvorum_sim::{SimConfig, Simulation, StrongScenario};
+
+use crate::common::clean_outcome;
+
+fn redis(seed: u64) -> Simulation {
+    Simulation::standard(SimConfig::from_seed(seed)).with_strong_scenario(StrongScenario::Redis)
+}
+
+#[test]
+fn redis_writes_have_one_order_through_elections_and_retries() {
+    let runs: Vec<_> = (0..6).map(|seed| clean_outcome(redis(seed)).coverage).collect();
+    // So many writes make the log a tree.
+    assert!(runs.iter().any(|run| run.redis_writes > 100 && run.broken_watches > 0));
+}
+
+#[test]
+fn a_run_with_scripts_is_determined_by_its_seed() {
+    let [first, second] = [redis(2), redis(2)].map(clean_outcome);
+    assert_eq!(first.report.stats, second.report.stats);
+}
+
+#[test]
+fn a_skipped_watch_and_progress_from_another_turn_are_detected() {
+    for mutant in [Mutant::SkipWatchCheck, Mutant::KeepProgress] {
+        let exposing = (0..60).map(redis).find(|run| {
+            let outcome = run.clone().with_redis_sabotage(mutant).run(None);
+            outcome.violation_kinds().any(|kind| kind == "transactions")
+        });
+        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
+    }
+}
