@@ -195,7 +195,9 @@ impl Engine {
             },
             Some(sealed),
         )?;
-        self.note_drained(started_at, bytes);
+        if let Some(started_at) = started_at {
+            self.pressures.flushed(bytes, started_at.elapsed());
+        }
         self.retire_logs(sealed.next_log)
     }
 
@@ -209,8 +211,13 @@ impl Engine {
         };
         self.note_compacted(pick, compacted.as_ref().err());
         self.jobs.finish(|state| state.busy.release(reservation));
-        if pick.level == 0 && pick.output > 0 && compacted.is_ok() {
-            self.note_drained(started_at, pick.inputs.iter().map(|file| file.meta.size).sum());
+        if let Some(started_at) = started_at
+            && pick.action == Action::Merge
+            && !pick.reclaims_space
+        {
+            // L0 has one compaction at a time, but all workers share the other levels.
+            let workers = if pick.level == 0 { 1 } else { self.options.workers.max(1) as u32 };
+            self.pressures.compacted(started_at.elapsed() / workers);
         }
         compacted
     }
@@ -320,11 +327,5 @@ impl Engine {
 
     fn now(&self) -> Option<Instant> {
         (self.runner == Runner::Threads).then(Instant::now)
-    }
-
-    fn note_drained(&self, started_at: Option<Instant>, bytes: u64) {
-        if let Some(started_at) = started_at {
-            self.pressures.drained(bytes, started_at.elapsed());
-        }
     }
 }

@@ -1,25 +1,40 @@
 //! Tracks the flush and compaction backlog and the recent background throughput, in atomics that
 //! writers read without a lock.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::engine::Engine;
+use super::engine::{Engine, lock};
 use super::read::views::View;
 use crate::compaction::pick::debt;
-use crate::options::{Pace, Pressure};
+use crate::options::{Options, Pace, Pressure};
 
 /// Assumed background throughput in bytes per second, before the first measurement.
 const INITIAL_THROUGHPUT: u64 = 64 << 20;
 /// Lower bound for the throughput estimate, since a short sample may include a pause.
 const MIN_THROUGHPUT: u64 = 1 << 20;
 
+/// About this many flushes make up the estimate of the sustained throughput. They must span several
+/// compactions of a full L0.
+const SAMPLED_FLUSHES: u32 = 128;
+
 /// The inputs to write throttling.
 pub(crate) struct Pressures {
     flushed_tables: AtomicUsize,
     sealed_bytes: AtomicUsize,
     debt: AtomicU64,
-    drained_per_second: AtomicU64,
+    flushed_per_second: AtomicU64,
+    /// The rate of writes that flushes and the compactions of all levels keep up with.
+    sustained_per_second: AtomicU64,
+    recent: Mutex<RecentWork>,
+}
+
+/// Flushed bytes, and the background time that they have caused. Older work counts less.
+#[derive(Default)]
+struct RecentWork {
+    bytes: u64,
+    time: Duration,
 }
 
 impl Default for Pressures {
@@ -28,7 +43,9 @@ impl Default for Pressures {
             flushed_tables: AtomicUsize::new(0),
             sealed_bytes: AtomicUsize::new(0),
             debt: AtomicU64::new(0),
-            drained_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
+            flushed_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
+            sustained_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
+            recent: Mutex::default(),
         }
     }
 }
@@ -38,13 +55,38 @@ impl Pressures {
         self.debt.load(Ordering::Relaxed)
     }
 
-    /// Records that background work processed `bytes` of user writes in `time`.
-    pub(crate) fn drained(&self, bytes: u64, time: Duration) {
-        let rate = (bytes as f64 / time.as_secs_f64().max(1e-3)) as u64;
-        let before = self.drained_per_second.load(Ordering::Relaxed);
-        self.drained_per_second
-            .store(((3 * before + rate) / 4).max(MIN_THROUGHPUT), Ordering::Relaxed);
+    /// Records the flush of `bytes` of user writes.
+    pub(crate) fn flushed(&self, bytes: u64, time: Duration) {
+        let before = self.flushed_per_second.load(Ordering::Relaxed);
+        self.flushed_per_second
+            .store((3 * before + throughput(bytes, time)) / 4, Ordering::Relaxed);
+        let recent = &mut *lock(&self.recent);
+        recent.bytes = recent.bytes - recent.bytes / u64::from(SAMPLED_FLUSHES) + bytes;
+        recent.time = recent.time - recent.time / SAMPLED_FLUSHES + time;
+        self.sustained_per_second.store(throughput(recent.bytes, recent.time), Ordering::Relaxed);
     }
+
+    /// Records a compaction that writes have made necessary.
+    pub(crate) fn compacted(&self, time: Duration) {
+        lock(&self.recent).time += time;
+    }
+
+    fn pace(&self, options: &Options, now: Pressure, bytes: usize) -> Pace {
+        let memtables = Pressure { memtable_bytes: now.memtable_bytes, ..Pressure::default() };
+        let by_flushes =
+            options.pace(&memtables, self.flushed_per_second.load(Ordering::Relaxed), bytes);
+        // L0 waits for the levels below it, and a large database rewrites each byte many times.
+        // Delays that follow the speed of a flush would let L0 fill up, and writes would then stall
+        // until gigabytes are compacted.
+        let tables = Pressure { memtable_bytes: 0, ..now };
+        let by_compactions =
+            options.pace(&tables, self.sustained_per_second.load(Ordering::Relaxed), bytes);
+        by_flushes.max(by_compactions)
+    }
+}
+
+fn throughput(bytes: u64, time: Duration) -> u64 {
+    MIN_THROUGHPUT.max((bytes as f64 / time.as_secs_f64().max(1e-3)) as u64)
 }
 
 impl Engine {
@@ -59,7 +101,7 @@ impl Engine {
 
     /// Returns the throttling for a write of `bytes`, given the size of the active memtable.
     pub(crate) fn pace(&self, memtable_bytes: usize, bytes: usize) -> Pace {
-        let Pressures { flushed_tables, sealed_bytes, debt, drained_per_second } = &self.pressures;
+        let Pressures { flushed_tables, sealed_bytes, debt, .. } = &self.pressures;
         // Waiting for a compaction that has no room would also block the deletes that make room.
         let can_compact = !self.reclaimer.is_blocked.load(Ordering::Relaxed);
         let pressure = Pressure {
@@ -67,6 +109,32 @@ impl Engine {
             memtable_bytes: memtable_bytes + sealed_bytes.load(Ordering::Relaxed),
             debt_bytes: if can_compact { debt.load(Ordering::Relaxed) } else { 0 },
         };
-        self.options.pace(&pressure, drained_per_second.load(Ordering::Relaxed), bytes)
+        self.pressures.pace(&self.options, pressure, bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn l0_fills_more_slowly_than_a_large_database_compacts_it() {
+        const TABLE_BYTES: u32 = 8 << 20;
+        const WRITE_BYTES: u32 = 4 << 10;
+        let options = Options::default();
+        let pressures = Pressures::default();
+        let per_table = Duration::from_secs(1);
+        for _ in 0..10 {
+            pressures.compacted(per_table);
+            pressures.flushed(TABLE_BYTES.into(), per_table / 20);
+        }
+        let mut until_stall = Duration::ZERO;
+        for l0_tables in 0..options.l0_stop {
+            let now = Pressure { l0_tables, ..Pressure::default() };
+            if let Pace::Delay(delay) = pressures.pace(&options, now, WRITE_BYTES as usize) {
+                until_stall += delay * (TABLE_BYTES / WRITE_BYTES);
+            }
+        }
+        assert!(until_stall > 2 * per_table * options.l0_stop as u32, "{until_stall:?}");
     }
 }

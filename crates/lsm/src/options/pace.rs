@@ -21,8 +21,8 @@ pub(crate) struct Pressure {
     pub(crate) debt_bytes: u64,
 }
 
-/// The throttling to apply before a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The throttling to apply before a write, from the weakest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Pace {
     /// Write at full speed.
     Free,
