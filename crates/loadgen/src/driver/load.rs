@@ -5,11 +5,11 @@ use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvorum_client::{Error as ClientError, Placement, PutOptions};
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::report::format::grouped;
 use crate::stats::per_second;
@@ -25,7 +25,7 @@ use crate::{Error, Observer};
 const TICK: Duration = Duration::from_millis(250);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
-/// Once the cluster has taken a record, each is retried for this many timeouts.
+/// A load that has begun fails once the cluster has taken no record for this many timeouts.
 const PATIENCE_FACTOR: u32 = 12;
 
 /// State shared by all clients.
@@ -136,8 +136,7 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
         let key = keys.key(record);
         let value = job.values.draw(&key, &mut random);
         let put = || store.put(key.clone(), value.clone(), &job.request_options);
-        let has_begun = job.done.load(Ordering::Relaxed) > 0;
-        if let Err(error) = put_with_backoff(put, job.retry_timeout, has_begun).await {
+        if let Err(error) = put_with_backoff(put, job.retry_timeout, &job.done).await {
             return Err((String::from_utf8_lossy(&key).into_owned(), error));
         }
         job.done.fetch_add(1, Ordering::Relaxed);
@@ -146,16 +145,18 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
 
 /// Retries a write with exponential backoff while the cluster is overloaded. Clients that back off
 /// reduce the concurrency, so the load settles at the rate that the cluster can sustain. A rate
-/// limit is waited out however long it takes. A load that `has_begun` also waits out stalled
-/// disks and failovers.
+/// limit is waited out however long it takes. Once any record is `done`, so are stalled disks and
+/// failovers.
 async fn put_with_backoff<F>(
     put: impl Fn() -> F,
     timeout: Duration,
-    has_begun: bool,
+    done: &AtomicU64,
 ) -> Result<(), ClientError>
 where
     F: Future<Output = Result<(), ClientError>>,
 {
+    let mut last_done = done.load(Ordering::Relaxed);
+    let has_begun = last_done > 0;
     let retry_timeout = if has_begun { timeout * PATIENCE_FACTOR } else { timeout };
     let may_pass = |error: &ClientError| match error {
         ClientError::Overloaded { .. } => true,
@@ -166,7 +167,13 @@ where
     };
     let (mut until, mut pause) = (Instant::now() + retry_timeout, INITIAL_BACKOFF);
     loop {
-        match put().await {
+        let result = put().await;
+        let now_done = done.load(Ordering::Relaxed);
+        if now_done > last_done {
+            last_done = now_done;
+            until = Instant::now() + retry_timeout;
+        }
+        match result {
             Err(error) if may_pass(&error) && Instant::now() + pause < until => {
                 sleep(pause).await;
                 pause = MAX_BACKOFF.min(2 * pause);
@@ -223,7 +230,7 @@ mod tests {
         let put = || async {
             if tries.replace(tries.get() + 1) < refusals { Err(refusal()) } else { Ok(()) }
         };
-        (put_with_backoff(put, retry_timeout, false).await.is_ok(), tries.get())
+        (put_with_backoff(put, retry_timeout, &AtomicU64::new(0)).await.is_ok(), tries.get())
     }
 
     #[tokio::test]
@@ -232,9 +239,23 @@ mod tests {
             let stalled = ClientError::Rejected { endpoint: String::new(), message: String::new() };
             let next = Cell::new(Err(stalled));
             let put = || async { next.replace(Ok(())) };
-            let result = put_with_backoff(put, Duration::from_secs(60), has_begun).await;
+            let result =
+                put_with_backoff(put, Duration::from_secs(60), &AtomicU64::new(has_begun.into()))
+                    .await;
             assert_eq!(result.is_ok(), has_begun);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_record_is_retried_as_long_as_others_succeed() {
+        let done = AtomicU64::new(1);
+        let put = || async {
+            if done.fetch_add(1, Ordering::Relaxed) == 1000 {
+                return Ok(());
+            }
+            Err(ClientError::Overloaded { endpoint: String::new(), message: String::new() })
+        };
+        put_with_backoff(put, Duration::from_secs(1), &done).await.unwrap();
     }
 
     #[tokio::test]
