@@ -14,6 +14,9 @@ pub(crate) fn fit_into(budget: u64) {
         mimalloc::option_set(sys::mi_option_purge_delay, 0);
         // In KiB. The default is a whole huge page.
         mimalloc::option_set(sys::mi_option_arena_purge_min_size, 64);
+        // A thread would keep its full pages, so that no other could reuse what is freed in them.
+        // Disk threads allocate the cached blocks, and the shards free those.
+        mimalloc::option_set(sys::mi_option_page_full_retain, 0);
         // Only a kernel without huge pages rejects this.
         #[cfg(target_os = "linux")]
         let _ = rustix::thread::disable_transparent_huge_pages(true);

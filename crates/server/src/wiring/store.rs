@@ -30,7 +30,7 @@ use crate::wiring::server::ServerError;
 
 /// A blocking read holds a page or a large record, so there is at most one for this much of the
 /// process's memory.
-const BYTES_PER_READ: u64 = 2 << 20;
+const BYTES_PER_READ: u64 = 2560 << 10;
 const MAX_READS: usize = 256;
 
 /// A shard's state from the previous run.

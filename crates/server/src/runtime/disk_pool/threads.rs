@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 /// Beyond the usual number, a thread is added only if a job has waited this long.
 const LONG_WAIT: Duration = Duration::from_millis(1);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same beyond the usual number. The allocator keeps a megabyte or two for each thread.
+const SURPLUS_TIMEOUT: Duration = Duration::from_millis(100);
 
 pub(super) struct Threads<T>(Arc<Shared<T>>);
 
@@ -111,13 +113,15 @@ impl<T: Send + 'static> Shared<T> {
                 continue;
             }
             // Idle threads wake in turn, so a trickle of jobs would keep them all.
-            if state.threads > self.usual && state.busy_at.elapsed() > IDLE_TIMEOUT {
+            let is_surplus = state.threads > self.usual;
+            if is_surplus && state.busy_at.elapsed() > SURPLUS_TIMEOUT {
                 break;
             }
-            let waited = self.filled.wait_timeout(state, IDLE_TIMEOUT);
+            let timeout = if is_surplus { SURPLUS_TIMEOUT } else { IDLE_TIMEOUT };
+            let waited = self.filled.wait_timeout(state, timeout);
             let (locked, wait) = waited.unwrap_or_else(PoisonError::into_inner);
             state = locked;
-            if wait.timed_out() && state.jobs.is_empty() && state.threads > 1 {
+            if wait.timed_out() && !is_surplus && state.jobs.is_empty() && state.threads > 1 {
                 break;
             }
         }
