@@ -15,8 +15,8 @@ use crate::db::{Db, JobResult};
 use crate::fault::Fault;
 use crate::shared::client::{Flaw, KeyWatch};
 
-pub(crate) const ONE_WATCHED_KEY: &str = "WATCH supports one key at a time, because transactions are atomic \
-    for each key only; keep the values in one key, such as a hash";
+pub(crate) const ONE_WATCHED_KEY: &str = "WATCH supports one key at a time, because transactions \
+    are atomic for each key only; keep the values in one key, such as a hash";
 pub(crate) const NO_NOTIFICATIONS: &str = "a database with placement `key` has no notifications";
 
 /// Runs the consecutive commands of a pipeline that touch only `key`, or the first of them. They

@@ -162,6 +162,8 @@ impl From<Fault> for Reply {
 mod tests {
     use kvorum_node::{Cause, FailureKind};
 
+    use super::*;
+
     fn error(kind: FailureKind, why: &str) -> String {
         Error::from(Fault::from(RequestError::new(kind, why))).to_string()
     }

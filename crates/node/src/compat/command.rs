@@ -46,7 +46,7 @@ pub(super) fn encode(KeyCommand { key, command, attempt, hops }: &KeyCommand) ->
         Command::ReadAtLeader => context.push(1),
         // Journals need peer protocol 14, and `Shard::step`.
         Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_) => {
-            context.push(u8::MAX)
+            context.push(u8::MAX);
         }
         Command::Resolve { storage_id, proposal } => {
             context.push(2);

@@ -117,7 +117,7 @@ impl Dispatcher {
             match needs_store {
                 true => transaction.data.push((transaction.database, Resolved { command, args })),
                 false => {
-                    transaction.local.push((transaction.data.len(), Resolved { command, args }))
+                    transaction.local.push((transaction.data.len(), Resolved { command, args }));
                 }
             }
         }

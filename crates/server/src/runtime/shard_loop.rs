@@ -186,10 +186,6 @@ impl ShardLoop {
         layout.map_or(DEFAULT_PAIR_BYTES, |layout| layout.pair_bytes()) as usize
     }
 
-    pub(crate) fn index(&self) -> ShardIndex {
-        self.index
-    }
-
     pub(crate) fn clock(&self) -> &Clock {
         &self.shared.clock
     }

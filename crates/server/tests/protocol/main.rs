@@ -14,6 +14,7 @@ use kvorum_client::{Client, Config, LimitChange, NewUser, Rights};
 use kvorum_server::Serving;
 use kvorum_server::config::Settings;
 use kvorum_tls::CertificateDir;
+use kvorum_tls::rustls::crypto::aws_lc_rs;
 use kvorum_tls::rustls::pki_types::CertificateDer;
 use kvorum_tls::rustls::pki_types::pem::PemObject;
 use kvorum_tls::rustls::{ClientConfig, RootCertStore};
@@ -90,8 +91,10 @@ impl Node {
     ) -> Lines<TlsStream<TcpStream>> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(self.certificates.ca_file()).unwrap()).unwrap();
-        let mut config =
-            ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let provider = Arc::new(aws_lc_rs::default_provider());
+        let builder =
+            ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let mut config = builder.unwrap().with_root_certificates(roots).with_no_client_auth();
         config.alpn_protocols = alpn.iter().map(|id| id.as_bytes().to_vec()).collect();
         let stream = TcpStream::connect(address).await.unwrap();
         let connector = TlsConnector::from(Arc::new(config));

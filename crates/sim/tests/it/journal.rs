@@ -1,5 +1,7 @@
 //! Strong keyspaces with journals: transactions, feeds, backups and conversions.
 
+mod redis;
+
 use kvorum_journal::Mutant;
 use kvorum_node::PlacementMutant;
 use kvorum_node::broadcast::BroadcastMutant;

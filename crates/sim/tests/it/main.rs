@@ -14,7 +14,6 @@ mod journal;
 mod mistakes;
 mod placement;
 mod recovery;
-mod redis;
 mod repair;
 mod retries;
 mod simulation;

@@ -1,8 +1,8 @@
 use kvorum_auth::{Change, Circumstances, RateLimits, Rights, Security};
+use kvorum_frontend::RefusalKind::{self, NotReady, Unauthenticated};
 use kvorum_node::{ActorId, Address, Catalog, NodeId, ViewMember};
 
 use super::*;
-use crate::api::RefusalKind::{self, NotReady, Unauthenticated};
 use crate::api::fixtures::{token, view, with_user};
 
 const NOW_MS: u64 = 1_000;

@@ -1,5 +1,6 @@
 use std::rc::Rc;
 
+use kvorum_frontend::Outcome;
 use kvorum_node::{Catalog, CatalogChange, KeyspaceId, Mode, NodeId, Secret, View};
 
 use super::ledger::{MAX_KEYSPACE_LABELS, OTHER};

@@ -15,9 +15,11 @@ fn started(kind: RequestKind) -> Started {
     Started { operation: kind.into(), keyspace: None, at: Duration::ZERO }
 }
 
-impl ReplySink for mpsc::Sender<Reply> {
+struct Sink(mpsc::Sender<Reply>);
+
+impl ReplySink for Sink {
     fn send(&mut self, reply: Reply) {
-        Self::send(self, reply).unwrap();
+        self.0.send(reply).unwrap();
     }
 
     fn wake(&self) {}
@@ -39,7 +41,7 @@ fn respond(sessions: &mut Sessions, session: SessionId, kind: RequestKind) {
 fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
     let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
     let session =
-        sessions.open(Destination::Stream(Box::new(sink), Port::CLIENT), Client::default());
+        sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), Client::default());
     let mut is_delivered = |kind| {
         respond(&mut sessions, session, kind);
         replies.recv().unwrap().response.record().is_some()
@@ -52,7 +54,7 @@ fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
 fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
     let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
     let session =
-        sessions.open(Destination::Stream(Box::new(sink), Port::CLIENT), Client::default());
+        sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), Client::default());
     (0..64).for_each(|_| respond(&mut sessions, session, RequestKind::Get));
     let seen = replies.try_iter().map(|reply| match reply.response {
         ClientResponse::Failed(_) => Outcome::Overloaded,
@@ -67,7 +69,7 @@ fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
 fn a_request_whose_client_has_gone_is_counted_once_by_its_reply() {
     let (mut sessions, (sink, _replies)) = (sessions(), mpsc::channel());
     let session =
-        sessions.open(Destination::Stream(Box::new(sink), Port::CLIENT), Client::default());
+        sessions.open(Destination::Stream(Box::new(Sink(sink)), Port::CLIENT), Client::default());
     let requests = [Some(started(RequestKind::Put)), None].map(|counted| {
         sessions.register(session, Pending::new(0, RequestKind::Put, 0, counted)).unwrap().0
     });
