@@ -149,7 +149,7 @@ impl Engine {
     pub(crate) fn perform(&self, job: Job) {
         let done = match job {
             Job::Flush => self.flush_oldest(),
-            Job::Compact(pick, reservation) => match self.compact(&pick, reservation) {
+            Job::Compact(pick, reservation) => match self.compact_due(&pick, reservation) {
                 Err(error) if !error.is_disk_full() => Err(error),
                 _ => Ok(()),
             },
@@ -201,16 +201,10 @@ impl Engine {
         self.retire_logs(sealed.next_log)
     }
 
-    /// Runs a compaction and releases its reservation. Returns the numbers of the new tables. If
-    /// their writing fails, they are deleted and the database is unchanged.
-    pub(crate) fn compact(&self, pick: &Pick, reservation: u64) -> Result<Vec<u64>> {
+    /// Runs a compaction that no caller has asked for, and counts its time for throttling.
+    fn compact_due(&self, pick: &Pick, reservation: u64) -> Result<()> {
         let started_at = self.now();
-        let compacted = match pick.action {
-            Action::Move => self.move_down(pick).map(|()| Vec::new()),
-            Action::Merge | Action::Rewrite => self.merge(pick),
-        };
-        self.note_compacted(pick, compacted.as_ref().err());
-        self.jobs.finish(|state| state.busy.release(reservation));
+        self.compact(pick, reservation)?;
         if let Some(started_at) = started_at
             && pick.action == Action::Merge
             && !pick.reclaims_space
@@ -219,6 +213,18 @@ impl Engine {
             let workers = if pick.level == 0 { 1 } else { self.options.workers.max(1) as u32 };
             self.pressures.compacted(started_at.elapsed() / workers);
         }
+        Ok(())
+    }
+
+    /// Runs a compaction and releases its reservation. Returns the numbers of the new tables. If
+    /// their writing fails, they are deleted and the database is unchanged.
+    pub(crate) fn compact(&self, pick: &Pick, reservation: u64) -> Result<Vec<u64>> {
+        let compacted = match pick.action {
+            Action::Move => self.move_down(pick).map(|()| Vec::new()),
+            Action::Merge | Action::Rewrite => self.merge(pick),
+        };
+        self.note_compacted(pick, compacted.as_ref().err());
+        self.jobs.finish(|state| state.busy.release(reservation));
         compacted
     }
 

@@ -31,7 +31,6 @@ pub(crate) struct Pressures {
 }
 
 /// Flushed bytes, and the background time that they have caused. Older work counts less.
-#[derive(Default)]
 struct RecentWork {
     bytes: u64,
     time: Duration,
@@ -45,7 +44,11 @@ impl Default for Pressures {
             debt: AtomicU64::new(0),
             flushed_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
             sustained_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
-            recent: Mutex::default(),
+            // Without this start, a backlog from the last run would be charged to the first flush.
+            recent: Mutex::new(RecentWork {
+                bytes: INITIAL_THROUGHPUT,
+                time: Duration::from_secs(1),
+            }),
         }
     }
 }
@@ -68,7 +71,9 @@ impl Pressures {
 
     /// Records a compaction that writes have made necessary.
     pub(crate) fn compacted(&self, time: Duration) {
-        lock(&self.recent).time += time;
+        let recent = &mut *lock(&self.recent);
+        recent.time += time;
+        self.sustained_per_second.store(throughput(recent.bytes, recent.time), Ordering::Relaxed);
     }
 
     fn pace(&self, options: &Options, now: Pressure, bytes: usize) -> Pace {
@@ -124,7 +129,7 @@ mod tests {
         let options = Options::default();
         let pressures = Pressures::default();
         let per_table = Duration::from_secs(1);
-        for _ in 0..10 {
+        for _ in 0..SAMPLED_FLUSHES {
             pressures.compacted(per_table);
             pressures.flushed(TABLE_BYTES.into(), per_table / 20);
         }
