@@ -156,23 +156,24 @@ where
     F: Future<Output = Result<(), ClientError>>,
 {
     let mut last_done = done.load(Ordering::Relaxed);
-    let has_begun = last_done > 0;
-    let retry_timeout = if has_begun { timeout * PATIENCE_FACTOR } else { timeout };
-    let may_pass = |error: &ClientError| match error {
-        ClientError::Overloaded { .. } => true,
-        ClientError::Rejected { .. }
-        | ClientError::Indeterminate { .. }
-        | ClientError::TimedOut { .. } => has_begun,
-        _ => false,
-    };
-    let (mut until, mut pause) = (Instant::now() + retry_timeout, INITIAL_BACKOFF);
+    let mut progress_at = Instant::now();
+    let mut pause = INITIAL_BACKOFF;
     loop {
         let result = put().await;
         let now_done = done.load(Ordering::Relaxed);
         if now_done > last_done {
             last_done = now_done;
-            until = Instant::now() + retry_timeout;
+            progress_at = Instant::now();
         }
+        let has_begun = now_done > 0;
+        let until = progress_at + if has_begun { timeout * PATIENCE_FACTOR } else { timeout };
+        let may_pass = |error: &ClientError| match error {
+            ClientError::Overloaded { .. } => true,
+            ClientError::Rejected { .. }
+            | ClientError::Indeterminate { .. }
+            | ClientError::TimedOut { .. } => has_begun,
+            _ => false,
+        };
         match result {
             Err(error) if may_pass(&error) && Instant::now() + pause < until => {
                 sleep(pause).await;
@@ -180,7 +181,7 @@ where
             }
             Err(ClientError::RateLimited { retry_after, .. }) => {
                 sleep(retry_after).await;
-                until = Instant::now() + retry_timeout;
+                progress_at = Instant::now();
             }
             outcome => return outcome,
         }
