@@ -1,5 +1,5 @@
-//! A node as a protocol sees it. Every request passes the node's authorisation, rate limits and
-//! audit log, so a protocol has no code for those.
+//! A node as a protocol sees it. The requests of a [`Principal`] pass the node's authorisation,
+//! rate limits and audit log. A protocol is trusted to make all requests of its clients that way.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ pub trait Host: Send + Sync {
     ) -> BoxFuture<'static, ClientResponse>;
 
     /// Waits some seconds for the changes of a journal, without their values. Returns `None` if
-    /// they cannot be read, or the cursor has expired.
+    /// they cannot be read, or the cursor has expired. It checks no rights.
     fn poll_keys(&self, feed: Feed, from: Option<Cursor>) -> BoxFuture<'static, Option<Changes>>;
 
     /// Counts a command that gets its reply without being run.

@@ -119,6 +119,7 @@ pub struct Sharing {
 
 /// A new connection, after its TLS handshake if it has one.
 pub struct Accepted {
+    /// TLS may hold back what is written until it is flushed.
     pub socket: Socket,
     pub remote: Remote,
     /// For a [`StallGuard`](crate::arrival::StallGuard).

@@ -132,7 +132,7 @@ impl Connection {
         match self.judge(now) {
             Verdict::Proceed => self.advance(cx, &mut turn),
             Verdict::Wait => self.wake_in(cx, CATCH_UP_TICK),
-            // Polling the store would repeat requests that have failed.
+            // Polling the jobs would repeat requests that have failed.
             Verdict::Abandon { was_paused: true } if self.pipeline.running() > 0 => {
                 return Poll::Ready(());
             }

@@ -164,7 +164,7 @@ impl Dispatcher {
         {
             return self.reject_command(Some(command), error);
         }
-        // The plan for many keys takes memory, which the store waits for.
+        // The plan for many keys takes memory, which its job waits for.
         let has_many_keys = args.len() > MANY_KEYS && command.keys(&args).count() > MANY_KEYS;
         let database = self.next_database();
         let placement = self.server.shared.placement(database);
@@ -199,7 +199,7 @@ impl Dispatcher {
             _ if command.has(Attribute::Publishes) => {
                 Some(Access::Barrier(Lane::Channels.into_key()))
             }
-            Route::FrontEnd if !has_many_keys && !needs_store(command) => None,
+            Route::FrontEnd if !has_many_keys && !needs_job(command) => None,
             _ => Some(Access::Alone),
         };
         match access {
@@ -240,7 +240,7 @@ impl Dispatcher {
         step
     }
 
-    /// Hands a batch to the store, which submits it in the next [`poll`](Self::poll).
+    /// Makes a batch a job, which sends its requests in the next [`poll`](Self::poll).
     pub(crate) fn start(&mut self, batch: Batch<Resolved>) {
         let Batch { id, key, mut commands, .. } = batch;
         let job = match (key.map(Lane::of_key), &mut self.executing) {
@@ -352,6 +352,6 @@ pub(crate) fn weight(args: &[Bytes]) -> usize {
 }
 
 /// Whether a command that the table leaves to the front end works on data.
-fn needs_store(command: &Command) -> bool {
+fn needs_job(command: &Command) -> bool {
     command.is_read() || command.is_write() || command.has(Attribute::NeedsCluster)
 }

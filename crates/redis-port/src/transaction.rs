@@ -1,6 +1,7 @@
-//! `WATCH` and `EXEC`. A transaction's commands on one key are one program, and so atomic. A
-//! command that reads several keys together, or a whole database, divides it into stages. If a
-//! stage may discard what an earlier one has touched, the commands run in [`across`] instead.
+//! `EXEC`. In one group, a transaction is one call to the leader. Without journals, its commands on
+//! one key are one program, and so atomic. A command that reads several keys together, or a whole
+//! database, divides it into stages. If a stage may discard what an earlier one has touched, the
+//! commands run in [`across`] instead.
 
 use std::collections::BTreeSet;
 

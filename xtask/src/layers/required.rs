@@ -13,7 +13,7 @@ const REQUIRED: [(&str, &str); 9] = [
     ("blake3", "ring"),
     ("clap", "cli"),
     ("hashring", "ring"),
-    ("moka", "server"),
+    ("moka", "redis-leader"),
     ("prost", "wire"),
     ("sled", "engine"),
     ("tokio", "server"),

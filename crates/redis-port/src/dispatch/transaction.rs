@@ -1,4 +1,4 @@
-//! Queues the commands between `MULTI` and `EXEC`. The store runs those on data. The others run
+//! Queues the commands between `MULTI` and `EXEC`. A job runs those on data. The others run
 //! here afterwards, unless the transaction was aborted.
 
 use bytes::Bytes;
@@ -88,7 +88,7 @@ impl Dispatcher {
         &mut self,
         command: &'static Command,
         args: &[Bytes],
-        needs_store: bool,
+        needs_job: bool,
     ) -> Step {
         // They would take effect only after the commands on data that follow them.
         if command.has(Attribute::LogsIn) || is_subscription(command) {
@@ -97,7 +97,7 @@ impl Dispatcher {
         }
         let transaction = self.queueing.as_mut().expect("a transaction is open");
         let extra =
-            if needs_store || command.has(Attribute::Trivial) { 0 } else { SERVER_COMMAND_BYTES };
+            if needs_job || command.has(Attribute::Trivial) { 0 } else { SERVER_COMMAND_BYTES };
         if !transaction.has_failed {
             transaction.bytes += weight(args) + extra;
             let limit = MAX_BYTES.min(self.server.shared.memory.limits.buffers);
@@ -114,7 +114,7 @@ impl Dispatcher {
             if command.name() == "select" {
                 transaction.database = parse_database(&args[1]).unwrap_or(transaction.database);
             }
-            match needs_store {
+            match needs_job {
                 true => transaction.data.push((transaction.database, Resolved { command, args })),
                 false => {
                     transaction.local.push((transaction.data.len(), Resolved { command, args }));
@@ -148,17 +148,17 @@ impl Dispatcher {
         Step::reply(error.reworded(format!("EXECABORT Transaction discarded because of: {reason}")))
     }
 
-    /// Runs the local commands of a transaction, and puts their replies among those of the store.
-    pub(super) fn complete(&mut self, transaction: Transaction, from_store: Vec<Reply>) -> Reply {
-        let mut replies = Vec::with_capacity(from_store.len() + transaction.local.len());
-        let mut from_store = from_store.into_iter();
+    /// Runs the local commands of a transaction, and puts their replies among those of its job.
+    pub(super) fn complete(&mut self, transaction: Transaction, from_job: Vec<Reply>) -> Reply {
+        let mut replies = Vec::with_capacity(from_job.len() + transaction.local.len());
+        let mut from_job = from_job.into_iter();
         let mut taken = 0;
         for (position, Resolved { command, args }) in transaction.local {
-            replies.extend(from_store.by_ref().take(position - taken));
+            replies.extend(from_job.by_ref().take(position - taken));
             taken = position;
             replies.push(self.answer(command, &args).into());
         }
-        replies.extend(from_store);
+        replies.extend(from_job);
         Reply::Array(replies)
     }
 }

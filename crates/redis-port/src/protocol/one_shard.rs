@@ -12,9 +12,9 @@ use kvorum_frontend::*;
 use kvorum_journal::{Changes, Cursor, Watch};
 use kvorum_node::{
     ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
-    KeyspaceChange, KeyspaceId, Layout, LayoutMember, Limits, NodeId, Now, Page, Record, Secret,
-    Shard, ShardConfig, ShardEffect, ShardIndex, ShardInput, ShardOptions, StoredKey, View,
-    ViewMember,
+    KeyRange, KeyspaceChange, KeyspaceId, Layout, LayoutMember, Limits, NodeId, Now, Page, Record,
+    ScanPage, Secret, Shard, ShardConfig, ShardEffect, ShardIndex, ShardInput, ShardOptions,
+    StoredKey, View, ViewMember,
 };
 use kvorum_ring::{Partitions, Placement, Replication};
 use tokio::sync::{oneshot, watch};
@@ -144,13 +144,25 @@ impl Node {
             ShardEffect::Load { op, key, .. } => {
                 Some(ShardInput::Loaded { op, result: Ok(self.disk.get(&key).cloned()) })
             }
-            ShardEffect::Scan { op, range, .. } => {
-                let rows = self.disk.iter().filter(|(key, _)| range.contains(key.as_bytes()));
-                let rows = rows.map(|(key, record)| (key.clone(), record.clone())).collect();
-                Some(ShardInput::Scanned { op, result: Ok(Page { rows, more: false }) })
+            ShardEffect::Scan { op, range, .. } => Some(ShardInput::Scanned {
+                op,
+                result: Ok(Page { rows: self.rows(&range), more: false }),
+            }),
+            ShardEffect::ScanSince { op, scan, .. } => {
+                let mut page = ScanPage::default();
+                page.rows = self.rows(&scan.range);
+                if scan.reverse {
+                    page.rows.reverse();
+                }
+                Some(ShardInput::ScannedSince { op, result: Ok(page) })
             }
             _ => None,
         }
+    }
+
+    fn rows(&self, range: &KeyRange) -> Vec<(StoredKey, Record)> {
+        let rows = self.disk.iter().filter(|(key, _)| range.contains(key.as_bytes()));
+        rows.map(|(key, record)| (key.clone(), record.clone())).collect()
     }
 
     /// The timeout is long enough for any machine.

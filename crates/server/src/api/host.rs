@@ -112,11 +112,13 @@ impl Host for ProtocolHost {
             Some(user) => self.node.gate.admit_user(credentials, user, SESSION)?,
             None => self.node.gate.admit(credentials, SESSION)?,
         };
-        if principal.method() != Method::Anonymous {
+        let is_anonymous = principal.method() == Method::Anonymous;
+        if !is_anonymous {
             remote.mark_authenticated();
         }
         Ok(Arc::new(ProtocolClient {
             principal: principal.into(),
+            is_anonymous,
             port: self.port,
             databases: Arc::clone(&self.databases),
         }))

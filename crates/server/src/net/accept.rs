@@ -1,6 +1,6 @@
 //! Accepts a bounded number of connections. A gRPC port takes only those that promptly send the
-//! HTTP/2 preface or its raw TCP preface, inside TLS or not. There, a client that sends nothing, or
-//! another protocol, costs only a socket for a few seconds.
+//! HTTP/2 preface or its raw TCP preface, inside TLS or not, or that belong to a [`Guest`]. There,
+//! a client that sends nothing, or another protocol, costs only a socket for a few seconds.
 
 mod connection;
 mod protocol;

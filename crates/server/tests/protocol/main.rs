@@ -114,6 +114,7 @@ struct Lines<S>(BufReader<S>);
 impl<S: AsyncRead + AsyncWrite + Unpin> Lines<S> {
     async fn ask(&mut self, request: &str) -> String {
         self.0.write_all(format!("{request}\n").as_bytes()).await.unwrap();
+        self.0.flush().await.unwrap();
         self.read().await
     }
 

@@ -65,7 +65,10 @@ async fn converse(host: &dyn Host, connection: Accepted) -> io::Result<()> {
     loop {
         let mut line = String::new();
         (&mut socket).take(MAX_LINE_BYTES).read_line(&mut line).await?;
-        let Some(line) = line.strip_suffix('\n') else { return socket.write_all(b"bye\n").await };
+        let Some(line) = line.strip_suffix('\n') else {
+            socket.write_all(b"bye\n").await?;
+            return socket.shutdown().await;
+        };
         let words: Vec<_> = line.splitn(3, ' ').collect();
         let result = match (&words[..], &client) {
             (["notes", token @ ..], _) => {
@@ -79,6 +82,7 @@ async fn converse(host: &dyn Host, connection: Accepted) -> io::Result<()> {
         };
         let reply = result.unwrap_or_else(|failure| format!("{failure:?}"));
         socket.write_all(format!("{reply}\n").as_bytes()).await?;
+        socket.flush().await?;
     }
 }
 

@@ -15,11 +15,13 @@ use tokio::time::Instant;
 use crate::api::admin::Databases;
 use crate::api::data::{self, Counted, Session};
 use crate::api::server_access::ServerAccess;
-use crate::api::{Action, Method, Principal};
+use crate::api::{Action, Principal};
 use crate::runtime::usage::Port;
 
 pub(super) struct ProtocolClient {
     pub(super) principal: Mutex<Principal>,
+    /// As of its login.
+    pub(super) is_anonymous: bool,
     pub(super) port: Port,
     pub(super) databases: Arc<Databases>,
 }
@@ -36,7 +38,7 @@ impl kvorum_frontend::Principal for ProtocolClient {
     }
 
     fn is_anonymous(&self) -> bool {
-        self.principal().method() == Method::Anonymous
+        self.is_anonymous
     }
 
     fn call(

@@ -84,7 +84,7 @@ impl<T> Shared<T> {
 impl<T: Send + 'static> Shared<T> {
     fn grow(self: &Arc<Self>, state: &mut State<T>) {
         let Some(&(since, _)) = state.jobs.get(state.idle) else { return };
-        state.busy_at = since;
+        state.busy_at = Instant::now();
         if state.threads < self.most && (state.threads < self.usual || since.elapsed() > LONG_WAIT)
         {
             // Without it, the job only waits longer.

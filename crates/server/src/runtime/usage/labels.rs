@@ -1,4 +1,4 @@
-//! The fixed categories by which usage is counted.
+//! The ports, and the counts of requests.
 
 use kvorum_frontend::{Operation, Outcome};
 
