@@ -1,7 +1,7 @@
 //! Three shards at peer protocol 13, with instant disks and network, and a log of their effects.
 //! Matches have no wildcard arm, so that a new variant of a released enum fails to compile.
 
-use core::fmt::Debug;
+use core::fmt::{self, Debug, Formatter};
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,6 +15,23 @@ use kvorum_vclock::Timestamp;
 
 const TICK_MS: u64 = 20;
 const GRACE_MS: u64 = 10_000;
+
+/// Prints the fields that the recorded commit had. The struct is open, and has gained others.
+struct ReleasedFields<'a>(&'a Updated);
+
+impl Debug for ReleasedFields<'_> {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Updated")
+            .field("is_applied", &self.0.is_applied)
+            .field("version", &self.0.version)
+            .field("expires_at_ms", &self.0.expires_at_ms)
+            .field("output", &self.0.output)
+            .field("current", &self.0.current)
+            .field("replicas", &self.0.replicas)
+            .finish()
+    }
+}
 
 pub(super) struct Cluster {
     pub(super) shards: [Shard; 3],
@@ -87,7 +104,7 @@ impl Cluster {
         let summary = match response.expect("every request gets a response") {
             response if expects_outcome => {
                 let updated = Updated::from_response(response);
-                self.log(node, &updated);
+                self.log(node, &updated.as_ref().map(ReleasedFields));
                 format!(
                     "{:?}",
                     updated.map(|updated| updated.is_applied).map_err(|error| error.kind)
