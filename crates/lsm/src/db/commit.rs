@@ -158,6 +158,9 @@ impl Engine {
                     self.delay(log, delay);
                     return Ok(());
                 }
+                // Recovery may have filled L0. An application that writes once as it starts would
+                // then serve no read until gigabytes are compacted.
+                Pace::Wait if !full && self.counters.groups.get() == 0 => return Ok(()),
                 _ => {}
             }
             self.counters.stops.add(u64::from(!stopped));

@@ -14,7 +14,7 @@ use kvorum_lsm::{
     Batch, CompactionFilter, Db, Decision, Durability, Hint, Metrics, Options, Runner,
 };
 
-use crate::support::{Random, everything};
+use crate::support::{Random, everything, tiny};
 
 const MEMTABLE: u64 = 128 << 10;
 /// The application's tombstone.
@@ -308,6 +308,31 @@ fn writes_do_not_wait_for_a_compaction_that_has_no_room() {
         db.flush().unwrap();
     }
     assert_eq!(db.metrics().compactions, 0);
+}
+
+#[test]
+fn only_the_first_write_after_opening_passes_a_full_l0() {
+    let disk = SimDisk::new(1);
+    let open = |l0_stop: usize| {
+        let options = tiny().l0_compact(l0_stop - 1).l0_slow(l0_stop - 1).l0_stop(l0_stop);
+        Db::open_on(disk.clone(), Path::new("/db"), options, Runner::Manual).unwrap()
+    };
+    let write = |db: &Db| {
+        let mut batch = Batch::new();
+        batch.put(b"a", b"1").unwrap();
+        db.write(batch, Durability::Always).unwrap();
+    };
+    let db = open(10);
+    for _ in 0..4 {
+        write(&db);
+        db.flush().unwrap();
+    }
+    drop(db);
+    let db = open(3);
+    write(&db);
+    assert_eq!(db.metrics().stops, 0);
+    write(&db);
+    assert_eq!(db.metrics().stops, 1);
 }
 
 #[test]
