@@ -425,7 +425,7 @@ pub struct Limits {
     /// Memory budget for the keys and records that operations in flight hold: 256 MiB.
     pub operation_bytes: usize,
     /// Maximum bytes accepted but not yet durable before new writes are rejected as overload: 64
-    /// MiB.
+    /// MiB. It also bounds the number of such writes, to one for each 512 bytes.
     pub undurable_bytes: usize,
     /// Maximum request timeout: 5 minutes.
     pub timeout: Duration,

@@ -46,6 +46,11 @@ use trees::{TreeName, Trees};
 use versions::Versions;
 use write::Before;
 
+/// The memory that an append takes until it is durable, besides its key and record.
+const BYTES_PER_APPEND: usize = 512;
+/// So many appends may always wait, if their bytes fit.
+const MIN_UNDURABLE_APPENDS: usize = 1024;
+
 /// A key's newest record, if any, and its log sequence number if it is not yet durable.
 pub(crate) type Newest = (Option<Record>, Option<LogSeq>);
 
@@ -231,10 +236,13 @@ impl Store {
         cx.emit(ShardEffect::DeleteRanges(self.range_deletes.start(op, keyspace, partitions)));
     }
 
-    /// Whether the limit on accepted but not yet durable bytes is reached.
+    /// Whether the writes that are accepted but not yet durable have used up their memory.
     pub(crate) fn is_full(&self, cx: &Context) -> bool {
         let (_, waiting_bytes) = self.overlay.waiting();
-        self.log.undurable_bytes() + waiting_bytes >= cx.limits().undurable_bytes
+        let max_bytes = cx.limits().undurable_bytes;
+        let max_appends = (max_bytes / BYTES_PER_APPEND).max(MIN_UNDURABLE_APPENDS);
+        self.log.undurable_bytes() + waiting_bytes >= max_bytes
+            || self.log.undurable_appends() >= max_appends
     }
 
     /// The reason to turn down writes that can be stored later or elsewhere, if there is one.

@@ -99,6 +99,10 @@ impl Log {
         self.undurable_bytes
     }
 
+    pub(crate) fn undurable_appends(&self) -> usize {
+        self.sizes.len()
+    }
+
     /// Number of responses to other nodes that wait for durability.
     pub(crate) fn answers(&self) -> usize {
         self.answers

@@ -162,6 +162,18 @@ fn undurable_bytes_are_bounded_for_writes() {
 }
 
 #[test]
+fn small_undurable_writes_are_bounded_by_their_number() {
+    let limits = Limits { undurable_bytes: 1500 * 512, ..Limits::default() };
+    let mut bench = Bench::new(Setup { limits, ..Setup::default() });
+    for slot in 0..1510 {
+        bench.peer(2, their_write(slot, key(&slot.to_string()), record(0, "v")));
+    }
+    assert_eq!(bench.sent().len(), 10, "the last ten are rejected");
+    bench.sync();
+    assert_eq!(bench.sent().len(), 1500);
+}
+
+#[test]
 fn records_that_wait_for_a_load_count_as_undurable() {
     let limits = Limits { undurable_bytes: 3000, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, ..Setup::default() });
