@@ -66,7 +66,7 @@ pub async fn run_job(
         return JobEnd::LockLost { code: None, why: why.to_owned() };
     }
     if !guard.is_alive() {
-        // Nobody waits for the result.
+        // `kvctl` has ended, so a failure cannot be reported. The lock then expires.
         let _ = lock.release().await;
         return JobEnd::Abandoned;
     }

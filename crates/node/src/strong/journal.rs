@@ -11,7 +11,7 @@ use prost::{Message, Oneof};
 
 use super::command::{Command, KeyCommand, Outcome};
 use super::paged::{ROOT_TAG, Staging, join_root, take_extent};
-use super::update::{Entry, Status, Unapplied};
+use super::update::{Entry, Status};
 use crate::data::record::History;
 use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
 
@@ -195,7 +195,7 @@ impl ClientResponse {
     /// The request has failed, and can be repeated.
     pub fn into_changes(self) -> Result<Option<Changes>, RequestError> {
         let outcome = self.into_outcome()?;
-        if outcome.status == Status::Unapplied(Unapplied::CursorExpired) {
+        if matches!(outcome.status, Status::Unapplied(_)) {
             return Ok(None);
         }
         decode_output(outcome.output).map(Some)

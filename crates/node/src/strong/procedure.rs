@@ -152,8 +152,8 @@ impl Invocation {
 }
 
 impl ClientOperation {
-    /// Runs a call on `key`, with any placement. It is an [`Update::Call`] for any interpreter, and
-    /// likewise needs a new attempt id for each submission.
+    /// Runs a call on `key`, with any placement. It works like [`Update::Call`], for any
+    /// interpreter, and needs a new attempt id for each submission.
     #[must_use]
     pub fn call(key: Bytes, invocation: Invocation, attempt: Option<Attempt>) -> Self {
         Self::update(key, invocation.into_call(), attempt)

@@ -41,7 +41,10 @@ pub(crate) async fn run_quickly(
     let Ok(replies) = Tier::shard().run(program, key, &mut found.slot, found.version) else {
         return Ok(None);
     };
-    let Some(replies) = replies else { return Ok(Some(None)) };
+    let Some(replies) = replies else {
+        // The program has run, but its condition does not hold.
+        return Ok(Some(None));
+    };
     // Decoding can multiply a value, and the reads of a pipeline arrive together.
     let fits = db.client.account.can_spare(weight(&replies).saturating_sub(found.memory.bytes()));
     if !fits {

@@ -114,11 +114,11 @@ impl Dispatcher {
             if command.name() == "select" {
                 transaction.database = parse_database(&args[1]).unwrap_or(transaction.database);
             }
-            match needs_job {
-                true => transaction.data.push((transaction.database, Resolved { command, args })),
-                false => {
-                    transaction.local.push((transaction.data.len(), Resolved { command, args }));
-                }
+            let queued = Resolved { command, args };
+            if needs_job {
+                transaction.data.push((transaction.database, queued));
+            } else {
+                transaction.local.push((transaction.data.len(), queued));
             }
         }
         Step::reply(Reply::Status("QUEUED".into()))

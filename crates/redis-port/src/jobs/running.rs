@@ -99,9 +99,8 @@ impl Running {
 
     /// The connection has ended, so the job is dropped wherever it is.
     pub(crate) fn abandon(&self, session: &dyn Session, now: Duration) {
-        let outcome = |operation: Operation| match operation.is_read() {
-            true => Outcome::Rejected,
-            false => Outcome::Indeterminate,
+        let outcome = |operation: Operation| {
+            if operation.is_read() { Outcome::Rejected } else { Outcome::Indeterminate }
         };
         self.count(session, now, self.operations().map(outcome));
     }

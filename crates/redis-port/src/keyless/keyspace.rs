@@ -113,12 +113,12 @@ pub(crate) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fa
             }
             let mut others = db.with_view(existing);
             others.retain(|database| !known.contains(database));
-            truncate(db, &others, &retry).await.map_err(|fault| match known.is_empty() {
-                true => fault,
-                false => Fault::Indeterminate(
-                    format!("some databases are not flushed: {}", fault.why()),
-                    fault.reason(),
-                ),
+            truncate(db, &others, &retry).await.map_err(|fault| {
+                if known.is_empty() {
+                    return fault;
+                }
+                let why = format!("some databases are not flushed: {}", fault.why());
+                Fault::Indeterminate(why, fault.reason())
             })
         };
         match attempt.await {

@@ -106,7 +106,7 @@ pub(crate) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
             }
             [name, value] if name.eq_ignore_ascii_case(b"count") => {
                 let asked = usize::try_from(number::parse_integer(value)?).ok();
-                count = asked.filter(|it| *it > 0).ok_or(Error::SYNTAX)?.min(MAX_COUNT);
+                count = asked.filter(|count| *count > 0).ok_or(Error::SYNTAX)?.min(MAX_COUNT);
             }
             _ => return Err(Error::SYNTAX.into()),
         }

@@ -17,7 +17,7 @@ pub enum Attribute {
     PerKey,
     /// It replaces strings.
     Stores,
-    /// It deletes its keys, whatever they hold.
+    /// It deletes its keys, of any type.
     Deletes,
     /// It adds to a number in a string.
     Increments,

@@ -12,7 +12,8 @@ pub(super) fn unauthenticated(why: impl std::fmt::Display) -> Refusal {
 
 /// The message is the same whether or not the keyspace exists.
 pub(super) fn permission_denied(caller: &Caller, action: Action<'_>) -> Refusal {
-    let (user, right) = (caller.user.as_deref().unwrap_or_default(), action.right);
+    let user = caller.user.as_deref().unwrap_or_default();
+    let right = action.right;
     let scope = action.keyspace.map(|name| format!(" on the keyspace `{name}`"));
     let remedy = match caller.method {
         Method::Anonymous => "send a token (--token-file or KVORUM_TOKEN)",

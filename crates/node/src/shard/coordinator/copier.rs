@@ -28,7 +28,7 @@ use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::write::Before;
 use crate::strong::journal::{Action, PageRequest, range_after, row_of};
-use crate::strong::update::{Status, Unapplied};
+use crate::strong::update::Status;
 use crate::strong::{KeyCommand, Outcome};
 use crate::{
     ActorId, Body, ClientOperation, ClientRequest, ClientResponse, Conversion, HINTS_KEYSPACE,
@@ -284,7 +284,7 @@ impl InFlight<Coordinator> for Copier {
     /// Takes a journal's page.
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
         let outcome = outcome(response);
-        if let Some(Outcome { status: Status::Unapplied(Unapplied::NeedsJournal), .. }) = outcome {
+        if let Some(Outcome { status: Status::Unapplied(_), .. }) = outcome {
             env.state.converted.has_failed |= is_current(env.cx, &self.conversion);
             return env.cx.end();
         }

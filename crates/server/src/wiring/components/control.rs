@@ -10,7 +10,7 @@ use kvorum_node::{Address, Control};
 use super::{ControlEnds, Parts};
 use crate::config::Validated;
 use crate::peer::control_lane::SeedWatch;
-use crate::peer::seeds::{SeedNotice, Seeds};
+use crate::peer::seeds::Seeds;
 use crate::runtime::control_loop::{ControlLoop, HoldSaver};
 use crate::runtime::load::LoadMeter;
 use crate::runtime::tickets::Tickets;
@@ -33,7 +33,9 @@ pub(crate) fn prepare(
     let clock = parts.process.clock;
     let seeds: Vec<Address> = config.seeds.iter().map(|seed| seed.as_str().into()).collect();
     let (unreached, notice) = Seeds::new(seeds.iter().cloned(), &parts.process.peer);
-    notice.iter().for_each(SeedNotice::log);
+    if let Some(notice) = notice {
+        notice.log();
+    }
     let names: Vec<Address> =
         seeds.iter().filter(|seed| seed_names::is_name(seed)).cloned().collect();
     let is_new = saved.cluster.is_none();

@@ -116,7 +116,8 @@ fn shard_options(
 
 /// One shard's share of the hint limits.
 fn hints(config: &Config) -> HintsConfig {
-    let (parts, hints) = (config.shards.max(1) as u64, default_hints());
+    let parts = config.shards.max(1) as u64;
+    let hints = default_hints();
     HintsConfig {
         bytes: config.hint_bytes / parts,
         max_age: config.hint_age,
