@@ -1,6 +1,7 @@
 //! What a journal takes from its caller, and asks of it.
 
 use core::time::Duration;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -114,6 +115,11 @@ pub struct Usage {
 pub trait Cache: core::fmt::Debug + Send + Sync + core::panic::RefUnwindSafe {
     /// What an [`Io::Get`] would find, if that is known without waiting.
     fn get(&self, register: &[u8]) -> Option<Option<Bytes>>;
+
+    /// The same registers for a [`Snapshot`](crate::Snapshot). There, `get` may wait for a disk.
+    fn detach(&self) -> Option<Arc<dyn Cache>> {
+        None
+    }
 }
 
 /// What the requests of a journal are waiting for.

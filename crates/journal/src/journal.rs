@@ -45,6 +45,8 @@ pub struct Journal<C> {
     config: Config,
     conditions: Conditions,
     cache: Option<Box<dyn Cache>>,
+    /// Whether there was one at the last advance.
+    had_cache: bool,
     stage: Stage,
     /// The last committed head.
     head: Head,
@@ -58,7 +60,7 @@ pub struct Journal<C> {
     tail: Tail,
     receipts: Receipts,
     /// The committed changes since the last flush began, and those of the flush in progress.
-    dirty: Table,
+    dirty: Arc<Table>,
     flushing: Arc<Table>,
     queue: VecDeque<BatchJob<C>>,
     /// Writes that wait for a flush to make room. Reads overtake them.
@@ -185,6 +187,7 @@ impl<C> Journal<C> {
             config,
             conditions: Conditions::new(Duration::ZERO, 0),
             cache: None,
+            had_cache: false,
             stage: Stage::Recovering,
             head: Head::default(),
             position: 0,
@@ -193,7 +196,7 @@ impl<C> Journal<C> {
             state: State::default(),
             tail: Tail::default(),
             receipts: Receipts::default(),
-            dirty: Table::default(),
+            dirty: Arc::default(),
             flushing: Arc::default(),
             queue: VecDeque::new(),
             deferred: VecDeque::new(),
@@ -313,6 +316,10 @@ impl<C> Journal<C> {
         out: &mut Vec<Effect<C>>,
     ) {
         self.conditions = conditions;
+        // A snapshot goes on reading a cache that the caller has withdrawn, so its work is void.
+        if core::mem::replace(&mut self.had_cache, self.cache.is_some()) && self.cache.is_none() {
+            self.next_turn();
+        }
         // Until all entries are replayed, the rows are stale and may be torn. Nothing may be read
         // from them, and a flush would put old rows over newer ones.
         if self.stage != Stage::Recovering {
@@ -481,17 +488,18 @@ impl<C> Journal<C> {
     fn apply(&mut self, logged: Logged) {
         let skips = self.stage == Stage::Recovering && self.config.omits(Mutant::NoReplay);
         if logged.last > self.head.flushed.position && !skips {
+            let dirty = Arc::make_mut(&mut self.dirty);
             for change in logged.commit.changes.iter().filter(|change| !change.key.is_empty()) {
                 if self.config.omits(Mutant::SkipEqualRow)
                     && change.row.is_none()
-                    && self.dirty.rows.remove(&change.key).is_some()
+                    && dirty.rows.remove(&change.key).is_some()
                 {
                     continue;
                 }
-                self.dirty.apply(change);
+                dirty.apply(change);
                 if self.stage == Stage::Recovering {
                     // An earlier leader may have begun to flush it.
-                    self.dirty.unwritten.clear();
+                    dirty.unwritten.clear();
                 }
             }
         }

@@ -13,6 +13,7 @@ mod range;
 mod receipts;
 mod request;
 mod salvage;
+mod snapshot;
 mod table;
 mod transaction;
 
@@ -25,4 +26,5 @@ pub use mutant::Mutant;
 pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};
 pub use salvage::{Salvage, Salvaged};
+pub use snapshot::{Replaced, Snapshot};
 pub use transaction::{Counts, Miss, Transaction};

@@ -63,6 +63,8 @@ pub enum Mutant {
     ForgetNotices,
     /// An evaluator is not told that another transaction has run since its last evaluation.
     KeepTurn,
+    /// A snapshot misses the commits since the last flush began.
+    SnapshotLacksCommits,
     /// The pages of a replaced or deleted row are not freed.
     LeakPages,
     /// Pages are freed although another row has taken them over.

@@ -1,13 +1,14 @@
 //! What an evaluator sees.
 
 use std::collections::btree_map::Entry;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
-use crate::table::{Rows, weight};
-use crate::{Cache, Cursor, Page, Range, Row};
+use crate::table::{Rows, Table, weight};
+use crate::{Cache, Cursor, Page, Range, Replaced, Row};
 
 /// The commands of a batch read the same pages again and again, and return little of them.
 const PAGE_READ_DIVISOR: usize = 16;
@@ -50,6 +51,11 @@ pub struct Counts {
 pub struct Transaction<'a> {
     /// Newest first.
     pub(crate) layers: [&'a Rows; 4],
+    /// The tables of the last two layers.
+    pub(crate) unflushed: [&'a Arc<Table>; 2],
+    pub(crate) replaced: Option<Replaced>,
+    /// The journal's cache, and the same if the batch has room for more of its rows.
+    pub(crate) stored: Option<&'a dyn Cache>,
     pub(crate) cache: Option<&'a dyn Cache>,
     /// What it has read from there.
     pub(crate) cached: Rows,

@@ -230,7 +230,10 @@ impl<C> Journal<C> {
             // discard its parts, so no row or reply may show them.
             return self.propose();
         };
-        // Decoded again, so that the rows keep no buffer of a request alive.
+        // Decoded again, so that the rows keep no buffer of a request alive. A large transaction is
+        // not held twice meanwhile.
+        self.batch.commit = Commit::default();
+        self.batch.written = Table::default();
         let logged = Logged::decode(self.position + 1 - parts as u64, self.position, encoded);
         self.stage = Stage::Open;
         self.apply(logged.expect("this journal has encoded it"));

@@ -174,6 +174,13 @@ impl<C> Journal<C> {
         let read_bytes = page.rows.iter().map(|found| weight(&found.key, Some(&found.row))).sum();
         let mut transaction = Transaction {
             layers: self.layers(),
+            unflushed: if self.config.omits(Mutant::SnapshotLacksCommits) {
+                [&self.flushing; 2]
+            } else {
+                [&self.dirty, &self.flushing]
+            },
+            replaced: None,
+            stored: self.cache.as_deref(),
             cache: self.usable_cache(),
             cached: Rows::new(),
             cache_bytes: self.config.transaction_bytes / 4,
@@ -316,15 +323,19 @@ fn changes(
             }
             continue;
         }
-        let Ok(old) = transaction.before(&change.key) else {
+        let Ok(old) = transaction.old_row(&change.key) else {
             missing.push(change.key);
             continue;
         };
         let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
-        garbage.extend(
-            old.and_then(Row::pages).filter(|extent| is_moved || !owned.contains(&extent.id())),
-        );
-        change.old_due_ms = old.and_then(|old| old.due_ms);
+        if let Some(old) = &old {
+            change.old_due_ms = old.due_ms;
+            if let Some(extent) = &old.pages
+                && (is_moved || !owned.contains(&extent.id()))
+            {
+                garbage.push(**extent);
+            }
+        }
         if old.is_some() || change.row.is_some() {
             changes.push((old.is_some(), change));
         }

@@ -86,7 +86,7 @@ impl<C> Journal<C> {
             return;
         }
         if self.config.omits(Mutant::FlushUncommitted) {
-            self.dirty.rows.extend(self.batch.written.rows.clone());
+            Arc::make_mut(&mut self.dirty).rows.extend(self.batch.written.rows.clone());
         }
         if self.config.omits(Mutant::HeadBeforeRows) {
             self.write_blindly(self.head_record());
@@ -94,7 +94,7 @@ impl<C> Journal<C> {
         assert!(self.flushing.rows.is_empty(), "the previous flush has released its rows");
         // Only committed changes are flushed. The batch in flight may be lost with the term, and
         // nothing could undo its rows.
-        self.flushing = Arc::new(core::mem::take(&mut self.dirty));
+        self.flushing = core::mem::take(&mut self.dirty);
         self.progress = self.progress.max(self.flush.head.flushed.progress());
         self.flush.step_bytes = self.step_bytes();
         self.flush.step = Some(Step::Rows(Bytes::new()));
@@ -230,7 +230,7 @@ impl<C> Journal<C> {
     fn evict(&mut self) {
         let table = core::mem::take(&mut self.flushing);
         if self.config.omits(Mutant::EvictNewer) {
-            self.dirty.rows.retain(|key, _| !table.rows.contains_key(key));
+            Arc::make_mut(&mut self.dirty).rows.retain(|key, _| !table.rows.contains_key(key));
         }
         let aside = self.pending.values_mut().filter_map(|pending| match pending {
             Pending::Page(job) | Pending::Search(job, ..) => Some(job),

@@ -13,17 +13,18 @@ mod version_floors;
 
 use core::fmt;
 use core::str::FromStr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_auth::Security;
 use kvorum_quorum::Level;
+use kvorum_ring::Placement;
 
 use crate::{BackupRecord, Consistency, KeyspaceId};
+use storage_ids::StorageIds;
 
 pub use change::KeyspaceChange;
-use kvorum_ring::Placement;
 pub use placement::{Conversion, ConversionPhase, PLACEMENT_PROTOCOL};
-use storage_ids::StorageIds;
 pub use strong::KeyspaceMode;
 pub(crate) use version_floors::check_version_floor;
 
@@ -129,6 +130,7 @@ pub struct Catalog {
     conversion: Option<Conversion>,
     failed_conversion: Option<KeyspaceId>,
     redis_placement: Placement,
+    default_notifications: BTreeMap<Arc<str>, u32>,
     security: Arc<Security>,
     last_backup: Option<BackupRecord>,
 }
@@ -142,7 +144,8 @@ struct Entry {
     placement: Placement,
     context_id: Option<KeyspaceId>,
     expired_ms: u64,
-    notifications: u32,
+    /// `None` if the default for its name applies.
+    notifications: Option<u32>,
 }
 
 /// A keyspace change requested by an operator.
@@ -336,6 +339,7 @@ impl Default for Catalog {
             storage: StorageIds::default(),
             conversion: None,
             failed_conversion: None,
+            default_notifications: BTreeMap::new(),
             redis_placement: Placement::Key,
             security: Arc::default(),
             last_backup: None,

@@ -265,6 +265,12 @@ impl View {
         self.conditions.stalled_disks.contains(&member)
     }
 
+    /// Whether any member's disk is almost full, which may be this node's.
+    #[must_use]
+    pub fn has_full_disk(&self) -> bool {
+        !self.conditions.full_disks.is_empty()
+    }
+
     /// The text of a member's [label](crate::Control::announce_label).
     #[must_use]
     pub fn label(&self, member: NodeId, name: &str) -> Option<&str> {

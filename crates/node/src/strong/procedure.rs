@@ -69,6 +69,12 @@ pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     /// lowest id is asked on behalf of all.
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
+    /// The same for a [`Snapshot`](kvorum_journal::Snapshot). It is called on that one's thread,
+    /// and may wait for the disk.
+    fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.try_load(key)
+    }
+
     /// Whether [`flatten`](Self::flatten) and [`needs_journal`](Self::needs_journal) go to this
     /// interpreter for rows with this tag, which is below [`ROOT_TAG`](super::ROOT_TAG).
     /// [`InterpreterId::REDIS`] has the tags that no other one owns.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kvorum_ring::Placement;
 
 use super::{Catalog, CatalogChange, CatalogError, Keyspace, PLACEMENT_PROTOCOL};
-use crate::strong::STRONG_PROTOCOL;
+use crate::strong::{INTERPRETER_PROTOCOL, STRONG_PROTOCOL};
 use crate::{BACKUP_PROTOCOL, GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
 
 /// A change of the catalog that is decided as a whole.
@@ -70,6 +70,15 @@ pub enum KeyspaceChange {
         /// The new bits, which must be 0 unless it has journals.
         bits: u32,
     },
+    /// Like [`Self::SetNotifications`], and also sets [defaults](Catalog::default_notifications).
+    SetDefaultNotifications {
+        /// The keyspace that gets them as its own setting.
+        name: Arc<str>,
+        /// The new bits.
+        bits: u32,
+        /// The names that get them as their default.
+        defaults: Vec<Arc<str>>,
+    },
     /// Creates or alters a keyspace, and sets its notification bits in the same version.
     WithNotifications {
         /// The creation or alteration.
@@ -99,6 +108,9 @@ impl KeyspaceChange {
             Self::WithNotifications { change, .. } => change.new_feature(),
             // The journals that it needs imply the protocol.
             Self::SetNotifications { .. } => None,
+            Self::SetDefaultNotifications { .. } => {
+                Some(("a default for notifications", INTERPRETER_PROTOCOL))
+            }
             Self::Place { .. } | Self::Convert { .. } | Self::AbortConversion { .. } => {
                 Some(("a placement", PLACEMENT_PROTOCOL))
             }
@@ -132,7 +144,12 @@ impl Catalog {
             KeyspaceChange::Place { create, placement } => self.place(create, *placement),
             KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
             KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
-            KeyspaceChange::SetNotifications { name, bits } => self.set_notifications(name, *bits),
+            KeyspaceChange::SetNotifications { name, bits } => {
+                self.set_notifications(name, *bits, &[])
+            }
+            KeyspaceChange::SetDefaultNotifications { name, bits, defaults } => {
+                self.set_notifications(name, *bits, defaults)
+            }
             KeyspaceChange::WithNotifications { change, bits } => {
                 self.apply_with_notifications(change, *bits)
             }

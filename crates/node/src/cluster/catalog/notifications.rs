@@ -1,5 +1,8 @@
 //! The keyspace notifications that are switched on. Only the Redis protocol interprets the bits.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use super::{Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
 use crate::KeyspaceId;
 
@@ -7,7 +10,47 @@ impl Catalog {
     /// The notification bits of the keyspace with this id or storage id; 0 without journals.
     #[must_use]
     pub fn notifications(&self, id: KeyspaceId) -> u32 {
-        self.entry(id).map_or(0, |entry| entry.notifications)
+        if let Some(own) = self.own_notifications(id) {
+            return own;
+        }
+        if self.default_notifications.is_empty() || !self.has_journals(id) {
+            return 0;
+        }
+        let keyspace = self.by_id(id).or_else(|| self.by_storage_id(id));
+        let default = keyspace.and_then(|keyspace| self.default_notifications.get(&keyspace.name));
+        default.copied().unwrap_or(0)
+    }
+
+    /// The same if the keyspace has a setting of its own.
+    #[must_use]
+    pub fn own_notifications(&self, id: KeyspaceId) -> Option<u32> {
+        self.entry(id)?.notifications
+    }
+
+    /// By name, the bits of keyspaces that have no setting of their own, or do not exist yet.
+    #[must_use]
+    pub fn default_notifications(&self) -> &BTreeMap<Arc<str>, u32> {
+        &self.default_notifications
+    }
+
+    /// Adds received or stored defaults. Call it before [`Self::with_notifications`].
+    #[must_use]
+    pub fn with_default_notifications(
+        mut self,
+        defaults: impl IntoIterator<Item = (Arc<str>, u32)>,
+    ) -> Self {
+        self.default_notifications.extend(defaults);
+        self
+    }
+
+    /// What a keyspace stores for a setting. Older nodes cannot tell "off" from no setting, so that
+    /// is stored only if it overrides a default, which needs a newer protocol.
+    fn stored_notifications(&self, name: &str, bits: u32) -> Option<u32> {
+        if bits == 0 && !self.default_notifications.contains_key(name) { None } else { Some(bits) }
+    }
+
+    fn has_notifications(&self, keyspace: &Keyspace, bits: u32) -> bool {
+        self.own_notifications(keyspace.id) == self.stored_notifications(&keyspace.name, bits)
     }
 
     /// Adds received or stored notification bits to a catalog from [`Self::with_placements`].
@@ -23,7 +66,7 @@ impl Catalog {
             );
             return Err(CatalogError::Placement { name: name.to_owned(), why });
         }
-        self.entries[index].notifications = bits;
+        self.entries[index].notifications = self.stored_notifications(name, bits);
         Ok(self)
     }
 
@@ -33,13 +76,16 @@ impl Catalog {
         bits: u32,
     ) -> Result<(Self, Keyspace), CatalogError> {
         let (next, keyspace) = self.apply(change)?;
-        if next.notifications(keyspace.id) == bits {
+        if next.has_notifications(&keyspace, bits) {
             return Ok((next, keyspace));
         }
         let is_alteration =
             matches!(change, KeyspaceChange::Define { change: CatalogChange::Alter { .. }, .. });
         // Creating a keyspace again must not change its settings.
         if !is_alteration && self.by_id(keyspace.id).is_some() {
+            if next.notifications(keyspace.id) == bits {
+                return Ok((next, keyspace));
+            }
             return Err(CatalogError::Exists { name: keyspace.name.to_string() });
         }
         Ok((next.at(self.version + 1).with_notifications(&keyspace.name, bits)?, keyspace))
@@ -49,11 +95,15 @@ impl Catalog {
         &self,
         name: &str,
         bits: u32,
+        defaults: &[Arc<str>],
     ) -> Result<(Self, Keyspace), CatalogError> {
         let keyspace = self.keyspaces[self.index_of(name)?].clone();
-        if self.notifications(keyspace.id) == bits {
+        let is_set = |name| self.default_notifications.get(name) == Some(&bits);
+        if self.has_notifications(&keyspace, bits) && defaults.iter().all(is_set) {
             return Ok((self.clone(), keyspace));
         }
-        Ok((self.at(self.version + 1).with_notifications(name, bits)?, keyspace))
+        let defaults = defaults.iter().map(|name| (Arc::clone(name), bits));
+        let next = self.at(self.version + 1).with_default_notifications(defaults);
+        Ok((next.with_notifications(name, bits)?, keyspace))
     }
 }

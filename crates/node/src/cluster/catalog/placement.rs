@@ -340,7 +340,7 @@ impl Catalog {
                 let entry = &mut next.entries[self.index_of_id(running.keyspace)?];
                 entry.placement = running.placement;
                 if running.placement == Placement::Key {
-                    entry.notifications = 0;
+                    entry.notifications = None;
                 }
                 entry.context_id = entry.context_id.or(self.storage_id(running.keyspace));
                 next.storage.switch(running.keyspace, running.storage_id);
