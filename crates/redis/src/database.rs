@@ -17,10 +17,16 @@ use bytes::Bytes;
 use self::notifications::Class;
 use self::store::Store;
 use crate::collections::{self, Collection};
+use crate::number::parse_integer;
 use crate::run::{self, Failure, MAX_REPLY_BYTES, reply_too_large, size_of_reply};
-use crate::{Budget, Command, Context, Entry, Interruption, Kind, Message};
-use crate::{Error, Notifications, Reply, Slots};
+use crate::{
+    Attribute, Budget, Command, Context, Entry, Error, Interruption, Kind, Message, Notifications,
+    Reply, Slots, pipeline,
+};
+use keys::Listing;
 
+/// The keys of one command that are loaded together, if it treats each by itself.
+const KEYS_PER_PART: usize = 16;
 /// The cost of looking up a key.
 const STEPS_PER_KEY: u64 = 20;
 /// What a write or a message needs besides its contents.
@@ -52,6 +58,17 @@ pub trait Rows {
         Err(Interruption::Unavailable)
     }
 
+    /// A cursor with which `SCAN` in a script goes on after a key. It is not 0, and should stay
+    /// valid for later scripts. By default there is none, and `SCAN` returns all matches.
+    fn cursor_after(&mut self, _key: &Bytes) -> Option<u64> {
+        None
+    }
+
+    /// The key of such a cursor. If it is forgotten, the scan starts again.
+    fn key_of_cursor(&mut self, _cursor: u64) -> Option<Bytes> {
+        None
+    }
+
     /// The number of subscriptions that a message would reach, by default none.
     fn subscribers(&mut self, _message: &Message) -> usize {
         0
@@ -76,6 +93,8 @@ pub struct Settings {
     pub is_whole: bool,
     /// Whether a blocking command has waited, and so skips sources of another type.
     pub is_resumed: bool,
+    /// Whether [`Effects::adds_data`] takes into account what the commands remove.
+    pub measures_growth: bool,
 }
 
 impl Settings {
@@ -88,6 +107,7 @@ impl Settings {
             notifications: Notifications::default(),
             is_whole: true,
             is_resumed: false,
+            measures_growth: false,
         }
     }
 }
@@ -105,6 +125,9 @@ pub struct Effects {
     pub pages: Vec<(u128, u32, Bytes)>,
     /// The arguments for later attempts of a blocking `XREAD` that found nothing, without `$`.
     pub resolved: Option<Vec<Bytes>>,
+    /// Whether a command has stored new data, and the database has not shrunk in sum. Moving data,
+    /// changing its lifetime and consuming a stream store none.
+    pub adds_data: bool,
 }
 
 /// A working copy of a database. A command that fails writes nothing.
@@ -115,9 +138,22 @@ pub struct Database<'a> {
     messages: Vec<Message>,
     /// The number of keys created, less those deleted.
     added_keys: i64,
+    growth: Growth,
+    /// The stored keys that were listed last.
+    listing: Option<Listing>,
     memory_bytes: usize,
     /// The keys of the running command.
     slots: Slots,
+}
+
+#[derive(Default)]
+struct Growth {
+    has_new_data: bool,
+    /// The size of the keys of all commands, before each and after it.
+    bytes_before: u64,
+    bytes_after: u64,
+    /// The size of the running command's keys before it.
+    loaded_bytes: u64,
 }
 
 impl<'a> Database<'a> {
@@ -132,6 +168,8 @@ impl<'a> Database<'a> {
             writes: BTreeMap::new(),
             messages: Vec::new(),
             added_keys: 0,
+            growth: Growth::default(),
+            listing: None,
             memory_bytes: 0,
             slots,
         }
@@ -150,7 +188,12 @@ impl<'a> Database<'a> {
         args: &[Bytes],
         budget: &mut Budget,
     ) -> Result<Reply, Interruption> {
-        let result = self.execute(command, args, budget);
+        let cannot_fail = command.has(Attribute::PerKey) && !command.needs_space();
+        let result = if cannot_fail && args.len() > 1 + KEYS_PER_PART {
+            self.execute_in_parts(command, args, budget)
+        } else {
+            self.execute(command, args, budget)
+        };
         if budget.is_exhausted() {
             budget.remedy = command.remedy();
         }
@@ -175,6 +218,7 @@ impl<'a> Database<'a> {
             self.call(budget, |slots| collections::append(&mut slots.open(key), chunk))
         });
         self.check_interruption(budget)?;
+        self.growth.has_new_data |= result.is_ok();
         self.commit(result.is_ok());
         budget.resize(memory_before, self.memory_bytes())?;
         Ok(result.map(drop))
@@ -190,6 +234,12 @@ impl<'a> Database<'a> {
         is_read_only: bool,
         budget: &mut Budget,
     ) -> Result<Reply, Interruption> {
+        if let [name, number] = args
+            && name.eq_ignore_ascii_case(b"select")
+            && parse_integer(number) == Ok(self.settings.number.into())
+        {
+            return Ok(Reply::OK);
+        }
         self.slots.is_in_script = true;
         let result = match run::script_command(args, is_read_only) {
             Ok(command) => self.run(command, args, budget),
@@ -219,6 +269,8 @@ impl<'a> Database<'a> {
             messages: self.messages,
             pages: self.store.into_pages(),
             resolved: self.slots.resolved,
+            adds_data: self.growth.has_new_data
+                && self.growth.bytes_after >= self.growth.bytes_before,
         }
     }
 
@@ -252,9 +304,49 @@ impl<'a> Database<'a> {
         } else if let Reply::Error(error) = &reply {
             self.announce_failure(command, args, error);
         }
+        if is_done {
+            self.note_growth(command);
+        }
         self.commit(is_done);
         budget.resize(memory_before, self.memory_bytes())?;
         Ok(reply)
+    }
+
+    /// Runs `DEL`, `MGET` or their like without holding the values of all keys at once.
+    fn execute_in_parts(
+        &mut self,
+        command: &'static Command,
+        args: &[Bytes],
+        budget: &mut Budget,
+    ) -> Result<Reply, Interruption> {
+        let mut count = 0;
+        let mut values = Vec::new();
+        let mut reply_bytes = 0;
+        for keys in args[1..].chunks(KEYS_PER_PART) {
+            match self.execute(command, &[&args[..1], keys].concat(), budget)? {
+                Reply::Integer(more) => count += more,
+                Reply::Array(more) => {
+                    reply_bytes += more.iter().map(pipeline::reply_bytes).sum::<usize>();
+                    budget.fit::<u8>(reply_bytes)?;
+                    values.extend(more);
+                }
+                error => return Ok(error),
+            }
+            if reply_bytes > MAX_REPLY_BYTES {
+                return Ok(reply_too_large());
+            }
+        }
+        Ok(if values.is_empty() { Reply::Integer(count) } else { Reply::Array(values) })
+    }
+
+    fn note_growth(&mut self, command: &Command) {
+        if command.needs_space() && !command.has(Attribute::AddsNoData) {
+            self.growth.has_new_data |= self.slots.is_changed();
+        }
+        if self.settings.measures_growth {
+            self.growth.bytes_before += self.growth.loaded_bytes;
+            self.growth.bytes_after += self.slots.data_bytes();
+        }
     }
 
     fn check_interruption(&mut self, budget: &mut Budget) -> Result<(), Interruption> {

@@ -6,7 +6,9 @@ mod tests;
 use bytes::Bytes;
 
 use crate::table::{Action, GatheredHandler};
-use crate::{Budget, Command, Error, Exhausted, Open, Reason, Reply, Route, Slot, Slots};
+use crate::{
+    Attribute, Budget, Command, Error, Exhausted, Open, Reason, Reply, Route, Slot, Slots,
+};
 
 /// The size at which a reply is refused. Its strings share memory until it is encoded.
 pub(crate) const MAX_REPLY_BYTES: usize = 256 << 20;
@@ -106,7 +108,18 @@ pub(crate) fn script_command(
     } else if !command.is_allowed_in_script() {
         const TEXT: &str = "ERR This Redis command is not allowed from script";
         // Redis refuses these too, and keeps the script's earlier writes.
-        if matches!(command.action, Action::Blocking(_)) { refuse(TEXT) } else { unsupported(TEXT) }
+        if matches!(command.action, Action::Blocking(_)) {
+            refuse(TEXT)
+        } else if command.has(Attribute::NeverInScript) {
+            unsupported(TEXT)
+        } else {
+            let text = format!(
+                "ERR Kvorum cannot run {} in a script, although Redis can; send it as a command \
+                 of its own",
+                command.title()
+            );
+            Err(Error::new(text).with_reason(Reason::UnsupportedInScript))
+        }
     } else if is_read_only && command.is_write() {
         refuse("ERR Write commands are not allowed from read-only scripts.")
     } else {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::paged::Draft;
+use crate::paged::{Draft, flat_bytes};
 use crate::{Budget, Entry, Error, Kind, Reason, Reply};
 
 /// The inputs of a command besides its key and arguments.
@@ -274,6 +274,16 @@ impl Slots {
     /// The size of all values in bytes, with the pages that were read.
     pub(crate) fn size(&self) -> usize {
         self.slots.iter().map(|(_, slot)| slot.size() + slot.draft.read_bytes).sum()
+    }
+
+    /// The size of the existing keys and their values, with all elements.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        let size = |(key, slot): &(Bytes, Slot)| Some(key.len() as u64 + flat_bytes(slot.entry()?));
+        self.slots.iter().filter_map(size).sum()
+    }
+
+    pub(crate) fn is_changed(&self) -> bool {
+        self.slots.iter().any(|(_, slot)| slot.is_changed)
     }
 
     /// The written keys that did not exist.

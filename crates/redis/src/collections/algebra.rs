@@ -6,6 +6,8 @@ use bytes::Bytes;
 
 use super::encoding::member_order;
 use super::stored::Stored;
+use super::trees;
+use super::trees::MEMBERS_PER_LOOKUP;
 use crate::{Error, KeySet, Kind, Reason, Reply};
 
 /// The most members that a command may read again because it names a key more than once. Without a
@@ -15,8 +17,8 @@ const MAX_REPEATED_MEMBERS: usize = 1_000_000;
 /// The cost of sorting one member, in steps of the budget.
 const STEPS_PER_MEMBER: u64 = 8;
 
-/// How many members can be read in order for the cost of finding one.
-const MEMBERS_PER_LOOKUP: usize = 8;
+/// The members that a count compares at a time.
+const MAX_PART_MEMBERS: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
@@ -50,6 +52,17 @@ pub(super) fn read(
     kind: Kind,
     operation: Operation,
 ) -> Result<Vec<Input>, Error> {
+    let mut inputs = open(slots, keys, kind)?;
+    load(slots, keys, &mut inputs, operation)?;
+    Ok(inputs)
+}
+
+/// The same without loading any members.
+pub(super) fn open(
+    slots: &mut KeySet<'_>,
+    keys: &[Bytes],
+    kind: Kind,
+) -> Result<Vec<Input>, Error> {
     let mut seen = BTreeSet::new();
     let mut repeated = 0;
     let mut inputs = Vec::new();
@@ -67,13 +80,12 @@ pub(super) fn read(
         }
         inputs.push(Input { set, weight: 1.0, has_scores: !is_set });
     }
-    load(slots, keys, &mut inputs, operation)?;
     Ok(inputs)
 }
 
 /// Loads the members that can matter. If one input bounds the result, its members are looked up in
 /// those that are far larger.
-fn load(
+pub(super) fn load(
     slots: &mut KeySet<'_>,
     keys: &[Bytes],
     inputs: &mut [Input],
@@ -137,10 +149,42 @@ pub(super) fn combine(
     groups.map(|group| Member { score: fold(group), ..group[0] }).collect()
 }
 
-/// The size of the intersection, but at most `limit` unless that is 0.
-pub(super) fn count_common(inputs: &[Input], limit: usize) -> Reply {
-    let count = combine(inputs, Operation::Intersection, |score, _| score).len();
-    Reply::count(if limit == 0 { count } else { count.min(limit) })
+/// The size of the intersection of [opened](open) inputs, but at most `limit` unless that is 0.
+pub(super) fn count_common(
+    slots: &mut KeySet<'_>,
+    keys: &[Bytes],
+    mut inputs: Vec<Input>,
+    limit: usize,
+) -> Result<Reply, Error> {
+    let limit = if limit == 0 { usize::MAX } else { limit };
+    let smallest = (0..inputs.len()).min_by_key(|index| inputs[*index].set.len()).unwrap_or(0);
+    let Some(root) = inputs[smallest].set.root.clone() else {
+        load(slots, keys, &mut inputs, Operation::Intersection)?;
+        let count = combine(&inputs, Operation::Intersection, |score, _| score).len();
+        return Ok(Reply::count(count.min(limit)));
+    };
+    // All trees of names have the same order, so the parts of a scan meet each page about once.
+    let mut count = 0;
+    let mut cursor = 0;
+    let mut part_len = limit.min(MAX_PART_MEMBERS);
+    loop {
+        let part =
+            trees::by_cursor(&root, &mut slots.open(&keys[smallest]), &mut cursor, part_len)?;
+        let mut common: Vec<_> = trees::items(root.kind, &part).map(|item| item.name).collect();
+        for (key, input) in keys.iter().zip(&inputs).filter(|(key, _)| **key != keys[smallest]) {
+            let slot = &mut slots.open(key);
+            let mut other = Stored::read(slot, input.set.kind)?;
+            other.load(|other| trees::among(other, slot, &common))?;
+            slot.budget().spend(other.loaded_len() as u64)?;
+            let found = other.find_all(common.iter().copied());
+            common.retain(|name| found.contains_key(name));
+        }
+        count += common.len();
+        if count >= limit || cursor == 0 {
+            return Ok(Reply::count(count.min(limit)));
+        }
+        part_len = MAX_PART_MEMBERS.min(2 * part_len);
+    }
 }
 
 /// Zero times infinity, and the sum of both infinities, count as zero.

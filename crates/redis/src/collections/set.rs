@@ -74,10 +74,8 @@ fn sintercard(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
             _ => return Err(Error::SYNTAX),
         }
     }
-    Ok(algebra::count_common(
-        &algebra::read(slots, keys, Kind::Set, Operation::Intersection)?,
-        limit,
-    ))
+    let inputs = algebra::open(slots, keys, Kind::Set)?;
+    algebra::count_common(slots, keys, inputs, limit)
 }
 
 fn sinterstore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {

@@ -29,6 +29,8 @@ pub(crate) const SORTING: &[Command] = &[
 
 /// About how often sorting compares each element.
 const COMPARISONS: usize = 16;
+/// Up to this size, Redis keeps a set of integers in order.
+const SMALL_SET: usize = 512;
 
 /// Shows any key of the database to a reader.
 type Load<'a> = dyn FnMut(&Bytes, &mut Budget, &mut Reader<'_>) -> Result<(), Failure> + 'a;
@@ -89,34 +91,17 @@ impl<'a> Sort<'a> {
         budget: &mut Budget,
         load: &mut Load<'_>,
     ) -> Result<Vec<Option<Bytes>>, Failure> {
-        let mut kind = Kind::List;
         let mut elements = Vec::new();
+        let mut skipped = 0;
         load(&self.source, budget, &mut |source| {
-            if let Some(set @ (Kind::Set | Kind::SortedSet)) =
-                source.entry().map(|entry| entry.kind)
-            {
-                kind = set;
-            }
-            let len = Stored::read(source, kind)?.len();
-            source.budget().fit::<[Weighted; 2]>(len)?;
-            source.budget().spend((len * COMPARISONS) as u64)?;
-            let stored = Stored::whole(source, kind)?;
-            elements.extend(stored.items().map(|item| stored.share(item.name)));
+            (elements, skipped) = self.read(source, is_in_script)?;
             Ok(())
         })?;
-        if self.keeps_order {
-            // A set has no order to keep. Redis gives it one if the result may be stored.
-            let needs_order = kind == Kind::Set && (is_in_script || self.destination.is_some());
-            if needs_order {
-                elements.sort_unstable();
-            }
-            if self.is_descending && (kind != Kind::Set || needs_order) {
-                elements.reverse();
-            }
-        } else {
+        if !self.keeps_order {
             elements = self.order(elements, budget, load)?;
         }
-        let chosen = elements.into_iter().skip(self.offset).take(self.limit.unwrap_or(usize::MAX));
+        let chosen =
+            elements.into_iter().skip(self.offset - skipped).take(self.limit.unwrap_or(usize::MAX));
         if self.gets.is_empty() {
             return Ok(chosen.map(Some).collect());
         }
@@ -144,6 +129,49 @@ impl<'a> Sort<'a> {
         };
         let items = values.iter().map(|value| Item::plain(value.as_deref().unwrap_or_default()));
         store(&mut slots.open(destination), Kind::List, &items.collect::<Vec<_>>())
+    }
+
+    /// The elements that can be in the result, and the number of those before them that are left
+    /// out. Unless they have to be sorted by weights, they are in their final order.
+    fn read(&self, source: &mut Key<'_>, is_in_script: bool) -> Result<(Vec<Bytes>, usize), Error> {
+        let kind = match source.entry().map(|entry| entry.kind) {
+            Some(set @ (Kind::Set | Kind::SortedSet)) => set,
+            _ => Kind::List,
+        };
+        // A set has no order to keep. Redis gives it one if the result may be stored.
+        let needs_order = kind == Kind::Set && (is_in_script || self.destination.is_some());
+        let is_reversed =
+            self.keeps_order && self.is_descending && (kind != Kind::Set || needs_order);
+        let mut stored = Stored::read(source, kind)?;
+        let len = stored.len();
+        let reads_range = self.keeps_order && !needs_order;
+        let mut ranks = 0..len;
+        if reads_range {
+            ranks = self.offset.min(len)
+                ..self.offset.saturating_add(self.limit.unwrap_or(len)).min(len);
+        }
+        let skipped = ranks.start;
+        if is_reversed {
+            ranks = len - ranks.end..len - ranks.start;
+        }
+        source.budget().fit::<[Weighted; 2]>(ranks.len())?;
+        source.budget().spend((ranks.len() * COMPARISONS) as u64)?;
+        // The ranks of a paged set follow the digests of its members. A small one keeps the order
+        // of `SMEMBERS`.
+        if reads_range && (kind != Kind::Set || len > SMALL_SET) {
+            stored.load_ranks(source, ranks.clone())?;
+        } else {
+            stored = Stored::whole(source, kind)?;
+        }
+        let mut elements: Vec<_> =
+            stored.range(ranks).map(|element| stored.share(element.item.name)).collect();
+        if self.keeps_order && needs_order {
+            elements.sort_unstable();
+        }
+        if is_reversed {
+            elements.reverse();
+        }
+        Ok((elements, skipped))
     }
 
     fn order(

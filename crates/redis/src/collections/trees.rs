@@ -12,6 +12,8 @@ use crate::{Context, Error, Kind};
 
 /// The size up to which a scan returns a whole collection.
 pub(crate) const WHOLE_BYTES: u64 = 1 << 20;
+/// How many members can be read in order for the cost of finding one.
+pub(super) const MEMBERS_PER_LOOKUP: usize = 8;
 /// The size of a digest, which is also the cursor of a scan, and of an insertion number.
 const SHORT_BYTES: usize = 6;
 pub(super) const SCORE_BYTES: usize = 8;
@@ -67,6 +69,19 @@ pub(super) fn by_name(root: &Root, slot: &mut Key<'_>, names: &[&[u8]]) -> Resul
         }
     }
     excerpt.finish(slot)
+}
+
+/// At least the elements with these names, which are in the order of a scan.
+pub(super) fn among(root: &Root, slot: &mut Key<'_>, names: &[&[u8]]) -> Result<Bytes, Error> {
+    let [first, .., last] = names else { return by_name(root, slot, names) };
+    let tree = tree_of_names(root);
+    let last = name_key(last);
+    let start = root.trees[tree].search(slot, &name_key(first))?.rank;
+    let end = root.trees[tree].search(slot, &last)?.rank;
+    if end.saturating_sub(start) > (names.len() * MEMBERS_PER_LOOKUP) as u64 {
+        return by_name(root, slot, names);
+    }
+    excerpt(root, slot, tree, start, &mut |key, _| *key <= *last)
 }
 
 /// About `count` elements from a cursor on. Advances the cursor, to 0 at the end.

@@ -113,6 +113,9 @@ impl Database<'_> {
             self.slots.push(key.clone(), slot);
         }
         self.slots.sort();
+        if self.settings.measures_growth {
+            self.growth.loaded_bytes = self.slots.data_bytes();
+        }
         Ok(())
     }
 

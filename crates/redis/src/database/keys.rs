@@ -1,14 +1,42 @@
 //! The commands that list or count all keys, including the database's own writes.
 
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
 use bytes::Bytes;
 
 use super::{Database, STEPS_PER_KEY};
 use crate::collections::{is, parse_cursor};
 use crate::number::parse_integer;
 use crate::run::Failure;
-use crate::{Budget, Command, Error, Kind, Reply, Slot, glob};
+use crate::{Budget, Command, Entry, Error, Kind, Reply, Slot, glob};
 
 const NOT_WHOLE: &str = "with placement tag, a script or transaction sees only one slot";
+
+/// `RANDOMKEY` chooses among this many keys.
+const RANDOM_CHOICES: usize = 1000;
+
+/// A page of stored keys. It is kept, because a script may scan it in many small steps.
+pub(super) struct Listing {
+    prefix: Bytes,
+    after: Option<Bytes>,
+    keys: Vec<(Bytes, Kind)>,
+    /// The last key that it covers, unless it covers all the rest.
+    last: Option<Bytes>,
+}
+
+struct Search<'a> {
+    pattern: &'a [u8],
+    kind_name: Option<&'a Bytes>,
+    after: Option<Bytes>,
+    limit: usize,
+}
+
+impl<'a> Search<'a> {
+    fn of(pattern: &'a [u8]) -> Self {
+        Self { pattern, kind_name: None, after: None, limit: usize::MAX }
+    }
+}
 
 impl Database<'_> {
     /// Runs `DBSIZE`, `KEYS`, `SCAN` or `RANDOMKEY`.
@@ -23,10 +51,11 @@ impl Database<'_> {
             "dbsize" => {
                 Reply::Integer(self.added_keys.saturating_add_unsigned(self.store.rows.count()?))
             }
-            "keys" => Reply::Array(self.find(&args[1], None, usize::MAX, budget)?),
+            "keys" => Reply::Array(self.find(&Search::of(&args[1]), budget)?),
             "scan" => self.scan(args, budget)?,
             _ => {
-                let keys = self.find(b"*", None, 1, budget)?;
+                let keys =
+                    self.find(&Search { limit: RANDOM_CHOICES, ..Search::of(b"*") }, budget)?;
                 let index = Slot::new(None, self.next_context()).random_below(keys.len().max(1));
                 keys.into_iter().nth(index).unwrap_or(Reply::Null)
             }
@@ -34,56 +63,105 @@ impl Database<'_> {
     }
 
     fn scan(&mut self, args: &[Bytes], budget: &mut Budget) -> Result<Reply, Failure> {
-        parse_cursor(&args[1])?;
-        let mut pattern = &b"*"[..];
-        let mut kind = None;
+        let cursor = parse_cursor(&args[1])?;
+        let mut search = Search::of(b"*");
+        let mut count = usize::MAX;
         for option in args[2..].chunks(2) {
             match option {
-                [name, count] if is(name, "count") && parse_integer(count)? > 0 => {}
-                [name, text] if is(name, "match") => pattern = text,
-                [name, text] if is(name, "type") => kind = Some(text),
+                [name, number] if is(name, "count") && parse_integer(number)? > 0 => {
+                    count = parse_integer(number)?.try_into().unwrap_or(usize::MAX);
+                }
+                [name, text] if is(name, "match") => search.pattern = text,
+                [name, text] if is(name, "type") => search.kind_name = Some(text),
                 _ => return Err(Error::SYNTAX.into()),
             }
         }
-        let keys = self.find(pattern, kind, usize::MAX, budget)?;
-        Ok(Reply::Array(vec![Reply::bulk("0"), Reply::Array(keys)]))
+        if self.slots.is_in_script {
+            search.after = self.store.rows.key_of_cursor(cursor);
+            // One more key shows whether the scan goes on.
+            search.limit = count.saturating_add(1);
+        }
+        let mut keys = self.find(&search, budget)?;
+        let mut next = 0;
+        if keys.len() == search.limit
+            && let [.., Reply::Bulk(last), _] = &keys[..]
+        {
+            if let Some(cursor) = self.store.rows.cursor_after(last) {
+                next = cursor;
+                keys.pop();
+            } else {
+                keys = self.find(&Search { limit: usize::MAX, ..search }, budget)?;
+            }
+        }
+        Ok(Reply::Array(vec![Reply::bulk(next.to_string()), Reply::Array(keys)]))
     }
 
-    /// The keys that match a pattern and a type. It reads no further page once it has `enough`.
-    fn find(
-        &mut self,
-        pattern: &[u8],
-        kind_name: Option<&Bytes>,
-        enough: usize,
-        budget: &mut Budget,
-    ) -> Result<Vec<Reply>, Failure> {
-        let prefix = Bytes::from(glob::literal_prefix(pattern));
+    /// The first keys that match, in order.
+    fn find(&mut self, search: &Search<'_>, budget: &mut Budget) -> Result<Vec<Reply>, Failure> {
+        let prefix = Bytes::from(glob::literal_prefix(search.pattern));
+        let mut after = search.after.clone().filter(|after| *after >= prefix);
         let mut found = Vec::new();
         let mut bytes = 0;
-        let mut consider = |key: &Bytes, kind: Option<Kind>, found: &mut Vec<Reply>| {
-            budget.spend(STEPS_PER_KEY)?;
-            if kind.is_some_and(|kind| kind_name.is_none_or(|name| is(name, kind.name())))
-                && glob::matches_within(pattern, key, budget)?
-            {
-                bytes += size_of::<Reply>() + key.len();
-                found.push(Reply::Bulk(key.clone()));
-            }
-            budget.fit::<u8>(bytes)
-        };
-        let written = self.writes.range(prefix.clone()..);
-        for (key, entry) in written.take_while(|(key, _)| key.starts_with(&prefix)) {
-            consider(key, entry.as_ref().map(|entry| entry.kind), &mut found)?;
-        }
-        let mut after = None;
         loop {
-            let (page, next) = self.store.rows.keys(&prefix, after.as_ref())?;
-            for (key, kind) in page.iter().filter(|(key, _)| !self.writes.contains_key(key)) {
-                consider(key, Some(*kind), &mut found)?;
+            let listing = self.take_listing(&prefix, after.as_ref())?;
+            let listing = self.listing.insert(listing);
+            for (key, kind) in listing.merged(&self.writes, after.as_ref()) {
+                budget.spend(STEPS_PER_KEY)?;
+                let Some(kind) = kind else { continue };
+                if search.kind_name.is_none_or(|name| is(name, kind.name()))
+                    && glob::matches_within(search.pattern, key, budget)?
+                {
+                    bytes += size_of::<Reply>() + key.len();
+                    budget.fit::<u8>(bytes)?;
+                    found.push(Reply::Bulk(key.clone()));
+                }
+                if found.len() == search.limit {
+                    return Ok(found);
+                }
             }
-            if next.is_none() || found.len() >= enough {
+            after.clone_from(&listing.last);
+            if after.is_none() {
                 return Ok(found);
             }
-            after = next;
         }
+    }
+
+    /// A page that covers the keys right after `after`.
+    fn take_listing(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<Listing, Failure> {
+        if let Some(kept) = self.listing.take()
+            && kept.prefix == prefix
+            && kept.after.as_ref() <= after
+            && (kept.last.is_none() || after < kept.last.as_ref())
+        {
+            return Ok(kept);
+        }
+        let (keys, last) = self.store.rows.keys(prefix, after)?;
+        Ok(Listing { prefix: prefix.clone(), after: after.cloned(), keys, last })
+    }
+}
+
+impl Listing {
+    /// Its keys and the written ones that it covers, in order. A deleted key has no type.
+    fn merged<'a>(
+        &'a self,
+        writes: &'a BTreeMap<Bytes, Option<Entry>>,
+        after: Option<&Bytes>,
+    ) -> impl Iterator<Item = (&'a Bytes, Option<Kind>)> + use<'a> {
+        let skipped = self.keys.partition_point(|(key, _)| Some(key) <= after);
+        let mut stored = self.keys[skipped..].iter().peekable();
+        let start = after.map_or(Bound::Included(&self.prefix), Bound::Excluded);
+        let is_covered = |key: &Bytes| {
+            key.starts_with(&self.prefix) && self.last.as_ref().is_none_or(|last| key <= last)
+        };
+        let written = writes.range::<Bytes, _>((start, Bound::Unbounded));
+        let mut written = written.take_while(move |(key, _)| is_covered(key)).peekable();
+        std::iter::from_fn(move || {
+            let is_next = |key: &Bytes| stored.clone().next().is_none_or(|(other, _)| key <= other);
+            let Some((key, entry)) = written.next_if(|(key, _)| is_next(key)) else {
+                return stored.next().map(|(key, kind)| (key, Some(*kind)));
+            };
+            stored.next_if(|(other, _)| other == key);
+            Some((key, entry.as_ref().map(|entry| entry.kind)))
+        })
     }
 }

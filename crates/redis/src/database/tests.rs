@@ -144,3 +144,24 @@ fn only_a_well_formed_command_blocks() {
     assert_eq!(blocking("BZMPOP 0.0001 2 a b MIN"), Some((args("a b"), shortest)));
     assert_eq!(blocking("BLMOVE a b LEFT UP 0").or(blocking("BLPOP a -1")), None);
 }
+
+#[test]
+fn commands_add_data_unless_they_only_move_it_or_remove_more() {
+    for (commands, adds_data) in [
+        ("SET old 1234", true),
+        ("SET old 1 NX; EXPIRE old 5; RENAME old longer", false),
+        ("DEL old; SET a 1", false),
+        ("DEL old; SET a 12345678", true),
+    ] {
+        let mut rows =
+            BTreeMap::from([("old".into(), Entry::new(Kind::String, "1234".into(), None))]);
+        let mut database =
+            Database::new(&mut rows, Settings { measures_growth: true, ..settings() });
+        for words in commands.split("; ").map(args) {
+            database
+                .run(Command::resolve(&words).unwrap(), &words, &mut { Budget::SHARD })
+                .unwrap();
+        }
+        assert_eq!(database.into_effects().adds_data, adds_data, "{commands}");
+    }
+}

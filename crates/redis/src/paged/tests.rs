@@ -250,3 +250,47 @@ fn a_waiting_reader_writes_nothing_and_keeps_its_position() {
     disk.check(&format!("XGROUP DESTROY k g => 1\n{read} => NOGROUP the consumer group"));
     disk.check(&format!("SET k x => OK\n{read} => UNBLOCKED"));
 }
+
+#[test]
+fn a_limit_bounds_what_sorting_and_counting_read() {
+    let mut disk = Disk::default();
+    let numbers =
+        |step| Vec::from_iter((0..6000).step_by(step).map(|n| format!("{n:020}"))).join(" ");
+    for (start, step) in [("RPUSH list", 1), ("SADD all", 1), ("SADD third", 3), ("SADD few", 20)] {
+        disk.run(&format!("{start} {}", numbers(step)));
+    }
+    let list =
+        |numbers: [u32; 2]| Reply::Array(numbers.map(|n| Reply::bulk(format!("{n:020}"))).into());
+    for (line, reply) in [
+        ("SORT list BY nosort LIMIT 7 2", list([7, 8])),
+        ("SORT list BY nosort DESC LIMIT 7 2", list([5992, 5991])),
+        ("SORT list BY nosort LIMIT 5998 9", list([5998, 5999])),
+        ("SINTERCARD 2 all third LIMIT 3", Reply::Integer(3)),
+        ("ZINTERCARD 2 all third LIMIT 1", Reply::Integer(1)),
+    ] {
+        disk.page_reads = 0;
+        assert_eq!(disk.run(line), reply, "{line}");
+        assert!(disk.page_reads <= 6, "{line} reads {} pages", disk.page_reads);
+    }
+    assert_eq!(disk.run("SINTERCARD 2 all third"), Reply::Integer(2000));
+    assert_eq!(disk.run("SINTERCARD 3 all third few LIMIT 101"), Reply::Integer(100));
+}
+
+#[test]
+fn entries_that_were_trimmed_unread_are_no_lag() {
+    let mut disk = Disk::default();
+    disk.run("XGROUP CREATE log group $ MKSTREAM");
+    let lag = |disk: &mut Disk| {
+        let Reply::Array(groups) = disk.run("XINFO GROUPS log") else { panic!("no groups") };
+        let Reply::Map(fields) = &groups[0] else { panic!("no fields") };
+        fields.last().unwrap().1.clone()
+    };
+    for (added, unread) in [(2, 2), (10, 3), (0, 2), (0, 1), (1, 1)] {
+        for _ in 0..added {
+            disk.run("XADD log MAXLEN 3 * field value");
+        }
+        assert_eq!(lag(&mut disk), Reply::Integer(unread));
+        disk.run("XREADGROUP GROUP group ada COUNT 1 STREAMS log >");
+        assert_eq!(lag(&mut disk), Reply::Integer(unread - 1));
+    }
+}

@@ -65,6 +65,10 @@ pub enum Attribute {
     RunsFirst,
     /// The request metrics count it as an update, even if it is no write.
     CountsAsUpdate,
+    /// It is a write that only moves data, changes its lifetime, or notes who has received it.
+    AddsNoData,
+    /// Redis does not let a script call it.
+    NeverInScript,
 }
 
 /// The commands with each attribute. Subcommands have those of their parent too.
@@ -100,6 +104,13 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::NeedsCluster, "script pubsub config|set"),
     (Attribute::RunsFirst, "script pubsub"),
     (Attribute::CountsAsUpdate, "exec script config|set"),
+    (Attribute::AddsNoData, "expire pexpire expireat pexpireat persist getex rename renamenx"),
+    (Attribute::AddsNoData, "lmove blmove rpoplpush brpoplpush smove"),
+    (Attribute::AddsNoData, "xreadgroup xclaim xautoclaim xgroup|setid"),
+    (Attribute::NeverInScript, "auth hello quit reset multi exec discard watch unwatch wait role"),
+    (Attribute::NeverInScript, "eval evalsha eval_ro evalsha_ro script client config acl module"),
+    (Attribute::NeverInScript, "subscribe psubscribe ssubscribe latency"),
+    (Attribute::NeverInScript, "unsubscribe punsubscribe sunsubscribe"),
 ];
 
 impl Command {

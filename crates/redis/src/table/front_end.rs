@@ -12,7 +12,7 @@ pub(super) const KEYSPACE: &[Command] = &[
     ),
     command("scan", -2, "Iterates over the keys of the database.").reads().differs(
         "A cursor works on any node, and after a restart. `COUNT` is at most 10,000. In a script \
-         or `MULTI` with placement `single`, it returns all matches.",
+         without `COUNT`, and in `MULTI` with placement `single`, it returns all matches.",
     ),
     command("randomkey", 1, "Returns some key of the database.")
         .reads()
@@ -33,8 +33,9 @@ pub(super) const TRANSACTIONS: &[Command] = &[
     command("unwatch", 1, "Forgets the watched keys."),
 ];
 
-const ONE_KEY: &str =
-    "A script has limits on time and memory. With placement `key`, it may touch one key.";
+const ONE_KEY: &str = "A script has limits on time and memory. It cannot call `INFO`, `PUBSUB`, \
+    `FLUSHDB`, `FLUSHALL`, `COMMAND`, `SLOWLOG` or `LASTSAVE`, or select another database. With \
+    placement `key`, it may touch one key.";
 
 pub(super) const SCRIPTING: &[Command] = &[
     command("eval", -3, "Runs a Lua script.").on(Keys::SCRIPT).writes().differs(ONE_KEY),
@@ -53,8 +54,9 @@ pub(super) const SCRIPTING: &[Command] = &[
         .differs("The script is stored for all nodes, and survives restarts."),
     command("script|exists", -3, "Tells which scripts are cached.").reads(),
     command("script|flush", -2, "Forgets all cached scripts.").frees_space(),
-    command("script|kill", 2, "Reports that no script blocks the server.")
-        .differs("Always `NOTBUSY`: a script that runs too long is stopped by its limits."),
+    command("script|kill", 2, "Stops the slow scripts that are running.").differs(
+        "On all nodes, in the databases that the user may write. Their writes are undone.",
+    ),
     help("script|help"),
 ];
 
@@ -102,7 +104,8 @@ pub(super) const SERVER: &[Command] = &[
         .differs("One database after another. Other keyspaces are untouched."),
     command("info", -1, "Returns facts and statistics about the server.")
         .differs("A subset of the fields. Every node reports itself as a standalone primary."),
-    command("role", 1, "Returns the replication role.").differs("Always `master`."),
+    command("role", 1, "Returns the replication role.")
+        .differs("`master`, unless discovery leads clients away from the node."),
     command("time", 1, "Returns the server's time."),
     command("lastsave", 1, "Returns when data was last saved.")
         .differs("The current time, because every write is stored before it is acknowledged."),
@@ -110,8 +113,8 @@ pub(super) const SERVER: &[Command] = &[
     command("config|get", -3, "Returns the settings that match patterns.")
         .differs("Only the settings that clients and tools ask for."),
     command("config|set", -4, "Changes settings.").differs(
-        "Only `notify-keyspace-events`, which applies to the selected database on all nodes. With \
-         placement `key`, there are no notifications.",
+        "Only `notify-keyspace-events`, which sets the selected database, and is the default for \
+         the others. With placement `key`, there are no notifications.",
     ),
     help("config|help"),
     command("slowlog", -2, "Inspects the log of slow commands."),

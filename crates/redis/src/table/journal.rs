@@ -20,6 +20,8 @@ pub struct Blocking {
     pub kind: Kind,
     /// How long it waits; `None` for no limit.
     pub timeout: Option<Duration>,
+    /// The consumer group with which it shares the new entries of streams.
+    pub group: Option<Bytes>,
 }
 
 impl Command {
@@ -59,6 +61,7 @@ impl Command {
         Some(Blocking {
             keys: self.sources(args).cloned().collect(),
             kind: self.source_kind(),
+            group: None,
             timeout: timeout(&args[position]).ok()?,
         })
     }

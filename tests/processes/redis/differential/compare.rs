@@ -30,7 +30,7 @@ fn freedom(args: &[Bytes]) -> Freedom {
         "ttl" | "expiretime" => Freedom::Time(1000),
         "pttl" | "pexpiretime" => Freedom::Time(1),
         "memory|usage" => Freedom::Size,
-        "xpending" | "xinfo|stream" | "xinfo|consumers" => Freedom::StreamDetails,
+        "xpending" | "xinfo|stream" | "xinfo|consumers" | "xinfo|groups" => Freedom::StreamDetails,
         _ => Freedom::Nothing,
     }
 }
@@ -67,7 +67,34 @@ fn agree(freedom: Freedom, ours: &Value, redis: &Value) -> bool {
             ours.abs_diff(*redis) <= TOLERANCE_MS / unit_ms
         }
         (Freedom::Size, Value::Integer(1..), Value::Integer(1..)) => true,
-        (Freedom::StreamDetails, ..) => ours.masked() == redis.masked(),
+        (Freedom::StreamDetails, ..) => {
+            agree_on_stream(&Value::Null, &ours.masked(), &redis.masked())
+        }
+        _ => ours == redis,
+    }
+}
+
+/// Redis 7.0 counts entries as unread for ever if they were trimmed before a group has read them.
+fn agree_on_stream(label: &Value, ours: &Value, redis: &Value) -> bool {
+    match (ours, redis) {
+        (Value::Integer(ours), Value::Integer(redis)) if *label == Value::bulk("lag") => {
+            ours <= redis
+        }
+        (Value::Integer(ours), Value::Integer(redis)) if *label == Value::bulk("entries-read") => {
+            ours >= redis
+        }
+        (Value::Array(ours), Value::Array(redis)) if ours.len() == redis.len() => {
+            let labels = [&Value::Null].into_iter().chain(ours);
+            labels
+                .zip(ours)
+                .zip(redis)
+                .all(|((label, ours), redis)| agree_on_stream(label, ours, redis))
+        }
+        (Value::Map(ours), Value::Map(redis)) if ours.len() == redis.len() => {
+            ours.iter().zip(redis).all(|((label, ours), (other, redis))| {
+                label == other && agree_on_stream(label, ours, redis)
+            })
+        }
         _ => ours == redis,
     }
 }

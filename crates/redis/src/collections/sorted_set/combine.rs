@@ -73,11 +73,12 @@ fn run(
         )));
     }
     let (keys, options) = counted[1..].split_at_checked(magnitude(count)).ok_or(Error::SYNTAX)?;
-    let mut inputs = algebra::read(slots, keys, Kind::SortedSet, operation)?;
+    let mut inputs = algebra::open(slots, keys, Kind::SortedSet)?;
     let options = parse_options(options, &mut inputs, operation, output)?;
     if output == Output::Count {
-        return Ok(algebra::count_common(&inputs, options.limit));
+        return algebra::count_common(slots, keys, inputs, options.limit);
     }
+    algebra::load(slots, keys, &mut inputs, operation)?;
     if operation != Operation::Difference {
         // Redis aggregates from the smallest input, and a sum of floats depends on its order.
         inputs.sort_by_key(|input| input.set.len());

@@ -124,13 +124,27 @@ impl Progress {
     /// Notes that a group has received its next entry.
     pub(super) fn advance(&self, group: &mut Group, id: StreamId) {
         group.entries_read =
-            self.read_up_to(id, group.entries_read.map(|read| read.saturating_add(1)));
+            self.read_up_to(id, self.counted(group).map(|read| read.saturating_add(1)));
         group.last_delivered_id = id;
+        group.entries_read = self.counted(group);
     }
 
     pub(super) fn lag(&self, group: &Group) -> Option<u64> {
-        let read = self.read_up_to(group.last_delivered_id, group.entries_read)?;
+        let read = self.read_up_to(group.last_delivered_id, self.counted(group))?;
         Some(self.metadata.entries_added.wrapping_sub(read))
+    }
+
+    /// The group's own count, with the entries that were trimmed before it has read them.
+    fn counted(&self, group: &Group) -> Option<u64> {
+        let Metadata { last_id, entries_added, .. } = self.metadata;
+        let passed = if self.len == 0 || group.last_delivered_id == last_id {
+            entries_added
+        } else if group.last_delivered_id < self.first_id {
+            entries_added.saturating_sub(self.len)
+        } else {
+            0
+        };
+        Some(group.entries_read?.max(passed))
     }
 
     /// The number of entries up to an id. `counted` holds unless there is a gap from there on.

@@ -14,7 +14,7 @@ use crate::{Blocking, Error, KeySet, Kind, Reply};
 
 /// The most entries for a client that has waited, and has given no count.
 const RESUMED_COUNT: u64 = 1000;
-/// How often a read of an empty history notes its consumer. Each write wakes all readers.
+/// How often a read of an empty history notes its consumer. Each write wakes readers.
 const SEEN_INTERVAL_MS: u64 = 1000;
 
 const NEW_WITHOUT_GROUP: Error = Error::fixed(
@@ -37,6 +37,7 @@ const GROUP_DELETED: Error =
 #[derive(Default)]
 pub(crate) struct Read<'a> {
     pub(crate) keys: &'a [Bytes],
+    ids: &'a [Bytes],
     /// The names of the group and the consumer.
     member: Option<[&'a Bytes; 2]>,
     count: u64,
@@ -86,12 +87,15 @@ impl<'a> Read<'a> {
         if has_group && read.member.is_none() {
             return Err(Error::fixed("ERR Missing GROUP option for XREADGROUP"));
         }
-        Ok(Self { keys: &args[1..=args.len() / 2], ..read })
+        let (keys, ids) = args[1..].split_at(args.len() / 2);
+        Ok(Self { keys, ids, ..read })
     }
 
     pub(crate) fn blocking(&self) -> Option<Blocking> {
         let timeout = Some(self.block_ms?).filter(|ms| *ms > 0).map(Duration::from_millis);
-        Some(Blocking { keys: self.keys.to_vec(), kind: Kind::Stream, timeout })
+        let takes_new = self.ids.iter().all(|id| id == ">");
+        let group = self.member.filter(|_| takes_new).map(|[group, _]| group.clone());
+        Some(Blocking { keys: self.keys.to_vec(), kind: Kind::Stream, timeout, group })
     }
 
     /// The first records after an id.
