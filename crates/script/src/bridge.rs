@@ -55,7 +55,7 @@ impl Bridge {
     /// Runs a command. Any interruption stops the script as a limit does.
     pub(crate) fn call(&self, words: Vec<Bytes>, meter: &Meter) -> Result<Reply, Fault> {
         let exchange = &self.exchange;
-        let granted = meter.remaining();
+        let granted = meter.command_steps();
         exchange.words.set(words);
         exchange.budget.set(Budget::new(granted).with_memory(exchange.budget.get().memory_bytes()));
         self.function.call::<()>(())?;

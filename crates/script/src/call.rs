@@ -1,5 +1,8 @@
 //! The input and the result of one run.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
 use bytes::Bytes;
 use kvorum_redis::{Error, Reason, Reply};
 
@@ -17,13 +20,15 @@ pub struct Call<'a> {
     pub args: &'a [Bytes],
     /// Whether write commands are refused, as for `EVAL_RO`.
     pub read_only: bool,
+    /// A flag with which another thread can stop the script.
+    pub kill: Option<&'a Arc<AtomicBool>>,
 }
 
 impl<'a> Call<'a> {
     /// A call that may write.
     #[must_use]
     pub fn new(source: &'a [u8], keys: &'a [Bytes], args: &'a [Bytes]) -> Self {
-        Self { source, keys, args, read_only: false }
+        Self { source, keys, args, read_only: false, kill: None }
     }
 }
 

@@ -176,6 +176,7 @@ impl Engine {
 
     fn call(&self, function: &Function, call: Call<'_>) -> Result<Reply, Fault> {
         let (lua, meter) = (&self.lua, &self.host.meter);
+        meter.set_kill(call.kill);
         meter.charge(RUN_STEPS)?;
         let inputs = (function, self.strings(call.keys)?, self.strings(call.args)?);
         let (is_ok, value): (bool, Value) = self.sandbox.enter.call(inputs)?;

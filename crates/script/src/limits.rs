@@ -1,8 +1,10 @@
 //! What a script may use.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kvorum_redis::{Error, Reason};
+
+use crate::meter::cpu_time;
 
 /// The limits of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,18 +18,30 @@ pub struct Limits {
     pub memory_bytes: usize,
     /// When the script is stopped, whatever it has used.
     pub deadline: Option<Instant>,
+    /// The same on the clock of its thread's CPU time.
+    pub(crate) cpu_deadline: Option<Duration>,
 }
 
 impl Limits {
     /// About 1 ms and 2 MiB, for a thread that serves other keys too.
-    pub const INLINE: Self = Self { steps: 100_000, memory_bytes: 2 << 20, deadline: None };
+    pub const INLINE: Self =
+        Self { steps: 100_000, memory_bytes: 2 << 20, deadline: None, cpu_deadline: None };
     /// About 1 s and 64 MiB, for a worker thread.
-    pub const WORKER: Self = Self { steps: 100_000_000, memory_bytes: 64 << 20, deadline: None };
+    pub const WORKER: Self =
+        Self { steps: 100_000_000, memory_bytes: 64 << 20, deadline: None, cpu_deadline: None };
 
     /// The same limits, with a deadline.
     #[must_use]
     pub fn until(self, deadline: Instant) -> Self {
         Self { deadline: Some(deadline), ..self }
+    }
+
+    /// The same limits for scripts on the calling thread, which may compute for this long from now
+    /// on. Waiting for a disk, a CPU or another thread does not count. The steps are set to match.
+    #[must_use]
+    pub fn computing_for(self, time: Duration) -> Self {
+        let steps = Self::WORKER.steps.saturating_mul(time.as_secs().saturating_add(1));
+        Self { steps, cpu_deadline: cpu_time().checked_add(time), ..self }
     }
 }
 
@@ -39,8 +53,10 @@ pub enum Limit {
     Steps,
     /// [`Limits::memory_bytes`].
     Memory,
-    /// [`Limits::deadline`].
+    /// [`Limits::deadline`], or [`Limits::computing_for`].
     Time,
+    /// [`Call::kill`](crate::Call::kill).
+    Killed,
 }
 
 impl Limit {
@@ -53,6 +69,10 @@ impl Limit {
                 (format!("memory limit of {} bytes", limits.memory_bytes), "hold less data")
             }
             Self::Time => ("time limit".to_owned(), "do less work"),
+            Self::Killed => {
+                let text = "ERR Script killed by user with SCRIPT KILL; nothing was written";
+                return Error::fixed(text).with_reason(Reason::ScriptLimit);
+            }
         };
         Error::new(format!(
             "ERR the script exceeded its {limit} and was stopped; nothing was written. Look for \

@@ -6,9 +6,11 @@
 //! machine runs other threads.
 
 use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use kvorum_redis::{Error, Reason};
+use kvorum_redis::{Budget, Error, Reason};
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::fault::Fault;
@@ -37,6 +39,10 @@ pub(crate) struct Meter {
     started_cpu: Cell<Duration>,
     /// Wall time that is known not to have been CPU time.
     idle: Cell<Duration>,
+    kill: RefCell<Option<Arc<AtomicBool>>>,
+    /// The size of the heap at the start, and that at which its garbage is collected next.
+    first_heap_bytes: Cell<usize>,
+    collect_at: Cell<usize>,
     stop: RefCell<Option<Outcome>>,
     /// The errors with a reason that the script has been given.
     refusals: RefCell<Vec<Error>>,
@@ -52,6 +58,9 @@ impl Meter {
             started: Cell::new(Instant::now()),
             started_cpu: Cell::new(cpu_time()),
             idle: Cell::new(Duration::ZERO),
+            kill: RefCell::default(),
+            first_heap_bytes: Cell::new(0),
+            collect_at: Cell::new(usize::MAX),
             stop: RefCell::new(None),
             refusals: RefCell::default(),
         }
@@ -68,6 +77,25 @@ impl Meter {
         self.idle.set(Duration::ZERO);
         self.stop.replace(None);
         self.refusals.borrow_mut().clear();
+        self.kill.replace(None);
+        self.first_heap_bytes.set(heap_bytes);
+        self.schedule_collection(heap_bytes);
+    }
+
+    pub(crate) fn set_kill(&self, kill: Option<&Arc<AtomicBool>>) {
+        self.kill.replace(kill.cloned());
+    }
+
+    /// Lua collects only once its heap has doubled, so garbage would use up half of the limit.
+    pub(crate) fn needs_collection(&self, heap_bytes: usize) -> bool {
+        heap_bytes >= self.collect_at.get()
+    }
+
+    /// Sets the next collection halfway between the live data and the limit.
+    pub(crate) fn schedule_collection(&self, live_bytes: usize) {
+        let limit = self.memory_bytes();
+        let room = limit.saturating_add(self.first_heap_bytes.get()).saturating_sub(live_bytes);
+        self.collect_at.set(live_bytes.saturating_add((room / 2).max(limit / 32)));
     }
 
     /// Ends the run. Returns its steps, and why it was stopped if it was.
@@ -112,8 +140,11 @@ impl Meter {
         Ok(())
     }
 
-    pub(crate) fn remaining(&self) -> u64 {
-        self.limits.get().steps.saturating_sub(self.steps.get())
+    /// The steps for one command. Nothing can interrupt it, so a long time limit adds none.
+    pub(crate) fn command_steps(&self) -> u64 {
+        let Limits { steps, cpu_deadline, .. } = self.limits.get();
+        let remaining = steps.saturating_sub(self.steps.get());
+        if cpu_deadline.is_some() { remaining.min(Budget::FULL.remaining()) } else { remaining }
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -166,8 +197,17 @@ impl Meter {
         if steps > limits.steps || self.timed_steps_above(limits.steps, now).is_some() {
             return Err(self.exceed(Limit::Steps));
         }
-        if limits.deadline.is_some_and(|deadline| now >= deadline) {
+        let is_late = |deadline: Duration| {
+            let allowed = deadline.saturating_sub(self.started_cpu.get());
+            self.timed_steps_above(in_steps(allowed), now).is_some()
+        };
+        if limits.deadline.is_some_and(|deadline| now >= deadline)
+            || limits.cpu_deadline.is_some_and(is_late)
+        {
             return Err(self.exceed(Limit::Time));
+        }
+        if self.kill.borrow().as_ref().is_some_and(|kill| kill.load(Ordering::Relaxed)) {
+            return Err(self.exceed(Limit::Killed));
         }
         self.check_at.set(steps.saturating_add(CLOCK_INTERVAL).min(limits.steps));
         Ok(())
@@ -176,18 +216,19 @@ impl Meter {
     /// The run's CPU time in steps, if it is above `threshold`. Reading it is a system call, which
     /// the wall time usually makes unnecessary.
     fn timed_steps_above(&self, threshold: u64, now: Instant) -> Option<u64> {
-        let in_steps = |time: Duration| {
-            let nanos = u64::try_from(time.saturating_sub(GRACE).as_nanos()).unwrap_or(u64::MAX);
-            Some(nanos / NANOS_PER_STEP).filter(|steps| *steps > threshold)
-        };
+        let above = |time| Some(in_steps(time)).filter(|steps| *steps > threshold);
         let elapsed = now.duration_since(self.started.get());
-        in_steps(elapsed.saturating_sub(self.idle.get()))?;
+        above(elapsed.saturating_sub(self.idle.get()))?;
         let busy = cpu_time().saturating_sub(self.started_cpu.get());
         self.idle.set(elapsed.saturating_sub(busy));
-        in_steps(busy)
+        above(busy)
     }
 }
 
-fn cpu_time() -> Duration {
+fn in_steps(time: Duration) -> u64 {
+    u64::try_from(time.saturating_sub(GRACE).as_nanos()).unwrap_or(u64::MAX) / NANOS_PER_STEP
+}
+
+pub(crate) fn cpu_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }

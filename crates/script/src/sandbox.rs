@@ -40,9 +40,14 @@ impl Sandbox {
         // Coroutines inherit a global hook.
         let host = Rc::clone(host);
         let triggers = HookTriggers::new().every_nth_instruction(HOOK_INTERVAL);
-        lua.set_global_hook(triggers, move |lua, _| match host.meter.tick(lua.used_memory()) {
-            Ok(()) => Ok(VmState::Continue),
-            Err(fault) => Err(fault.raise(lua, &host.meter)),
+        lua.set_global_hook(triggers, move |lua, _| {
+            let heap_bytes = lua.used_memory();
+            host.meter.tick(heap_bytes).map_err(|fault| fault.raise(lua, &host.meter))?;
+            if host.meter.needs_collection(heap_bytes) {
+                lua.gc_collect()?;
+                host.meter.schedule_collection(lua.used_memory());
+            }
+            Ok(VmState::Continue)
         })?;
         let input_names = [lua.create_string("KEYS")?, lua.create_string("ARGV")?];
         Ok(Self { environment, enter, globals, input_names })

@@ -8,6 +8,8 @@ use mlua::Value;
 
 use crate::host::Module;
 
+/// The deepest nesting, as in Redis.
+const MAX_DEPTH: usize = 1000;
 /// The functions that change settings, which would outlive the script.
 const SETTINGS: [&str; 8] = [
     "decode_invalid_numbers",

@@ -1,5 +1,6 @@
 //! The library `cmsgpack`. Like Redis's, it knows neither binary nor extension types.
 
+use kvorum_redis::Reason;
 use mlua::{LuaString, MultiValue, Table, Value};
 
 use crate::arguments::Arguments;
@@ -121,7 +122,8 @@ fn unpack(args: &Arguments<'_>, offset: i64, limit: i64) -> Result<(i64, MultiVa
     let (mut unpacker, mut values) = (Unpacker { args, rest }, MultiValue::new());
     while !unpacker.rest.is_empty() && (values.len() as i64) < limit {
         if values.len() == MAX_RESULTS {
-            return Err(Fault::message("too many results; use unpack_one or unpack_limit"));
+            let message = "too many results; use unpack_one or unpack_limit";
+            return Err(args.meter().refuse(Reason::ScriptLimit, message));
         }
         values.push_back(unpacker.value(0)?);
     }
@@ -138,7 +140,10 @@ impl<'a> Unpacker<'a> {
     fn value(&mut self, depth: usize) -> Result<Value, Fault> {
         self.args.meter().charge(2 * VALUE_STEPS)?;
         if depth > MAX_UNPACKED_DEPTH {
-            return Err(Fault::message("Input is nested too deeply."));
+            return Err(self
+                .args
+                .meter()
+                .refuse(Reason::ScriptLimit, "Input is nested too deeply."));
         }
         let marker = self.take(1)?[0];
         let size = match marker {

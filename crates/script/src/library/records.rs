@@ -1,6 +1,7 @@
 //! The library `struct`, which packs values into binary records. Sizes and byte order are those
 //! of x86-64 on every machine.
 
+use kvorum_redis::Reason;
 use mlua::{LuaString, MultiValue, Value};
 
 use super::msgpack::MAX_RESULTS;
@@ -178,7 +179,9 @@ fn unpack(args: &Arguments<'_>) -> Result<MultiValue, Fault> {
         args.meter().charge_bytes(size)?;
         match field.kind {
             Kind::Padding => {}
-            _ if values.len() == MAX_RESULTS => return Err(Fault::message("too many results")),
+            _ if values.len() == MAX_RESULTS => {
+                return Err(args.meter().refuse(Reason::ScriptLimit, "too many results"));
+            }
             Kind::Chars | Kind::Terminated => {
                 values.push_back(Value::String(args.lua.create_string(bytes)?));
             }

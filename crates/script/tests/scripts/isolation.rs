@@ -85,7 +85,7 @@ fn deep_recursion_fits_a_small_stack() {
         (format!("{nested} return t"), "reached lua stack limit"),
         ("local t = {} t.map = {[t] = t} return t".into(), "reached lua stack limit"),
         (format!("{nested} cjson.encode(t)"), "excessive nesting"),
-        ("cjson.decode(('['):rep(1e5))".into(), "recursion limit"),
+        ("cjson.decode(('['):rep(1e5))".into(), "too many nested data structures"),
         ("cmsgpack.unpack(('\\145'):rep(1e5))".into(), "nested too deeply"),
         ("string.find(('a'):rep(1e5), ('a?'):rep(1e5))".into(), "too complex"),
         (format!("return {}1", "(".repeat(10_000)), "too many syntax levels"),

@@ -143,3 +143,22 @@ fn a_limiter_takes_a_small_part_of_the_inline_budget() {
     assert_eq!(runs[19].outcome, Outcome::Reply(expected));
     assert!(runs.iter().any(|run| (100..1000).contains(&run.steps)), "{runs:?}");
 }
+
+#[test]
+fn waiting_does_not_count_as_computing() {
+    let time = Duration::from_millis(200);
+    let mut limits = Limits::WORKER.computing_for(time);
+    limits.steps = u64::MAX;
+    std::thread::sleep(time);
+    assert!(matches!(eval("for i = 1, 100 do end", limits).0.outcome, Outcome::Reply(_)));
+    assert_exceeds("while true do end", limits, Limit::Time);
+}
+
+#[test]
+fn garbage_does_not_use_up_the_memory_of_a_script_with_much_live_data() {
+    let mut limits = Limits::WORKER;
+    limits.memory_bytes = 4 << 20;
+    let source = "local kept, text = {}, ('x'):rep(1e4) \
+        for i = 1, 3000 do kept[i % 300] = text .. i end";
+    assert!(matches!(eval(source, limits).0.outcome, Outcome::Reply(_)));
+}

@@ -1,15 +1,14 @@
-//! `cjson.encode`. It does not use serde_json, because Lua's strings need not be UTF-8.
+//! `cjson.encode`. It uses no JSON library, because Lua's strings need not be UTF-8.
 
 use kvorum_redis::number::format_general;
-use mlua::{LuaString, Table, Value};
+use mlua::{Function, LuaString, Table, Value};
 
+use super::MAX_DEPTH;
 use crate::arguments::{Arguments, NUMBER_STEPS, as_number, type_name};
 use crate::convert::VALUE_STEPS;
 use crate::fault::Fault;
 use crate::meter::Meter;
 
-/// The deepest nesting, which is also the most that serde_json reads.
-const MAX_DEPTH: usize = 127;
 /// An array up to this length may have any number of holes; a longer one must be half full.
 const MAX_SPARSE_LENGTH: i64 = 10;
 
@@ -17,30 +16,85 @@ pub(super) fn encode(args: &Arguments<'_>) -> Result<LuaString, Fault> {
     if args.len() != 1 {
         return Err(args.bad(0, "expected 1 argument"));
     }
-    let mut encoder = Encoder { meter: args.meter(), out: Vec::new() };
-    encoder.value(args.get(0), 0)?;
+    let next = args.lua.globals().raw_get("next")?;
+    let mut encoder = Encoder { meter: args.meter(), next, out: Vec::new() };
+    encoder.document(args.get(0))?;
     Ok(args.lua.create_string(encoder.out)?)
 }
 
 struct Encoder<'a> {
     meter: &'a Meter,
+    /// Lua's function of that name.
+    next: Function,
     out: Vec<u8>,
 }
 
+/// A table whose encoding has begun.
+enum Open {
+    Array { table: Table, last_index: i64, length: i64 },
+    Object { table: Table, last_key: Value },
+}
+
 impl Encoder<'_> {
-    fn value(&mut self, value: &Value, depth: usize) -> Result<(), Fault> {
+    /// It does not recurse, so that it needs little stack on any thread.
+    fn document(&mut self, root: &Value) -> Result<(), Fault> {
+        let mut open = Vec::from_iter(self.begin(root.clone())?);
+        while let Some(innermost) = open.last_mut() {
+            match self.advance(innermost)? {
+                Some(element) => open.extend(self.begin(element)?),
+                None => drop(open.pop()),
+            }
+            if open.len() > MAX_DEPTH {
+                return Err(Fault::Message(format!(
+                    "Cannot serialise, excessive nesting ({})",
+                    open.len()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the start of a table, or all of another value.
+    fn begin(&mut self, value: Value) -> Result<Option<Open>, Fault> {
         self.meter.charge(VALUE_STEPS)?;
+        let Value::Table(table) = value else { return self.scalar(&value).map(|()| None) };
+        if let Some(length) = self.array_length(&table)? {
+            self.put("[")?;
+            return Ok(Some(Open::Array { table, last_index: 0, length }));
+        }
+        self.put("{")?;
+        Ok(Some(Open::Object { table, last_key: Value::Nil }))
+    }
+
+    /// Writes what comes before a table's next element and returns that, or ends the table.
+    fn advance(&mut self, open: &mut Open) -> Result<Option<Value>, Fault> {
+        match open {
+            Open::Array { table, last_index, length } => {
+                if last_index == length {
+                    return self.put("]").map(|()| None);
+                }
+                self.put(if *last_index == 0 { "" } else { "," })?;
+                *last_index += 1;
+                Ok(Some(table.raw_get(*last_index)?))
+            }
+            Open::Object { table, last_key } => {
+                let (key, value): (Value, Value) = self.next.call((&*table, &*last_key))?;
+                if key.is_nil() {
+                    return self.put("}").map(|()| None);
+                }
+                self.put(if last_key.is_nil() { "" } else { "," })?;
+                self.field_name(&key)?;
+                *last_key = key;
+                Ok(Some(value))
+            }
+        }
+    }
+
+    fn scalar(&mut self, value: &Value) -> Result<(), Fault> {
         match value {
             _ if value.is_nil() || value.is_null() => self.put("null"),
             Value::Boolean(is_true) => self.put(if *is_true { "true" } else { "false" }),
             Value::String(string) => self.string(&string.as_bytes()),
-            Value::Table(_) if depth == MAX_DEPTH => {
-                Err(Fault::Message(format!("Cannot serialise, excessive nesting ({})", depth + 1)))
-            }
-            Value::Table(table) => match self.array_length(table)? {
-                Some(length) => self.array(table, length, depth + 1),
-                None => self.object(table, depth + 1),
-            },
             _ => self.number(as_number(value).ok_or_else(|| refuse(value, "type not supported"))?),
         }
     }
@@ -59,32 +113,17 @@ impl Encoder<'_> {
         Ok((length > 0).then_some(length))
     }
 
-    fn array(&mut self, table: &Table, length: i64, depth: usize) -> Result<(), Fault> {
-        for index in 1..=length {
-            self.put(if index == 1 { "[" } else { "," })?;
-            self.value(&table.raw_get(index)?, depth)?;
-        }
-        self.put("]")
-    }
-
-    fn object(&mut self, table: &Table, depth: usize) -> Result<(), Fault> {
-        self.put("{")?;
-        for (index, pair) in table.pairs::<Value, Value>().enumerate() {
-            let (key, value) = pair?;
-            self.put(if index == 0 { "" } else { "," })?;
-            match (&key, as_number(&key)) {
-                (Value::String(name), _) => self.string(&name.as_bytes())?,
-                (_, Some(number)) => {
-                    self.put("\"")?;
-                    self.number(number)?;
-                    self.put("\"")?;
-                }
-                (_, None) => return Err(refuse(&key, "table key must be a number or string")),
+    fn field_name(&mut self, key: &Value) -> Result<(), Fault> {
+        match (key, as_number(key)) {
+            (Value::String(name), _) => self.string(&name.as_bytes())?,
+            (_, Some(number)) => {
+                self.put("\"")?;
+                self.number(number)?;
+                self.put("\"")?;
             }
-            self.put(":")?;
-            self.value(&value, depth)?;
+            (_, None) => return Err(refuse(key, "table key must be a number or string")),
         }
-        self.put("}")
+        self.put(":")
     }
 
     fn number(&mut self, number: f64) -> Result<(), Fault> {
