@@ -6,6 +6,8 @@ mod acceptance;
 mod commands;
 #[cfg(feature = "slow")]
 mod histories;
+#[cfg(feature = "slow")]
+mod readers;
 mod transactions;
 mod watch;
 

@@ -38,7 +38,7 @@ pub trait Host: Send + Sync {
     fn standings(&self) -> BoxStream<'static, Standing>;
 
     /// Gossips a text about this node, which others read with [`View::label`].
-    fn announce_label(&self, name: &'static str, text: &'static str) -> BoxFuture<'_, ()>;
+    fn announce_label(&self, name: &'static str, text: String) -> BoxFuture<'_, ()>;
 
     /// The placement that [`Principal::create`] gives a numbered database.
     fn new_database_placement(&self, view: &View) -> Placement;
@@ -140,10 +140,12 @@ pub trait Principal: Send + Sync {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>>;
 
-    /// Sets the notification bits of a keyspace that exists, and waits for the live members.
+    /// Sets the notification bits of a keyspace that exists, and waits for the live members. They
+    /// also become the default for those of `others` that the client may write.
     fn set_notifications(
         &self,
         target: Target,
+        others: Vec<Target>,
         bits: u32,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>>;
@@ -155,6 +157,8 @@ pub trait Rights: Send + Sync {
     fn refreshed(&self) -> Option<Arc<dyn Rights>>;
 
     fn may_read(&self, keyspace: &str) -> bool;
+
+    fn may_write(&self, keyspace: &str) -> bool;
 
     /// Whether the client may see figures that describe the activity of others.
     fn may_monitor(&self) -> bool;

@@ -57,6 +57,9 @@ pub trait ShardAccess: Send + Sync {
     /// For [`Interpreter::try_load`](kvorum_node::strong::Interpreter::try_load).
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
+    /// The same for a worker, which may wait for the disk.
+    fn load(&self, key: &StoredKey) -> Option<Option<Record>>;
+
     /// Has the shard run its busy procedures again.
     fn resume(&self);
 }

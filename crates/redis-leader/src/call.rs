@@ -23,7 +23,19 @@ pub struct GroupCall {
     /// The replies of a write cannot be dropped, so it does not run if they would exceed this.
     #[prost(uint64, tag = "7")]
     pub reply_bytes: u64,
+    /// Whether the caller wants [`Verdict::NeedsTime`] instead of the start of a slow unit.
+    #[prost(bool, tag = "8")]
+    pub has_short_timeout: bool,
+    /// Whether the keys are too many or too large to be loaded together beforehand.
+    #[prost(bool, tag = "9")]
+    pub loads_on_demand: bool,
+    /// Whether the call is admitted like a delete, so that it must not add data.
+    #[prost(bool, tag = "10")]
+    pub lacks_space: bool,
 }
+
+/// The first peer protocol whose leaders heed `loads_on_demand` and `lacks_space`.
+pub const PROTOCOL: u32 = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum Mode {
@@ -58,7 +70,7 @@ pub struct Stamp {
 #[derive(Clone, Message)]
 pub struct Output {
     /// Without one, nothing has run, because the replies need more memory.
-    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12")]
     pub verdict: Option<Verdict>,
     /// The memory of the replies, including one that did not fit.
     #[prost(uint64, tag = "7")]
@@ -89,6 +101,10 @@ pub enum Verdict {
     OtherGroup(Bytes),
     #[prost(message, tag = "6")]
     NoWorker(()),
+    #[prost(message, tag = "11")]
+    NeedsTime(()),
+    #[prost(message, tag = "12")]
+    NeedsSpace(()),
 }
 
 impl From<Verdict> for Output {

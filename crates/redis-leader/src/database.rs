@@ -76,8 +76,10 @@ impl Database {
 
     pub fn notifications(self, view: &View) -> Notifications {
         let keyspace = view.catalog.by_name(self.keyspace());
-        Notifications::from_bits(
-            keyspace.map_or(0, |keyspace| view.catalog.notifications(keyspace.id)),
-        )
+        let bits = match keyspace {
+            Some(keyspace) => view.catalog.notifications(keyspace.id),
+            None => view.catalog.default_notifications().get(self.keyspace()).copied().unwrap_or(0),
+        };
+        Notifications::from_bits(bits)
     }
 }

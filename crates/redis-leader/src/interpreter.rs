@@ -55,12 +55,17 @@ impl Interpreter for RedisInterpreter {
         let mut call = GroupCall::decode(input.clone()).ok()?;
         let steps = self.prepare(&mut call)?;
         let watched = call.watched.iter().map(|stamp| &stamp.key);
-        let keys = declared_keys(&steps).chain(watched).cloned().collect();
+        let preloaded = if call.loads_on_demand { &[] } else { &steps[..] };
+        let keys = declared_keys(preloaded).chain(watched).cloned().collect();
         Some((Box::new(CallProcedure::new(Arc::clone(&self.0), call, steps)), keys))
     }
 
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
         self.0.services.try_load(key)
+    }
+
+    fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.0.services.load(key)
     }
 
     fn limit_bytes(&self) -> usize {

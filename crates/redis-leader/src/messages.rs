@@ -49,6 +49,9 @@ pub struct Question {
     /// The pattern of the names to list.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub listed: Option<Bytes>,
+    /// For `SCRIPT KILL`: the numbers of the databases whose scripts the node should stop.
+    #[prost(bytes = "vec", tag = "5")]
+    pub kill_in: Vec<u8>,
 }
 
 #[derive(prost::Message)]
@@ -59,6 +62,8 @@ pub struct Answer {
     pub names: Vec<Bytes>,
     #[prost(bool, tag = "3")]
     pub is_complete: bool,
+    #[prost(bool, tag = "4")]
+    pub has_killed: bool,
 }
 
 /// The sender's database, the kind, the channel's length in two bytes, the channel and the payload.
@@ -95,6 +100,14 @@ impl<'a> Published<'a> {
         let channel = rest.get(..u16::from_be_bytes([high, low]).into())?;
         let kind = Kind::try_from(i32::from(kind)).ok()?;
         Some(Self { database, kind, channel, payload: &rest[channel.len()..] })
+    }
+
+    /// The key, if this is a keyspace notification of database 0.
+    pub fn notified_key(&self) -> Option<&'a [u8]> {
+        if self.channel.starts_with(b"__keyevent@0__:") {
+            return Some(self.payload);
+        }
+        self.channel.strip_prefix(b"__keyspace@0__:")
     }
 
     pub fn has_same_receivers(&self, other: &Self) -> bool {

@@ -110,6 +110,7 @@ impl CallProcedure {
         let slot = input.placement.token_of(&self.call.key);
         let mut settings = Settings::new(self.call.database as u8, context);
         settings.notifications = Notifications::from_bits(input.notifications);
+        settings.measures_growth = self.call.lacks_space;
         settings.is_whole = slot.is_none();
         settings.is_resumed = self.call.mode() == Mode::Resumed;
         Progress {
@@ -134,12 +135,21 @@ impl CallProcedure {
                     progress.finish(Some(verdict_of(stop)));
                     break;
                 }
+                UnitEnd::NoWorker if self.call.has_short_timeout => {
+                    progress.finish(Some(Verdict::NeedsTime(())));
+                    break;
+                }
                 UnitEnd::NoWorker => {
                     progress.finish(Some(Verdict::NoWorker(())));
                     break;
                 }
             };
             assert_eq!(evaluated.replies.len(), unit.len(), "a unit runs whole or not at all");
+            // Such a call is stored from the replicas' reserve, which new data would use up.
+            if self.call.lacks_space && evaluated.adds_data {
+                progress.finish(Some(Verdict::NeedsSpace(())));
+                break;
+            }
             progress.output.reply_bytes += weight(&evaluated.replies) as u64;
             // A reply may hold the only copy of what its command has removed. So the unit takes
             // effect only if the caller has the memory to receive it.
@@ -194,16 +204,18 @@ impl CallProcedure {
             }
         }
         // A worker's scans and counts would miss the writes of the earlier units.
-        if !is_first {
+        if !is_first || self.call.has_short_timeout {
             return Ok(UnitEnd::NoWorker);
         }
-        let worker = RunningUnit::start(&self.leader, unit, progress.scope, rows)?;
+        let worker = RunningUnit::start(&self.leader, unit, progress.scope, rows);
         progress.worker.insert(worker).poll(rows)
     }
 }
 
 impl Progress {
-    fn add(&mut self, Evaluated { replies, writes, messages, pages, resolved }: Evaluated) {
+    fn add(&mut self, evaluated: Evaluated) {
+        let Evaluated { replies, writes, messages, pages, resolved, replaced, .. } = evaluated;
+        self.done.replaced = replaced;
         self.output.resolved = resolved.unwrap_or_default();
         self.done.pages.extend(pages);
         self.output.has_messages |= !messages.is_empty();
@@ -239,6 +251,9 @@ fn append<T>(all: &mut Vec<T>, more: Vec<T>) {
 }
 
 fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
+    if let Some(replaced) = &evaluated.replaced {
+        rows.set_replaced(replaced);
+    }
     for (key, row) in evaluated.writes.iter().cloned() {
         match row {
             Some(row) => rows.put(key, row),

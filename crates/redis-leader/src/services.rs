@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvorum_node::{Record, StoredKey};
 use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
@@ -18,6 +19,15 @@ pub trait UnitServices {
     /// The number of receivers that a message would have on this node.
     fn subscribers(&self, database: u8, message: &Message, budget: &mut Budget) -> usize;
 
+    /// As for [`Rows::cursor_after`](kvorum_redis::database::Rows::cursor_after).
+    fn cursor_after(&self, _database: u8, _key: &Bytes) -> Option<u64> {
+        None
+    }
+
+    fn key_of_cursor(&self, _database: u8, _cursor: u64) -> Option<Bytes> {
+        None
+    }
+
     /// Runs a script, as [`kvorum_script::run_in`] does. Its cost follows the thread's CPU time.
     fn run_script(
         &self,
@@ -33,6 +43,9 @@ pub trait LeaderServices: Send + Sync {
     /// A stored record if it is in memory, as for
     /// [`Interpreter::try_load`](kvorum_node::strong::Interpreter::try_load).
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
+
+    /// The same for a worker, which may wait for the disk.
+    fn load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
     /// Runs a unit away from the shard. The shard must be resumed whenever the worker has an event.
     fn start_worker(&self, unit: SlowUnit) -> Box<dyn Worker>;

@@ -1,20 +1,21 @@
-//! A unit that runs on a worker, which asks the shard for each row that it lacks.
+//! A unit that runs on a worker, and reads from a snapshot. It asks the shard only for ranges, and
+//! for the rows that the snapshot cannot tell.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use kvorum_journal::{Miss, Page, Range, Row, Transaction};
+use kvorum_journal::{Miss, Page, Range, Row, Snapshot, Transaction};
 use kvorum_redis::Interruption;
-use kvorum_script::Limits;
+use kvorum_script::{Limit, Limits};
 
-use crate::command::{Prepared, declared_keys};
+use crate::command::Prepared;
 use crate::services::Leader;
 use crate::tier::{SMALLER, Tier, too_large};
 use crate::unit;
 use crate::unit::{Evaluated, Scope, Source, Stop};
 
-/// The shard's handle on a worker. Once it is dropped, the unit stops at its next read.
+/// The shard's handle on a worker. Once it is dropped, the unit should be killed.
 pub trait Worker: std::fmt::Debug + Send {
     /// Returns each event once, and `None` while the unit computes.
     fn poll(&mut self) -> Option<WorkerEvent>;
@@ -29,7 +30,7 @@ pub enum WorkerEvent {
     Ended(UnitEnd),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Read {
     Row(Bytes),
     Scan(Range),
@@ -66,18 +67,36 @@ pub struct SlowUnit {
     leader: Arc<Leader>,
     steps: Vec<Prepared>,
     scope: Scope,
-    declared: BTreeMap<Bytes, Option<Row>>,
+    snapshot: Snapshot,
     key_count: u64,
 }
 
 impl SlowUnit {
-    /// Evaluates the unit. It stops if `read` returns `None`.
-    pub fn run(&self, scripts: Limits, read: &mut dyn FnMut(Read) -> Option<Found>) -> UnitEnd {
+    /// The number of its database, if it runs a script.
+    pub fn script_database(&self) -> Option<u8> {
+        self.steps.iter().find(|step| step.script.is_some())?;
+        Some(self.scope.settings.number)
+    }
+
+    /// Evaluates the unit. It stops if `kill` is set, or `read` returns `None`.
+    pub fn run(
+        &self,
+        scripts: Limits,
+        kill: &Arc<AtomicBool>,
+        read: &mut dyn FnMut(Read) -> Option<Found>,
+    ) -> UnitEnd {
         let Leader { services, command_bytes, .. } = &*self.leader;
-        let mut tier = Tier::worker(*command_bytes, scripts);
-        let mut source = Remote { unit: self, read };
-        let result =
+        let mut tier = Tier::worker(*command_bytes, scripts, Arc::clone(kill));
+        let mut source = Remote { unit: self, kill, read };
+        let mut result =
             unit::evaluate(&self.steps, &mut source, self.scope, &mut tier, services.for_units());
+        if let Ok(evaluated) = &mut result {
+            let keys = evaluated.writes.iter().map(|(key, _)| key);
+            evaluated.replaced = Some(self.snapshot.replaced(keys));
+        }
+        if kill.load(Ordering::Relaxed) {
+            return UnitEnd::Stopped(Limit::Killed.error(&scripts).into());
+        }
         if tier.budget.lacks_memory() {
             let remedy = tier.budget.remedy().unwrap_or(SMALLER);
             return UnitEnd::Stopped(too_large(*command_bytes, remedy).into());
@@ -85,17 +104,16 @@ impl SlowUnit {
         result.into()
     }
 
-    /// For a worker without a thread: runs the unit from its start, with the answers to its first
+    /// For a worker without a thread: runs the unit from its start, with the answers to its earlier
     /// reads, up to the next event.
-    pub fn replay(&self, answers: &[Found]) -> WorkerEvent {
-        let mut answers = answers.iter();
+    pub fn replay(&self, answers: &[(Read, Found)]) -> WorkerEvent {
         let mut unanswered = None;
-        let end = self.run(Limits::WORKER, &mut |read| {
-            let answer = answers.next();
+        let end = self.run(Limits::WORKER, &Arc::default(), &mut |read| {
+            let answer = answers.iter().find(|(earlier, _)| *earlier == read);
             if answer.is_none() {
                 unanswered.get_or_insert(read);
             }
-            answer.cloned()
+            answer.map(|(_, found)| found.clone())
         });
         unanswered.map_or(WorkerEvent::Ended(end), WorkerEvent::Read)
     }
@@ -114,20 +132,16 @@ impl RunningUnit {
         leader: &Arc<Leader>,
         steps: &[Prepared],
         scope: Scope,
-        rows: &mut Transaction<'_>,
-    ) -> Result<Self, Miss> {
-        let mut declared = BTreeMap::new();
-        for key in declared_keys(steps) {
-            declared.insert(key.clone(), rows.get(key)?.cloned());
-        }
+        rows: &Transaction<'_>,
+    ) -> Self {
         let unit = SlowUnit {
             leader: Arc::clone(leader),
             steps: steps.to_vec(),
             scope,
-            declared,
+            snapshot: rows.snapshot(),
             key_count: rows.counts().keys,
         };
-        Ok(Self { worker: leader.services.start_worker(unit), unanswered: None })
+        Self { worker: leader.services.start_worker(unit), unanswered: None }
     }
 
     /// Serves the worker's reads, and returns a miss until it has ended.
@@ -154,13 +168,23 @@ impl RunningUnit {
 /// The rows as a worker has them.
 struct Remote<'a> {
     unit: &'a SlowUnit,
+    kill: &'a AtomicBool,
     read: &'a mut dyn FnMut(Read) -> Option<Found>,
+}
+
+impl Remote<'_> {
+    fn snapshot(&self) -> Result<&Snapshot, Interruption> {
+        if self.kill.load(Ordering::Relaxed) {
+            return Err(Interruption::Unavailable);
+        }
+        Ok(&self.unit.snapshot)
+    }
 }
 
 impl Source for Remote<'_> {
     fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
-        if let Some(row) = self.unit.declared.get(key) {
-            return Ok(row.clone());
+        if let Ok(row) = self.snapshot()?.get(key) {
+            return Ok(row);
         }
         match (self.read)(Read::Row(key.clone())) {
             Some(Found::Row(row)) => Ok(row),
@@ -180,6 +204,9 @@ impl Source for Remote<'_> {
     }
 
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        if let Ok(page) = self.snapshot()?.get_page(id, number) {
+            return Ok(page);
+        }
         match (self.read)(Read::Page { id, number }) {
             Some(Found::Page(page)) => Ok(page),
             _ => Err(Interruption::Unavailable),

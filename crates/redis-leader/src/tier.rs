@@ -1,5 +1,8 @@
 //! The budget of one attempt at an evaluation: that of a shard thread, or that of a worker.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
 use bytes::Bytes;
 use kvorum_node::strong::MAX_OUTPUT_BYTES;
 use kvorum_redis::database::Database;
@@ -22,6 +25,7 @@ pub struct Tier {
     pub budget: Budget,
     /// `None` on a shard thread, where scripts pay from the budget.
     worker_scripts: Option<Limits>,
+    kill: Option<Arc<AtomicBool>>,
     /// The limit that has stopped a script.
     script_limit: Option<Limit>,
 }
@@ -35,14 +39,14 @@ pub enum Ending {
 
 impl Tier {
     pub fn shard() -> Self {
-        Self { budget: SHARD, worker_scripts: None, script_limit: None }
+        Self { budget: SHARD, worker_scripts: None, kill: None, script_limit: None }
     }
 
-    pub fn worker(memory_bytes: usize, mut scripts: Limits) -> Self {
+    pub fn worker(memory_bytes: usize, mut scripts: Limits, kill: Arc<AtomicBool>) -> Self {
         // A script's limit applies to its heap, and again to a buffer outside it.
         scripts.memory_bytes = scripts.memory_bytes.min(memory_bytes / 2);
         let budget = Budget::FULL.with_memory(memory_bytes);
-        Self { budget, worker_scripts: Some(scripts), script_limit: None }
+        Self { budget, worker_scripts: Some(scripts), kill: Some(kill), script_limit: None }
     }
 
     pub fn is_worker(&self) -> bool {
@@ -105,6 +109,8 @@ impl Tier {
     ) -> Result<Reply, Stop> {
         let limits = self.script_limits();
         let before = database.memory_bytes();
+        let mut call = call;
+        call.kill = self.kill.as_ref();
         let run = services.run_script(call, database, limits)?;
         self.budget.reserve(database.memory_bytes().saturating_sub(before))?;
         if self.worker_scripts.is_none() {
@@ -114,7 +120,7 @@ impl Tier {
             kvorum_script::Outcome::Reply(reply) => Ok(reply),
             kvorum_script::Outcome::Exceeded(limit) => {
                 self.script_limit = Some(limit);
-                Err(limit.error(&limits).into())
+                Err(script_error(limit, &limits).into())
             }
             _ => unreachable!("a database has all keys"),
         }
@@ -129,6 +135,7 @@ impl Tier {
     ) -> Result<Ending, Exhausted> {
         let mut call = Call::new(&script.source, &script.keys, &script.args);
         call.read_only = script.is_read_only;
+        call.kill = self.kill.as_ref();
         let limits = self.script_limits();
         let run = kvorum_script::run(call, key, slot, limits);
         if self.worker_scripts.is_none() {
@@ -144,10 +151,21 @@ impl Tier {
             kvorum_script::Outcome::Exceeded(limit) => {
                 self.script_limit = Some(limit);
                 self.worker_scripts.ok_or(Exhausted)?;
-                Ending::Reply(limit.error(&limits).into())
+                Ending::Reply(script_error(limit, &limits).into())
             }
         })
     }
+}
+
+/// Also names the setting behind the limit.
+fn script_error(limit: Limit, limits: &Limits) -> Error {
+    let error = limit.error(limits);
+    let setting = match limit {
+        Limit::Steps | Limit::Time => "--redis-script-timeout",
+        Limit::Memory => "--memory",
+        _ => return error,
+    };
+    error.reworded(format!("{error}. The limit depends on the node's {setting}"))
 }
 
 /// Fails with the first reply that comes from one of our limits, where Redis would have gone on.
@@ -193,7 +211,8 @@ mod tests {
             let mut context = Context::new(0, 0);
             context.max_value_bytes = 10;
             let mut slot = Slot::new(None, context);
-            let result = Tier::worker(4 << 20, Limits::WORKER).run(&program, b"k", &mut slot, 0);
+            let result = Tier::worker(4 << 20, Limits::WORKER, Arc::default())
+                .run(&program, b"k", &mut slot, 0);
             assert!(slot.is_changed(), "{ending}");
             assert_eq!(result.err().map(|error| error.reason()), expected.map(Some), "{ending}");
         }

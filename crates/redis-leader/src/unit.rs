@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kvorum_journal::{Extent, Page, Range, Row};
+use kvorum_journal::{Extent, Page, Range, Replaced, Row};
 use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::{Budget, Entry, Error, Exhausted, Interruption, Kind, Message, Reply};
@@ -60,6 +60,9 @@ pub struct Evaluated {
     pub pages: BTreeMap<(u128, u32), Bytes>,
     /// The arguments for the later attempts of a blocking command.
     pub resolved: Option<Vec<Bytes>>,
+    pub adds_data: bool,
+    /// What the writes replace, if a worker has looked that up.
+    pub replaced: Option<Replaced>,
 }
 
 /// Why a unit has no effect.
@@ -128,6 +131,8 @@ pub fn evaluate(
     Ok(Evaluated {
         replies,
         resolved: effects.resolved,
+        adds_data: effects.adds_data,
+        replaced: None,
         pages: effects.pages.into_iter().map(|(id, number, page)| ((id, number), page)).collect(),
         messages: messages.collect::<Result<_, _>>()?,
         writes: effects.writes.into_iter().map(|(key, entry)| (key, entry.map(row_of))).collect(),
@@ -202,6 +207,14 @@ impl Rows for Group<'_> {
 
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
         self.source.page(id, number)
+    }
+
+    fn cursor_after(&mut self, key: &Bytes) -> Option<u64> {
+        self.services.cursor_after(self.scope.settings.number, key)
+    }
+
+    fn key_of_cursor(&mut self, cursor: u64) -> Option<Bytes> {
+        self.services.key_of_cursor(self.scope.settings.number, cursor)
     }
 
     fn new_id(&mut self) -> u128 {

@@ -1,6 +1,7 @@
 //! The subscribers of a node, on all its threads, and the delivery of messages to them.
 //! `docs/internals/pubsub.md` has the rules.
 
+mod patterns;
 mod queue;
 mod subscription;
 pub(crate) mod topics;
@@ -17,9 +18,11 @@ use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Budget, Message, glob};
 use kvorum_redis_leader::Database;
 use kvorum_redis_leader::messages::{Answer, Kind, MAX_LIST_BYTES, Published, Question, pushes};
+use kvorum_ring::Placement;
 use prost::Message as _;
 use slab::Slab;
 
+use crate::settings::RedisPort;
 use queue::Block;
 
 pub(crate) use queue::Queue;
@@ -45,6 +48,8 @@ struct State {
     interest: topics::Interest,
     name_bytes: usize,
     pattern_cost: usize,
+    /// For equal ranges of slots, whether the Cluster port names another node as their master.
+    foreign_slots: Vec<bool>,
     /// No subscriber's rights are older than these.
     oldest_access: Option<Arc<dyn Rights>>,
     /// The number of losses, now and when the live nodes last confirmed that they know this one.
@@ -56,6 +61,7 @@ struct State {
 
 struct Subscriber {
     queue: Arc<Queue>,
+    port: RedisPort,
     protocol: Protocol,
     access: Option<Arc<dyn Rights>>,
     /// A bit for each database that it may read.
@@ -119,6 +125,10 @@ impl Channels {
         lock(&self.state).known_at = Some(losses);
     }
 
+    pub(crate) fn set_foreign_slots(&self, foreign_slots: Vec<bool>) {
+        lock(&self.state).foreign_slots = foreign_slots;
+    }
+
     /// The state, with the present rights.
     fn current(&self) -> MutexGuard<'_, State> {
         let mut state = lock(&self.state);
@@ -148,6 +158,7 @@ impl Channels {
     fn send(&self, state: &mut State, run: &[Published<'_>]) -> u64 {
         let Published { database, kind, channel, .. } = run[0];
         let matches: Vec<_> = state.matches(kind, channel).collect();
+        let is_foreign = state.is_foreign(&run[0]);
         let mut dropped = 0;
         let mut receivers = 0;
         // A client with several matches gets all forms of a message before the next one.
@@ -156,7 +167,11 @@ impl Channels {
             for (pattern, all) in &matches {
                 dropped += self.make_room(state);
                 let mut blocks = [None, None];
-                for Subscriber { queue, protocol, .. } in state.readers(all, database) {
+                for Subscriber { queue, protocol, port, .. } in state.readers(all, database) {
+                    // Cluster clients subscribe on every master, and expect each event once.
+                    if is_foreign && *port == RedisPort::Cluster {
+                        continue;
+                    }
                     let block = blocks[usize::from(*protocol == Protocol::Resp3)]
                         .get_or_insert_with(|| {
                             Block::new(pushes(messages, *pattern, *protocol), &self.used)
@@ -180,8 +195,14 @@ impl Audience for Channels {
         }
         let messages: Vec<_> =
             messages.iter().filter_map(|bytes| Published::decode(bytes)).collect();
-        let runs = messages.chunk_by(Published::has_same_receivers);
-        runs.flat_map(|run| std::iter::repeat_n(self.send(&mut state, run), run.len())).collect()
+        let runs: Vec<_> = messages
+            .chunk_by(|left, right| {
+                left.has_same_receivers(right) && state.is_foreign(left) == state.is_foreign(right)
+            })
+            .collect();
+        runs.into_iter()
+            .flat_map(|run| std::iter::repeat_n(self.send(&mut state, run), run.len()))
+            .collect()
     }
 
     fn answer(&self, question: &Bytes) -> Bytes {
@@ -235,11 +256,33 @@ impl State {
         kind: Kind,
         channel: &[u8],
     ) -> impl Iterator<Item = (Option<&[u8]>, &BTreeSet<usize>)> {
-        let patterns = self.names[Kind::Pattern as usize]
-            .iter()
-            .filter(move |(pattern, _)| kind == Kind::Channel && glob::matches(pattern, channel));
+        let patterns = self.names[Kind::Pattern as usize].iter().filter(move |(pattern, all)| {
+            kind == Kind::Channel && self.is_match(pattern, all, channel)
+        });
         let exact = self.names[kind as usize].get(channel).map(|all| (None, all));
         exact.into_iter().chain(patterns.map(|(pattern, all)| (Some(&pattern[..]), all)))
+    }
+
+    /// If comparing takes too long, the subscribers are disconnected, as after any lost message.
+    fn is_match(&self, pattern: &[u8], all: &BTreeSet<usize>, channel: &[u8]) -> bool {
+        patterns::matches(pattern, channel).unwrap_or_else(|_| {
+            for id in all {
+                self.subscribers[*id].queue.close();
+            }
+            false
+        })
+    }
+
+    /// Whether it is a notification about a key of another master.
+    fn is_foreign(&self, message: &Published<'_>) -> bool {
+        if self.foreign_slots.is_empty() {
+            return false;
+        }
+        let token = message.notified_key().and_then(|key| Placement::Tag.token_of(key));
+        token.is_some_and(|token| {
+            let range = (u128::from(token.0) * self.foreign_slots.len() as u128) >> u64::BITS;
+            self.foreign_slots[range as usize]
+        })
     }
 
     fn readers(&self, all: &BTreeSet<usize>, database: u8) -> impl Iterator<Item = &Subscriber> {
@@ -258,6 +301,7 @@ impl State {
             counts: question.counted.iter().map(count).collect(),
             names: Vec::new(),
             is_complete: true,
+            has_killed: false,
         };
         let Some(pattern) = &question.listed else { return Some(answer) };
         let mut budget = LIST_BUDGET;
@@ -286,7 +330,11 @@ impl Subscriber {
         if let Some(newest) = access.refreshed() {
             *access = newest;
         }
-        for database in Database::all().filter(|database| access.may_read(database.keyspace())) {
+        // A Sentinel's events tell no more than its commands, which any user may run.
+        let is_public = self.port == RedisPort::Sentinel;
+        for database in
+            Database::all().filter(|database| is_public || access.may_read(database.keyspace()))
+        {
             self.readable |= 1 << database.number();
         }
     }

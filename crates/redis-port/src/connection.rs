@@ -26,6 +26,7 @@ use tokio::time::Sleep;
 
 use crate::db::JobResult;
 use crate::dispatch::{Dispatcher, Local};
+use crate::fault::STOPPING;
 use crate::server::Server;
 use crate::settings::RedisPort;
 use input::Input;
@@ -45,8 +46,6 @@ const TICK: Duration = Duration::from_millis(100);
 /// How often a connection checks whether the input from a stall has all arrived.
 const CATCH_UP_TICK: Duration = Duration::from_millis(2);
 
-const STOPPING: Error =
-    Error::fixed("TRYAGAIN this node is stopping, and did not run the command; try another node");
 const ABANDONED: Error = Error::fixed(
     "TRYAGAIN the command was not run, because it was delayed and the client has closed its side \
      of the connection; keep the connection open until the replies have arrived",
@@ -82,6 +81,8 @@ struct Connection {
     local: Option<Local>,
     /// The reply to every command that has not started, once the connection is ending.
     rejection: Option<Error>,
+    /// Whether it gives no more replies. None of the unanswered commands starts.
+    has_hung_up: bool,
     finished: Vec<(u64, JobResult)>,
     grant: Grant,
     /// When the output last shrank or was empty, and whether that is a [`TICK`] ago.
@@ -106,6 +107,7 @@ impl Connection {
             pipeline: Pipeline::default(),
             local: None,
             rejection: None,
+            has_hung_up: false,
             finished: Vec::new(),
             written_at: Instant::now(),
             is_unread: false,

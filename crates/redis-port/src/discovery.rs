@@ -7,6 +7,7 @@ pub(crate) mod sentinel;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -28,6 +29,8 @@ const NOT_READY: &str = "not ready";
 const STOPPING: &str = "stopping";
 /// The label of a node which knows that clients use Sentinel discovery.
 const IN_USE: &str = "redis-sentinel-used";
+/// The label with the databases that a node has taken over, so that all Sentinels keep naming it.
+const TAKEN_OVER: &str = "redis-taken-over";
 /// The memory for the subscribers of the Sentinel port.
 const EVENT_BYTES: usize = 16 << 20;
 
@@ -41,9 +44,9 @@ pub(crate) struct Discovery {
 }
 
 impl Discovery {
-    pub(crate) fn new(me: NodeId) -> Arc<Self> {
+    pub(crate) fn new(me: NodeId, master_names: &BTreeMap<String, u8>) -> Arc<Self> {
         Arc::new(Self {
-            directory: Mutex::new(Arc::new(Directory::empty(me))),
+            directory: Mutex::new(Arc::new(Directory::empty(me, sentinel::names(master_names)))),
             events: Channels::new(EVENT_BYTES),
             asked: Notify::new(),
         })
@@ -58,6 +61,7 @@ impl Discovery {
 /// clients should leave this node.
 pub(crate) async fn follow(
     discovery: &Discovery,
+    channels: &Channels,
     host: &dyn Host,
     has_own_port: bool,
     on_cut_off: impl Fn(),
@@ -74,11 +78,11 @@ pub(crate) async fn follow(
             _ => "",
         };
         if view.label(view.me, STATE).unwrap_or("") != state {
-            host.announce_label(STATE, state).await;
+            host.announce_label(STATE, state.to_owned()).await;
         }
         is_in_use |= view.members.keys().any(|id| view.label(*id, IN_USE).is_some());
         if is_in_use && view.label(view.me, IN_USE).is_none() {
-            host.announce_label(IN_USE, "").await;
+            host.announce_label(IN_USE, String::new()).await;
         }
         if is_in_use || has_own_port {
             let old = discovery.directory();
@@ -87,11 +91,17 @@ pub(crate) async fn follow(
                 view,
                 members,
                 host.new_database_placement(view),
+                is_in_use,
                 host.elapsed(),
             ));
             *lock(&discovery.directory) = Arc::clone(&new);
             for (database, event) in sentinel::events(&old, &new) {
                 discovery.events.deliver(encode(database, &event).ok().as_slice());
+            }
+            let owners = if new.is_sharded() { &new.owners[..] } else { &[] };
+            channels.set_foreign_slots(owners.iter().map(|owner| *owner != view.me).collect());
+            if new.taken_over() != old.taken_over() {
+                host.announce_label(TAKEN_OVER, new.taken_over().to_string()).await;
             }
             // Sentinel clients look for another node only once their connection breaks.
             if is_in_use && old.has_majority && !new.has_majority {

@@ -28,6 +28,7 @@ use kvorum_ring::Placement;
 use crate::channels::Subscriptions;
 use crate::channels::topics::Claim;
 use crate::db::JobResult;
+use crate::fault::STOPPING;
 use crate::jobs::Job;
 use crate::route::runs_in_group;
 use crate::server::{Client, Server, info};
@@ -104,6 +105,8 @@ pub(crate) struct Dispatcher {
     placement: Option<Placement>,
     /// Whether the running command may block.
     is_blocking: bool,
+    /// The error in whose place the connection is closed.
+    pub(crate) hang_up: Option<Error>,
     /// On the Cluster port: whether the client has sent `READONLY`, and when it has connected or
     /// was told of new owners.
     reads_anywhere: bool,
@@ -132,6 +135,7 @@ impl Dispatcher {
             has_quit: false,
             placement: None,
             is_blocking: false,
+            hang_up: None,
         }
     }
 
@@ -259,9 +263,14 @@ impl Dispatcher {
         );
     }
 
-    /// Counts a command that gets `error` instead of being run, because the connection is ending.
-    pub(crate) fn count_rejected(&self, args: &[Bytes], error: &Error) {
+    /// Notes a command that gets `error` instead of being run, because the connection is ending.
+    pub(crate) fn on_rejected(&mut self, args: &[Bytes], error: &Error) {
         self.count_unstarted(operation_of(args), &error.clone().into());
+        if *error == STOPPING
+            && Command::resolve(args).is_ok_and(|command| command.blocking(args).is_some())
+        {
+            self.hang_up.get_or_insert(STOPPING);
+        }
     }
 
     /// Counts the refusals in a reply. Every reply passes here once, on its way to the client.
@@ -282,7 +291,11 @@ impl Dispatcher {
 
     /// The replies to the commands of a batch, and the commands that have yet to run.
     pub(crate) fn replies(&mut self, result: JobResult) -> (Vec<Reply>, Vec<Resolved>) {
-        self.is_blocking = false;
+        if std::mem::take(&mut self.is_blocking)
+            && let Some(error) = self.login.as_ref().and_then(|login| login.jobs.hang_up())
+        {
+            self.hang_up = Some(error.clone());
+        }
         let replies = match (result, self.executing.take()) {
             (JobResult::Suspended(replies, rest), _) => return (replies, rest),
             (JobResult::Aborted(reply), _) => vec![reply],

@@ -7,6 +7,8 @@ use kvorum_frontend::{Failure, Prospect, Refusal, Transient};
 use kvorum_node::RequestError;
 use kvorum_redis::{Error, Reason, Reply};
 
+pub(crate) const STOPPING: Error =
+    Error::fixed("TRYAGAIN this node is stopping, and did not run the command; try another node");
 const NO_MEMORY: &str = "other clients' requests and replies use this node's memory; retry, or \
                          raise its --memory";
 

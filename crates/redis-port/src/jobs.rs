@@ -122,6 +122,10 @@ impl Jobs {
         }
     }
 
+    pub(crate) fn hang_up(&self) -> Option<&Error> {
+        self.client.hang_up.get()
+    }
+
     pub(crate) fn unwatch(&mut self) {
         *lock(&self.client.key_watch) = None;
         *lock(&self.client.group_watch) = None;

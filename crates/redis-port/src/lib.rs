@@ -30,9 +30,10 @@ mod shared;
 mod discovery;
 
 mod channels;
+
 mod fault;
 mod settings;
 mod usage;
 
 pub use protocol::{NAME, Redis};
-pub use settings::{RedisPort, Settings};
+pub use settings::{RedisPort, SCRIPT_TIMEOUT, Settings};

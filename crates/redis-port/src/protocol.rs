@@ -19,7 +19,7 @@ use kvorum_node::strong::InterpreterId;
 use kvorum_node::{Control, ShardOptions};
 
 use crate::server::{MAX_CONNECTIONS, Server};
-use crate::settings::{RedisPort, Settings};
+use crate::settings::{RedisPort, SCRIPT_TIMEOUT, Settings};
 use crate::shared::Shared;
 use crate::shared::leading::Leading;
 use crate::{connection, discovery};
@@ -65,12 +65,15 @@ impl Protocol for Redis {
     }
 
     fn start(&self, host: Arc<dyn Host>, bound: &[SocketAddr]) -> Arc<dyn Service> {
-        let leading = Leading::new(host.facts().memory_budget);
+        let leading = Leading::new(
+            host.facts().memory_budget,
+            self.settings.script_timeout.unwrap_or(SCRIPT_TIMEOUT),
+        );
         let mut servers = Vec::new();
         if let Some(standalone) = bound.first() {
             servers = Server::for_shards(Shared::new(
                 host,
-                self.settings,
+                self.settings.clone(),
                 *standalone,
                 Arc::clone(&leading),
             ));
@@ -96,7 +99,7 @@ impl Service for RedisService {
     fn equip(&self, options: &mut ShardOptions, shard: Arc<dyn ShardAccess>) {
         options.evaluator = Some(kvorum_redis_leader::evaluator::evaluate);
         options.set_interpreter(InterpreterId::REDIS, Arc::new(self.leading.interpreter(shard)));
-        options.audience = Some(Arc::clone(&self.leading.channels) as _);
+        options.audience = Some(Arc::new(self.leading.audience()));
     }
 
     fn background(&self) -> BoxFuture<'static, ()> {
@@ -105,7 +108,15 @@ impl Service for RedisService {
         Box::pin(async move {
             let Some(server) = server else { return };
             let close = || server.close_connections();
-            discovery::follow(&server.discovery, &*server.host, has_discovery_port, close).await;
+            let channels = &server.shared.leading.channels;
+            discovery::follow(
+                &server.discovery,
+                channels,
+                &*server.host,
+                has_discovery_port,
+                close,
+            )
+            .await;
         })
     }
 

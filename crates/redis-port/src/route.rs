@@ -97,7 +97,7 @@ pub(crate) async fn run_other(
         "script|load" => scripts::load(db, &args[2]).await,
         "script|exists" => scripts::exist(db, &args[2..]).await,
         "script|flush" => scripts::flush(db, &args[2..]).await,
-        "script|kill" => Err(scripts::NOT_BUSY.into()),
+        "script|kill" => scripts::kill(db).await,
         name => Err(Fault::refused(format_args!("'{name}' is not a data command"))),
     }
 }

@@ -48,7 +48,7 @@ impl Server {
     pub(crate) fn for_shards(shared: Arc<Shared>) -> Vec<Arc<Self>> {
         let host = Arc::clone(&shared.host);
         let first = Self {
-            discovery: Discovery::new(host.facts().id),
+            discovery: Discovery::new(host.facts().id, &shared.settings.master_names),
             started: host.now(),
             host,
             shared,
@@ -125,8 +125,10 @@ fn run_authorized(
         // There are no snapshots: a write is saved when it is acknowledged.
         "lastsave" => Reply::Integer((unix_ms / 1000).cast_signed()),
         "wait" => replication::wait(server, &args[1], &args[2])?,
-        "role" if client.port == RedisPort::Sentinel => sentinel::role(),
-        "role" => replication::role(),
+        "role" if client.port == RedisPort::Sentinel => {
+            sentinel::role(&server.discovery.directory())
+        }
+        "role" => replication::role(&server.discovery.directory(), client.port),
         "readonly" | "readwrite" => Reply::OK,
         // These reply as Redis does with the slow log and latency monitoring turned off.
         "slowlog|get" => slow_log(args)?,
@@ -143,16 +145,20 @@ fn run_authorized(
 
 /// The reply to `HELLO`.
 pub(crate) fn hello(client: &Client, protocol: Protocol) -> Reply {
-    let fields = [
+    let is_master = client.server().discovery.directory().upstream(client.port).is_none();
+    let mut fields = vec![
         ("server", Reply::bulk("redis")),
         ("version", Reply::bulk(VERSION)),
         ("proto", Reply::Integer(protocol_version(protocol).into())),
         ("id", Reply::Integer(client.id().cast_signed())),
         ("mode", Reply::bulk(client.port.mode())),
-        ("role", Reply::bulk("master")),
+        ("role", Reply::bulk(if is_master { "master" } else { "replica" })),
         ("modules", Reply::Array(Vec::new())),
     ];
-    Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), value)).into())
+    if client.port == RedisPort::Sentinel {
+        fields.retain(|(name, _)| *name != "role");
+    }
+    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
 fn protocol_version(protocol: Protocol) -> u8 {

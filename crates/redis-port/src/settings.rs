@@ -1,8 +1,14 @@
 //! The settings of the Redis protocol, and its kinds of ports.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use kvorum_ring::Placement;
 
-#[derive(Clone, Copy, Debug, Default)]
+/// Enough to remove a million keys. The script's database waits meanwhile.
+pub const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// Whether the commands of a connection take effect in order, even on different keys.
     pub is_ordered: bool,
@@ -10,6 +16,10 @@ pub struct Settings {
     pub has_single_key_transactions: bool,
     /// The placement of new databases, instead of the cluster's default.
     pub placement: Option<Placement>,
+    /// How long a script may compute, instead of [`SCRIPT_TIMEOUT`].
+    pub script_timeout: Option<Duration>,
+    /// Further names of Sentinel masters, each with its database.
+    pub master_names: BTreeMap<String, u8>,
 }
 
 /// The ports that speak the Redis protocol.

@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 pub(crate) mod cursor;
+pub(crate) mod kill;
 pub(crate) mod leading;
 pub(crate) mod waiters;
 pub(crate) mod workers;
@@ -22,7 +23,6 @@ use kvorum_ring::Placement;
 use tokio::time::Instant;
 
 use crate::settings::Settings;
-use crate::shared::cursor::Cursors;
 use crate::shared::leading::Leading;
 use crate::shared::waiters::Waiters;
 use crate::usage::RedisUsage;
@@ -39,7 +39,7 @@ pub(crate) struct Shared {
     pub(crate) counts: Mutex<BTreeMap<Database, CachedCounts>>,
     pub(crate) memory: Arc<Allowance>,
     pub(crate) scripts: ScriptCache,
-    pub(crate) cursors: Cursors,
+
     /// By [`Database::index`], the id of the keyspace whose creation this node has waited for.
     writable: [AtomicU64; DATABASES as usize + 1],
 }
@@ -63,11 +63,11 @@ impl Shared {
             host,
             settings,
             leading,
-            waiters: Mutex::default(),
+            waiters: Mutex::new(Waiters::new(memory.limits.command / 2)),
             counts: Mutex::default(),
             scripts: ScriptCache::new(memory.limits.cached_scripts),
             memory,
-            cursors: Cursors::default(),
+
             writable: std::array::from_fn(|_| AtomicU64::new(u64::MAX)),
         })
     }

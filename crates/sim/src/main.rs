@@ -483,7 +483,8 @@ fn print_garbage(coverage: &Coverage) {
 
 fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
     use kvorum_journal::Mutant;
-    [Mutant::ALL, Mutant::OF_HISTORIES, &[Mutant::StepsAwaitOwnDisk]].concat()
+    [Mutant::ALL, Mutant::OF_HISTORIES, &[Mutant::StepsAwaitOwnDisk, Mutant::SnapshotLacksCommits]]
+        .concat()
 }
 
 fn print_outage(outage_ms: u64) {

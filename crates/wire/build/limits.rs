@@ -44,6 +44,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("ClusterState.voters", 1 << 12),
     ("ClusterState.changes", 1 << 12),
     ("Catalog.keyspaces", 1 << 12),
+    ("Catalog.default_notifications", 1 << 12),
     ("SecurityState.users", 1 << 12),
     ("SecurityState.audited_keyspaces", 1 << 12),
     ("UserState.grants", 1 << 14),

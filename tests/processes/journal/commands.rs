@@ -167,7 +167,7 @@ fn a_full_disk_leaves_reads_and_deletes_working_even_for_a_new_leader() {
 fn a_timeout_behind_a_slow_script_says_so() {
     use crate::redis::harness::{Raw, Value, start};
 
-    let cluster = start(1, &[]);
+    let cluster = start(1, &["--redis-script-timeout", "2s"]);
     let mut db = Raw::connect(&cluster.node("n1").redis);
     assert_eq!(db.run("SET key value"), Value::ok());
     wait_for("a get times out while the script runs", || {

@@ -44,6 +44,9 @@ fn clients_find_the_leader_and_then_its_successor() {
     let survivor = (first + 1) % 3;
     let mut sentinel = Raw::connect(cluster.nodes[survivor].sentinel());
     assert_eq!(sentinel.run("SENTINEL MASTERS").items().len(), 17);
+    assert_eq!(sentinel.run("SENTINEL REPLICAS db0").items(), []);
+    let info = sentinel.run("INFO").text();
+    assert!(info.contains("sentinel_masters:17") && !info.contains("role:"), "{info}");
     sentinel.run("GET jobs").assert_error("this is the Sentinel port");
     sentinel.run("SUBSCRIBE +switch-master");
     assert_eq!(client.run("PUBLISH +switch-master forged"), Value::Integer(0));
@@ -117,6 +120,17 @@ fn the_shares_of_a_spread_database_add_up() {
     let subscribers =
         clients.iter_mut().map(|client| client.run("PUBSUB NUMSUB news").items()[1].integer());
     assert_eq!(Vec::from_iter(subscribers), [1, 0, 0, 0]);
+
+    assert_eq!(clients[0].run("CONFIG SET notify-keyspace-events Eg"), Value::ok());
+    let subscribe = |node: &Node| {
+        let mut subscriber = Raw::connect(node.redis_cluster());
+        subscriber.pipeline(&["SUBSCRIBE __keyevent@0__:del", "SUBSCRIBE end"]);
+        subscriber
+    };
+    let mut subscribers = Vec::from_iter(cluster.nodes.iter().map(subscribe));
+    Raw::connect(&cluster.nodes[0].redis).pipeline(&["DEL 7", "PUBLISH end now"]);
+    let payloads = subscribers.iter_mut().map(|subscriber| subscriber.read().items()[2].text());
+    assert_eq!(payloads.filter(|payload| payload == "7").count(), 1);
 
     cluster.nodes[3].kill();
     wait_for("the slots move", || {

@@ -273,3 +273,26 @@ fn check_full_disk(placement: &str) {
         }
     }
 }
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_full_disk_admits_scripts_and_consumers_that_add_nothing() {
+    let temp = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(temp.path(), 400 << 10) else {
+        return skip_without_privilege("mount a file system");
+    };
+    let flags = [&REDIS[..], &["--memory", "128MiB", "--partitions", "4"]].concat();
+    let cluster = Cluster::with_first_data_in(temp.path(), 1, &flags);
+    let mut client = Raw::connect(&cluster.node("n1").redis);
+    client.pipeline(&["MSET k v lock mine", "XADD log 1 a b", "XGROUP CREATE log group 0"]);
+    disk.fill(85 << 10);
+    let overwrite = "EVAL return(redis.call('set','k','v')) 0";
+    wait_for("the node notices", || {
+        Some(client.run(overwrite)).filter(|reply| *reply != Value::ok())
+    })
+    .assert_error("OOM ");
+    assert_eq!(client.run("EVAL return(redis.call('del','lock')) 0"), Value::Integer(1));
+    assert_eq!(client.run("XREADGROUP GROUP group ada STREAMS log >").items().len(), 1);
+    assert_eq!(client.run("EXPIRE k 100"), Value::Integer(1));
+}

@@ -70,7 +70,7 @@ fn a_loaded_script_counts_exactly_through_every_node_and_survives_a_restart() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_script_beyond_its_limits_fails_alone_and_writes_nothing() {
-    let cluster = start_keyed(1, &[]);
+    let cluster = start_keyed(1, &["--redis-script-timeout", "1s"]);
     let mut client = Raw::connect(&cluster.nodes[0].redis);
     assert_eq!(persist(&mut client, &["SET", "k", "before"]), Value::ok());
 
@@ -131,7 +131,7 @@ mod acceptance {
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn reads_of_a_key_do_not_wait_for_its_slow_script() {
-        let cluster = start_keyed(1, &[]);
+        let cluster = start_keyed(1, &["--redis-script-timeout", "1s"]);
         let node = cluster.node("n1");
         assert_eq!(persist(&mut Raw::connect(&node.redis), &["SET", "k", "before"]), Value::ok());
         assert!(read_beside_endless_scripts(node), "reads of the key waited for every script");

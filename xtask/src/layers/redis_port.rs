@@ -21,7 +21,8 @@ const LAYERS: &[&[&str]] = &[
     &["db"],
     &["shared"],
     &["discovery"],
-    &["channels", "fault", "settings", "usage"],
+    &["channels"],
+    &["fault", "settings", "usage"],
 ];
 
 /// The violations in the crate whose `lib.rs` is in `source`.

@@ -181,6 +181,15 @@ impl Account {
         state.charge();
     }
 
+    /// Charges all that the connection holds to the pool, so that it can pass the overdraft on.
+    /// This is for a command that will wait indefinitely, and whose size has another bound.
+    pub fn release_overdraft(&self) {
+        if let Overdraft::Held { base, is_used } = &mut lock(&self.0).overdraft {
+            *base = usize::MAX;
+            *is_used = true;
+        }
+    }
+
     pub fn awaits_overdraft(&self) -> bool {
         lock(&self.0).overdraft == Overdraft::Awaited
     }

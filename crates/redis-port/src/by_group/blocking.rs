@@ -3,28 +3,36 @@
 //!
 //! Only a client's own request takes an element, so none goes to a client whose node has died. A
 //! timeout waits for the request in flight.
+//!
+//! Queue libraries reconnect after a closed connection, but many exit after an error. So trouble in
+//! the cluster never becomes a reply: the client keeps waiting, or is disconnected.
 
+use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_frontend::{Feed, lock};
-use kvorum_redis::{Blocking, Reply};
+use kvorum_frontend::{Feed, lock, random};
+use kvorum_journal::Event;
+use kvorum_redis::{Blocking, Reason, Reply};
 use kvorum_redis_leader::call::Mode;
 use kvorum_redis_leader::unit::kind_of;
-use kvorum_redis_leader::{Database, Prepared, declared_keys};
+use kvorum_redis_leader::{Database, Prepared};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::request::{ANY_KEY, run_step};
-use crate::db::{Db, sizes};
-use crate::fault::Fault;
+use super::request::{ANY_KEY, group_key, run_step};
+use crate::db::{Db, right_for};
+use crate::fault::{Fault, STOPPING};
 use crate::shared::Shared;
+use crate::shared::waiters::FirstAttempt;
 
-/// So many keys count as a part of their connection.
-const FEW_KEYS: usize = 16;
 /// How often a poll checks that it still has waiters.
 const LINGER: Duration = Duration::from_secs(1);
 const WITHOUT_DATABASE: Duration = Duration::from_millis(100);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(10);
+
+const WHILE_UNAVAILABLE: Duration = Duration::from_millis(100);
+const TOO_MANY_KEYS: &str = "the blocked clients of this node wait for too many keys; name at most \
+    16 in a command, use another node, or raise its --memory";
 
 /// A place among the waiters, until this is dropped.
 struct Place<'a> {
@@ -45,15 +53,23 @@ pub(crate) async fn run(
     blocking: Blocking,
 ) -> Result<Reply, Fault> {
     db.is_blocking = true;
+    let result = wait(db, step, blocking).await;
+    // After a closed connection, a client knows as little as after an indeterminate result.
+    if let Err(fault) = &result
+        && (matches!(fault, Fault::Indeterminate(..)) || *fault == Fault::Refused(STOPPING))
+    {
+        let _ = db.client.hang_up.set(fault.clone().into());
+    }
+    result
+}
+
+async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Reply, Fault> {
     let client = db.client;
-    let _memory = match blocking.keys.len() {
-        0..=FEW_KEYS => None,
-        keys => Some(Box::pin(sizes::reserve(db, keys)).await?),
-    };
     let waiters = || lock(&client.shared.waiters);
     let blocking_time = blocking.timeout.unwrap_or(Duration::MAX);
     let deadline = blocking.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-    let key = declared_keys(std::slice::from_ref(step)).next().cloned().unwrap_or(ANY_KEY);
+    let key = group_key(db, std::slice::from_ref(step), &[])?.unwrap_or(ANY_KEY);
+    db.authorize(right_for(step.command))?;
     // Before the first attempt, because a push can follow it within the same entry.
     let number = waiters().join(
         client.account.connection(),
@@ -61,9 +77,17 @@ pub(crate) async fn run(
         blocking,
         Arc::clone(&client.wake),
     );
+    let number = number.ok_or_else(|| Fault::limit(Reason::Memory, TOO_MANY_KEYS))?;
     let mut place = Place { shared: &client.shared, number, is_served: false };
-    let mut reply = run_step(db, step, Mode::Pipeline).await?;
+    let first = waiters().first_attempt(number);
+    let mut mode = if first == FirstAttempt::WhenWoken { Mode::Resumed } else { Mode::Pipeline };
+    let mut has_tried = first == FirstAttempt::Now;
+    let mut reply = Reply::NullArray;
+    if has_tried {
+        reply = attempt(db, step, replace(&mut mode, Mode::Resumed), deadline).await?;
+    }
     while matches!(reply, Reply::Null | Reply::NullArray) {
+        client.account.release_overdraft();
         let feed = db.shared().feed_of(db.database, &key);
         // A reader does not create its database.
         if feed.is_none() {
@@ -80,13 +104,18 @@ pub(crate) async fn run(
             if let Some(reply) = waiters().take_interruption(number) {
                 return Ok(reply);
             }
-            if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
-                return Ok(Reply::NullArray);
+            let is_late = is_past(deadline);
+            if is_late {
+                if has_tried {
+                    return Ok(Reply::NullArray);
+                }
+                // A short timeout must not hide the elements that the earlier waiters leave.
+                waiters().wake(number);
             }
             if waiters().begin_attempt(number) {
                 break;
             }
-            match deadline {
+            match deadline.filter(|_| !is_late) {
                 Some(deadline) => drop(timeout_at(deadline, client.wake.notified()).await),
                 None => client.wake.notified().await,
             }
@@ -96,10 +125,43 @@ pub(crate) async fn run(
             tokio::task::yield_now().await;
             waiters().pass_turn(number);
         };
-        reply = tokio::join!(run_step(db.patient(), step, Mode::Resumed), submitted).0?;
+        has_tried = true;
+        let mode = replace(&mut mode, Mode::Resumed);
+        reply = tokio::join!(attempt(db.patient(), step, mode, deadline), submitted).0?;
     }
     place.is_served = !matches!(reply, Reply::Error(_));
     Ok(reply)
+}
+
+/// Runs the command once, and waits for that as long as the client would wait for an element.
+async fn attempt(
+    db: Db<'_>,
+    step: &mut Prepared,
+    mode: Mode,
+    deadline: Option<Instant>,
+) -> Result<Reply, Fault> {
+    loop {
+        let started = Instant::now();
+        match run_step(db, step, mode).await {
+            Err(Fault::Unavailable(..)) if db.has_journals() => {}
+            Ok(reply) => {
+                lock(&db.shared().waiters).fairness.on_attempt(started.elapsed());
+                return Ok(reply);
+            }
+            Err(fault) => return Err(fault),
+        }
+        if let Some(error) = db.client.ending.get() {
+            return Err(error.clone().into());
+        }
+        if is_past(deadline) {
+            return Ok(Reply::NullArray);
+        }
+        sleep(WHILE_UNAVAILABLE).await;
+    }
+}
+
+fn is_past(deadline: Option<Instant>) -> bool {
+    deadline.is_some_and(|deadline| deadline <= Instant::now())
 }
 
 /// Polls a journal for all waiters of this node.
@@ -107,16 +169,19 @@ async fn follow(shared: Arc<Shared>, database: Database, feed: Feed) {
     let mut from = None;
     let mut checked_at = Instant::now();
     while let Some(changes) = shared.host.poll_keys(feed, from).await {
+        let change = |event: Event| ((database, event.key), event.row.as_ref().and_then(kind_of));
+        let changed: Vec<_> = changes.events.into_iter().map(change).collect();
+        if shared.host.with_view(|view| view.members.len() > 1) {
+            let pause = lock(&shared.waiters).pause_for(&changed, shared.host.elapsed(), random());
+            if !pause.is_zero() {
+                sleep(pause).await;
+            }
+        }
         let mut waiters = lock(&shared.waiters);
         if from.replace(changes.next).is_none() {
             waiters.wake_all(feed);
         }
-        waiters.on_changes(
-            changes
-                .events
-                .into_iter()
-                .map(|event| ((database, event.key), event.row.as_ref().and_then(kind_of))),
-        );
+        waiters.on_changes(changed);
         if checked_at.elapsed() >= LINGER {
             if waiters.end_poll_if_unused(feed) {
                 return;

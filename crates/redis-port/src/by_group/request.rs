@@ -10,8 +10,10 @@ use kvorum_frontend::{ApiRequest, RequestKind, Right, lock, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{Attempt, ClientOperation};
 use kvorum_redis::database::Settings;
-use kvorum_redis::{Error, Exhausted, Reason, Reply};
-use kvorum_redis_leader::call::{GroupCall, Mode, Output, Stamp, Verdict, Words, decode_replies};
+use kvorum_redis::{Attribute, Error, Exhausted, Reason, Reply};
+use kvorum_redis_leader::call::{
+    GroupCall, Mode, Output, PROTOCOL, Stamp, Verdict, Words, decode_replies,
+};
 use kvorum_redis_leader::tier::Tier;
 use kvorum_redis_leader::unit::{Empty, Scope, Stop};
 use kvorum_redis_leader::{Prepared, declared_keys, unit};
@@ -28,6 +30,14 @@ use crate::shared::workers;
 pub(crate) const ANY_KEY: Bytes = Bytes::from_static(b"-");
 /// What a large call or reply gets on top of the usual timeout, to travel between the nodes.
 const TIME_PER_MIB: Duration = Duration::from_millis(500);
+
+/// The timeout of a call that works for long: the most that a node grants. The limits of a worker
+/// end it earlier, and the failure of a leader is noticed without it.
+const LONG_TIMEOUT: Duration = Duration::from_secs(300);
+/// Loading more keys than this from a disk may take longer than the usual timeout.
+const QUICK_KEYS: usize = 4096;
+/// The memory of a key that the leader does not load beforehand.
+const BYTES_PER_UNLOADED_KEY: usize = 128;
 
 pub(crate) fn cross_slot() -> Fault {
     Error::fixed(
@@ -48,7 +58,10 @@ pub(crate) async fn run(
 ) -> Result<Option<Vec<Reply>>, Fault> {
     let mut key = group_key(db, steps, watched)?;
     let limits = db.client.account.limits();
-    let key_bytes = key_bytes(limits, steps, watched)?;
+    let (is_upgraded, has_full_disk) =
+        db.with_view(|view| (view.protocol() >= PROTOCOL, view.has_full_disk()));
+    let KeyPlan { count, bytes: key_bytes, loads_on_demand } =
+        plan_keys(limits, steps, watched, is_upgraded)?;
     let words = |Prepared { args, script, .. }: &Prepared| {
         let mut args = args.clone();
         if let Some(script) = script {
@@ -61,6 +74,9 @@ pub(crate) async fn run(
         mode: mode.into(),
         commands: steps.iter().map(words).collect(),
         watched: watched.clone(),
+        has_short_timeout: count <= QUICK_KEYS,
+        loads_on_demand,
+        lacks_space: has_full_disk && is_upgraded && may_add_nothing(steps, mode),
         ..GroupCall::default()
     };
     // A value is copied into the call, the entry, the record, the log and the messages.
@@ -77,9 +93,17 @@ pub(crate) async fn run(
         let result = send(db, steps, &call, charged, needed, &retry).await;
         drop(permit);
         let output = match result {
-            Ok(Some(output)) => output,
-            Ok(None) if watched.iter().any(|stamp| stamp.exists) => return Ok(None),
-            Ok(None) => return Box::pin(run_on_nothing(db, steps, mode)).await.map(Some),
+            Ok(Sent::Ran(output)) => output,
+            Ok(Sent::NoDatabase) if watched.iter().any(|stamp| stamp.exists) => return Ok(None),
+            Ok(Sent::NoDatabase) => {
+                return Box::pin(run_on_nothing(db, steps, mode)).await.map(Some);
+            }
+            // Deleting or counting keys does not need their values in memory together.
+            Ok(Sent::TooLarge) if is_upgraded && !call.loads_on_demand => {
+                call.loads_on_demand = true;
+                continue;
+            }
+            Ok(Sent::TooLarge) => return Err(limits.too_large(FEWER_KEYS).into()),
             Err(fault) if !db.has_journals() => return Err(fault),
             Err(fault) => {
                 retry.after(fault).await?;
@@ -126,6 +150,11 @@ pub(crate) async fn run(
             Some(Verdict::OtherGroup(other)) if key.is_none() => key = Some(other),
             Some(Verdict::OtherGroup(_)) => return Err(cross_slot()),
             Some(Verdict::NoWorker(())) => retry.after(workers::busy()).await?,
+            Some(Verdict::NeedsTime(())) if call.has_short_timeout => {
+                call.has_short_timeout = false;
+            }
+            Some(Verdict::NeedsSpace(())) if call.lacks_space => call.lacks_space = false,
+            Some(Verdict::NeedsTime(()) | Verdict::NeedsSpace(())) => return Err(malformed()),
             None if needed > limits.command => return Err(limits.too_large(FEWER_KEYS).into()),
             None => cost = Cost::Known(copies + needed + needed / 4),
         }
@@ -137,19 +166,44 @@ pub(crate) async fn run_step(db: Db<'_>, step: &mut Prepared, mode: Mode) -> Res
     replies.and_then(|mut replies| replies.pop()).ok_or_else(malformed)
 }
 
-/// The memory in which the leader loads all keys before it runs a command. A few are not counted.
-fn key_bytes(limits: Limits, steps: &[Prepared], watched: &[Stamp]) -> Result<usize, TooLarge> {
+/// Whether only the leader can tell if the commands need space.
+fn may_add_nothing(steps: &[Prepared], mode: Mode) -> bool {
+    let is_open =
+        |step: &Prepared| step.script.is_some() || step.command.has(Attribute::AddsNoData);
+    mode == Mode::Transaction || steps.iter().any(is_open)
+}
+
+struct KeyPlan {
+    count: usize,
+    /// Their memory on the leader. A few are not counted.
+    bytes: usize,
+    loads_on_demand: bool,
+}
+
+/// The leader loads all keys before it runs a command, if they fit.
+fn plan_keys(
+    limits: Limits,
+    steps: &[Prepared],
+    watched: &[Stamp],
+    can_load_on_demand: bool,
+) -> Result<KeyPlan, TooLarge> {
     let keys = || declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
     let most = most_keys(limits);
     let count = keys().count();
-    if count > most && BTreeSet::from_iter(keys()).len() > most {
+    let loads_on_demand = count > most && BTreeSet::from_iter(keys()).len() > most;
+    if loads_on_demand && (!can_load_on_demand || count * BYTES_PER_UNLOADED_KEY > limits.command) {
         return Err(limits.too_large(FEWER_KEYS));
     }
-    Ok(count.min(most).saturating_sub(CONCURRENT_KEYS) * BYTES_PER_KEY)
+    let bytes = count.min(most).saturating_sub(CONCURRENT_KEYS) * BYTES_PER_KEY;
+    Ok(KeyPlan { count, bytes, loads_on_demand })
 }
 
 /// One of the declared keys, which must be in one group.
-fn group_key(db: Db<'_>, steps: &[Prepared], watched: &[Stamp]) -> Result<Option<Bytes>, Fault> {
+pub(super) fn group_key(
+    db: Db<'_>,
+    steps: &[Prepared],
+    watched: &[Stamp],
+) -> Result<Option<Bytes>, Fault> {
     let mut keys = declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
     let Some(first) = keys.next() else { return Ok(None) };
     let slot = |key| Placement::Tag.token_of(key);
@@ -161,7 +215,14 @@ fn group_key(db: Db<'_>, steps: &[Prepared], watched: &[Stamp]) -> Result<Option
     Ok(Some(first.clone()))
 }
 
-/// Makes one request; `None` if the database does not exist.
+enum Sent {
+    Ran(Output),
+    NoDatabase,
+    /// What it has loaded or written exceeds the journal's limit, so it has had no effect.
+    TooLarge,
+}
+
+/// Makes one request.
 async fn send(
     db: Db<'_>,
     steps: &[Prepared],
@@ -169,12 +230,12 @@ async fn send(
     charged: u32,
     reply_bytes: usize,
     retry: &Retry<'_>,
-) -> Result<Option<Output>, Fault> {
+) -> Result<Sent, Fault> {
     let writes = steps.iter().any(|step| step.command.is_write());
     if writes {
         db.open_for_writing(retry).await?;
     } else if !db.exists(retry).await? {
-        return db.admit(Right::Read).map(|()| None);
+        return db.admit(Right::Read).map(|()| Sent::NoDatabase);
     }
     // A client that has gone must not take a job.
     if let Some(error) = db.client.ending.get().filter(|_| db.is_blocking) {
@@ -182,7 +243,8 @@ async fn send(
     }
     let mut invocation = Invocation::default();
     invocation.input = call.encode_to_vec().into();
-    invocation.needs_space = steps.iter().any(|step| step.command.needs_space());
+    invocation.needs_space =
+        !call.lacks_space && steps.iter().any(|step| step.command.needs_space());
     let bytes = invocation.input.len();
     let attempt = if writes {
         Some(Attempt { id: random(), retried_after_ms: None, first_asked: None })
@@ -191,7 +253,11 @@ async fn send(
     };
     let operation = ClientOperation::procedure(call.key.clone(), invocation, attempt);
     let right = if writes { Right::Write } else { Right::Read };
-    let timeout = retry.timeout() + TIME_PER_MIB * ((bytes + reply_bytes) >> 20) as u32;
+    let timeout = if call.has_short_timeout {
+        retry.timeout() + TIME_PER_MIB * ((bytes + reply_bytes) >> 20) as u32
+    } else {
+        LONG_TIMEOUT
+    };
     let mut request =
         ApiRequest::procedure(db.database.keyspace().to_owned(), timeout, operation, right);
     request.bytes = Some(bytes);
@@ -200,9 +266,9 @@ async fn send(
     let (response, _) = answer.expect("the leader has kept the reply within its permit");
     let updated = response.into_updated()?;
     if updated.is_too_large {
-        return Err(db.client.account.limits().too_large(FEWER_KEYS).into());
+        return Ok(Sent::TooLarge);
     }
-    Output::decode(updated.output).map(Some).map_err(|_| malformed())
+    Output::decode(updated.output).map(Sent::Ran).map_err(|_| malformed())
 }
 
 async fn run_on_nothing(

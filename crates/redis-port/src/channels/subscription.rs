@@ -13,7 +13,8 @@ use kvorum_redis::resp::{Protocol, encode};
 use kvorum_redis::{Error, Reason, Reply};
 use kvorum_redis_leader::messages::{Kind, check_name};
 
-use super::{Block, Channels, Queue, State, Subscriber, lock, topics};
+use super::{Block, Channels, Queue, State, Subscriber, lock, patterns, topics};
+use crate::settings::RedisPort;
 
 /// The memory of a subscription besides its name.
 const SUBSCRIPTION_BYTES: usize = 192;
@@ -36,10 +37,11 @@ pub(crate) struct Subscriptions {
 }
 
 impl Subscriptions {
-    pub(crate) fn new(channels: Arc<Channels>, remote: Remote) -> Self {
+    pub(crate) fn new(channels: Arc<Channels>, remote: Remote, port: RedisPort) -> Self {
         let queue = Queue::new(remote);
         let id = lock(&channels.state).subscribers.insert(Subscriber {
             queue: Arc::clone(&queue),
+            port,
             protocol: Protocol::default(),
             access: None,
             readable: 0,
@@ -172,8 +174,6 @@ fn memory(name: &Bytes) -> usize {
     SUBSCRIPTION_BYTES + name.len()
 }
 
-/// The part of a pattern after a star may be compared at each position of a channel.
 fn cost(kind: Kind, name: &[u8]) -> usize {
-    let after_star = name.iter().skip_while(|byte| **byte != b'*').skip(1);
-    if kind == Kind::Pattern { 32 + name.len() + 64 * after_star.count() } else { 0 }
+    if kind == Kind::Pattern { patterns::cost(name) } else { 0 }
 }

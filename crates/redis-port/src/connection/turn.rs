@@ -67,7 +67,7 @@ impl Connection {
                 Ok(Some(request)) => match &self.rejection {
                     Some(error) => {
                         if let Request::Command(args) = &request {
-                            self.dispatcher.count_rejected(args, error);
+                            self.dispatcher.on_rejected(args, error);
                         }
                         Step::Local(Local::Reply(error.clone().into()))
                     }
@@ -129,7 +129,7 @@ impl Connection {
             if let Some(error) = &self.rejection {
                 self.dispatcher.cancel_exec();
                 for command in &batch.commands {
-                    self.dispatcher.count_rejected(&command.args, error);
+                    self.dispatcher.on_rejected(&command.args, error);
                 }
                 self.pipeline.finish(batch.id, vec![error.clone().into(); batch.commands.len()]);
             } else {
@@ -155,6 +155,11 @@ impl Connection {
             turn.steps += 1;
             let (replies, rest) = self.dispatcher.replies(result);
             self.pipeline.suspend(id, replies, rest);
+        }
+        if self.rejection.is_none()
+            && let Some(error) = self.dispatcher.hang_up.clone()
+        {
+            self.reject_rest(error);
         }
     }
 
@@ -192,6 +197,12 @@ impl Connection {
 
     fn send(&mut self, reply: Reply, turn: &mut Turn) {
         turn.has_replied = true;
+        if let Reply::Error(error) = &reply {
+            self.has_hung_up |= self.dispatcher.hang_up.as_ref() == Some(error);
+        }
+        if self.has_hung_up {
+            return;
+        }
         self.dispatcher.count_refusals(&reply);
         self.output.push(self.dispatcher.with_remedy(reply), self.dispatcher.protocol());
         if self.dispatcher.is_closing() {

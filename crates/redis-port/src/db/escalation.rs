@@ -1,12 +1,13 @@
 //! Evaluates on this node, and moves to a worker what is too much for the shard thread.
 
+use std::sync::Arc;
+
 use kvorum_frontend::memory::{Cost, Reservation};
 use kvorum_redis::Error;
 use kvorum_redis_leader::tier::{SHARD, SMALLER, Tier};
 
 use crate::db::Db;
 use crate::fault::Fault;
-use crate::shared::workers;
 
 /// The least memory that a task gets on a worker.
 const WORKER_BYTES: usize = 4 << 20;
@@ -31,9 +32,12 @@ pub(crate) async fn escalate<T: Send + 'static>(
         let permit = db.acquire(Cost::UpTo(bytes)).await?;
         granted = permit.bytes;
         let task = task.clone();
+        let leading = Arc::clone(&db.shared().leading);
+        let database = db.database.number();
         let run = move || {
-            let mut tier = Tier::worker(granted, workers::script_limits());
-            (task(&mut tier), tier, permit)
+            let kill = Arc::default();
+            let mut tier = Tier::worker(granted, leading.script_limits(), Arc::clone(&kill));
+            (leading.running.run(database, &kill, || task(&mut tier)), tier, permit)
         };
         (result, tier, _) = db.shared().leading.workers.run(run).await?;
     }

@@ -1,6 +1,7 @@
 //! Chooses the node that clients should use for each database and slot, without I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_gossip::State;
@@ -8,13 +9,17 @@ use kvorum_node::{Address, NodeId, View, ViewMember};
 use kvorum_redis_leader::Database;
 use kvorum_ring::{PartitionId, Placement};
 
-use super::{STATE, STOPPING};
+use super::{STATE, STOPPING, TAKEN_OVER};
 use crate::settings::RedisPort;
 
 pub(super) const SLOT_BITS: u32 = 14;
 
 pub(crate) struct Directory {
     pub(super) me: NodeId,
+    /// The names of the Sentinel masters, each with its database.
+    pub(super) names: Arc<[(String, u8)]>,
+    /// Whether any client is known to use Sentinel discovery.
+    pub(super) is_in_use: bool,
     pub(super) members: BTreeMap<NodeId, Member>,
     /// Whether this node reaches most of the layout's nodes.
     pub(super) has_majority: bool,
@@ -31,6 +36,8 @@ pub(crate) struct Directory {
 #[derive(Clone)]
 pub(super) struct Member {
     pub(super) health: Health,
+    /// A bit for each database that it has taken over from a node that was down.
+    pub(super) taken_over: u16,
     /// The hosts and port numbers.
     pub(super) addresses: BTreeMap<RedisPort, (String, u16)>,
 }
@@ -43,14 +50,24 @@ pub(super) enum Health {
     Down,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct Master {
     pub(super) node: NodeId,
-    /// The node that clients are taken to use. It differs while that one is suspect.
-    pub(super) settled: NodeId,
+    /// The nodes that clients may be using: those that were named, and have not been down since.
+    pub(super) named: BTreeSet<NodeId>,
+    /// Whether this node is the master in place of a preferred one. It stays so when that returns,
+    /// because some clients close their connections whenever the answer changes.
+    pub(super) is_taken_over: bool,
     /// Without one, this node may be cut off, and its choice is worthless.
     pub(super) has_quorum: bool,
     pub(super) exists: bool,
+}
+
+/// The master of a node that calls itself a replica.
+pub(crate) struct Upstream<'a> {
+    pub(crate) host: &'a str,
+    pub(crate) port: u16,
+    pub(crate) is_linked: bool,
 }
 
 /// The members that may serve clients, now or after a restart.
@@ -73,15 +90,18 @@ pub(super) fn members(view: &View, disconnected: &BTreeSet<Address>) -> BTreeMap
             Some((port, (host.trim_matches(['[', ']']).to_owned(), number.parse().ok()?)))
         };
         let addresses = RedisPort::ALL.into_iter().filter_map(address).collect();
-        members.insert(id, Member { health, addresses });
+        let taken_over = view.label(id, TAKEN_OVER).and_then(|bits| bits.parse().ok()).unwrap_or(0);
+        members.insert(id, Member { health, taken_over, addresses });
     }
     members
 }
 
 impl Directory {
-    pub(super) fn empty(me: NodeId) -> Self {
+    pub(super) fn empty(me: NodeId, names: Arc<[(String, u8)]>) -> Self {
         Self {
             me,
+            names,
+            is_in_use: false,
             members: BTreeMap::new(),
             has_majority: false,
             masters: Vec::new(),
@@ -97,9 +117,15 @@ impl Directory {
         view: &View,
         members: BTreeMap<NodeId, Member>,
         default: Placement,
+        is_in_use: bool,
         now: Duration,
     ) -> Self {
-        let mut next = Self { members, since: now, ..Self::empty(view.me) };
+        let mut next = Self {
+            members,
+            is_in_use,
+            since: now,
+            ..Self::empty(view.me, Arc::clone(&self.names))
+        };
         let Some(layout) = &view.layout else { return next };
         let placed = layout.members().iter().filter(|member| !layout.is_removed(member.id));
         let reached = placed
@@ -117,18 +143,36 @@ impl Directory {
             };
             let partition =
                 placement.partition_of(layout.partitions(), database.keyspace().as_bytes());
-            let node = next.choose(view, partition, RedisPort::Standalone);
+            let bit = 1 << database.number();
+            let node = next.choose(view, partition, RedisPort::Standalone, bit);
             let has_quorum = match placement {
                 Placement::Single(_) => view.has_quorum(partition, |replica| replica.up),
                 _ => next.has_majority,
             };
-            let settled = self.masters.get(next.masters.len()).map(|master| master.settled);
-            let settled = settled
-                .filter(|old| !has_quorum || next.health(*old) == Health::Suspect)
-                .unwrap_or(node);
-            next.masters.push(Master { node, settled, has_quorum, exists: keyspace.is_some() });
+            let old = self.masters.get(next.masters.len());
+            let mut named = old.map(|old| old.named.clone()).unwrap_or_default();
+            if has_quorum {
+                named.retain(|id| match next.health(*id) {
+                    Health::Ready => is_in_use,
+                    Health::Suspect => true,
+                    Health::Down => false,
+                });
+                named.insert(node);
+            }
+            let preferred =
+                next.with(RedisPort::Standalone).min_by_key(|id| rank(view, partition, *id));
+            let stands_in = old.is_some_and(|old| old.is_taken_over)
+                || preferred.is_some_and(|id| next.health(id) == Health::Down);
+            let is_taken_over = is_in_use && has_quorum && node == view.me && stands_in;
+            next.masters.push(Master {
+                node,
+                named,
+                is_taken_over,
+                has_quorum,
+                exists: keyspace.is_some(),
+            });
             if database.number() == 0 {
-                let owner = |partition| next.choose(view, partition, RedisPort::Cluster);
+                let owner = |partition| next.choose(view, partition, RedisPort::Cluster, 0);
                 next.owners = match placement {
                     Placement::Tag => layout.partitions().iter().map(owner).collect(),
                     _ => vec![owner(partition)],
@@ -175,15 +219,44 @@ impl Directory {
             .map(|(id, _)| *id)
     }
 
-    /// The healthiest node with this port, and among those the one that elections prefer.
-    fn choose(&self, view: &View, partition: PartitionId, port: RedisPort) -> NodeId {
-        let rank = |id| {
-            view.replicas(partition).position(|replica| replica.id == id && replica.is_complete())
-        };
-        self.with(port)
-            .min_by_key(|id| (self.health(*id), rank(*id).unwrap_or(usize::MAX)))
-            .unwrap_or(self.me)
+    /// The databases that this node has taken over, as in [`Member::taken_over`].
+    pub(super) fn taken_over(&self) -> u16 {
+        let bits = self.masters.iter().enumerate();
+        bits.map(|(number, master)| u16::from(master.is_taken_over) << number).sum()
     }
+
+    /// The master, if clients of this port should not take this node for one.
+    pub(crate) fn upstream(&self, port: RedisPort) -> Option<Upstream<'_>> {
+        let master = match port {
+            RedisPort::Standalone if self.is_in_use && !self.has_majority => {
+                self.with(port).find(|id| *id != self.me)?
+            }
+            RedisPort::Cluster if !self.owners.contains(&self.me) => *self.owners.first()?,
+            _ => return None,
+        };
+        let (host, port) = self.address(master, port);
+        Some(Upstream { host, port, is_linked: self.has_majority })
+    }
+
+    pub(crate) fn own_port(&self, port: RedisPort) -> Option<u16> {
+        Some(self.members.get(&self.me)?.addresses.get(&port)?.1)
+    }
+
+    /// The healthiest node with this port. Among those, it is one that has taken over the database
+    /// with this bit, or else the one that elections prefer.
+    fn choose(&self, view: &View, partition: PartitionId, port: RedisPort, bit: u16) -> NodeId {
+        let order = |id: &NodeId| {
+            let Member { health, taken_over, .. } = self.members[id];
+            (health, taken_over & bit == 0, rank(view, partition, *id))
+        };
+        self.with(port).min_by_key(order).unwrap_or(self.me)
+    }
+}
+
+fn rank(view: &View, partition: PartitionId, id: NodeId) -> usize {
+    let position =
+        view.replicas(partition).position(|replica| replica.id == id && replica.is_complete());
+    position.unwrap_or(usize::MAX)
 }
 
 /// A node's id in the 40 digits that clients expect.

@@ -1,85 +1,88 @@
-//! The replies and events of the Sentinel port. Each database is a master, and all other nodes are
-//! its replicas.
+//! The replies and events of the Sentinel port. Each database is a master. It lists no replicas,
+//! because clients check that those say so, and every node serves as a master.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_node::NodeId;
 use kvorum_redis::{Error, Message, Reply};
 use kvorum_redis_leader::Database;
 
-use super::directory::{Directory, Health, Master, long_id};
+use super::directory::{Directory, Health, long_id};
 use super::{subcommand, unknown_subcommand};
 use crate::settings::RedisPort::{Sentinel, Standalone};
 
-const NO_MASTER: Error =
-    Error::fixed("ERR No such master with that name; use db0 to db15, or mymaster for db0");
+const NO_MASTER: Error = Error::fixed(
+    "ERR No such master with that name; use db0 to db15, or mymaster for db0, or add the name with \
+     --redis-sentinel-masters",
+);
 const NO_QUORUM: Error = Error::fixed("NOQUORUM this node does not reach a majority; ask another");
 
-/// The names of the masters, each with its database.
-fn names() -> impl Iterator<Item = (&'static str, u8)> {
-    Database::all()
-        .map(|database| (database.keyspace(), database.number()))
-        .chain([("mymaster", 0)])
+/// The names of the masters, each with its database. A chosen one replaces a usual one.
+pub(super) fn names(chosen: &BTreeMap<String, u8>) -> Arc<[(String, u8)]> {
+    let usual = Database::all().map(|database| (database.keyspace(), database.number()));
+    let usual = usual.chain([("mymaster", 0)]).filter(|(name, _)| !chosen.contains_key(*name));
+    usual.map(|(name, number)| (name.to_owned(), number)).chain(chosen.clone()).collect()
 }
 
-pub(crate) fn role() -> Reply {
-    Reply::Array(vec![
-        Reply::bulk("sentinel"),
-        Reply::Array(names().map(|(name, _)| Reply::bulk(name)).collect()),
-    ])
+pub(crate) fn role(directory: &Directory) -> Reply {
+    let names = directory.names.iter().map(|(name, _)| Reply::bulk(name.clone()));
+    Reply::Array(vec![Reply::bulk("sentinel"), Reply::Array(names.collect())])
+}
+
+/// What `INFO` says about each master.
+pub(crate) fn info(directory: &Directory) -> Vec<String> {
+    let sentinels = directory.with(Sentinel).count();
+    let describe = |(name, database): &(String, u8)| {
+        let master = directory.masters.get(usize::from(*database))?;
+        let status = if master.has_quorum { "ok" } else { "odown" };
+        let address = address(directory, master.node, ':');
+        Some(format!(
+            "name={name},status={status},address={address},slaves=0,sentinels={sentinels}"
+        ))
+    };
+    directory.names.iter().filter_map(describe).collect()
 }
 
 /// Runs `SENTINEL`.
 pub(crate) fn run(directory: &Directory, args: &[Bytes]) -> Result<Reply, Error> {
-    let named =
-        |wanted: &[u8]| names().find(|(name, _)| name.as_bytes() == wanted).ok_or(NO_MASTER);
+    let named = |wanted: &[u8]| {
+        directory.names.iter().find(|(name, _)| name.as_bytes() == wanted).ok_or(NO_MASTER)
+    };
     let master = |name: &[u8]| {
         let master = directory.masters.get(usize::from(named(name)?.1));
         master.filter(|master| master.has_quorum).map(|master| master.node).ok_or(NO_QUORUM)
     };
-    let others = |port, own| directory.with(port).filter(move |id| *id != own);
-    let describe_master = |name: &'static str| {
-        let node = master(name.as_bytes())?;
-        let sentinels = others(Sentinel, directory.me).count();
+    let others = || directory.with(Sentinel).filter(|id| *id != directory.me);
+    let describe_master = |(name, _): &(String, u8)| {
+        let sentinels = others().count();
         let figures = [
-            ("num-slaves", others(Standalone, node).count()),
+            ("num-slaves", 0),
             ("num-other-sentinels", sentinels),
             ("quorum", sentinels.div_ceil(2) + 1),
         ];
-        Ok::<_, Error>(describe(
-            directory,
-            name,
-            "master",
-            node,
-            &figures.map(|(field, count)| (field, count.to_string())),
-        ))
+        let figures = figures.map(|(field, count)| (field, count.to_string()));
+        master(name.as_bytes()).map(|node| describe(directory, name, "master", node, &figures))
     };
     let (name, rest) = subcommand(args);
     Ok(match (&name[..], rest) {
-        (b"masters", []) => {
-            Reply::Array(names().flat_map(|(name, _)| describe_master(name)).collect())
+        (b"masters" | b"primaries", []) => {
+            Reply::Array(directory.names.iter().flat_map(describe_master).collect())
         }
-        (b"master", [name]) => describe_master(named(name)?.0)?,
-        (b"get-master-addr-by-name", [name]) if named(name).is_err() => Reply::NullArray,
-        (b"get-master-addr-by-name", [name]) => {
+        (b"master" | b"primary", [name]) => describe_master(named(name)?)?,
+        (b"get-master-addr-by-name" | b"get-primary-addr-by-name", [name]) => {
+            if named(name).is_err() {
+                return Ok(Reply::NullArray);
+            }
             let (host, port) = directory.address(master(name)?, Standalone);
             Reply::Array(vec![Reply::bulk(host.to_owned()), Reply::bulk(port.to_string())])
         }
-        (b"replicas" | b"slaves", [name]) => {
-            let master = master(name)?;
-            let (host, port) = directory.address(master, Standalone);
-            let link = [
-                ("master-link-status", "ok".to_owned()),
-                ("master-host", host.to_owned()),
-                ("master-port", port.to_string()),
-            ];
-            let replica =
-                |id| describe(directory, &address(directory, id, ':'), "slave", id, &link);
-            Reply::Array(others(Standalone, master).map(replica).collect())
-        }
+        (b"replicas" | b"slaves", [name]) => master(name).map(|_| Reply::Array(Vec::new()))?,
         (b"sentinels", [name]) => {
             named(name)?;
             let sentinel = |id| describe(directory, &long_id(id), "sentinel", id, &[]);
-            Reply::Array(others(Sentinel, directory.me).map(sentinel).collect())
+            Reply::Array(others().map(sentinel).collect())
         }
         (b"ckquorum", [name]) => master(name).map(|_| Reply::OK)?,
         (b"myid", []) => Reply::bulk(long_id(directory.me)),
@@ -93,35 +96,28 @@ pub(crate) fn run(directory: &Directory, args: &[Bytes]) -> Result<Reply, Error>
 
 /// The events of a change, each with its database.
 ///
-/// After any `+switch-master`, ioredis reconnects and repeats its unanswered writes. So there is
-/// none unless the old master is down, and none for an unused database.
+/// Jedis leaves a node only after `+switch-master`. But after any such event, ioredis reconnects
+/// and repeats its unanswered writes. So there is one exactly when a node goes down that was named,
+/// and none for an unused database.
 pub(super) fn events(old: &Directory, new: &Directory) -> Vec<(u8, Message)> {
     let mut events = Vec::new();
-    for (name, database) in names() {
-        let of = |directory: &Directory| directory.masters.get(usize::from(database)).copied();
-        let (Some(Master { settled: former, .. }), Some(master)) = (of(old), of(new)) else {
+    for (name, database) in new.names.iter() {
+        let index = usize::from(*database);
+        let Some((before, master)) = old.masters.get(index).zip(new.masters.get(index)) else {
             continue;
         };
-        if !master.has_quorum || !master.exists && database > 0 {
+        if !master.has_quorum || !master.exists && index > 0 {
             continue;
         }
         let mut emit = |channel: &'static str, text: String| {
-            events.push((database, Message::new(channel.into(), text.into(), false)));
+            events.push((*database, Message::new(channel.into(), text.into(), false)));
         };
-        let from = address(old, former, ' ');
-        let to = address(new, master.node, ' ');
-        if new.health(former) == Health::Down && master.node != former {
-            emit("+sdown", format!("master {name} {from}"));
-            emit("+switch-master", format!("{name} {from} {to}"));
-        }
-        for id in new.with(Standalone).filter(|id| *id != former) {
-            let is_down = new.health(id) == Health::Down;
-            if is_down != (old.health(id) == Health::Down) {
-                let [replica, at] = [':', ' '].map(|separator| address(new, id, separator));
-                emit(
-                    if is_down { "+sdown" } else { "-sdown" },
-                    format!("slave {replica} {at} @ {name} {to}"),
-                );
+        for &former in &before.named {
+            if new.health(former) == Health::Down && master.node != former {
+                let from = address(old, former, ' ');
+                let to = address(new, master.node, ' ');
+                emit("+sdown", format!("master {name} {from}"));
+                emit("+switch-master", format!("{name} {from} {to}"));
             }
         }
     }

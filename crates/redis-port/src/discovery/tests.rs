@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,15 @@ use crate::settings::RedisPort;
 
 /// The directory of the last of three replicas, whose hosts are `a`, `b` and `c`.
 fn after(old: &Directory, health: [Health; 3], second: u64) -> Directory {
+    seen_by(2, old, health, second)
+}
+
+fn empty() -> Directory {
+    Directory::empty(NodeId(0), sentinel::names(&BTreeMap::new()))
+}
+
+/// The same for any of them. Only that one has a label of the databases that it has taken over.
+fn seen_by(index: usize, old: &Directory, health: [Health; 3], second: u64) -> Directory {
     let member = |id: u64| LayoutMember {
         id: NodeId(id),
         name: id.to_string().into(),
@@ -43,26 +53,30 @@ fn after(old: &Directory, health: [Health; 3], second: u64) -> Directory {
             catalog: 0,
         };
         let addresses = RedisPort::ALL.map(|port| (port, (host.to_owned(), 1))).into();
-        ((*id, gossiped), (*id, Member { health, addresses }))
+        let taken_over = if *id == ids[index] { old.taken_over() } else { 0 };
+        ((*id, gossiped), (*id, Member { health, taken_over, addresses }))
     });
     let (gossiped, members) = nodes.unzip();
     old.next(
-        &view(ids[2], gossiped),
+        &view(ids[index], gossiped),
         members,
         Placement::Single(PartitionId(0)),
+        true,
         Duration::from_secs(second),
     )
 }
 
 #[test]
 fn clients_are_told_to_switch_only_from_a_node_that_is_down() {
-    let mut old = Directory::empty(NodeId(0));
+    let mut old = empty();
     for (health, master, switch) in [
         ([Ready, Ready, Ready], Some("a"), None),
         ([Suspect, Ready, Ready], Some("b"), None),
         ([Ready, Ready, Ready], Some("a"), None),
         ([Suspect, Ready, Ready], Some("b"), None),
         ([Down, Ready, Ready], Some("b"), Some("a 1 b 1")),
+        ([Ready, Ready, Ready], Some("a"), None),
+        ([Ready, Down, Ready], Some("a"), Some("b 1 a 1")),
         ([Ready, Ready, Ready], Some("a"), None),
         ([Ready, Down, Ready], Some("a"), None),
         // A node that is cut off must not attract clients.
@@ -73,7 +87,7 @@ fn clients_are_told_to_switch_only_from_a_node_that_is_down() {
         let address =
             |host| kvorum_redis::Reply::Array([host, "1"].map(kvorum_redis::Reply::bulk).into());
         assert_eq!(reply.ok(), master.map(address));
-        assert_eq!(new.has_majority, master.is_some());
+        assert_eq!(new.upstream(RedisPort::Standalone).is_none(), master.is_some());
         let events = sentinel::events(&old, &new)
             .into_iter()
             .filter(|(_, event)| event.channel == "+switch-master");
@@ -89,7 +103,7 @@ fn clients_are_told_to_switch_only_from_a_node_that_is_down() {
 
 #[test]
 fn a_client_is_redirected_only_to_a_stable_owner() {
-    let mut directory = Directory::empty(NodeId(0));
+    let mut directory = empty();
     for (second, health, expected) in [
         (0, [Ready, Ready, Ready], ""),
         (30, [Ready, Down, Ready], "MOVED 12182 a:1"),
@@ -102,5 +116,21 @@ fn a_client_is_redirected_only_to_a_stable_owner() {
         let error =
             cluster::redirection(&directory, ["foo".into()].iter(), Duration::from_secs(second));
         assert_eq!(error.as_ref().map_or("", |error| error.as_str()), expected);
+    }
+}
+
+#[test]
+fn a_node_that_has_taken_over_stays_the_master_while_it_is_healthy() {
+    let mut directory = empty();
+    for (health, master) in [
+        ([Suspect, Ready, Ready], "b"),
+        ([Ready, Ready, Ready], "a"),
+        ([Down, Ready, Ready], "b"),
+        ([Ready, Ready, Ready], "b"),
+        ([Ready, Suspect, Ready], "a"),
+        ([Ready, Ready, Ready], "a"),
+    ] {
+        directory = seen_by(1, &directory, health, 0);
+        assert_eq!(directory.address(directory.masters[0].node, RedisPort::Standalone).0, master);
     }
 }

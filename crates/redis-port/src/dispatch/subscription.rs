@@ -98,9 +98,9 @@ impl Dispatcher {
             }
             claims.push(claim);
         }
-        let subscriptions = self
-            .subscriptions
-            .get_or_insert_with(|| Box::new(Subscriptions::new(channels, self.remote.clone())));
+        let subscriptions = self.subscriptions.get_or_insert_with(|| {
+            Box::new(Subscriptions::new(channels, self.remote.clone(), self.client.port))
+        });
         subscriptions.set_client(Some(access), self.protocol);
         if adds {
             subscriptions.add(name, kind, &args[1..])?;

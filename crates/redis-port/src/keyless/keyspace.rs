@@ -128,7 +128,7 @@ pub(crate) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fa
     }
 }
 
-/// `CONFIG SET notify-keyspace-events`, for the selected database.
+/// `CONFIG SET notify-keyspace-events`, for the selected database and as the default for all.
 pub(crate) async fn set_notifications(db: Db<'_>, classes: &[u8]) -> Result<Reply, Fault> {
     db.authorize(Right::Write)?;
     let bits = Notifications::parse(classes)?.bits();
@@ -137,8 +137,9 @@ pub(crate) async fn set_notifications(db: Db<'_>, classes: &[u8]) -> Result<Repl
         let attempt = async {
             db.open_for_writing(&retry).await?;
             let deadline = Instant::now() + retry.timeout();
+            let all = Database::all().map(target_of).collect();
             let changed =
-                db.client.principal.set_notifications(target_of(db.database), bits, deadline);
+                db.client.principal.set_notifications(target_of(db.database), all, bits, deadline);
             changed.await.map_err(Fault::from)
         };
         let Err(fault) = attempt.await else { break };

@@ -137,10 +137,7 @@ pub(crate) async fn inspect(db: Db<'_>, command: &Command, args: &[Bytes]) -> Re
         db.admit(Right::Read)?;
         vec![db.shared().leading.channels.answer(&encoded)]
     } else {
-        match send(db, || Broadcast::Ask(encoded.clone()), 1, bytes).await? {
-            ClientResponse::Broadcast { answers, .. } => answers,
-            _ => return Err(malformed()),
-        }
+        ask_all(db, encoded).await?
     };
     let mut names = BTreeSet::new();
     let mut counts = vec![0_i64; question.counted.len()];
@@ -161,6 +158,14 @@ pub(crate) async fn inspect(db: Db<'_>, command: &Command, args: &[Bytes]) -> Re
         .zip(counts)
         .flat_map(|(name, count)| [Reply::Bulk(name), Reply::Integer(count)]);
     Ok(Reply::Array(names.into_iter().map(Reply::Bulk).chain(counted).collect()))
+}
+
+/// The answers of the live nodes.
+pub(super) async fn ask_all(db: Db<'_>, question: Bytes) -> Result<Vec<Bytes>, Fault> {
+    match send(db, || Broadcast::Ask(question.clone()), 1, question.len()).await? {
+        ClientResponse::Broadcast { answers, .. } => Ok(answers),
+        _ => Err(malformed()),
+    }
 }
 
 async fn send(

@@ -176,7 +176,10 @@ impl Scan<'_> {
             if memory.bytes() > shared.memory.limits.command / 2
                 && let Some((last, _)) = rows.last()
             {
-                return Ok((shared.cursors.remember(self.db.database, partition, last), rows));
+                return Ok((
+                    shared.leading.cursors.remember(self.db.database, partition, last),
+                    rows,
+                ));
             }
             after = page.next;
         }
@@ -199,7 +202,7 @@ impl Scan<'_> {
             let is_enough = rows.len() - before >= self.count.max(MIN_PART) || pages >= MAX_PAGES;
             // A page may end at a deleted key, which another node could not find.
             if is_enough && let Some((last, _)) = rows[before..].last() {
-                return Ok(Some(self.db.shared().cursors.remember(
+                return Ok(Some(self.db.shared().leading.cursors.remember(
                     self.db.database,
                     partition,
                     last,
@@ -214,7 +217,7 @@ impl Scan<'_> {
     async fn resume(&self, cursor: Cursor) -> Result<Option<Bytes>, Fault> {
         let database = self.db.database;
         let partition = cursor.partition();
-        let remembered = self.db.shared().cursors.key(database, cursor);
+        let remembered = self.db.shared().leading.cursors.key(database, cursor);
         if !cursor.has_key() || remembered.is_some() {
             return Ok(remembered);
         }

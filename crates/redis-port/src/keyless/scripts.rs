@@ -6,16 +6,18 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvorum_frontend::Right;
 use kvorum_node::strong::{Condition, Expiry, Update};
 use kvorum_redis::{Attribute, Command, Error, Reason, Reply};
+use kvorum_redis_leader::messages::{Answer, Question};
 use kvorum_redis_leader::script_cache::Storage;
-use kvorum_redis_leader::{ScriptSource, keys_and_arguments};
+use kvorum_redis_leader::{Database, ScriptSource, call, keys_and_arguments};
 use kvorum_script::sha1_hex;
+use prost::Message;
 
+use super::pubsub;
 use crate::db::Db;
 use crate::fault::{Fault, Retry};
 use crate::keyless::keyspace;
 
-/// A script cannot be stopped by hand, because its limits stop it.
-pub(crate) const NOT_BUSY: Error = Error::fixed("NOTBUSY No scripts in execution right now.");
+const NOT_BUSY: Error = Error::fixed("NOTBUSY No scripts in execution right now.");
 const NO_SCRIPT: Error = Error::fixed("NOSCRIPT No matching script. Please use EVAL.");
 const DIGEST_BYTES: usize = 40;
 /// A longer source is compiled on a worker.
@@ -95,6 +97,25 @@ pub(crate) async fn flush(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault>
             Err(fault) => retry.after(fault).await?,
         }
     }
+}
+
+/// Stops the slow scripts in all databases that the client may write.
+pub(crate) async fn kill(db: Db<'_>) -> Result<Reply, Fault> {
+    let rights = db.client.principal.rights()?;
+    let writable = Database::all().filter(|database| rights.may_write(database.keyspace()));
+    let kill_in: Vec<_> = writable.map(Database::number).collect();
+    let Some(first) = kill_in.first().copied().map(Database::new) else {
+        return Err(NOT_BUSY.into());
+    };
+    let mut has_killed = db.shared().leading.running.kill(&kill_in);
+    // The leaders of older versions cannot stop a script, but limit it to two seconds.
+    if db.with_view(|view| view.protocol() >= call::PROTOCOL) {
+        let question = Question { kill_in, ..Question::default() };
+        for answer in pubsub::ask_all(db.with(first), question.encode_to_vec().into()).await? {
+            has_killed |= Answer::decode(answer).is_ok_and(|answer| answer.has_killed);
+        }
+    }
+    if has_killed { Ok(Reply::OK) } else { Err(NOT_BUSY.into()) }
 }
 
 /// Caches a script if it compiles, and returns its digest.

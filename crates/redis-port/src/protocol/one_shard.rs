@@ -206,7 +206,7 @@ impl Host for OneShard {
         Box::pin(stream::empty())
     }
 
-    fn announce_label(&self, _: &'static str, _: &'static str) -> BoxFuture<'_, ()> {
+    fn announce_label(&self, _: &'static str, _: String) -> BoxFuture<'_, ()> {
         Box::pin(async {})
     }
 
@@ -280,6 +280,10 @@ impl ShardAccess for OneShard {
         None
     }
 
+    fn load(&self, _: &StoredKey) -> Option<Option<Record>> {
+        None
+    }
+
     /// The node's timer does that.
     fn resume(&self) {}
 }
@@ -337,6 +341,7 @@ impl Principal for OneShard {
     fn set_notifications(
         &self,
         target: Target,
+        _: Vec<Target>,
         bits: u32,
         _: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>> {
@@ -351,6 +356,10 @@ impl Rights for OneShard {
     }
 
     fn may_read(&self, _: &str) -> bool {
+        true
+    }
+
+    fn may_write(&self, _: &str) -> bool {
         true
     }
 

@@ -131,11 +131,55 @@ async fn a_subscriber_gets_the_message_of_a_transaction() {
 }
 
 #[tokio::test]
-async fn a_blocked_client_gets_a_push_or_hears_that_the_node_stops() {
+async fn a_blocked_client_gets_a_push_or_is_disconnected_when_the_node_stops() {
     let (host, mut worker, mut client) = start(SINGLE).await;
     worker.check("PING; BLPOP jobs 0; BLPOP jobs 0", "+PONG").await;
     client.check("RPUSH jobs first", ":1").await;
     worker.expect("*2 jobs first").await;
     host.stopping.send_replace(true);
-    worker.expect("-TRYAGAIN closed").await;
+    worker.expect("closed").await;
+}
+
+#[tokio::test]
+async fn a_script_scans_in_pages_and_sees_its_own_writes() {
+    let (_, mut client, _) = start(SINGLE).await;
+    let script = "redis.call('SET', 'k3', 1) redis.call('DEL', 'k2') local at, pages = 0, {} \
+        repeat local page = redis.call('SCAN', at, 'MATCH', 'k*', 'COUNT', 2) at = page[1] \
+        redis.call('DEL', unpack(page[2])) table.insert(pages, table.concat(page[2])) \
+        until at == '0' return pages";
+    client.check("MSET a 1 k1 1 k2 1 k4 1 k5 1 k6 1 z 1", "+OK").await;
+    client.check(&format!("EVAL \"{script}\" 0; DBSIZE"), "*3 k1k3 k4k5 k6 :2").await;
+}
+
+#[tokio::test]
+async fn a_killed_script_writes_nothing() {
+    for placement in [SINGLE, Placement::Key] {
+        let (_, mut client, mut other) = start(placement).await;
+        other.check("SCRIPT KILL", "-NOTBUSY").await;
+        client.send("EVAL \"redis.call('SET', 'a', 1) while true do end\" 1 a").await;
+        let kill = async {
+            loop {
+                other.send("SCRIPT KILL").await;
+                if other.word().await == "+OK" {
+                    return;
+                }
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), kill).await.unwrap();
+        let mut line = String::new();
+        client.0.read_line(&mut line).await.unwrap();
+        assert!(line.starts_with("-ERR Script killed"), "{line}");
+        client.check("EXISTS a", ":0").await;
+    }
+}
+
+#[tokio::test]
+async fn a_command_that_scripts_lack_here_undoes_the_earlier_writes() {
+    let (_, mut client, _) = start(SINGLE).await;
+    let script =
+        |call| format!("EVAL \"redis.call('INCR', 'n') return redis.call({call})\" 0; GET n");
+    client.check(&script("'FLUSHDB'"), "-ERR $-1").await;
+    client.check(&script("'SELECT', 1"), "-ERR $-1").await;
+    client.check(&script("'SELECT', 0"), "+OK 1").await;
 }

@@ -10,6 +10,7 @@ use kvorum_redis::Reply;
 use kvorum_redis_leader::Database;
 
 use super::{MAX_CONNECTIONS, Server, VERSION};
+use crate::discovery::sentinel;
 use crate::keyless::counts;
 use crate::settings::RedisPort;
 use crate::shared::Shared;
@@ -54,6 +55,10 @@ pub(super) fn info(
     let mut report =
         Report { server, port, has_figures: access.may_monitor(), text: String::new() };
     for (title, is_default, fields) in SECTIONS {
+        let (title, fields) = match title {
+            "Replication" if port == RedisPort::Sentinel => ("Sentinel", masters as Fields),
+            _ => (title, fields),
+        };
         if wants_all || wants_default && is_default || is_named(title) {
             let gap = if report.text.is_empty() { "" } else { "\r\n" };
             report.line(format_args!("{gap}# {title}"));
@@ -104,7 +109,11 @@ fn server(report: &mut Report<'_>) {
     report.field("arch_bits", usize::BITS);
     report.field("process_id", std::process::id());
     report.field("run_id", format_args!("{:016x}{:024x}", node.id.0, started.unix_ms));
-    report.field("tcp_port", shared.usage.address().port());
+    let discovery_port = match report.port {
+        RedisPort::Standalone => None,
+        port => report.server.discovery.directory().own_port(port),
+    };
+    report.field("tcp_port", discovery_port.unwrap_or(shared.usage.address().port()));
     report.field("server_time_usec", now.unix_ms * 1000);
     report.field("uptime_in_seconds", uptime);
     report.field("uptime_in_days", uptime / (24 * 60 * 60));
@@ -164,8 +173,24 @@ fn stats(report: &mut Report<'_>) {
 }
 
 fn replication(report: &mut Report<'_>) {
-    report.field("role", "master");
+    if let Some(master) = report.server.discovery.directory().upstream(report.port) {
+        report.field("role", "slave");
+        report.field("master_host", master.host);
+        report.field("master_port", master.port);
+        report.field("master_link_status", if master.is_linked { "up" } else { "down" });
+    } else {
+        report.field("role", "master");
+    }
     report.field("connected_slaves", 0);
+}
+
+fn masters(report: &mut Report<'_>) {
+    let masters = sentinel::info(&report.server.discovery.directory());
+    report.field("sentinel_masters", masters.len());
+    report.field("sentinel_tilt", 0);
+    for (index, master) in masters.iter().enumerate() {
+        report.line(format_args!("master{index}:{master}"));
+    }
 }
 
 fn command_stats(report: &mut Report<'_>) {

@@ -5,6 +5,8 @@ use kvorum_redis::number::parse_integer;
 use kvorum_redis::{Error, Reply};
 
 use super::Server;
+use crate::discovery::Directory;
+use crate::settings::RedisPort;
 
 /// Never waits: every write that the connection has had acknowledged is on a majority already.
 pub(super) fn wait(server: &Server, replicas: &[u8], timeout: &[u8]) -> Result<Reply, Error> {
@@ -16,7 +18,16 @@ pub(super) fn wait(server: &Server, replicas: &[u8], timeout: &[u8]) -> Result<R
     }
 }
 
-pub(super) fn role() -> Reply {
+pub(super) fn role(directory: &Directory, port: RedisPort) -> Reply {
+    if let Some(master) = directory.upstream(port) {
+        return Reply::Array(vec![
+            Reply::bulk("slave"),
+            Reply::bulk(master.host.to_owned()),
+            Reply::Integer(master.port.into()),
+            Reply::bulk(if master.is_linked { "connected" } else { "connect" }),
+            Reply::Integer(0),
+        ]);
+    }
     Reply::Array(vec![Reply::bulk("master"), Reply::Integer(0), Reply::Array(Vec::new())])
 }
 

@@ -18,7 +18,7 @@ const PLACEMENT_SHIFT: u32 = PARTITION_BITS + HASH_BITS - 2;
 const REMEMBERED: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Cursor(u64);
+pub(crate) struct Cursor(pub(super) u64);
 
 impl Cursor {
     /// The start and the end of a scan.

@@ -2,8 +2,11 @@
 //! subscribers behind [`LeaderServices`].
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::time::Duration;
 
+use bytes::Bytes;
 use kvorum_frontend::memory::Limits;
 use kvorum_frontend::{ShardAccess, random};
 use kvorum_node::{Record, StoredKey};
@@ -12,28 +15,48 @@ use kvorum_redis::{Budget, Interruption, Message};
 use kvorum_redis_leader::script_cache::ScriptCache;
 use kvorum_redis_leader::slow_unit::{Found, SlowUnit, UnitEnd, Worker, WorkerEvent};
 use kvorum_redis_leader::{Leader, LeaderServices, RedisInterpreter, UnitServices};
+use kvorum_ring::{PartitionId, Placement};
 use kvorum_script::{Call, Run};
 
+use super::cursor::{Cursor, Cursors};
+use super::kill::{NodeAudience, RunningScripts};
 use crate::channels::Channels;
-use crate::shared::workers;
 use crate::shared::workers::Workers;
 
 pub(crate) struct Leading {
     pub(crate) channels: Arc<Channels>,
     pub(crate) workers: Workers,
+    pub(crate) cursors: Cursors,
+    pub(crate) running: Arc<RunningScripts>,
+    script_timeout: Duration,
     limits: Limits,
     scripts: Arc<ScriptCache>,
 }
 
 impl Leading {
-    pub(crate) fn new(memory_budget: u64) -> Arc<Self> {
+    pub(crate) fn new(memory_budget: u64, script_timeout: Duration) -> Arc<Self> {
         let limits = Limits::of(memory_budget);
         Arc::new(Self {
             channels: Channels::new(limits.pool),
             workers: Workers::default(),
+            cursors: Cursors::default(),
+            running: Arc::default(),
+            script_timeout,
             limits,
             scripts: Arc::new(ScriptCache::new(limits.cached_scripts)),
         })
+    }
+
+    /// The limits of the scripts of a task that starts now, on this thread. Its tier bounds their
+    /// memory.
+    pub(crate) fn script_limits(&self) -> kvorum_script::Limits {
+        let mut limits = kvorum_script::Limits::WORKER.computing_for(self.script_timeout);
+        limits.memory_bytes = self.limits.command;
+        limits
+    }
+
+    pub(crate) fn audience(&self) -> NodeAudience {
+        NodeAudience { channels: Arc::clone(&self.channels), scripts: Arc::clone(&self.running) }
     }
 
     pub(crate) fn interpreter(self: &Arc<Self>, shard: Arc<dyn ShardAccess>) -> RedisInterpreter {
@@ -53,6 +76,17 @@ impl UnitServices for Leading {
 
     fn subscribers(&self, database: u8, message: &Message, budget: &mut Budget) -> usize {
         self.channels.subscribers(database, message, budget)
+    }
+
+    /// These are the cursors of `SCAN` outside a script, so a client can go on there.
+    fn cursor_after(&self, database: u8, key: &Bytes) -> Option<u64> {
+        let cursor = self.cursors.remember(kvorum_redis_leader::Database::new(database), 0, key);
+        Some(cursor.under(Placement::Single(PartitionId(0))).0)
+    }
+
+    fn key_of_cursor(&self, database: u8, cursor: u64) -> Option<Bytes> {
+        let database = kvorum_redis_leader::Database::new(database);
+        self.cursors.key(database, Cursor(cursor).under(Placement::Key))
     }
 
     fn run_script(
@@ -79,22 +113,34 @@ impl LeaderServices for OnShard {
         self.shard.try_load(key)
     }
 
+    fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.shard.load(key)
+    }
+
     fn start_worker(&self, unit: SlowUnit) -> Box<dyn Worker> {
         let (event_sender, events) = channel();
         let (answers, answer_receiver) = channel();
         let shard = Arc::clone(&self.shard);
+        let leading = Arc::clone(&self.leading);
+        let kill = Arc::default();
+        let handle = WorkerThread { events, answers, kill: Arc::clone(&kill) };
         self.leading.workers.spawn_now(move || {
             let report = |event| {
                 let _ = event_sender.send(event);
                 shard.resume();
             };
-            let end = unit.run(workers::script_limits(), &mut |read| {
+            let mut ask = |read| {
                 report(WorkerEvent::Read(read));
                 answer_receiver.recv().ok()
-            });
+            };
+            let mut run = || unit.run(leading.script_limits(), &kill, &mut ask);
+            let end = match unit.script_database() {
+                Some(database) => leading.running.run(database, &kill, run),
+                None => run(),
+            };
             report(WorkerEvent::Ended(end));
         });
-        Box::new(WorkerThread { events, answers })
+        Box::new(handle)
     }
 }
 
@@ -102,6 +148,13 @@ impl LeaderServices for OnShard {
 struct WorkerThread {
     events: Receiver<WorkerEvent>,
     answers: Sender<Found>,
+    kill: Arc<AtomicBool>,
+}
+
+impl Drop for WorkerThread {
+    fn drop(&mut self) {
+        self.kill.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Worker for WorkerThread {

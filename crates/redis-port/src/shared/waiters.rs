@@ -3,8 +3,13 @@
 //! A change that leaves elements in a key wakes the first of its waiters. Their pop is such a
 //! change too, until the key is empty. Those that are awake send their requests in turn.
 
+mod fairness;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_frontend::Feed;
@@ -13,9 +18,23 @@ use kvorum_redis_leader::Database;
 use tokio::sync::Notify;
 
 use crate::shared::Key;
+use fairness::Fairness;
+
+/// A key, and the type of its new value.
+pub(crate) type Change = (Key, Option<Kind>);
+
+/// The memory of a waiter's key in its command and here, besides its bytes; and that of a queue.
+const BYTES_PER_KEY: usize = 96;
+const BYTES_PER_QUEUE: usize = 256;
+/// So many keys count as a part of their connection.
+const FEW_KEYS: usize = 16;
 
 #[derive(Default)]
 pub(crate) struct Waiters {
+    /// The memory of those with many keys, and its limit.
+    bytes: usize,
+    max_bytes: usize,
+    pub(crate) fairness: Fairness,
     /// By their numbers, which rise in the order of arrival.
     all: BTreeMap<u64, Waiter>,
     arrivals: u64,
@@ -31,7 +50,9 @@ struct Waiter {
     connection: u64,
     database: Database,
     keys: Vec<Bytes>,
-    kind: Kind,
+    line: Line,
+    bytes: usize,
+    has_tried: bool,
     wake: Arc<Notify>,
     /// The journal that it waits for, unless an attempt is in flight.
     sleeps_on: Option<Feed>,
@@ -41,16 +62,69 @@ struct Waiter {
     interruption: Option<Reply>,
 }
 
+/// The waiters of one key that compete for the same elements.
+#[derive(Clone, PartialEq)]
+enum Line {
+    Pops(Kind),
+    Group(Bytes),
+    /// Those that read a stream without a group. Each gets every entry.
+    Readers,
+}
+
 #[derive(Default)]
 struct Queue {
-    waiters: BTreeSet<u64>,
-    /// Those that wait for a stream, and so for any change.
-    readers: BTreeSet<u64>,
-    /// Whether the last change has left elements.
-    is_filled: bool,
+    lines: Vec<(Line, BTreeSet<u64>)>,
+    /// The type of the key after its last change, if that has left elements.
+    kind: Option<Kind>,
+    /// Whether the key has got elements, and no client of this node has been served since.
+    is_unserved: bool,
+    /// Whether the last two changes have both left elements.
+    has_backlog: bool,
+}
+
+/// When a new waiter makes its first attempt.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum FirstAttempt {
+    Now,
+    /// After the earlier waiters for its keys.
+    InTurn,
+    /// Others are blocked on all its keys, so any elements are theirs.
+    WhenWoken,
+}
+
+impl Line {
+    fn of(blocking: &Blocking) -> Self {
+        match &blocking.group {
+            Some(name) => Self::Group(Bytes::copy_from_slice(name)),
+            None if blocking.kind == Kind::Stream => Self::Readers,
+            None => Self::Pops(blocking.kind),
+        }
+    }
+
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Pops(kind) => *kind,
+            Self::Group(_) | Self::Readers => Kind::Stream,
+        }
+    }
+}
+
+impl Queue {
+    fn line(&mut self, line: &Line) -> &mut BTreeSet<u64> {
+        let index = self.lines.iter().position(|(other, _)| other == line).unwrap_or_else(|| {
+            self.lines.reserve_exact(1);
+            self.lines.push((line.clone(), BTreeSet::new()));
+            self.lines.len() - 1
+        });
+        &mut self.lines[index].1
+    }
 }
 
 impl Waiters {
+    pub(crate) fn new(max_bytes: usize) -> Self {
+        Self { max_bytes, ..Self::default() }
+    }
+
     pub(crate) fn blocked(&self) -> usize {
         self.blocked.len()
     }
@@ -72,34 +146,83 @@ impl Waiters {
         self.get(number).interruption.take()
     }
 
+    /// Returns the waiter's number, or `None` if there is no memory for its keys.
     pub(crate) fn join(
         &mut self,
         connection: u64,
         database: Database,
-        Blocking { keys, kind, .. }: Blocking,
+        blocking: Blocking,
         wake: Arc<Notify>,
-    ) -> u64 {
+    ) -> Option<u64> {
+        let line = Line::of(&blocking);
+        let keys = blocking.keys;
+        let mut bytes = 0;
+        for key in keys.iter().skip(FEW_KEYS) {
+            let is_new = !self.queues.contains_key(&(database, key.clone()));
+            bytes += BYTES_PER_KEY + key.len() + if is_new { BYTES_PER_QUEUE } else { 0 };
+        }
+        if self.bytes + bytes > self.max_bytes {
+            return None;
+        }
+        self.bytes += bytes;
         self.arrivals += 1;
         for key in &keys {
-            let queue = self.queues.entry((database, key.clone())).or_default();
-            if kind == Kind::Stream { &mut queue.readers } else { &mut queue.waiters }
+            self.queues
+                .entry((database, key.clone()))
+                .or_default()
+                .line(&line)
                 .insert(self.arrivals);
         }
-        self.all.insert(
-            self.arrivals,
-            Waiter {
-                connection,
-                database,
-                keys,
-                kind,
-                wake,
-                sleeps_on: None,
-                is_woken: false,
-                was_woken: false,
-                interruption: None,
-            },
-        );
-        self.arrivals
+        let waiter = Waiter {
+            connection,
+            database,
+            keys,
+            line,
+            bytes,
+            has_tried: false,
+            wake,
+            sleeps_on: None,
+            is_woken: false,
+            was_woken: false,
+            interruption: None,
+        };
+        self.all.insert(self.arrivals, waiter);
+        Some(self.arrivals)
+    }
+
+    /// Keeps a new waiter from taking an element of which the earlier ones have not heard yet.
+    pub(crate) fn first_attempt(&mut self, number: u64) -> FirstAttempt {
+        let waiter = &self.all[&number];
+        let mut sleepers = Vec::new();
+        let mut is_covered = true;
+        for key in &waiter.keys {
+            let queue =
+                self.queues.get_mut(&(waiter.database, key.clone())).expect("it has joined");
+            // Its client must learn of a key of another type.
+            is_covered &= queue.kind.is_none_or(|kind| kind == waiter.line.kind());
+            let has_backlog = queue.has_backlog;
+            let earlier = queue.line(&waiter.line).range(..number);
+            let ends = [earlier.clone().next(), earlier.clone().next_back()];
+            // One whose attempt is in flight counts too, because that may have come too early.
+            let is_blocked = |other: &&u64| self.blocked.contains_key(&self.all[other].connection);
+            let sleeper = ends.into_iter().flatten().find(is_blocked);
+            // With a backlog there is enough for all, so a wait for a wake-up only costs time.
+            let is_idle = |other: &Waiter| other.sleeps_on.is_some() && !other.is_woken;
+            is_covered &= sleeper.is_some_and(|other| !has_backlog || is_idle(&self.all[other]));
+            sleepers.extend(sleeper.copied());
+        }
+        if sleepers.is_empty() || waiter.line == Line::Readers {
+            self.get(number).has_tried = true;
+            return FirstAttempt::Now;
+        }
+        if is_covered {
+            return FirstAttempt::WhenWoken;
+        }
+        for sleeper in sleepers {
+            self.wake(sleeper);
+        }
+        self.wake(number);
+        FirstAttempt::InTurn
     }
 
     /// Passes on a wake-up that the waiter may not have used.
@@ -107,16 +230,27 @@ impl Waiters {
         self.pass_turn(number);
         let Some(waiter) = self.all.remove(&number) else { return };
         self.blocked.remove(&waiter.connection);
+        self.bytes -= waiter.bytes;
         let owes = waiter.is_woken || waiter.was_woken && (!is_served || waiter.keys.len() > 1);
         for key in waiter.keys {
             let key = (waiter.database, key);
             let Some(queue) = self.queues.get_mut(&key) else { continue };
-            queue.waiters.remove(&number);
-            queue.readers.remove(&number);
-            if queue.waiters.is_empty() && queue.readers.is_empty() {
-                self.queues.remove(&key);
-            } else if owes && queue.is_filled {
-                self.wake_next(&key, waiter.kind, 1);
+            queue.is_unserved &= !is_served;
+            let line = queue.line(&waiter.line);
+            line.remove(&number);
+            let Some(first) = line.first().copied() else {
+                queue.lines.retain(|(_, line)| !line.is_empty());
+                if queue.lines.is_empty() {
+                    self.queues.remove(&key);
+                }
+                continue;
+            };
+            if owes && queue.kind.is_some() {
+                self.wake_next(&key, &waiter.line, 1);
+            }
+            // The first of a line must have looked at its key, because the others rely on that.
+            if !self.all[&first].has_tried {
+                self.wake(first);
             }
         }
     }
@@ -141,6 +275,7 @@ impl Waiters {
         }
         let waiter = self.get(number);
         waiter.sleeps_on = None;
+        waiter.has_tried = true;
         waiter.was_woken = std::mem::take(&mut waiter.is_woken);
         true
     }
@@ -151,23 +286,52 @@ impl Waiters {
         }
     }
 
-    /// Takes keys, and the types of their new values.
-    pub(crate) fn on_changes(&mut self, changes: impl Iterator<Item = (Key, Option<Kind>)>) {
-        let mut due = BTreeMap::<_, (_, usize)>::new();
+    /// How long to hold these changes back, so that the waiters of other nodes get their share.
+    pub(crate) fn pause_for(&mut self, changes: &[Change], now: Duration, random: u64) -> Duration {
+        let mut is_contest = false;
+        for (key, kind) in changes {
+            let Some(queue) = self.queues.get_mut(key) else { continue };
+            let brings_work = |(line, _): &(Line, _)| match line {
+                Line::Pops(wanted) => queue.kind.is_none() && *kind == Some(*wanted),
+                Line::Group(_) => kind.is_some(),
+                Line::Readers => false,
+            };
+            if !is_contest && queue.lines.iter().any(brings_work) {
+                is_contest = true;
+                if std::mem::replace(&mut queue.is_unserved, true) {
+                    self.fairness.on_loss();
+                }
+            }
+        }
+        if is_contest { self.fairness.next_pause(now, random) } else { Duration::ZERO }
+    }
+
+    pub(crate) fn on_changes(&mut self, changes: Vec<Change>) {
+        let mut due = BTreeMap::<_, usize>::new();
         for (key, kind) in changes {
             let Some(queue) = self.queues.get_mut(&key) else { continue };
-            let was_filled = std::mem::replace(&mut queue.is_filled, kind.is_some());
-            let (last, count) = due.entry(key).or_default();
-            *last = kind;
-            // The number of pops doubles with each round, so one large push soon serves all.
-            *count = if was_filled { *count + 2 } else { 1 };
+            let was_filled = std::mem::replace(&mut queue.kind, kind).is_some();
+            queue.has_backlog = was_filled && kind.is_some();
+            let count = due.entry(key).or_default();
+            *count = match kind {
+                // A consumer's read is a change too, which wakes the next one.
+                Some(Kind::Stream) => *count + 1,
+                // The number of pops doubles with each round, so one large push soon serves all.
+                _ if was_filled => *count + 2,
+                _ => 1,
+            };
         }
-        for (key, (kind, count)) in due {
-            for reader in self.queues[&key].readers.clone() {
-                self.wake(reader);
-            }
-            if let Some(kind) = kind {
-                self.wake_next(&key, kind, count);
+        for (key, count) in due {
+            let Queue { lines, kind, .. } = &self.queues[&key];
+            let kind = *kind;
+            for line in lines.iter().map(|(line, _)| line.clone()).collect::<Vec<_>>() {
+                let count = match line {
+                    Line::Pops(_) | Line::Group(_) if kind == Some(line.kind()) => count,
+                    Line::Pops(_) => 0,
+                    // The consumers of a stream that is gone get an error.
+                    Line::Group(_) | Line::Readers => usize::MAX,
+                };
+                self.wake_next(&key, &line, count);
             }
         }
     }
@@ -190,19 +354,15 @@ impl Waiters {
         self.all.values().all(|waiter| waiter.sleeps_on != Some(feed)) && self.polls.remove(&feed)
     }
 
-    fn wake_next(&mut self, key: &Key, kind: Kind, count: usize) {
-        let is_next = |number: &&u64| {
-            let waiter = &self.all[*number];
-            waiter.kind == kind && !waiter.is_woken
-        };
-        let next: Vec<_> =
-            self.queues[key].waiters.iter().filter(is_next).take(count).copied().collect();
-        for number in next {
+    fn wake_next(&mut self, key: &Key, line: &Line, count: usize) {
+        let line = self.queues.get_mut(key).expect("the key has waiters").line(line);
+        let asleep = line.iter().filter(|number| !self.all[number].is_woken);
+        for number in asleep.take(count).copied().collect::<Vec<_>>() {
             self.wake(number);
         }
     }
 
-    fn wake(&mut self, number: u64) {
+    pub(crate) fn wake(&mut self, number: u64) {
         let waiter = self.get(number);
         waiter.is_woken = true;
         if waiter.sleeps_on.is_some() {

@@ -13,8 +13,6 @@ use crate::fault::Fault;
 const QUEUE: usize = 64;
 /// A task that has waited this long is not started.
 const MAX_WAIT: Duration = Duration::from_secs(3);
-/// The time that the scripts of one task have.
-const SCRIPT_TIME: Duration = Duration::from_secs(2);
 /// Lua recurses on the native stack.
 const STACK_BYTES: usize = 8 << 20;
 
@@ -63,11 +61,6 @@ impl Workers {
             drop(counted);
         }));
     }
-}
-
-/// The limits of the scripts of a task that starts now.
-pub(crate) fn script_limits() -> kvorum_script::Limits {
-    kvorum_script::Limits::WORKER.until(Instant::now() + SCRIPT_TIME)
 }
 
 pub(crate) fn busy() -> Fault {

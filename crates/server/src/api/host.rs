@@ -80,7 +80,7 @@ impl Host for ProtocolHost {
         Box::pin(futures_util::StreamExt::fuse(standings))
     }
 
-    fn announce_label(&self, name: &'static str, text: &'static str) -> BoxFuture<'_, ()> {
+    fn announce_label(&self, name: &'static str, text: String) -> BoxFuture<'_, ()> {
         // Sending fails only when the node is stopping.
         Box::pin(async move { drop(self.node.control.send(ControlEvent::Label(name, text)).await) })
     }

@@ -37,6 +37,10 @@ impl Rights for ServerAccess {
         self.0.may(Action::new("get", Right::Read).on_keyspace(keyspace))
     }
 
+    fn may_write(&self, keyspace: &str) -> bool {
+        self.0.may(Action::new("update", Right::Write).on_keyspace(keyspace))
+    }
+
     fn controls(&self, user: Option<&str>) -> bool {
         self.0.may(CLOSE_ANY) || user.is_some() && user == self.0.caller().user.as_deref()
     }

@@ -1,7 +1,11 @@
 //! Watches: the committed changes of a keyspace with journals. A watch holds cursors, and reads
 //! more only once its client has taken the last batch, so a slow client only falls behind.
+//!
+//! A large batch needs a [loan](loans). If its client stalls while others wait for one, the watch
+//! drops the batch, and reads it again when the client goes on.
 
 pub(crate) mod feed;
+mod loans;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -17,13 +21,13 @@ use kvorum_node::strong::Outcome;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, RequestError, View};
 use kvorum_ring::PartitionId;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::data::refresh;
-use super::data::{self, Unread};
+use super::data::{self, refresh};
 use super::{Action, Principal};
 use crate::api::request::action_of;
 use feed::Subscription;
+use loans::Loan;
 
 /// The most watches of a shard thread, and the most partitions that they follow in sum.
 const MAX_WATCHES: usize = 4096;
@@ -32,8 +36,10 @@ const MAX_SUBSCRIPTIONS: usize = 1 << 17;
 const OPENING_POLLS: usize = 16;
 /// Without events, a batch comes this often, so that the client's cursor does not expire.
 const HEARTBEAT: Duration = Duration::from_secs(2);
-/// How long a watch pauses if its connection has too much unread.
-const UNREAD_PAUSE: Duration = Duration::from_millis(50);
+/// How long a client may first take for a chunk, while other watches wait for memory.
+const PATIENCE: Duration = Duration::from_millis(250);
+/// A stream is handed to its transport in parts of this size.
+pub(crate) const CHUNK_BYTES: usize = 16 << 10;
 
 thread_local! {
     static WATCHES: Cell<usize> = const { Cell::new(0) };
@@ -50,7 +56,11 @@ pub(crate) struct WatchRequest {
     pub(crate) keys_only: bool,
     /// Asks for roots, and for the pages with this prefix.
     pub(crate) pages: Option<Bytes>,
+    pub(crate) encode: Encoder,
 }
+
+/// Turns a batch into the bytes of the stream, always the same ones.
+pub(crate) type Encoder = Box<dyn Fn(Batch) -> Vec<u8> + Send + Sync>;
 
 pub(crate) enum Keys {
     One(Bytes),
@@ -68,7 +78,6 @@ pub(crate) struct Batch {
     pub(crate) events: Vec<(PartitionId, Event)>,
     /// Where to resume after them.
     pub(crate) cursor: WatchCursor,
-    _unread: Unread,
 }
 
 #[derive(Clone, Debug)]
@@ -85,7 +94,7 @@ impl WatchError {
     }
 }
 
-type Update = Result<Batch, WatchError>;
+type Update = Result<Bytes, WatchError>;
 
 /// Starts a watch on this shard thread. Its first batch has no events, and an error ends it.
 pub(crate) async fn start(
@@ -193,6 +202,7 @@ struct Watch {
     keys: Range,
     keys_only: bool,
     pages: Option<Bytes>,
+    encode: Encoder,
     cursor: WatchCursor,
     /// Yields the subscriptions that have changes after the cursor, in turns.
     waiting: FuturesUnordered<BoxFuture<'static, Subscription>>,
@@ -218,6 +228,7 @@ impl Watch {
             },
             keys_only: request.keys_only,
             pages: request.pages,
+            encode: request.encode,
             cursor: WatchCursor { storage_id: feeds[0].0.storage_id, positions: BTreeMap::new() },
             waiting: FuturesUnordered::new(),
             partitions: feeds.len(),
@@ -239,55 +250,130 @@ impl Watch {
 
     async fn send_batches(mut self, out: &mpsc::Sender<Update>) -> Result<(), WatchError> {
         let mut heartbeat = Instant::now();
-        while let Ok(permit) = out.reserve().await {
-            let events = self.next_events(heartbeat).await?;
-            let bytes: usize = events.iter().map(|(_, event)| feed::data_bytes(event)).sum();
-            let weight = bytes + events.len() * size_of::<Event>();
-            let unread = Unread::new(self.principal.address(), weight);
-            loop {
-                let now = refresh(&mut self.principal);
-                let Some(wait) = self.principal.pace(bytes, now) else { break };
-                sleep(wait).await;
+        while out.reserve().await.is_ok() {
+            if Instant::now() >= heartbeat {
+                let encoded =
+                    (self.encode)(Batch { events: Vec::new(), cursor: self.cursor.clone() });
+                let _ = out.send(Ok(encoded.into())).await;
+                heartbeat = Instant::now() + HEARTBEAT;
+            } else if let Ok(Some(mut subscription)) =
+                timeout_at(heartbeat, self.waiting.next()).await
+            {
+                let (events, next) =
+                    subscription.read(subscription.cursor, &self.keys, self.pages.as_ref()).await?;
+                self.cursor.positions.insert(subscription.feed.partition, next);
+                if !events.is_empty() {
+                    self.send(&subscription, events, out).await?;
+                    heartbeat = Instant::now() + HEARTBEAT;
+                }
+                subscription.cursor = next;
+                self.follow(subscription);
             }
-            permit.send(Ok(Batch { events, cursor: self.cursor.clone(), _unread: unread }));
-            heartbeat = Instant::now() + HEARTBEAT;
         }
         Ok(())
     }
 
-    /// Returns no events if there are none by `until`.
-    async fn next_events(
+    /// Sends the events that follow the subscription's cursor. Whenever it waits for long, it holds
+    /// either a loan or none of them.
+    async fn send(
         &mut self,
-        until: Instant,
-    ) -> Result<Vec<(PartitionId, Event)>, WatchError> {
-        let address = self.principal.address();
-        while Instant::now() < until {
-            let Ok(Some(mut subscription)) = timeout_at(until, self.waiting.next()).await else {
-                break;
-            };
-            let partition = subscription.feed.partition;
-            while !Unread::has_room(address) {
-                sleep(UNREAD_PAUSE).await;
-            }
-            let (mut events, next) = subscription.read(&self.keys, self.pages.as_ref()).await?;
-            // Other watches of the connection may have used up the room during a poll.
-            let has_room = Unread::has_room(address);
-            if has_room {
-                subscription.cursor = next;
-            }
-            self.follow(subscription);
-            if has_room && !events.is_empty() {
-                for row in events.iter_mut().filter_map(|event| event.row.as_mut()) {
-                    if self.keys_only || (row.extent.is_some() && self.pages.is_none()) {
-                        row.value = Bytes::new();
-                        row.extent = None;
-                    }
+        subscription: &Subscription,
+        mut events: Vec<Event>,
+        out: &mpsc::Sender<Update>,
+    ) -> Result<(), WatchError> {
+        self.omit_values(&mut events);
+        let count = events.len();
+        let data_bytes: usize = events.iter().map(feed::data_bytes).sum();
+        let weight = data_bytes + count * size_of::<Event>();
+        loop {
+            let now = refresh(&mut self.principal);
+            let Some(wait) = self.principal.pace(data_bytes, now) else { break };
+            events = Vec::new();
+            sleep(wait).await;
+        }
+        let mut sent = 0;
+        let mut patience = PATIENCE;
+        loop {
+            let loan = match Loan::try_take(weight) {
+                Some(loan) => loan,
+                None => {
+                    events = Vec::new();
+                    Loan::take(weight).await
                 }
-                return Ok(events.into_iter().map(|event| (partition, event)).collect());
+            };
+            if events.is_empty() {
+                events = self.read_again(subscription, count).await?;
+            }
+            let partition = subscription.feed.partition;
+            let batch = std::mem::take(&mut events).into_iter().map(|event| (partition, event));
+            let encoded =
+                (self.encode)(Batch { events: batch.collect(), cursor: self.cursor.clone() });
+            sent += send_chunks(&encoded[sent..], loan, patience, out).await;
+            if sent == encoded.len() {
+                return Ok(());
+            }
+            drop(encoded);
+            if out.reserve().await.is_err() {
+                return Ok(());
+            }
+            // A client on a slow link must not cause a read for each chunk.
+            patience = patience.saturating_mul(2);
+        }
+    }
+
+    /// The first `count` events after the subscription's cursor, which has had that many before.
+    async fn read_again(
+        &mut self,
+        subscription: &Subscription,
+        count: usize,
+    ) -> Result<Vec<Event>, WatchError> {
+        let end = self.cursor.positions[&subscription.feed.partition];
+        let mut events = Vec::new();
+        let mut from = subscription.cursor;
+        while events.len() < count {
+            let (more, next) = subscription.read(from, &self.keys, self.pages.as_ref()).await?;
+            if from >= end || next == from {
+                let why = "the changes could not be read a second time; resume the watch";
+                return Err(WatchError::new(FailureKind::Rejected, why));
+            }
+            events.extend(more);
+            from = next;
+        }
+        events.truncate(count);
+        self.omit_values(&mut events);
+        Ok(events)
+    }
+
+    fn omit_values(&self, events: &mut [Event]) {
+        for row in events.iter_mut().filter_map(|event| event.row.as_mut()) {
+            if self.keys_only || (row.extent.is_some() && self.pages.is_none()) {
+                row.value = Bytes::new();
+                row.extent = None;
             }
         }
-        Ok(Vec::new())
     }
+}
+
+/// Returns how much it has sent before the client has left, or has stalled with a wanted loan.
+async fn send_chunks(
+    bytes: &[u8],
+    loan: Loan,
+    patience: Duration,
+    out: &mpsc::Sender<Update>,
+) -> usize {
+    let mut sent = 0;
+    while let Some(chunk) = bytes[sent..].chunks(CHUNK_BYTES).next() {
+        match timeout(patience, out.reserve()).await {
+            Ok(Ok(slot)) => {
+                // A slice would keep the whole batch in memory.
+                slot.send(Ok(Bytes::copy_from_slice(chunk)));
+                sent += chunk.len();
+            }
+            Err(_) if !loan.is_wanted() => {}
+            _ => break,
+        }
+    }
+    sent
 }
 
 impl Drop for Watch {

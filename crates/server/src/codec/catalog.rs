@@ -193,11 +193,20 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         max_pair_bytes: catalog.pair_bytes(keyspace.id),
         storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
         expired_ms: catalog.expired_ms(keyspace.id),
-        notifications: catalog.notifications(keyspace.id),
+        notifications: catalog.own_notifications(keyspace.id).unwrap_or(0),
         context_id: catalog.context_id(keyspace.id).map(|id| id.0),
         ..keyspace_to_wire(catalog, keyspace)
     };
+    let defaults = catalog.default_notifications().iter().map(|(name, bits)| {
+        let own = catalog.by_name(name).and_then(|keyspace| catalog.own_notifications(keyspace.id));
+        v1::DefaultNotifications {
+            name: name.to_string(),
+            bits: *bits,
+            is_overridden: own.is_some(),
+        }
+    });
     v1::Catalog {
+        default_notifications: defaults.collect(),
         version: catalog.version(),
         charter: None,
         secret: catalog.secret().map(|secret| secret.0.to_vec().into()).unwrap_or_default(),
@@ -250,8 +259,15 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     }
     let conversion = catalog.conversion.as_ref().map(conversion_from_wire).transpose()?;
     decoded = decoded.with_pair_bytes(limits)?.with_placements(placements, conversion)?;
+    let defaults = &catalog.default_notifications;
+    decoded = decoded.with_default_notifications(
+        defaults.iter().map(|default| (default.name.as_str().into(), default.bits)),
+    );
     for keyspace in &catalog.keyspaces {
-        decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;
+        let default = defaults.iter().find(|default| default.name == keyspace.name);
+        if default.is_none_or(|default| default.is_overridden) {
+            decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;
+        }
     }
     decoded = decoded
         .with_redis_placement(Placement::from_number(catalog.redis_placement).unwrap_or_default());

@@ -2,15 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use kvorum_gossip::MAX_VALUE_BYTES;
-use kvorum_redis_port::{Redis, RedisPort};
+use kvorum_redis_leader::Database;
+use kvorum_redis_port::{Redis, RedisPort, SCRIPT_TIMEOUT};
 use kvorum_ring::{PartitionId, Placement};
 
 use super::error::{Result, invalid};
 use super::layers::Settings;
 use super::validate::{self, address, switch};
 use super::{Config, Validated};
+
+/// The request of a script ends after five minutes.
+const SCRIPT_TIMEOUTS: RangeInclusive<Duration> =
+    Duration::from_millis(100)..=Duration::from_secs(240);
 
 /// The settings of the Redis protocol. By default it is off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,6 +36,8 @@ pub struct RedisSettings {
     pub sentinel_listen: Option<SocketAddr>,
     /// The listen address for Redis Cluster clients. It needs `listen`.
     pub cluster_listen: Option<SocketAddr>,
+    /// How long a script may compute, instead of 20 seconds.
+    pub script_timeout: Option<Duration>,
 }
 
 impl RedisSettings {
@@ -58,6 +67,8 @@ impl Validated {
                 is_ordered,
                 has_single_key_transactions,
                 placement,
+                script_timeout: given.script_timeout,
+                master_names: self.redis_master_names.clone(),
             },
             listens,
             advertised: self.redis_advertise.clone(),
@@ -82,6 +93,12 @@ pub(super) fn parse(settings: &Settings, config: &Config) -> Result<RedisSetting
         placement: placement.transpose()?,
         ..RedisSettings::default()
     };
+    let script_timeout = validate::parse(settings, "redis-script-timeout", |text| {
+        humantime::parse_duration(text).ok().filter(|time| SCRIPT_TIMEOUTS.contains(time))
+    })?;
+    if script_timeout != SCRIPT_TIMEOUT {
+        redis.script_timeout = Some(script_timeout);
+    }
     let mut taken = vec![
         ("listen", config.listen),
         ("peer-listen", config.peer_listen),
@@ -104,6 +121,27 @@ pub(super) fn parse(settings: &Settings, config: &Config) -> Result<RedisSetting
         }
     }
     Ok(redis)
+}
+
+/// Parses a list such as `cache=db1,gitlab-redis`.
+pub(super) fn master_names(settings: &Settings) -> Result<BTreeMap<String, u8>> {
+    const KEY: &str = "redis-sentinel-masters";
+    if settings.origin(KEY).is_none() {
+        return Ok(BTreeMap::new());
+    }
+    validate::parse(settings, KEY, |text| {
+        let mut names = BTreeMap::new();
+        for item in text.split(',').map(str::trim) {
+            let (name, keyspace) = item.split_once('=').unwrap_or((item, "db0"));
+            let database = Database::all().find(|database| database.keyspace() == keyspace)?;
+            // Events separate their fields by spaces.
+            let is_word = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
+            if !is_word || names.insert(name.to_owned(), database.number()).is_some() {
+                return None;
+            }
+        }
+        Some(names)
+    })
 }
 
 /// The advertised addresses that are set.
@@ -167,6 +205,22 @@ mod tests {
             error.contains("same port as --redis-listen") && error.ends_with("26379"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn master_names_are_words_with_a_database() {
+        let parse = |text: &str| {
+            let mut settings = Settings::default();
+            settings.insert("redis-sentinel-masters", text, Source::Flag);
+            master_names(&settings).ok()
+        };
+        assert_eq!(
+            parse("jobs, cache=db3"),
+            Some([("jobs".into(), 0), ("cache".into(), 3)].into())
+        );
+        for text in ["a b", "a=3", "a=db16", "=db1", "a,a=db1"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 50] = [
+pub(super) static SETTINGS: [Setting; 52] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -158,6 +158,23 @@ pub(super) static SETTINGS: [Setting; 50] = [
         meaning: "Address of the Cluster port that discovery gives to clients",
         allowed: "HOST:PORT, such as db1.example:7000",
         fallback: Fallback::Open("its port at the host of --advertise"),
+    },
+    Setting {
+        key: "redis-sentinel-masters",
+        kind: Kind::Text,
+        placeholder: "NAMES",
+        meaning: "Master names for Sentinel clients, besides db0 to db15 and mymaster",
+        allowed: "names with an optional database, such as jobs,cache=db1",
+        fallback: Fallback::Open("none"),
+    },
+    Setting {
+        key: "redis-script-timeout",
+        kind: Kind::Text,
+        placeholder: "DURATION",
+        meaning: "How long a Redis script may compute before it is undone; its database waits \
+                  meanwhile",
+        allowed: "a duration from 100ms to 4m",
+        fallback: Fallback::Value("20s"),
     },
     Setting {
         key: "redis-placement",

@@ -64,6 +64,7 @@ pub struct Validated {
     pub log_json: bool,
     pub(crate) verify: VerifySettings,
     pub(crate) redis_advertise: BTreeMap<RedisPort, String>,
+    pub(crate) redis_master_names: BTreeMap<String, u8>,
     /// All settings as TOML, without secrets, for diagnostics.
     pub(crate) redacted: String,
     /// Whether the client port's address comes from the route to the seeds.
@@ -80,6 +81,7 @@ impl From<Config> for Validated {
             security: SecuritySettings::default(),
             redis: RedisSettings::default(),
             redis_advertise: BTreeMap::new(),
+            redis_master_names: BTreeMap::new(),
             console: ConsoleSettings::default(),
             slow_request: Some(DEFAULT_SLOW_REQUEST),
             log_filter: "info".into(),
@@ -107,6 +109,7 @@ impl Settings {
             is_listen_detected: value(self, "listen")?.source == Source::Seeds,
             redis: redis::parse(self, &config)?,
             redis_advertise: redis::advertised(self)?,
+            redis_master_names: redis::master_names(self)?,
             console: console::parse(self)?,
             config,
             tuning: tuning(self)?,

@@ -4,6 +4,7 @@ mod admin;
 mod batch;
 mod call;
 mod call_time;
+mod chunks;
 mod cluster_guard;
 mod convert;
 mod health;

@@ -158,7 +158,7 @@ impl ControlLoop {
                 let ticket = self.changes.start(reply);
                 control.propose(self.clock.now(), ticket, *proposal, timeout, effects);
             }
-            ControlEvent::Label(name, text) => control.announce_label(name, text),
+            ControlEvent::Label(name, text) => control.announce_label(name, &text),
             ControlEvent::Usage(unit, usage) => control.announce_usage(unit, usage),
             ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),
             ControlEvent::SeedResolved { seed, addresses } => {

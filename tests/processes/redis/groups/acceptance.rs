@@ -1,6 +1,8 @@
 //! Many clients, bounds on real time, and a stock job queue.
 
 mod jobs;
+mod million;
+mod workers;
 
 use std::process::Command;
 use std::time::{Duration, Instant};

@@ -97,3 +97,16 @@ fn a_new_entry_reaches_every_reader_and_one_consumer_of_a_group() {
         consumer.read().assert_error("UNBLOCKED");
     }
 }
+
+#[test]
+fn a_client_that_returns_a_token_does_not_get_it_back_while_another_waits() {
+    let cluster = SHARED.get();
+    for node in &cluster.nodes {
+        let (mut waiter, _) = block(node, 2, "BLPOP token 0");
+        let mut holder = connect(node, 2);
+        holder.send_bytes(b"LPUSH token first\r\nBLPOP token 0\r\n");
+        assert_eq!(waiter.read(), array("token first"));
+        waiter.run("LPUSH token second");
+        assert_eq!([holder.read(), holder.read()], [Value::Integer(1), array("token second")]);
+    }
+}

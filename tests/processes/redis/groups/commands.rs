@@ -81,8 +81,7 @@ fn slow_scripts_are_atomic_and_an_endless_one_has_no_effect() {
     counts.sort_unstable();
     assert_eq!(counts, [1, 2, 3]);
 
-    // A node repeats a call whose leader seems to hang, and a third run would pass the deadline.
-    let alone = start(1, &SINGLE);
+    let alone = start(1, &["--redis-script-timeout", "300ms"]);
     let mut clients = [5, 5].map(|database| connect(&alone.nodes[0], database));
     assert_eq!(clients[0].run("MSET k0 1 k1 1"), Value::ok());
 
@@ -129,7 +128,7 @@ fn a_stop_ends_a_wait_and_a_script_then_loads_hundreds_of_undeclared_keys() {
     });
     let (mut waiter, _) = block(node, 0, "BLPOP jobs 0");
     node.stop();
-    waiter.read().assert_error("stopping");
+
     assert!(waiter.is_closed());
 
     node.restart();
@@ -137,4 +136,71 @@ fn a_stop_ends_a_wait_and_a_script_then_loads_hundreds_of_undeclared_keys() {
     let follow = "local key, runs = 1, redis.call('incr', 'runs') \
         for i = 1, 300 do key = redis.call('lpop', key) end return {key, tostring(runs)}";
     assert_eq!(connect(cluster.node("n1"), 0).call(&["EVAL", follow, "0"]), array("301 1"));
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_script_is_killed_through_any_node() {
+    let cluster = start(2, &["--redis-script-timeout", "4m"]);
+    let mut client = connect(&cluster.nodes[0], 0);
+    assert_eq!(client.run("SET k v"), Value::ok());
+    for node in &cluster.nodes {
+        let mut killer = connect(node, 1);
+        client.send(&["EVAL", "redis.call('del', 'k') while true do end", "0"]);
+        std::thread::scope(|scope| {
+            // The script starts again if its leader changes.
+            let script = scope.spawn(|| client.read());
+            wait_for("the script has ended", || {
+                killer.run("SCRIPT KILL");
+                Some(()).filter(|()| script.is_finished())
+            });
+            script.join().unwrap().assert_error("Script killed");
+        });
+        assert_eq!(client.run("GET k"), Value::bulk("v"));
+    }
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn keys_that_do_not_fit_in_memory_together_are_counted_and_deleted() {
+    let cluster = start(1, &["--memory", "64MiB"]);
+    let mut client = connect(&cluster.nodes[0], 0);
+    let keys = |count| Vec::from_iter((0..count).map(|key: u32| key.to_string())).join(" ");
+    for key in 0..30 {
+        let fill = format!("SETRANGE {key} 999999 x");
+        wait_for("the value is stored", || {
+            Some(client.run(&fill)).filter(|reply| *reply == Value::Integer(1_000_000))
+        });
+    }
+    assert_eq!(client.run(&format!("EXISTS {}", keys(40))), Value::Integer(30));
+    assert_eq!(client.run(&format!("DEL {}", keys(20_000))), Value::Integer(30));
+    assert_eq!(client.run("DBSIZE"), Value::Integer(0));
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn notifications_are_the_default_for_the_writable_databases_without_a_setting() {
+    let mut cluster = start(1, &SINGLE);
+    run(&cluster, "user create root --admin");
+    let token = run(&cluster, "user create shop --write db0 --write db1 --write db2");
+    let node = cluster.node_mut("n1");
+    assert_eq!(
+        connect(node, 1).call(&["CONFIG", "SET", "notify-keyspace-events", ""]),
+        Value::ok()
+    );
+    let mut shop = connect(node, 0);
+    assert_eq!(shop.call(&["AUTH", token.trim()]), Value::ok());
+    assert_eq!(shop.run("CONFIG SET notify-keyspace-events Ex"), Value::ok());
+    node.stop();
+    node.restart();
+    cluster.wait_until_up(1);
+    for (database, letters) in (0..).zip(["xE", "", "xE", ""]) {
+        let get = "CONFIG GET notify-keyspace-events";
+        let setting = Value::bulks(&["notify-keyspace-events", letters]);
+        let replies = connect(cluster.node("n1"), database).pipeline(&[get, "SET k v", get]);
+        assert_eq!(replies, [setting.clone(), Value::ok(), setting], "db{database}");
+    }
 }

@@ -117,15 +117,28 @@ impl Databases {
         &self,
         principal: Principal,
         database: Target,
+        others: &[Target],
         bits: u32,
         deadline: Instant,
     ) -> Result<(), AdminError> {
+        let alter = |target: Target| {
+            Action::new("keyspace.alter", Right::Write)
+                .on_target(target)
+                .on("notify-keyspace-events")
+        };
+        let action = alter(database);
+        let mut actions = vec![action];
+        let name = database.storage().into();
+        let change = if self.node.view().protocol() >= kvorum_redis_leader::call::PROTOCOL {
+            let allowed = others.iter().copied().filter(|other| principal.may(alter(*other)));
+            actions.extend(allowed.clone().map(alter));
+            let defaults = allowed.map(|other| other.storage().into()).collect();
+            KeyspaceChange::SetDefaultNotifications { name, bits, defaults }
+        } else {
+            KeyspaceChange::SetNotifications { name, bits }
+        };
         let admin = Admin::new(Arc::clone(&self.node), principal);
-        let action = Action::new("keyspace.alter", Right::Write)
-            .on_target(database)
-            .on("notify-keyspace-events");
-        let change = KeyspaceChange::SetNotifications { name: database.storage().into(), bits };
-        let proposal = proposal(change, admin.requester(&[action]));
+        let proposal = proposal(change, admin.requester(&actions));
         admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
         Ok(())
     }

@@ -121,11 +121,15 @@ impl kvorum_frontend::Principal for ProtocolClient {
     fn set_notifications(
         &self,
         target: Target,
+        others: Vec<Target>,
         bits: u32,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>> {
         Box::pin(async move {
-            Ok(self.databases.set_notifications(self.principal(), target, bits, deadline).await?)
+            Ok(self
+                .databases
+                .set_notifications(self.principal(), target, &others, bits, deadline)
+                .await?)
         })
     }
 }

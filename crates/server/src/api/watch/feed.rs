@@ -1,7 +1,7 @@
 //! The changes of one journal. The subscribers on a shard thread share one long poll for all keys,
 //! and a buffer of its latest results. One whose cursor is before that buffer polls for itself.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +24,9 @@ const RETRY_TIME: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The most polls of a thread that are not shared.
 const MAX_OWN_POLLS: usize = 32;
+/// A result ends only with a transaction. While large ones are about, a poll counts once more for
+/// each of these sizes in them.
+const BYTES_PER_POLL: usize = 512 << 10;
 /// What one buffer keeps besides the latest result, and what all of a thread keep.
 const BUFFER_BYTES: usize = 1 << 20;
 const THREAD_BYTES: usize = 16 << 20;
@@ -33,6 +36,8 @@ const READ_BYTES: usize = 64 << 10;
 thread_local! {
     static SHARED: RefCell<BTreeMap<Feed, watch::Sender<Buffer>>> =
         const { RefCell::new(BTreeMap::new()) };
+    /// The size of the largest recent result.
+    static RECENT_BYTES: Cell<usize> = const { Cell::new(0) };
     static OWN_POLLS: Arc<Semaphore> = Arc::new(Semaphore::new(MAX_OWN_POLLS));
 }
 
@@ -115,12 +120,23 @@ async fn send(feed: Feed, request: Watch) -> Result<Changes, WatchError> {
     let own_polls = OWN_POLLS.with(Arc::clone);
     let give_up = Instant::now() + RETRY_TIME;
     loop {
-        let permit = if request.wait_ms == 0 { own_polls.acquire().await.ok() } else { None };
+        let mut permit = None;
+        if request.wait_ms == 0 {
+            let count = MAX_OWN_POLLS.min(1 + RECENT_BYTES.get() / BYTES_PER_POLL);
+            permit = own_polls.acquire_many(count as u32).await.ok();
+        }
         let operation = ClientOperation::watch(feed.storage_id, feed.partition, request.clone());
         let response = data::call_internal(feed.keyspace, POLL_TIMEOUT, operation).await;
         drop(permit);
         match response.into_changes() {
-            Ok(changes) => return changes.map(detach).ok_or(WatchError::Expired),
+            Ok(None) => return Err(WatchError::Expired),
+            Ok(Some(changes)) => {
+                // Only own polls lower it, because slow watches meet a transaction much later.
+                let fading = if request.wait_ms == 0 { RECENT_BYTES.get() / 64 } else { 0 };
+                let bytes: usize = changes.events.iter().map(weight).sum();
+                RECENT_BYTES.set(bytes.max(RECENT_BYTES.get() - fading));
+                return Ok(detach(changes));
+            }
             Err(failure) if Instant::now() >= give_up => {
                 let why = format!("cannot read the changes: {}", failure.message);
                 return Err(WatchError::new(FailureKind::Rejected, why));
@@ -147,15 +163,16 @@ impl Subscription {
     /// The next events, and the cursor after them.
     pub(super) async fn read(
         &self,
+        from: Cursor,
         keys: &Range,
         pages: Option<&Bytes>,
     ) -> Result<(Vec<Event>, Cursor), WatchError> {
-        let buffered = self.buffer.borrow().read(self.cursor, keys)?;
+        let buffered = self.buffer.borrow().read(from, keys)?;
         let changes = match (pages, buffered) {
             // The buffer has no pages.
-            (Some(prefix), _) => poll_pages(self.feed, self.cursor, keys, prefix).await?,
+            (Some(prefix), _) => poll_pages(self.feed, from, keys, prefix).await?,
             (None, Some(buffered)) => return Ok(buffered),
-            (None, None) => poll(self.feed, Some(self.cursor), keys, 0, false).await?,
+            (None, None) => poll(self.feed, Some(from), keys, 0, false).await?,
         };
         Ok((changes.events, changes.next))
     }

@@ -14,10 +14,14 @@ use v1::transact_operation::Write;
 use v1::watch_event::Type;
 use v1::watch_request::Keys as WireKeys;
 
+use super::chunks;
 use super::convert::{MAX_SCAN_BOUND, timeout};
 use crate::api::data::Turn;
-use crate::api::watch::{Batch, Keys, WatchCursor, WatchRequest};
+use crate::api::watch::{Batch, Encoder, Keys, WatchCursor, WatchRequest};
 use crate::codec::client::{attempt_from_wire, error_to_wire, invalid, replicas_to_wire};
+
+/// A response of a split watch ends with the event that reaches this size.
+const SPLIT_BYTES: usize = 1 << 20;
 
 /// The memory of a transaction, with a part of the largest reply that it can have.
 pub(super) fn reserved_bytes(request: &v1::TransactRequest, turn: &Turn<'_>) -> usize {
@@ -107,7 +111,14 @@ pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest,
     if request.pages.as_ref().is_some_and(|prefix| prefix.len() > MAX_SCAN_BOUND) {
         return Err(invalid(format!("`pages` may have at most {MAX_SCAN_BOUND} bytes")));
     }
+    let has_pages = request.pages.is_some();
+    let encode: Encoder = if request.split {
+        Box::new(move |batch| encode_split(batch, has_pages))
+    } else {
+        Box::new(encode_whole)
+    };
     Ok(WatchRequest {
+        encode,
         keyspace: request.keyspace,
         keys,
         from: request.cursor.map(cursor_from_wire).transpose()?,
@@ -129,12 +140,41 @@ fn cursor_from_wire(cursor: v1::WatchCursor) -> Result<WatchCursor, RequestError
     })
 }
 
-pub(super) fn batch_to_wire(Batch { events, cursor, .. }: Batch) -> v1::WatchResponse {
-    let positions = cursor.positions.into_iter().map(position_to_wire).collect();
-    v1::WatchResponse {
-        events: events.into_iter().map(event_to_wire).collect(),
-        cursor: Some(v1::WatchCursor { storage_id: cursor.storage_id.0, positions }),
+fn encode_whole(Batch { events, cursor }: Batch) -> Vec<u8> {
+    let mut out = Vec::new();
+    append_response(events.into_iter().map(event_to_wire).collect(), &cursor, &mut out);
+    out
+}
+
+fn encode_split(Batch { events, cursor }: Batch, has_pages: bool) -> Vec<u8> {
+    let mut out = Vec::new();
+    let mut part = Vec::new();
+    let mut bytes = 0;
+    let mut events = events.into_iter().peekable();
+    while let Some((partition, event)) = events.next() {
+        let position = event.cursor;
+        let mut event = event_to_wire((partition, event));
+        event.ends_transaction =
+            events.peek().is_none_or(|(_, next)| !has_pages && next.version != event.version);
+        bytes += event.encoded_len();
+        part.push(event);
+        if bytes >= SPLIT_BYTES && events.peek().is_some() {
+            let mut within = cursor.clone();
+            within.positions.insert(partition, position);
+            append_response(std::mem::take(&mut part), &within, &mut out);
+            bytes = 0;
+        }
     }
+    append_response(part, &cursor, &mut out);
+    out
+}
+
+fn append_response(events: Vec<v1::WatchEvent>, cursor: &WatchCursor, out: &mut Vec<u8>) {
+    let positions =
+        cursor.positions.iter().map(|(partition, at)| position_to_wire((*partition, *at)));
+    let cursor =
+        v1::WatchCursor { storage_id: cursor.storage_id.0, positions: positions.collect() };
+    chunks::append(&v1::WatchResponse { events, cursor: Some(cursor) }, out);
 }
 
 fn event_to_wire((partition, event): (PartitionId, Event)) -> v1::WatchEvent {
@@ -146,6 +186,7 @@ fn event_to_wire((partition, event): (PartitionId, Event)) -> v1::WatchEvent {
     };
     v1::WatchEvent {
         r#type: kind.into(),
+        ends_transaction: false,
         key: event.key,
         version: event.version,
         value: event.row.map(row_to_wire),

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use kvorum_frontend::Outcome;
 use kvorum_node::ActorId;
 use kvorum_wire::internal::v1;
 use kvorum_wire::plain;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_stream::StreamExt;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 use v1::request::Operation;
 use v1::response::Result as Answer;
 
@@ -19,17 +20,20 @@ use super::call::Call;
 use super::call_time::CallTime;
 use super::rules::principal;
 use super::session::SessionStream;
-use super::{convert, status, unread};
+use super::{chunks, convert, status, unread};
 use crate::api::Principal;
 use crate::api::data::{self, Unread};
+use crate::api::watch::CHUNK_BYTES;
 use crate::net::accept::ConnectionInfo;
 use crate::net::arrivals::Arrivals;
 use crate::net::outbox::ResponseStream;
 
-/// The maximum number of streaming scans per shard thread. Each can buffer a few unread pages.
+/// The maximum number of streaming scans per shard thread. Each holds at most one page.
 const MAX_SCANS: usize = 32;
 /// A streaming scan is aborted if the client reads no page for this long.
 const SCAN_READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a scan pauses if its connection has too much unread.
+const UNREAD_PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) struct KvService {
     scans: Arc<Semaphore>,
@@ -49,57 +53,89 @@ impl KvService {
     }
 
     /// Streams the pages of a scan or a range, behind the `first` one if that has been read.
-    fn stream_pages(
+    fn stream_pages<T: Send + 'static>(
         &self,
-        mut operation: Operation,
-        mut principal: Principal,
-        first: Option<Answer>,
-    ) -> Result<ResponseStream<Answer>, Status> {
+        operation: Operation,
+        principal: Principal,
+        first: Option<(Answer, Unread)>,
+    ) -> Result<Response<ResponseStream<T>>, Status> {
         let permit = self.acquire_scan_permit().inspect_err(|_| {
             let scan = (kvorum_frontend::Operation::Scan, Some(convert::keyspace_of(&operation)));
             data::count_unstarted([scan], Outcome::Overloaded);
         })?;
-        let (pages, stream) = tokio::sync::mpsc::channel(1);
-        // Follows the pages in the stream, so that an aborted scan does not look complete.
-        let (aborted, end) = tokio::sync::mpsc::channel(1);
-        let mut has_begun = first.is_some();
+        let (out, stream) = mpsc::channel(1);
         tokio::spawn(async move {
-            let _permit = permit;
-            loop {
-                // The client's deadline applies to the whole stream, not to each page.
-                let time = CallTime::unlimited();
-                let page = match call(operation.clone(), time, &mut principal).await {
-                    Ok((page, _)) => page,
-                    Err(status) => {
-                        // A scan is at least one request per partition. Once it has begun, a rate
-                        // limit slows it down instead of ending it.
-                        let wait = status::retry_after(&status);
-                        let wait = wait.filter(|wait| has_begun && *wait <= SCAN_READ_TIMEOUT);
-                        if let Some(wait) = wait
-                            && tokio::time::timeout(wait, pages.closed()).await.is_err()
-                        {
-                            continue;
-                        }
-                        return drop(pages.send_timeout(Err(status), SCAN_READ_TIMEOUT).await);
-                    }
-                };
-                has_begun = true;
-                let has_more = advance(&mut operation, &page);
-                if pages.send_timeout(Ok(page), SCAN_READ_TIMEOUT).await.is_err() {
-                    // The send also fails if the client has disconnected.
-                    let _ = aborted.try_send(Err(Status::aborted(
-                        "the scan was aborted because the client stopped reading it",
-                    )));
-                    return;
-                }
-                if !has_more {
-                    return;
-                }
+            let result = send_pages(operation, principal, first, &out).await;
+            drop(permit);
+            // However late the client reads on, an aborted scan must not look complete.
+            if let Err(status) = result {
+                let _ = out.send(Err(status)).await;
             }
         });
-        let rest = ReceiverStream::new(stream).chain(ReceiverStream::new(end));
-        Ok(Box::pin(tokio_stream::iter(first.map(Ok::<_, Status>)).chain(rest)))
+        Ok(chunks::respond(ReceiverStream::new(stream)))
     }
+}
+
+type ChunkSender = mpsc::Sender<Result<Bytes, Status>>;
+
+async fn send_pages(
+    mut operation: Operation,
+    mut principal: Principal,
+    first: Option<(Answer, Unread)>,
+    out: &ChunkSender,
+) -> Result<(), Status> {
+    let mut has_begun = first.is_some();
+    if let Some((page, _unread)) = first {
+        send_page(page, out).await?;
+    }
+    while !out.is_closed() {
+        // The client's deadline applies to the whole stream, not to each page.
+        match call(operation.clone(), CallTime::unlimited(), &mut principal).await {
+            Ok((page, _unread)) => {
+                has_begun = true;
+                let has_more = advance(&mut operation, &page);
+                send_page(page, out).await?;
+                if !has_more {
+                    break;
+                }
+            }
+            // The pages of the connection's other scans are read or given up in time.
+            Err(status)
+                if status.code() == Code::ResourceExhausted
+                    && !Unread::has_room(principal.address()) =>
+            {
+                while !Unread::has_room(principal.address()) && !out.is_closed() {
+                    sleep(UNREAD_PAUSE).await;
+                }
+            }
+            // A scan is at least one request per partition. Once it has begun, a rate limit slows
+            // it down instead of ending it.
+            Err(status) => match status::retry_after(&status) {
+                Some(wait) if has_begun && wait <= SCAN_READ_TIMEOUT => {
+                    drop(timeout(wait, out.closed()).await);
+                }
+                _ => return Err(status),
+            },
+        }
+    }
+    Ok(())
+}
+
+async fn send_page(page: Answer, out: &ChunkSender) -> Result<(), Status> {
+    let mut encoded = Vec::new();
+    match page {
+        Answer::Scan(page) => chunks::append(&page, &mut encoded),
+        Answer::Range(page) => chunks::append(&page, &mut encoded),
+        _ => return Err(unexpected()),
+    }
+    for chunk in encoded.chunks(CHUNK_BYTES) {
+        if out.send_timeout(Ok(Bytes::copy_from_slice(chunk)), SCAN_READ_TIMEOUT).await.is_err() {
+            return Err(Status::aborted(
+                "the scan was aborted because the client stopped reading it",
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Moves a scan or a range behind one of its pages, and returns whether another follows.
@@ -205,11 +241,7 @@ impl v1::kv_server::Kv for KvService {
         request: Request<v1::ScanRequest>,
     ) -> Result<Response<Self::ScanStream>, Status> {
         let principal = principal(&request);
-        let pages = self.stream_pages(Operation::Scan(request.into_inner()), principal, None)?;
-        Ok(Response::new(Box::pin(pages.map(|page| match page? {
-            Answer::Scan(page) => Ok(page),
-            _ => Err(unexpected()),
-        }))))
+        self.stream_pages(Operation::Scan(request.into_inner()), principal, None)
     }
 
     async fn range(
@@ -219,18 +251,14 @@ impl v1::kv_server::Kv for KvService {
         let time = CallTime::of_read(&request);
         let mut principal = principal(&request);
         let mut range = Operation::Range(request.into_inner());
-        let to_response = |page: Result<Answer, Status>| match page? {
-            Answer::Range(page) => Ok(page),
-            _ => Err(unexpected()),
-        };
         // Most ranges have one page. Like a get, it needs no task or permit.
         let (first, unread) = call(range.clone(), time, &mut principal).await?;
         if !advance(&mut range, &first) {
-            let only: Self::RangeStream = Box::pin(tokio_stream::once(to_response(Ok(first))));
+            let Answer::Range(page) = first else { return Err(unexpected()) };
+            let only: Self::RangeStream = Box::pin(tokio_stream::once(Ok(page)));
             return Ok(unread::counted(only, unread));
         }
-        let pages = self.stream_pages(range, principal, Some(first))?;
-        Ok(Response::new(Box::pin(pages.map(to_response))))
+        self.stream_pages(range, principal, Some((first, unread)))
     }
 
     async fn session(

@@ -10,7 +10,7 @@ use v1::response::Result as Answer;
 use super::call_time::CallTime;
 use super::kv::{call, unexpected};
 use super::rules::principal;
-use super::{journal, status, unread};
+use super::{chunks, journal, status, unread};
 use crate::api::watch;
 use crate::net::outbox::ResponseStream;
 
@@ -61,12 +61,10 @@ impl v1::strong_server::Strong for StrongService {
         request: Request<v1::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let principal = principal(&request);
-        let caller = principal.address();
+
         let request = journal::watch_from_wire(request.into_inner()).map_err(status::of_failure)?;
         let batches =
             ReceiverStream::new(watch::start(principal, request, self.stopped.clone()).await?);
-        let responses: Self::WatchStream =
-            Box::pin(batches.map(|batch| batch.map(journal::batch_to_wire).map_err(Status::from)));
-        Ok(unread::counted_stream(responses, caller))
+        Ok(chunks::respond(batches.map(|chunk| chunk.map_err(Status::from))))
     }
 }

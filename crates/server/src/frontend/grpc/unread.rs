@@ -1,6 +1,5 @@
 //! Keeps a response counted as unread until its last byte has been sent.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http;
@@ -9,41 +8,28 @@ use http_body_util::BodyExt as _;
 use tonic::Response;
 use tonic::body::Body;
 
+use super::chunks;
 use crate::api::data::Unread;
 
 #[derive(Clone)]
-enum Count {
-    Whole(Arc<Unread>),
-    /// Each part of the body counts by itself, for the connection with this address.
-    Chunks(Option<SocketAddr>),
-}
-
-pub(super) fn counted_stream<T>(stream: T, caller: Option<SocketAddr>) -> Response<T> {
-    let mut response = Response::new(stream);
-    response.extensions_mut().insert(Count::Chunks(caller));
-    response
-}
+struct Count(Arc<Unread>);
 
 pub(super) fn counted<T>(message: T, unread: Unread) -> Response<T> {
     let mut response = Response::new(message);
-    response.extensions_mut().insert(Count::Whole(Arc::new(unread)));
+    response.extensions_mut().insert(Count(Arc::new(unread)));
     response
 }
 
 /// Ties the count to the body's buffers: the transport takes the whole body at once, however little
 /// of it the client reads.
 pub(super) fn count_until_sent(response: http::Response<Body>) -> http::Response<Body> {
-    let (mut parts, body) = response.into_parts();
+    let (mut parts, body) = chunks::insert(response).into_parts();
     let Some(count) = parts.extensions.remove::<Count>() else {
         return http::Response::from_parts(parts, body);
     };
     let body = body.map_frame(move |frame| {
         frame.map_data(|bytes: Bytes| {
-            let unread = match &count {
-                Count::Whole(unread) => Arc::clone(unread),
-                Count::Chunks(caller) => Arc::new(Unread::new(*caller, bytes.len())),
-            };
-            Bytes::from_owner(Chunk { bytes, _unread: unread })
+            Bytes::from_owner(Chunk { bytes, _unread: Arc::clone(&count.0) })
         })
     });
     http::Response::from_parts(parts, Body::new(body))

@@ -38,7 +38,7 @@ pub(crate) enum ControlEvent {
         reply: oneshot::Sender<BTreeMap<NodeId, NodeWorkload>>,
     },
     /// The name and text of one of this node's labels.
-    Label(&'static str, &'static str),
+    Label(&'static str, String),
     /// Checks a change without proposing it.
     Check(KeyspaceChange, oneshot::Sender<Result<(), ChangeError>>),
     /// Passes a decision to all shards.

@@ -9,6 +9,7 @@ use crate::net::outbox::MESSAGE_BYTES;
 use crate::runtime::shard_loop;
 
 const LIMIT_BYTES: usize = 32 << 20;
+const MAX_PAGE_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct UnreadBytes {
@@ -25,17 +26,9 @@ pub(crate) struct Unread {
 }
 
 impl Unread {
-    /// Counts a response of a stream, even past the limit.
-    pub(crate) fn new(caller: Option<SocketAddr>, weight: usize) -> Self {
-        if weight == 0 {
-            return Self::default();
-        }
-        shard_loop::with(|shard_loop| shard_loop.sessions.unread.count_call(caller, weight))
-    }
-
-    /// Whether the streams of a connection may go on.
+    /// Whether a connection may get a page of any size.
     pub(crate) fn has_room(caller: Option<SocketAddr>) -> bool {
-        shard_loop::with(|shard_loop| shard_loop.sessions.unread.call_fits(caller, 0))
+        shard_loop::with(|shard_loop| shard_loop.sessions.unread.call_fits(caller, MAX_PAGE_BYTES))
     }
 
     /// Takes over the weight of another reply to the same caller.

@@ -70,6 +70,10 @@ impl ShardAccess for Access {
         }
     }
 
+    fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.try_load(key).or_else(|| self.engine.get(key).ok())
+    }
+
     fn resume(&self) {
         self.mailbox.post([Mail::Input(ShardInput::Resume)]);
     }

@@ -7,7 +7,7 @@ use kvorum_node::{Record, StoredKey};
 use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
 use kvorum_redis_leader::script_cache::ScriptCache;
-use kvorum_redis_leader::slow_unit::{Found, SlowUnit, UnitEnd, Worker, WorkerEvent};
+use kvorum_redis_leader::slow_unit::{Found, Read, SlowUnit, UnitEnd, Worker, WorkerEvent};
 use kvorum_redis_leader::{Leader, LeaderServices, Mutant, RedisInterpreter, UnitServices};
 use kvorum_script::{Call, Limit, Limits, Outcome, Run};
 
@@ -75,9 +75,20 @@ impl LeaderServices for Services {
         self.probe.try_load(key)
     }
 
+    fn load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        self.probe.try_load(key)
+    }
+
     fn start_worker(&self, unit: SlowUnit) -> Box<dyn Worker> {
         let is_refused = self.random().is_multiple_of(NO_WORKER_ONE_IN);
-        Box::new(Stepwise { unit, is_refused, answers: Vec::new(), probe: Arc::clone(&self.probe) })
+        Box::new(Stepwise {
+            unit,
+            is_refused,
+            has_started: false,
+            asked: None,
+            answers: Vec::new(),
+            probe: Arc::clone(&self.probe),
+        })
     }
 }
 
@@ -86,7 +97,9 @@ impl LeaderServices for Services {
 struct Stepwise {
     unit: SlowUnit,
     is_refused: bool,
-    answers: Vec<Found>,
+    has_started: bool,
+    asked: Option<Read>,
+    answers: Vec<(Read, Found)>,
     probe: Arc<Probe>,
 }
 
@@ -95,11 +108,20 @@ impl Worker for Stepwise {
         if self.is_refused {
             return Some(WorkerEvent::Ended(UnitEnd::NoWorker));
         }
-        Some(self.unit.replay(&self.answers))
+        // The snapshot is read later than it was taken, and perhaps after a flush.
+        if !std::mem::replace(&mut self.has_started, true) {
+            self.probe.set_busy();
+            return None;
+        }
+        let event = self.unit.replay(&self.answers);
+        if let WorkerEvent::Read(read) = &event {
+            self.asked = Some(read.clone());
+        }
+        Some(event)
     }
 
     fn answer(&mut self, found: Found) {
-        self.answers.push(found);
+        self.answers.push((self.asked.take().expect("an answer follows a read"), found));
         self.probe.set_busy();
     }
 }

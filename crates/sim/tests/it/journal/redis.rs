@@ -32,3 +32,13 @@ fn a_skipped_watch_and_progress_from_another_turn_are_detected() {
         clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
     }
 }
+
+#[test]
+fn a_worker_that_misses_unflushed_rows_is_detected() {
+    let exposing = (0..60).map(redis).find(|run| {
+        let sabotaged =
+            run.clone().with_journal_sabotage(kvorum_journal::Mutant::SnapshotLacksCommits);
+        sabotaged.run(None).violation_kinds().any(|kind| kind == "transactions")
+    });
+    clean_outcome(exposing.expect("no seed exposes the mutant"));
+}
