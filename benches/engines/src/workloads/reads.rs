@@ -88,7 +88,7 @@ fn scan(engine: &dyn Engine, wanted: &[(u64, u64)], checks: &mut Checks) -> Resu
     engine.scan(&data::key_at(wanted[0].0), wanted.len(), &mut |key, value| {
         match wanted.get(rows) {
             Some((place, number)) if key == data::key_at(*place) => {
-                checks.value(Some(value), *number, 0)
+                checks.value(Some(value), *number, 0);
             }
             // An extra or unexpected entry.
             _ => checks.absent(Some(value)),

@@ -224,7 +224,7 @@ impl Runtime<Id> for Wanted {
             }
             Notification::Active => self.active = true,
             Notification::Idle | Notification::Defunct | Notification::Rejoin(_) => {
-                self.active = false
+                self.active = false;
             }
         }
     }

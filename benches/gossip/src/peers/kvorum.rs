@@ -103,7 +103,7 @@ impl Kvorum {
                 self.take_metadata(&id, out)?;
             }
             Event::Restarted { id } | Event::MetaChanged { id, .. } => {
-                self.take_metadata(&id, out)?
+                self.take_metadata(&id, out)?;
             }
             Event::AddressChanged { .. }
             | Event::Forgotten { .. }
