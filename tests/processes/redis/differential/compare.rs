@@ -74,7 +74,7 @@ fn agree(freedom: Freedom, ours: &Value, redis: &Value) -> bool {
     }
 }
 
-/// Redis 7.0 counts entries as unread for ever if they were trimmed before a group has read them.
+/// Redis 7.0 counts entries as unread forever if they were trimmed before a group has read them.
 fn agree_on_stream(label: &Value, ours: &Value, redis: &Value) -> bool {
     match (ours, redis) {
         (Value::Integer(ours), Value::Integer(redis)) if *label == Value::bulk("lag") => {
