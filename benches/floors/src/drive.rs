@@ -143,6 +143,7 @@ async fn open_loop(
     let mut latencies = histogram();
     let mut received = BytesMut::with_capacity(RECEIVE_BYTES);
     // Tokio's timers round up to milliseconds, which would count as latency.
+    #[expect(deprecated, reason = "sound for an owned descriptor, and its successor is unsafe")]
     let timer = AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?)?;
     while next_due.get() < window.end {
         let due = next_due.replace(next_due.get() + Duration::from_secs(1) / rate);
