@@ -29,6 +29,8 @@ pub struct Coverage {
     pub partitions_lost_during_repair: u64,
     /// Data losses that were not injected because a node's removal was proposed but undecided.
     pub losses_skipped_for_pending_removal: u64,
+    /// Disk losses that were not injected because no other disk had the new cluster's state.
+    pub losses_skipped_for_only_state: u64,
     /// Layouts in which one partition had to move in more than one data centre.
     pub moves_in_several_centres: u64,
     /// Loads of a key that started in response to the completion of another load of that key.

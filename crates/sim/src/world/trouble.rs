@@ -68,6 +68,10 @@ impl World {
             Fault::FullDisk(host) => self.hosts[host].disk.set_full(true),
             Fault::FailedSync(host) => self.hosts[host].disk.store.fail_sync(),
             Fault::FailedWrite(host) => self.hosts[host].disk.store.fail_write(),
+            Fault::LostDisk(host) if self.has_only_cluster_state(host) => {
+                self.env.coverage.losses_skipped_for_only_state += 1;
+                self.skipped.insert(id);
+            }
             Fault::LostDisk(host) if self.can_tolerate(host, DataLoss::Lost) => {
                 self.take_down(host, CrashKind::PowerLost);
                 self.env.stats.lost_disks += 1;
@@ -192,6 +196,16 @@ impl World {
         }
         let max = self.config.faults.losable_disks;
         known <= max.known && unknown <= max.unknown
+    }
+
+    /// Whether this node has bootstrapped a cluster whose state no other disk has yet. Nothing
+    /// could restore that state, and nodes that have joined must not bootstrap a second cluster.
+    fn has_only_cluster_state(&self, host: HostIndex) -> bool {
+        let mut others = self.hosts.iter().enumerate().filter(|(other, _)| *other != host);
+        self.env.agreement.newest().is_some()
+            && others.all(|(_, Host { disk, .. })| {
+                disk.state.cluster.is_none() && disk.accepted().is_none()
+            })
     }
 
     /// Whether another running process remembers this node and knows the outcome of its votes.

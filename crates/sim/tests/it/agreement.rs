@@ -3,7 +3,7 @@
 
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats};
 
-use crate::common::{assert_detected, inject, run_clean};
+use crate::common::{assert_detected, assert_reaches, inject, run_clean};
 
 fn agreement(config: SimConfig) -> SimConfig {
     config.with_scenario(Scenario::Agreement)
@@ -24,4 +24,12 @@ fn votes_that_are_forgotten_are_detected() {
     for sabotage in [Sabotage::VotesForgotten, Sabotage::VotesUnsaved] {
         assert_detected(400, &["agreement"], |config| inject(sabotage)(agreement(config)));
     }
+}
+
+/// A very slow disk delays the bootstrap until the founder is due to lose that disk.
+#[test]
+fn the_only_copy_of_the_cluster_state_is_not_destroyed() {
+    assert_reaches(SimConfig::from_seed(9_870_212), |reached| {
+        reached.losses_skipped_for_only_state
+    });
 }
