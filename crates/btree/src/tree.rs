@@ -131,19 +131,12 @@ impl Tree {
         pages: &mut dyn Pages,
         changes: &BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     ) -> Result<(), Error> {
-        let mut edits = Vec::with_capacity(changes.len());
-        let mut old = Position { rank: 0, value: None };
-        for (key, value) in changes {
-            if old.rank < self.len {
-                old = self.search(pages, key)?;
-            }
-            let ranks = old.rank..old.rank + u64::from(old.value.is_some());
-            match value {
-                _ if value.as_deref() == old.value.as_deref() => {}
-                Some(value) => edits.push(Edit::replace(ranks, key, value)),
-                None => edits.push(Edit::remove(ranks)),
-            }
+        if changes.is_empty() {
+            return Ok(());
         }
+        let changes: Vec<_> = changes.iter().collect();
+        let mut edits = Vec::with_capacity(changes.len());
+        collect_edits(&self.root(pages)?, pages, 0, &changes, &mut edits)?;
         self.edit(pages, edits)
     }
 
@@ -175,24 +168,96 @@ fn search(
         let value = found.map(|cell| Bytes::copy_from_slice(cell.value));
         return Ok(Position { rank: index as u64, value });
     }
+    let index = child_for(node, pages, offset, wanted)?;
+    let link = &node.cells[index];
+    let mut found = search(&Node::open(&node.child(pages, link)?, link)?, pages, offset, wanted)?;
+    found.rank += node.cells[..index].iter().map(|cell| cell.len).sum::<u64>();
+    Ok(found)
+}
+
+/// The index of the child in which a key is, or would be.
+fn child_for(
+    node: &Node<'_>,
+    pages: &mut dyn Pages,
+    offset: usize,
+    wanted: &[u8],
+) -> Result<usize, Error> {
     let mut candidates = 0..node.cells.len();
     while candidates.len() > 1 {
         let middle = candidates.start.midpoint(candidates.end);
-        let link = &node.cells[middle];
-        let mut first = order(link.key);
-        if wanted.starts_with(link.key.get(offset..).unwrap_or_default()) {
-            let image = node.child(pages, link)?;
-            scan(&Node::open(&image, link)?, pages, 0..1, false, &mut |key, _| {
-                first = order(key);
-                false
-            })?;
+        if starts_after(node, &node.cells[middle], pages, offset, wanted)? {
+            candidates.end = middle;
+        } else {
+            candidates.start = middle;
         }
-        candidates = if first.is_gt() { candidates.start..middle } else { middle..candidates.end };
     }
-    let link = &node.cells[candidates.start];
-    let mut found = search(&Node::open(&node.child(pages, link)?, link)?, pages, offset, wanted)?;
-    found.rank += node.cells[..candidates.start].iter().map(|cell| cell.len).sum::<u64>();
-    Ok(found)
+    Ok(candidates.start)
+}
+
+/// Whether the first key of a child is above `wanted`. It is read only if its prefix cannot tell.
+fn starts_after(
+    node: &Node<'_>,
+    link: &Cell<'_>,
+    pages: &mut dyn Pages,
+    offset: usize,
+    wanted: &[u8],
+) -> Result<bool, Error> {
+    let prefix = link.key.get(offset..).unwrap_or_default();
+    let mut is_after = prefix > wanted;
+    if wanted.starts_with(prefix) {
+        let image = node.child(pages, link)?;
+        scan(&Node::open(&image, link)?, pages, 0..1, false, &mut |key, _| {
+            is_after = key.get(offset..).unwrap_or_default() > wanted;
+            false
+        })?;
+    }
+    Ok(is_after)
+}
+
+/// Turns the sorted changes of the node that starts at `rank` into edits. Changes in the same child
+/// share its visit, so the cost follows the pages and not the keys.
+fn collect_edits<'a>(
+    node: &Node<'_>,
+    pages: &mut dyn Pages,
+    rank: u64,
+    mut changes: &[(&'a Vec<u8>, &'a Option<Vec<u8>>)],
+    edits: &mut Vec<Edit<'a>>,
+) -> Result<(), Error> {
+    if node.height == 0 {
+        for &(key, value) in changes {
+            let index = node.cells.partition_point(|cell| cell.key < &key[..]);
+            let old = node.cells.get(index).filter(|cell| cell.key == key).map(|cell| cell.value);
+            let start = rank + index as u64;
+            let ranks = start..start + u64::from(old.is_some());
+            match value {
+                _ if value.as_deref() == old => {}
+                Some(value) => edits.push(Edit::replace(ranks, key, value)),
+                None => edits.push(Edit::remove(ranks)),
+            }
+        }
+        return Ok(());
+    }
+    while let Some((first, _)) = changes.first() {
+        let index = child_for(node, pages, 0, first)?;
+        let mut count = changes.len();
+        if let Some(next) = node.cells.get(index + 1) {
+            let mut at_least: usize = 1;
+            while at_least < count {
+                let middle = at_least.midpoint(count);
+                if starts_after(node, next, pages, 0, changes[middle].0)? {
+                    at_least = middle + 1;
+                } else {
+                    count = middle;
+                }
+            }
+        }
+        let link = &node.cells[index];
+        let start = rank + node.cells[..index].iter().map(|cell| cell.len).sum::<u64>();
+        let image = node.child(pages, link)?;
+        collect_edits(&Node::open(&image, link)?, pages, start, &changes[..count], edits)?;
+        changes = &changes[count..];
+    }
+    Ok(())
 }
 
 /// Returns whether to go on.

@@ -157,3 +157,16 @@ fn an_insertion_among_a_million_writes_less_than_twice_as_much_as_among_a_thousa
     let [small, large] = [1000, 1_000_000].map(written);
     assert!(large < 2 * small, "{large} and {small} bytes");
 }
+
+#[test]
+fn an_update_of_many_keys_reads_each_page_a_few_times() -> Result<(), Error> {
+    let pages = &mut Counted::default();
+    let mut tree = Tree::default();
+    let keys = || (0..20_000_u32).map(|number| number.to_be_bytes().to_vec());
+    tree.update(pages, &keys().map(|key| (key, Some(vec![0; 12]))).collect())?;
+    pages.reads = 0;
+    tree.update(pages, &keys().step_by(2).map(|key| (key, None)).collect())?;
+    assert_eq!(tree.len(), 10_000);
+    assert!(pages.reads < 6 * pages.memory.images.len(), "{} reads", pages.reads);
+    Ok(())
+}
