@@ -92,8 +92,10 @@ impl Transaction<'_> {
 
     /// Stores a page, provided that the transaction also stores a row that owns it.
     pub fn put_page(&mut self, id: u128, number: u32, page: Bytes) {
-        self.writes
-            .insert(page_key(id, number), Some(Row { version: self.version, ..Row::new(page) }));
+        self.writes.insert(
+            page_key(id, number),
+            Some(Box::new(Row { version: self.version, ..Row::new(page) })),
+        );
     }
 
     /// Appends pages to the `staged` ones, and keeps all until `until_ms`. Repeating that does no
@@ -120,7 +122,11 @@ impl Transaction<'_> {
         }
         self.writes.insert(
             unowned_key(id),
-            Some(Row { tag: STAGED, expires_at_ms: Some(until_ms), ..extent.into_garbage() }),
+            Some(Box::new(Row {
+                tag: STAGED,
+                expires_at_ms: Some(until_ms),
+                ..extent.into_garbage()
+            })),
         );
         Ok(true)
     }

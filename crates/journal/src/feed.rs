@@ -109,14 +109,14 @@ impl Changes {
                     change.is_event() && keys.contains(key)
                 };
                 bytes +=
-                    weight(&change.key, change.row.as_ref().filter(|_| is_wanted && !keys_only));
+                    weight(&change.key, change.row.as_deref().filter(|_| is_wanted && !keys_only));
                 events.extend(is_wanted.then(|| Event {
                     key: change.key.slice(1..),
                     is_page,
-                    row: change.row.clone().map(|row| {
+                    row: change.row.as_deref().cloned().map(|row| {
                         if *keys_only { Row { value: Bytes::new(), ..row } } else { row }
                     }),
-                    version: change.row.as_ref().map_or(change.version, |row| row.version),
+                    version: change.row.as_deref().map_or(change.version, |row| row.version),
                     is_expiry: change.is_expiry,
                     cursor,
                 }));

@@ -150,8 +150,8 @@ pub(crate) struct Change {
     /// The register; empty if a later change of the commit has replaced this one.
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) key: Bytes,
-    #[prost(message, optional, tag = "2")]
-    pub(crate) row: Option<Row>,
+    #[prost(message, optional, boxed, tag = "2")]
+    pub(crate) row: Option<Box<Row>>,
     /// That of a delete. A row has its own.
     #[prost(fixed64, tag = "3")]
     pub(crate) version: u64,

@@ -88,10 +88,13 @@ impl Snapshot {
         let [dirty, flushing] = &self.unflushed;
         for rows in [&self.of_batch, &dirty.rows, &flushing.rows] {
             if let Some(row) = rows.get(&register) {
-                return Ok(row.clone());
+                return Ok(row.as_deref().cloned());
             }
         }
-        cached(self.stored.as_deref(), &register).ok_or_else(|| Miss(Need::Rows(vec![register])))
+        match cached(self.stored.as_deref(), &register) {
+            Some(row) => Ok(row.map(|row| *row)),
+            None => Err(Miss(Need::Rows(vec![register]))),
+        }
     }
 }
 

@@ -13,8 +13,9 @@ const ROW_BYTES: usize = 64;
 /// How far a scan looks for the deletes that it has to read past.
 const MAX_SKIPPED: usize = 1024;
 
-/// By register. `None` is a delete, or an absent row.
-pub(crate) type Rows = BTreeMap<Bytes, Option<Row>>;
+/// By register. `None` is a delete, or an absent row. Rows are boxed here and in a change, so
+/// that a transaction which deletes a million keys takes a third of the memory.
+pub(crate) type Rows = BTreeMap<Bytes, Option<Box<Row>>>;
 
 pub(crate) fn weight(key: &[u8], row: Option<&Row>) -> usize {
     ROW_BYTES + key.len() + row.map_or(0, |row| row.value.len())
@@ -30,14 +31,14 @@ pub(crate) struct Table {
 
 impl Table {
     pub(crate) fn apply(&mut self, Change { key, row, old_due_ms, .. }: &Change) {
-        let due_ms = row.as_ref().and_then(|row| row.due_ms);
+        let due_ms = row.as_deref().and_then(|row| row.due_ms);
         if due_ms != *old_due_ms {
             match old_due_ms.map(|time| Kind::Due.key(&due_item(time, key))) {
                 Some(item) if self.unwritten.remove(&item) => drop(self.rows.remove(&item)),
                 item => self.rows.extend(item.map(|item| (item, None))),
             }
             if let Some(item) = due_ms.map(|time| Kind::Due.key(&due_item(time, key)))
-                && self.rows.insert(item.clone(), Some(Row::default())).is_none()
+                && self.rows.insert(item.clone(), Some(Box::default())).is_none()
             {
                 self.unwritten.insert(item);
             }
@@ -49,7 +50,7 @@ impl Table {
 fn in_order<'a>(
     rows: &'a Rows,
     range: &Range,
-) -> impl Iterator<Item = (&'a Bytes, &'a Option<Row>)> + use<'a> {
+) -> impl Iterator<Item = (&'a Bytes, &'a Option<Box<Row>>)> + use<'a> {
     let mut within = rows.range::<[u8], _>(range.bounds());
     let reverse = range.reverse;
     core::iter::from_fn(move || if reverse { within.next_back() } else { within.next() })
@@ -105,7 +106,7 @@ impl Scan {
         }
         let rows = cut.take(in_order(&merged, &cut.range)).into_iter();
         let rows = rows
-            .filter_map(|(key, row)| Some(PageRow { key: key.slice(1..), row: row? }))
+            .filter_map(|(key, row)| Some(PageRow { key: key.slice(1..), row: *row? }))
             .collect();
         Page { rows, resume_after: cut.last.map(|key| key.slice(1..)), ..Page::default() }
     }
@@ -121,8 +122,8 @@ struct Cut {
 impl Cut {
     fn take<'a>(
         &mut self,
-        rows: impl Iterator<Item = (&'a Bytes, &'a Option<Row>)>,
-    ) -> Vec<(Bytes, Option<Row>)> {
+        rows: impl Iterator<Item = (&'a Bytes, &'a Option<Box<Row>>)>,
+    ) -> Vec<(Bytes, Option<Box<Row>>)> {
         let mut taken: Vec<(Bytes, _)> = Vec::new();
         let mut live = 0;
         let mut bytes = 0;
@@ -135,7 +136,7 @@ impl Cut {
                 break;
             }
             live += u32::from(row.is_some());
-            bytes += weight(key, row.as_ref());
+            bytes += weight(key, row.as_deref());
             taken.push((key.clone(), row.clone()));
         }
         taken

@@ -92,7 +92,7 @@ impl Transaction<'_> {
             self.before(&register)?;
         }
         let own = self.writes.get(&register).or_else(|| self.cached.get(&register));
-        let row = own.map(Option::as_ref).or_else(|| lookup(self.layers, &register)).flatten();
+        let row = own.map(Option::as_deref).or_else(|| lookup(self.layers, &register)).flatten();
         self.read_bytes += weight(&register, row)
             / if Kind::Page.holds(&register) { PAGE_READ_DIVISOR } else { 1 };
         self.has_expiry |= row.is_some_and(|row| row.expires_at_ms.is_some());
@@ -105,7 +105,7 @@ impl Transaction<'_> {
             row.version = self.version;
         }
         self.has_expiry |= row.expires_at_ms.is_some();
-        self.writes.insert(Row::register(key.as_ref()), Some(row));
+        self.writes.insert(Row::register(key.as_ref()), Some(Box::new(row)));
     }
 
     /// Deletes a row, if there is one.
@@ -217,14 +217,14 @@ impl Transaction<'_> {
         let row = match lookup(self.layers, register) {
             Some(row) => row,
             None => match self.cached.entry(register.clone()) {
-                Entry::Occupied(known) => known.into_mut().as_ref(),
+                Entry::Occupied(known) => known.into_mut().as_deref(),
                 Entry::Vacant(unknown) => {
                     let row = cached(self.cache, register).ok_or_else(miss)?;
                     self.cache_bytes = self
                         .cache_bytes
-                        .checked_sub(weight(register, row.as_ref()))
+                        .checked_sub(weight(register, row.as_deref()))
                         .ok_or_else(miss)?;
-                    unknown.insert(row).as_ref()
+                    unknown.insert(row).as_deref()
                 }
             },
         };
@@ -237,11 +237,11 @@ impl Transaction<'_> {
 }
 
 /// `None` also for a corrupt register, which a load then reports.
-pub(crate) fn cached(cache: Option<&dyn Cache>, register: &[u8]) -> Option<Option<Row>> {
+pub(crate) fn cached(cache: Option<&dyn Cache>, register: &[u8]) -> Option<Option<Box<Row>>> {
     cache?.get(register)?.map(decode).transpose().ok()
 }
 
 /// `None` if the key is not loaded.
 pub(crate) fn lookup<'a>(layers: [&'a Rows; 4], key: &[u8]) -> Option<Option<&'a Row>> {
-    layers.into_iter().find_map(|rows| rows.get(key)).map(Option::as_ref)
+    layers.into_iter().find_map(|rows| rows.get(key)).map(Option::as_deref)
 }

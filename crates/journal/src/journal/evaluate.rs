@@ -68,7 +68,7 @@ impl<C> Journal<C> {
             while let Some(key) = job.keys.get(job.ready.keys).cloned() {
                 // The row is read several times, and the batch's tables are far smaller.
                 let Batch { written, loaded, .. } = &self.batch;
-                match written.rows.get(&key).or_else(|| loaded.get(&key)).map(Option::as_ref) {
+                match written.rows.get(&key).or_else(|| loaded.get(&key)).map(Option::as_deref) {
                     None => {
                         if let Some(row) =
                             self.dirty.rows.get(&key).or_else(|| self.flushing.rows.get(&key))
@@ -115,9 +115,9 @@ impl<C> Journal<C> {
             .filter(|_| self.batch.loaded_bytes < self.config.transaction_bytes / 4)
     }
 
-    fn keep_loaded(&mut self, rows: impl IntoIterator<Item = (Bytes, Option<Row>)>) {
+    fn keep_loaded(&mut self, rows: impl IntoIterator<Item = (Bytes, Option<Box<Row>>)>) {
         for (key, row) in rows {
-            self.batch.loaded_bytes += weight(&key, row.as_ref());
+            self.batch.loaded_bytes += weight(&key, row.as_deref());
             self.batch.loaded.insert(key, row);
         }
     }
@@ -222,7 +222,7 @@ impl<C> Journal<C> {
             .chain(output.as_ref().map(Bytes::len))
             .sum::<usize>();
         let written_bytes: usize =
-            changes.iter().map(|(_, change)| weight(&change.key, change.row.as_ref())).sum();
+            changes.iter().map(|(_, change)| weight(&change.key, change.row.as_deref())).sum();
         if result_bytes + written_bytes > self.limit_bytes(job) {
             return Ok(Reply::TooLarge);
         }
@@ -256,11 +256,29 @@ impl<C> Journal<C> {
             }
         }
 
-        changes.into_iter().for_each(|(existed, change)| self.record(existed, change));
+        self.batch.commit.changes.reserve(changes.len());
+        for (existed, change) in changes {
+            // A full batch takes no further job that could read these rows, so a large transaction
+            // need not be held twice.
+            let is_last = result.is_ok() && self.batch.bytes >= self.config.entry_bytes;
+            if is_last && !self.config.omits(Mutant::FlushUncommitted) {
+                let change = self.account(existed, change);
+                self.batch.commit.changes.push(change);
+            } else {
+                self.record(existed, change);
+            }
+        }
         result.map(|()| Reply::Done)
     }
 
-    pub(super) fn record(&mut self, existed: bool, mut change: Change) {
+    pub(super) fn record(&mut self, existed: bool, change: Change) {
+        let change = self.account(existed, change);
+        self.batch.written.apply(&change);
+        self.batch.commit.changes.push(change);
+    }
+
+    /// Counts a change in the state and the batch, and gives it its version or time of expiry.
+    fn account(&mut self, existed: bool, mut change: Change) -> Change {
         let state = &mut self.state;
         let recount = |count: &mut u64, before: bool, after: bool| {
             *count = (*count + u64::from(after)).saturating_sub(before.into());
@@ -270,7 +288,7 @@ impl<C> Journal<C> {
             recount(
                 &mut state.expiring,
                 change.old_due_ms.is_some(),
-                change.row.as_ref().is_some_and(|row| row.expires_at_ms.is_some()),
+                change.row.as_deref().is_some_and(|row| row.expires_at_ms.is_some()),
             );
         } else if Kind::Unowned.holds(&change.key) {
             recount(&mut state.unowned, existed, change.row.is_some());
@@ -295,10 +313,9 @@ impl<C> Journal<C> {
         if Kind::Page.holds(&change.key) && change.row.is_some() && !is_replaced {
             self.sweep.added_pages += 1;
         }
-        self.batch.bytes += weight(&change.key, change.row.as_ref())
+        self.batch.bytes += weight(&change.key, change.row.as_deref())
             / if is_replaced { REWRITE_DIVISOR } else { 1 };
-        self.batch.written.apply(&change);
-        self.batch.commit.changes.push(change);
+        change
     }
 }
 
@@ -309,7 +326,7 @@ fn changes(
 ) -> Result<Vec<(bool, Change)>, Miss> {
     let writes = core::mem::take(&mut transaction.writes);
     let owned: BTreeSet<_> =
-        writes.values().filter_map(|row| Some(row.as_ref()?.extent?.id())).collect();
+        writes.values().filter_map(|row| Some(row.as_deref()?.extent?.id())).collect();
     let mut changes = Vec::with_capacity(writes.len());
     let mut missing = Vec::new();
     let mut garbage = Vec::new();
@@ -355,5 +372,9 @@ fn changes(
 }
 
 pub(super) fn disown(extent: Extent) -> Change {
-    Change { key: unowned_key(extent.id()), row: Some(extent.into_garbage()), ..Change::default() }
+    Change {
+        key: unowned_key(extent.id()),
+        row: Some(Box::new(extent.into_garbage())),
+        ..Change::default()
+    }
 }

@@ -208,8 +208,8 @@ impl<C> Journal<C> {
         let limit_bytes = if is_urgent { self.config.write_bytes() } else { self.flush.step_bytes };
         let mut bytes = 0;
         for (key, row) in self.flushing.rows.range(start..).take(MAX_STEP_ROWS) {
-            records.push((key.clone(), row.as_ref().map(encode)));
-            bytes += weight(key, row.as_ref());
+            records.push((key.clone(), row.as_deref().map(encode)));
+            bytes += weight(key, row.as_deref());
             if bytes >= limit_bytes {
                 break;
             }
@@ -220,7 +220,7 @@ impl<C> Journal<C> {
     /// Commits wait behind a step, so it is only large enough to outpace them.
     fn step_bytes(&self) -> usize {
         let rows = self.flushing.rows.iter();
-        let bytes: usize = rows.map(|(key, row)| weight(key, row.as_ref())).sum();
+        let bytes: usize = rows.map(|(key, row)| weight(key, row.as_deref())).sum();
         let entries = self.flush.head.flushed.position - self.head.flushed.position;
         (ENTRIES_PER_STEP * bytes / entries.max(1) as usize)
             .clamp(self.config.entry_bytes / 32, self.config.write_bytes())

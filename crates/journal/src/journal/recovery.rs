@@ -55,7 +55,7 @@ impl<C> Journal<C> {
                     .dirty
                     .rows
                     .iter()
-                    .map(|(key, row)| (key.clone(), row.as_ref().map(encode)));
+                    .map(|(key, row)| (key.clone(), row.as_deref().map(encode)));
                 self.write_blindly(rows.collect());
             }
         }

@@ -158,6 +158,7 @@ impl<C> Journal<C> {
     /// Moves a row in the index, or deletes it.
     fn reschedule(&mut self, key: Bytes, old_due_ms: Option<u64>, row: Option<Row>) {
         self.state.version = self.next_version();
+        let row = row.map(Box::new);
         self.record(true, Change { key, row, old_due_ms, is_expiry: true, ..Change::default() });
     }
 }
