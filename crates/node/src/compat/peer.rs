@@ -55,6 +55,7 @@ pub(crate) fn encode(body: Body) -> Body {
                 Reply::Vote(Vote::For(ballot)) => wrap(2, |out| ballot.encode(out)),
                 Reply::Vote(Vote::Abstain) => wrap(3, |_| {}),
                 Reply::Refused(term) => wrap(4, |out| term.encode(out)),
+                Reply::Busy { .. } => wrap(1, |_| {}),
                 Reply::Standings(_) => wrap(u8::MAX, |_| {}),
                 Reply::Record(record) => return Body::ReadReply { op, record },
             };

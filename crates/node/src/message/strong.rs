@@ -82,6 +82,10 @@ pub(crate) enum Reply {
     Standing {
         is_working_leader: bool,
     },
+    /// The sender is a working leader, but a large transaction may keep it silent for this long.
+    Busy {
+        for_ms: u32,
+    },
     Standings(Standings),
     Record(Option<Record>),
     Vote(Vote),

@@ -305,6 +305,7 @@ pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
     let page = Body::ScanReply { op, rows: rows.clone(), more: false, digest: None };
     let mut all = vec![
         Body::Stamped { op, standing: Box::new(standing.clone()), page: Box::new(page) },
+        Body::StrongReply { op, reply: Reply::Busy { for_ms: 900 } },
         Body::StrongReply { op, reply: Reply::Standings(Standings { journals: vec![standing] }) },
     ];
     let is_alarm = draws.pick(&[false, true]);

@@ -19,6 +19,7 @@ use crate::shard::context::Requester;
 use crate::shard::context::journals::has_histories;
 use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::shard::store::registers::{group, places};
+use crate::strong::INTERPRETER_PROTOCOL;
 use crate::{FailureKind, NodeId, Op, Replica, RequestError};
 
 /// The least interval between the campaign requests of a replica. A random part of the same length
@@ -281,7 +282,16 @@ pub(crate) fn on_leadership(
         Leadership::Standings { .. } => unreachable!("the replica answers it"),
         Leadership::Probe => {
             let is_working_leader = is_working_leader(env, partition);
-            env.cx.reply(requester, Reply::Standing { is_working_leader });
+            let busy = env.state.journals.busy_until.saturating_sub(env.cx.now().elapsed);
+            let reply = if is_working_leader
+                && !busy.is_zero()
+                && env.cx.view().protocol() >= INTERPRETER_PROTOCOL
+            {
+                Reply::Busy { for_ms: busy.as_millis() as u32 }
+            } else {
+                Reply::Standing { is_working_leader }
+            };
+            env.cx.reply(requester, reply);
         }
     }
 }

@@ -18,6 +18,7 @@ use kvorum_register::Term;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Timestamp;
 
+use super::probe::stall_after;
 use super::round::{JobResult, LeaderJob};
 use super::{ChildResult, Env, Leader};
 use crate::shard::context::Context;
@@ -31,6 +32,7 @@ use call::JournalCall;
 use evaluate::Evaluator;
 use link::Chain;
 use quorum::Quorum;
+
 pub(super) use timeouts::timed_out;
 pub(crate) use upkeep::{adopt_view, tick};
 
@@ -50,6 +52,8 @@ pub(super) struct Journals {
     scheduled: BTreeSet<Name>,
     /// Those whose last evaluation has not finished.
     unfinished: BTreeSet<Name>,
+    /// Until when the commit of a slow procedure may hold up this shard.
+    pub(super) busy_until: Duration,
     /// Those with a backlog of expired rows. The first one works on it, until the next tick.
     sweepers: VecDeque<Name>,
     /// The id of the last link that this process has added to each journal.
@@ -309,7 +313,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.limits = limits(env, usage, evaluator.has_space);
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
-    let Journals { open, stats, unfinished, sweepers, .. } = &mut env.state.journals;
+    let Journals { open, stats, unfinished, sweepers, busy_until, .. } = &mut env.state.journals;
     let Some(led) = open.get_mut(&name) else { return };
     let has_caught_up =
         env.store.register(partition).is_some_and(|register| register.is_up_to_date(None));
@@ -324,6 +328,11 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     led.journal.advance(
         conditions,
         |call, transaction| {
+            if call.procedure.is_some() {
+                let started_at = *call.started_at.get_or_insert(conditions.now);
+                let stall = stall_after(conditions.now.saturating_sub(started_at));
+                *busy_until = (conditions.now + stall).max(*busy_until);
+            }
             let result = evaluator.run(call, transaction);
             if result.is_ok() {
                 unfinished.remove(&name)

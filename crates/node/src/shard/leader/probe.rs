@@ -4,6 +4,9 @@
 //!
 //! A node that answers late is busy, and its next probes get more time. Otherwise each new leader
 //! would be deposed while it catches up, and the elections would keep all replicas busy.
+//!
+//! A leader also announces the stall that a large transaction may cause. If it were deposed for
+//! that, the transaction would start again on each successor, and never end.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -30,6 +33,14 @@ const SUSPICION: Duration = Duration::from_secs(1);
 /// The longest timeout for a busy node, and how long a slow answer is remembered.
 const MAX_PATIENCE: Duration = Duration::from_secs(4);
 const PATIENCE_LASTS: Duration = Duration::from_secs(30);
+/// The longest stall that a leader announces. Gossip notices a process that hangs before that.
+const MAX_STALL: Duration = Duration::from_secs(30);
+
+/// For how long committing the writes of a procedure may hold up its shard. They cannot be many
+/// more than it has had the time to make.
+pub(super) fn stall_after(work: Duration) -> Duration {
+    if work < PROBE_AFTER { Duration::ZERO } else { MAX_STALL.min(3 * work) }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects(BTreeMap<NodeId, Contact>);
@@ -42,6 +53,8 @@ struct Contact {
     /// Twice the time of its slowest recent answer, and until when that counts.
     patience: Duration,
     patient_until: Duration,
+    /// The end of the stall that it has announced.
+    busy_until: Duration,
     /// Until when a probe that has timed out still waits for its answer. One at a time does.
     overdue_until: Duration,
 }
@@ -49,6 +62,11 @@ struct Contact {
 impl Contact {
     fn patience_at(&self, time: Duration) -> Duration {
         if time < self.patient_until { self.patience } else { Duration::ZERO }
+    }
+
+    /// The same, or what is left of an announced stall.
+    fn timeout_at(&self, time: Duration) -> Duration {
+        self.patience_at(time).max(self.busy_until.saturating_sub(time))
     }
 
     fn record_answer(&mut self, sent_at: Duration, now: Duration) {
@@ -132,7 +150,7 @@ impl Probe {
     fn deadline(&self, env: &Env<'_>) -> Duration {
         let patience = match env.state.suspects.0.get(&self.node) {
             _ if self.is_overdue => MAX_PATIENCE,
-            Some(contact) => contact.patience_at(self.sent_at),
+            Some(contact) => contact.timeout_at(self.sent_at),
             None => Duration::ZERO,
         };
         self.deadline_with(env, patience)
@@ -195,7 +213,7 @@ impl InFlight<Leader> for Probe {
         env.cx.wake_at(until, op);
         let message =
             Body::Leadership { op, partition: self.partition, request: Leadership::Probe };
-        let expires_at = self.deadline_with(env, MAX_PATIENCE);
+        let expires_at = self.deadline_with(env, MAX_PATIENCE).max(until);
         env.cx.ask(self.node, env.cx.view().row_version(self.partition), expires_at, message);
     }
 
@@ -204,8 +222,17 @@ impl InFlight<Leader> for Probe {
     }
 
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
-        let working = Reply::Standing { is_working_leader: true };
-        self.on_alive(env, strong_reply(response) == Some(working));
+        let is_working_leader = match strong_reply(response) {
+            Some(Reply::Standing { is_working_leader }) => is_working_leader,
+            Some(Reply::Busy { for_ms }) => {
+                let stall = MAX_STALL.min(Duration::from_millis(for_ms.into()));
+                let contact = env.state.suspects.0.entry(self.node).or_default();
+                contact.busy_until = contact.busy_until.max(env.cx.now().elapsed + stall);
+                true
+            }
+            _ => false,
+        };
+        self.on_alive(env, is_working_leader);
     }
 
     fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, why: NoResponse) {

@@ -31,6 +31,8 @@ pub(super) struct JournalCall {
     pub(super) result: JobResult,
     /// The lock only makes it `Sync` and unwind safe, as a shard is.
     pub(super) procedure: Option<Mutex<Box<dyn Procedure>>>,
+    /// When its procedure first ran.
+    pub(super) started_at: Option<Duration>,
     /// See [`submit_truncated`].
     pub(super) is_truncated: bool,
 }
@@ -88,8 +90,14 @@ pub(super) fn submit(
     interpreter: Option<&dyn Interpreter>,
 ) {
     let result = JobResult::Done(Ok(Outcome::unchanged(Status::Applied, None)));
-    let mut request =
-        Request::new(JournalCall { job, key, result, procedure: None, is_truncated: false });
+    let mut request = Request::new(JournalCall {
+        job,
+        key,
+        result,
+        procedure: None,
+        started_at: None,
+        is_truncated: false,
+    });
     let JournalCall { job, key, procedure, .. } = &mut request.call;
     match job.command.action() {
         Some(Action::Watch(watch)) => {

@@ -1,5 +1,6 @@
 //! Several interpreters on one shard.
 
+use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -28,11 +29,12 @@ struct Named {
     tag: u32,
 }
 
-/// Stores its input as the root of `k`.
+/// Stores its input as the root of `k`. With the input `slow`, it first works for a second.
 #[derive(Debug)]
 struct StoreRoot {
     owner: Named,
     value: Bytes,
+    started_ms: Option<u64>,
 }
 
 pub(super) fn register(options: &mut ShardOptions) {
@@ -42,7 +44,10 @@ pub(super) fn register(options: &mut ShardOptions) {
 
 impl Interpreter for Named {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
-        Some((Box::new(StoreRoot { owner: *self, value: input.clone() }), vec![bytes("k")]))
+        Some((
+            Box::new(StoreRoot { owner: *self, value: input.clone(), started_ms: None }),
+            vec![bytes("k")],
+        ))
     }
 
     fn limit_bytes(&self) -> usize {
@@ -76,7 +81,11 @@ impl Interpreter for Named {
 }
 
 impl Procedure for StoreRoot {
-    fn run(&mut self, rows: &mut Transaction<'_>, _: ProcedureInput) -> Result<Bytes, Miss> {
+    fn run(&mut self, rows: &mut Transaction<'_>, input: ProcedureInput) -> Result<Bytes, Miss> {
+        let started_ms = *self.started_ms.get_or_insert(input.unix_ms);
+        if self.value == "slow" && input.unix_ms < started_ms + 1000 {
+            return Err(Miss::BUSY);
+        }
         let mut root = Row::new(self.value.clone());
         root.tag = self.owner.tag;
         root.extent = Some(Extent::new(rows.version().into(), 0));
@@ -181,4 +190,19 @@ fn an_unknown_interpreter_fails_without_effect() {
         assert_eq!(text(&run(&mut cluster, keyspace, get("k"))), None);
     }
     assert_eq!(cluster.leaders(), [A]);
+}
+
+#[test]
+fn a_leader_that_has_announced_the_stall_after_a_slow_procedure_stays() {
+    for (protocol, announces) in [(INTERPRETER_PROTOCOL, true), (INTERPRETER_PROTOCOL - 1, false)] {
+        let (mut cluster, journal) = with_journal(protocol);
+        let term = cluster.register(B).promised();
+        let ticket = cluster.ask_in(B, journal, procedure(InterpreterId::REDIS, "slow"));
+        cluster.wait(Duration::from_millis(900));
+        cluster.node(A).is_paused = true;
+        cluster.wait(Duration::from_millis(1500));
+        cluster.node(A).is_paused = false;
+        assert!(cluster.finish(ticket).into_updated().unwrap().is_applied);
+        assert_eq!(cluster.register(B).promised() == term, announces);
+    }
 }
