@@ -3,11 +3,11 @@
 mod redis;
 
 use kvorum_journal::Mutant;
-use kvorum_node::PlacementMutant;
 use kvorum_node::broadcast::BroadcastMutant;
+use kvorum_node::{PlacementMutant, Situation};
 use kvorum_sim::{FaultRates, IoSabotage, SimConfig, Simulation, StrongScenario, StrongScript};
 
-use crate::common::clean_outcome;
+use crate::common::{assert_situation, clean_outcome};
 
 fn standard(seed: u64) -> Simulation {
     Simulation::standard(SimConfig::from_seed(seed))
@@ -28,6 +28,13 @@ fn transactions_feeds_and_backups_survive_faults() {
 fn a_strong_keyspace_converts_under_faults() {
     let runs = (0..3).map(|seed| standard(seed).with_strong_scenario(StrongScenario::Conversions));
     assert!(runs.map(|run| clean_outcome(run).coverage.strong_conversions).sum::<u64>() > 0);
+}
+
+#[test]
+fn a_write_in_flight_when_a_conversion_begins_gets_its_result() {
+    assert_situation(Situation::ReceiptInFrozenJournal, 0, |seed| {
+        standard(seed).with_strong_scenario(StrongScenario::Conversions).with_journal()
+    });
 }
 
 #[test]

@@ -21,6 +21,8 @@ pub enum Situation {
     PeerMayHavePurgedSibling,
     /// A conversion's copy has garbage from below the floor.
     CopyWithPurgedGarbage,
+    /// A write that was in flight when a conversion began gets its result.
+    ReceiptInFrozenJournal,
 }
 
 /// A set of situations.

@@ -106,6 +106,17 @@ impl Route {
             let age_ms = attempt.retried_after_ms.or(self.may_be_applied.then_some(0));
             Attempt { retried_after_ms: age_ms.map(|age| age.saturating_add(waited_ms)), ..attempt }
         });
+        if let Command::Anchored(update, _) = &self.request.command
+            && self.frozen_in_flight(cx).is_some()
+        {
+            // The source of a conversion must not change. A journal looks for the receipt of a
+            // retry without an anchor, but never runs it.
+            assert!(
+                attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some()),
+                "an update that may have run is sent as a retry"
+            );
+            return (Command::Update(update.clone()), attempt);
+        }
         (self.request.command.clone(), attempt)
     }
 
@@ -113,7 +124,8 @@ impl Route {
     fn check_placement(&self, cx: &Context, storage_id: KeyspaceId) -> Result<(), RequestError> {
         let StrongRequest { keyspace, partition, command, .. } = &self.request;
         let catalog = &cx.view().catalog;
-        if command.update().is_some() || matches!(command, Command::Resolve { .. }) {
+        let may_write = command.update().is_some() && self.frozen_in_flight(cx).is_none();
+        if may_write || matches!(command, Command::Resolve { .. }) {
             cx.admit_write(*keyspace)?;
         }
         let is_in_place = match command {
@@ -137,6 +149,16 @@ impl Route {
             FailureKind::Rejected,
             "the keyspace was converted or truncated meanwhile. Try again",
         ))
+    }
+
+    /// The rejection of an update that was on its way into a journal when a conversion froze that.
+    /// It cannot run any more, but its receipt can still show that it has run.
+    fn frozen_in_flight(&self, cx: &Context) -> Option<RequestError> {
+        let keyspace = self.request.keyspace;
+        if !self.may_be_applied || !cx.view().catalog.has_journals(cx.storage_id(keyspace).ok()?) {
+            return None;
+        }
+        cx.admit_write(keyspace).err()
     }
 
     fn is_in_doubt(&self) -> bool {
@@ -272,10 +294,13 @@ impl Route {
                 self.on_stale_anchor(cx, version);
             }
             (None, Ok(mut outcome)) => {
+                if self.frozen_in_flight(cx).is_some() {
+                    cx.situations.insert(Situation::ReceiptInFrozenJournal);
+                }
                 outcome.status = self.request.command.explain(outcome.status);
                 self.request.finish(cx, Ok(outcome));
             }
-            (None, Err(failure)) => self.fail(cx, failure),
+            (None, Err(failure)) => self.fail(cx, self.frozen_in_flight(cx).unwrap_or(failure)),
             (Some(unresolved), Ok(Outcome { status: Status::Applied, version: floor, .. }))
                 if unresolved.outcome.version <= floor =>
             {
@@ -375,6 +400,10 @@ impl InFlight<Leader> for Route {
             Some(Destination::Campaign) => {
                 campaign(env, partition, Some(op));
                 self.wake(env.cx, POLL_INTERVAL);
+            }
+            // Another node would reject it, or may have switched to the new placement already.
+            Some(Destination::Node(_)) if let Some(frozen) = self.frozen_in_flight(env.cx) => {
+                self.fail(env.cx, frozen);
             }
             Some(Destination::Node(node)) if hops < MAX_HOPS => {
                 let timeout = shorten_timeout(deadline.saturating_sub(env.cx.now().elapsed));
