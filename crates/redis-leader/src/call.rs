@@ -32,6 +32,9 @@ pub struct GroupCall {
     /// Whether the call is admitted like a delete, so that it must not add data.
     #[prost(bool, tag = "10")]
     pub lacks_space: bool,
+    /// Whether the first unit has proved too slow for a shard thread already.
+    #[prost(bool, tag = "11")]
+    pub starts_on_worker: bool,
 }
 
 /// The first peer protocol whose leaders heed `loads_on_demand` and `lacks_space`.

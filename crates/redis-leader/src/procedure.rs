@@ -23,6 +23,9 @@ use crate::{unit, watch};
 /// What a call may use of the shard thread, with all its repeated work: some 10 ms.
 const INLINE: Budget = Budget::new(1_000_000).with_memory(4 << 20);
 const MAX_MISSES: usize = 16;
+/// A unit that reads more pages than this is searching a large value. On the shard thread, it would
+/// start again whenever the journal has to load some.
+const MAX_PAGES: usize = 1024;
 /// The steps that count like one byte of a journal's batch.
 const STEPS_PER_BYTE: u64 = 8;
 
@@ -179,8 +182,8 @@ impl CallProcedure {
             assert!(is_first, "only the first unit of a call runs on a worker");
             return worker.poll(rows);
         }
-        if progress.misses < MAX_MISSES {
-            let mut source = Inline { rows, is_first, miss: None };
+        if progress.misses < MAX_MISSES && !self.call.starts_on_worker {
+            let mut source = Inline { rows, is_first, pages: 0, miss: None };
             let mut tier = Tier::shard();
             tier.budget = progress.budget;
             let result = unit::evaluate(
@@ -254,9 +257,9 @@ fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
     if let Some(replaced) = &evaluated.replaced {
         rows.set_replaced(replaced);
     }
-    for (key, row) in evaluated.writes.iter().cloned() {
+    for (key, row) in &evaluated.writes {
         match row {
-            Some(row) => rows.put(key, row),
+            Some(row) => rows.put(key, Row::clone(row)),
             None => rows.delete(key),
         }
     }
@@ -281,6 +284,7 @@ fn verdict_of(stop: Stop) -> Verdict {
 struct Inline<'a, 'b> {
     rows: &'a mut Transaction<'b>,
     is_first: bool,
+    pages: usize,
     miss: Option<Miss>,
 }
 
@@ -301,6 +305,10 @@ impl Source for Inline<'_, '_> {
     }
 
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        self.pages += 1;
+        if self.pages > MAX_PAGES {
+            return Err(Interruption::Unavailable);
+        }
         self.rows.get_page(id, number).map_err(|miss| self.on_miss(miss))
     }
 

@@ -28,6 +28,10 @@ pub trait UnitServices {
         None
     }
 
+    fn is_cursor_after(&self, _database: u8, _cursor: u64, _key: &[u8]) -> bool {
+        false
+    }
+
     /// Runs a script, as [`kvorum_script::run_in`] does. Its cost follows the thread's CPU time.
     fn run_script(
         &self,

@@ -107,7 +107,10 @@ impl Tier {
         database: &mut Database<'_>,
         services: &dyn UnitServices,
     ) -> Result<Reply, Stop> {
-        let limits = self.script_limits();
+        let mut limits = self.script_limits();
+        if self.is_worker() {
+            limits.database_bytes = Some(self.budget.memory_bytes());
+        }
         let before = database.memory_bytes();
         let mut call = call;
         call.kill = self.kill.as_ref();

@@ -55,7 +55,8 @@ pub struct Scope {
 #[derive(Debug, Default)]
 pub struct Evaluated {
     pub replies: Vec<Reply>,
-    pub writes: Vec<(Bytes, Option<Row>)>,
+    /// The rows are boxed, so that a great many deletes take little memory.
+    pub writes: Vec<(Bytes, Option<Box<Row>>)>,
     pub messages: Vec<Bytes>,
     pub pages: BTreeMap<(u128, u32), Bytes>,
     /// The arguments for the later attempts of a blocking command.
@@ -128,6 +129,8 @@ pub fn evaluate(
     }
     let messages =
         effects.messages.iter().map(|message| messages::encode(scope.settings.number, message));
+    let mut writes = Vec::with_capacity(effects.writes.len());
+    writes.extend(effects.writes.into_iter().map(|(key, entry)| (key, entry.map(row_of))));
     Ok(Evaluated {
         replies,
         resolved: effects.resolved,
@@ -135,12 +138,12 @@ pub fn evaluate(
         replaced: None,
         pages: effects.pages.into_iter().map(|(id, number, page)| ((id, number), page)).collect(),
         messages: messages.collect::<Result<_, _>>()?,
-        writes: effects.writes.into_iter().map(|(key, entry)| (key, entry.map(row_of))).collect(),
+        writes,
     })
 }
 
-fn row_of(entry: Entry) -> Row {
-    let mut row = Row::new(entry.bytes);
+fn row_of(entry: Entry) -> Box<Row> {
+    let mut row = Box::new(Row::new(entry.bytes));
     row.tag = entry.kind.tag().into();
     row.expires_at_ms = entry.expires_at_ms;
     row.extent = entry.extent.map(|extent| Extent::new(extent.id, extent.count));
@@ -215,6 +218,10 @@ impl Rows for Group<'_> {
 
     fn key_of_cursor(&mut self, cursor: u64) -> Option<Bytes> {
         self.services.key_of_cursor(self.scope.settings.number, cursor)
+    }
+
+    fn is_cursor_after(&self, cursor: u64, key: &[u8]) -> bool {
+        self.services.is_cursor_after(self.scope.settings.number, cursor, key)
     }
 
     fn new_id(&mut self) -> u128 {

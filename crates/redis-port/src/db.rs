@@ -110,6 +110,10 @@ impl<'a> Db<'a> {
         })
     }
 
+    pub(crate) fn has_full_disk(self, key: &[u8]) -> bool {
+        self.with_view(|view| view.has_full_disk(self.database.keyspace(), key))
+    }
+
     pub(crate) fn was_converted(self) -> bool {
         self.with_view(|view| {
             view.catalog.context_id(view.catalog.by_name(self.database.keyspace())?.id)

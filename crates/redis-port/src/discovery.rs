@@ -8,6 +8,7 @@ pub(crate) mod sentinel;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -40,7 +41,9 @@ pub(crate) struct Discovery {
     /// The channels of the Sentinel port, which applications can neither read nor publish to.
     pub(crate) events: Arc<Channels>,
     /// Notified for each `SENTINEL` command.
-    pub(crate) asked: Notify,
+    asked: Notify,
+    /// A bit for each database that such a command has named.
+    asked_for: AtomicU16,
 }
 
 impl Discovery {
@@ -49,7 +52,18 @@ impl Discovery {
             directory: Mutex::new(Arc::new(Directory::empty(me, sentinel::names(master_names)))),
             events: Channels::new(EVENT_BYTES),
             asked: Notify::new(),
+            asked_for: AtomicU16::new(0),
         })
+    }
+
+    /// Notes that a client uses Sentinel discovery, and for which database.
+    pub(crate) fn on_sentinel_command(&self, args: &[Bytes]) {
+        self.asked.notify_one();
+        for (name, database) in self.directory().names.iter() {
+            if args.get(2).is_some_and(|asked| asked == name) {
+                self.asked_for.fetch_or(1 << database, Ordering::Relaxed);
+            }
+        }
     }
 
     pub(crate) fn directory(&self) -> Arc<Directory> {
@@ -95,7 +109,8 @@ pub(crate) async fn follow(
                 host.elapsed(),
             ));
             *lock(&discovery.directory) = Arc::clone(&new);
-            for (database, event) in sentinel::events(&old, &new) {
+            let asked_for = discovery.asked_for.load(Ordering::Relaxed);
+            for (database, event) in sentinel::events(&old, &new, asked_for) {
                 discovery.events.deliver(encode(database, &event).ok().as_slice());
             }
             let owners = if new.is_sharded() { &new.owners[..] } else { &[] };

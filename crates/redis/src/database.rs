@@ -64,9 +64,14 @@ pub trait Rows {
         None
     }
 
-    /// The key of such a cursor. If it is forgotten, the scan starts again.
+    /// The key of such a cursor, if that is remembered.
     fn key_of_cursor(&mut self, _cursor: u64) -> Option<Bytes> {
         None
+    }
+
+    /// Whether a forgotten cursor was made for this key. If no key matches, the scan starts again.
+    fn is_cursor_after(&self, _cursor: u64, _key: &[u8]) -> bool {
+        false
     }
 
     /// The number of subscriptions that a message would reach, by default none.

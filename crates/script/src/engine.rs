@@ -72,9 +72,10 @@ pub fn run_in(
         let function = engine.compile(&source)?;
         let is_read_only = refuses_writes(call, &source)?;
         let session = Session::new(None, Slot::new(None, database.next_context()), is_read_only);
+        let memory_bytes = limits.database_bytes.unwrap_or(limits.memory_bytes);
         engine.lua.scope(|scope| {
             let bridge =
-                Bridge::new(scope, database, &mut interruption, is_read_only, limits.memory_bytes)?;
+                Bridge::new(scope, database, &mut interruption, is_read_only, memory_bytes)?;
             engine.host.session.replace(Session { bridge: Some(bridge), ..session });
             let result = engine.call(&function, call);
             engine.host.session.replace(Session::idle());

@@ -16,6 +16,8 @@ pub struct Limits {
     /// The growth of the Lua heap, including uncollected garbage. It also bounds each buffer
     /// outside that heap, such as the reply.
     pub memory_bytes: usize,
+    /// The memory of its commands and their writes in a database; `memory_bytes` by default.
+    pub database_bytes: Option<usize>,
     /// When the script is stopped, whatever it has used.
     pub deadline: Option<Instant>,
     /// The same on the clock of its thread's CPU time.
@@ -24,11 +26,21 @@ pub struct Limits {
 
 impl Limits {
     /// About 1 ms and 2 MiB, for a thread that serves other keys too.
-    pub const INLINE: Self =
-        Self { steps: 100_000, memory_bytes: 2 << 20, deadline: None, cpu_deadline: None };
+    pub const INLINE: Self = Self {
+        steps: 100_000,
+        memory_bytes: 2 << 20,
+        database_bytes: None,
+        deadline: None,
+        cpu_deadline: None,
+    };
     /// About 1 s and 64 MiB, for a worker thread.
-    pub const WORKER: Self =
-        Self { steps: 100_000_000, memory_bytes: 64 << 20, deadline: None, cpu_deadline: None };
+    pub const WORKER: Self = Self {
+        steps: 100_000_000,
+        memory_bytes: 64 << 20,
+        database_bytes: None,
+        deadline: None,
+        cpu_deadline: None,
+    };
 
     /// The same limits, with a deadline.
     #[must_use]
@@ -66,7 +78,10 @@ impl Limit {
         let (limit, remedy) = match self {
             Self::Steps => (format!("limit of {} steps", limits.steps), "do less work"),
             Self::Memory => {
-                (format!("memory limit of {} bytes", limits.memory_bytes), "hold less data")
+                let writes =
+                    limits.database_bytes.map(|bytes| format!(" ({bytes} for its writes)"));
+                let writes = writes.unwrap_or_default();
+                (format!("memory limit of {} bytes{writes}", limits.memory_bytes), "hold less data")
             }
             Self::Time => ("time limit".to_owned(), "do less work"),
             Self::Killed => {

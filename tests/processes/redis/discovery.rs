@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use super::harness::{Raw, Value, start};
 use crate::harness::{Cluster, DISCOVERY, Network, Node, REDIS, wait_for};
 
-/// The address of `db0` according to a node.
+/// The address of `db0` according to a node; `None` if that closes the connection.
 fn master(node: &Node) -> Option<String> {
-    let Value::Array(parts) =
-        Raw::connect(node.sentinel()).run("SENTINEL GET-MASTER-ADDR-BY-NAME db0")
-    else {
-        return None;
-    };
+    let mut sentinel = Raw::connect(node.sentinel());
+    sentinel.send(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "db0"]);
+    let reply = sentinel.try_read().ok()?;
+    let parts = reply.items();
     Some(format!("{}:{}", parts[0].text(), parts[1].text()))
 }
 

@@ -102,7 +102,7 @@ mod acceptance {
         let cluster = node_with_pages("single");
         for name in ["DEL", "MGET"] {
             check(&cluster, &command(name, 262_000, "none#"), Some(TOO_LARGE));
-            check(&cluster, &command(name, 30_000, "none#"), Some(TOO_LARGE));
+            check(&cluster, &command(name, 100_000, "none#"), None);
             check(&cluster, &command(name, 29_000, "none#"), None);
         }
     }

@@ -265,10 +265,19 @@ impl View {
         self.conditions.stalled_disks.contains(&member)
     }
 
-    /// Whether any member's disk is almost full, which may be this node's.
+    /// Whether the disk of this node, or that of one of a key's replicas, is almost full.
     #[must_use]
-    pub fn has_full_disk(&self) -> bool {
-        !self.conditions.full_disks.is_empty()
+    pub fn has_full_disk(&self, keyspace: &str, key: &[u8]) -> bool {
+        let full = &self.conditions.full_disks;
+        if full.is_empty() {
+            return false;
+        }
+        let partition =
+            self.catalog.by_name(keyspace).and_then(|found| self.partition_in(found.id, key));
+        full.contains(&self.me)
+            || partition.is_none_or(|partition| {
+                self.replicas(partition).any(|replica| full.contains(&replica.id))
+            })
     }
 
     /// The text of a member's [label](crate::Control::announce_label).

@@ -47,6 +47,14 @@ impl Drop for Place<'_> {
     }
 }
 
+/// How an attempt has ended.
+enum Attempted {
+    Ran(Reply),
+    /// The wait has ended with this reply before the command could run. The waiter has not looked
+    /// at its keys, so it must leave without sleeping again, which passes its wake-up on.
+    GaveUp(Reply),
+}
+
 pub(crate) async fn run(
     mut db: Db<'_>,
     step: &mut Prepared,
@@ -84,7 +92,11 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
     let mut has_tried = first == FirstAttempt::Now;
     let mut reply = Reply::NullArray;
     if has_tried {
-        reply = attempt(db, step, replace(&mut mode, Mode::Resumed), deadline).await?;
+        let mode = replace(&mut mode, Mode::Resumed);
+        reply = match attempt(db, step, mode, deadline, number).await? {
+            Attempted::Ran(reply) => reply,
+            Attempted::GaveUp(reply) => return Ok(reply),
+        };
     }
     while matches!(reply, Reply::Null | Reply::NullArray) {
         client.account.release_overdraft();
@@ -127,7 +139,11 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
         };
         has_tried = true;
         let mode = replace(&mut mode, Mode::Resumed);
-        reply = tokio::join!(attempt(db.patient(), step, mode, deadline), submitted).0?;
+        let attempted = attempt(db.patient(), step, mode, deadline, number);
+        reply = match tokio::join!(attempted, submitted).0? {
+            Attempted::Ran(reply) => reply,
+            Attempted::GaveUp(reply) => return Ok(reply),
+        };
     }
     place.is_served = !matches!(reply, Reply::Error(_));
     Ok(reply)
@@ -139,23 +155,28 @@ async fn attempt(
     step: &mut Prepared,
     mode: Mode,
     deadline: Option<Instant>,
-) -> Result<Reply, Fault> {
+    waiter: u64,
+) -> Result<Attempted, Fault> {
     loop {
         let started = Instant::now();
         match run_step(db, step, mode).await {
             Err(Fault::Unavailable(..)) if db.has_journals() => {}
             Ok(reply) => {
                 lock(&db.shared().waiters).fairness.on_attempt(started.elapsed());
-                return Ok(reply);
+                return Ok(Attempted::Ran(reply));
             }
             Err(fault) => return Err(fault),
         }
         if let Some(error) = db.client.ending.get() {
             return Err(error.clone().into());
         }
-        if is_past(deadline) {
-            return Ok(Reply::NullArray);
+        if let Some(reply) = lock(&db.shared().waiters).take_interruption(waiter) {
+            return Ok(Attempted::GaveUp(reply));
         }
+        if is_past(deadline) {
+            return Ok(Attempted::GaveUp(Reply::NullArray));
+        }
+        lock(&db.shared().waiters).set_blocked(waiter);
         sleep(WHILE_UNAVAILABLE).await;
     }
 }

@@ -58,8 +58,8 @@ pub(crate) async fn run(
 ) -> Result<Option<Vec<Reply>>, Fault> {
     let mut key = group_key(db, steps, watched)?;
     let limits = db.client.account.limits();
-    let (is_upgraded, has_full_disk) =
-        db.with_view(|view| (view.protocol() >= PROTOCOL, view.has_full_disk()));
+    let is_upgraded = db.with_view(|view| view.protocol() >= PROTOCOL);
+    let mut may_use_reserve = is_upgraded && may_add_nothing(steps, mode);
     let KeyPlan { count, bytes: key_bytes, loads_on_demand } =
         plan_keys(limits, steps, watched, is_upgraded)?;
     let words = |Prepared { args, script, .. }: &Prepared| {
@@ -76,7 +76,6 @@ pub(crate) async fn run(
         watched: watched.clone(),
         has_short_timeout: count <= QUICK_KEYS,
         loads_on_demand,
-        lacks_space: has_full_disk && is_upgraded && may_add_nothing(steps, mode),
         ..GroupCall::default()
     };
     // A value is copied into the call, the entry, the record, the log and the messages.
@@ -89,6 +88,7 @@ pub(crate) async fn run(
     loop {
         let permit = db.acquire(cost).await?;
         call.key = key.clone().unwrap_or(ANY_KEY);
+        call.lacks_space = may_use_reserve && db.has_full_disk(&call.key);
         call.reply_bytes = (permit.bytes.saturating_sub(copies) + permit.slack) as u64;
         let result = send(db, steps, &call, charged, needed, &retry).await;
         drop(permit);
@@ -152,8 +152,9 @@ pub(crate) async fn run(
             Some(Verdict::NoWorker(())) => retry.after(workers::busy()).await?,
             Some(Verdict::NeedsTime(())) if call.has_short_timeout => {
                 call.has_short_timeout = false;
+                call.starts_on_worker = true;
             }
-            Some(Verdict::NeedsSpace(())) if call.lacks_space => call.lacks_space = false,
+            Some(Verdict::NeedsSpace(())) if call.lacks_space => may_use_reserve = false,
             Some(Verdict::NeedsTime(()) | Verdict::NeedsSpace(())) => return Err(malformed()),
             None if needed > limits.command => return Err(limits.too_large(FEWER_KEYS).into()),
             None => cost = Cost::Known(copies + needed + needed / 4),

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_frontend::Right;
-use kvorum_node::View;
 use kvorum_redis::{Program, Reason, Reply, Step};
 use kvorum_redis_leader::tier::{Replies, Tier, weight};
 
@@ -37,9 +36,7 @@ pub(crate) async fn run_quickly(
 ) -> Result<Option<Replies>, Fault> {
     // On a full disk, the leader would refuse any script. Evaluated on this node, one that only
     // reads or deletes needs no space.
-    if program.steps.iter().any(|step| matches!(step, Step::Script(_)))
-        && db.with_view(View::has_full_disk)
-    {
+    if program.steps.iter().any(|step| matches!(step, Step::Script(_))) && db.has_full_disk(key) {
         return Ok(None);
     }
     if !program.is_read_only() {

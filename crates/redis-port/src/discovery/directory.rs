@@ -232,6 +232,9 @@ impl Directory {
                 self.with(port).find(|id| *id != self.me)?
             }
             RedisPort::Cluster if !self.owners.contains(&self.me) => *self.owners.first()?,
+            RedisPort::Cluster if !self.has_majority => {
+                self.with(port).find(|id| *id != self.me)?
+            }
             _ => return None,
         };
         let (host, port) = self.address(master, port);

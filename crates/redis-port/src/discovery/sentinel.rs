@@ -94,19 +94,26 @@ pub(crate) fn run(directory: &Directory, args: &[Bytes]) -> Result<Reply, Error>
     })
 }
 
+/// Whether the connection is closed in place of this error. Predis and Ruby's `redis` 4 ask the
+/// next Sentinel only then.
+pub(crate) fn hangs_up(args: &[Bytes], error: &Error) -> bool {
+    *error == NO_QUORUM && !matches!(&subcommand(args).0[..], b"ckquorum" | b"master" | b"primary")
+}
+
 /// The events of a change, each with its database.
 ///
 /// Jedis leaves a node only after `+switch-master`. But after any such event, ioredis reconnects
 /// and repeats its unanswered writes. So there is one exactly when a node goes down that was named,
-/// and none for an unused database.
-pub(super) fn events(old: &Directory, new: &Directory) -> Vec<(u8, Message)> {
+/// and none for a database that neither exists nor has its bit in `asked_for`.
+pub(super) fn events(old: &Directory, new: &Directory, asked_for: u16) -> Vec<(u8, Message)> {
     let mut events = Vec::new();
     for (name, database) in new.names.iter() {
         let index = usize::from(*database);
         let Some((before, master)) = old.masters.get(index).zip(new.masters.get(index)) else {
             continue;
         };
-        if !master.has_quorum || !master.exists && index > 0 {
+        let is_used = master.exists || index == 0 || asked_for & (1 << index) != 0;
+        if !master.has_quorum || !is_used {
             continue;
         }
         let mut emit = |channel: &'static str, text: String| {

@@ -88,7 +88,7 @@ fn clients_are_told_to_switch_only_from_a_node_that_is_down() {
             |host| kvorum_redis::Reply::Array([host, "1"].map(kvorum_redis::Reply::bulk).into());
         assert_eq!(reply.ok(), master.map(address));
         assert_eq!(new.upstream(RedisPort::Standalone).is_none(), master.is_some());
-        let events = sentinel::events(&old, &new)
+        let events = sentinel::events(&old, &new, 0)
             .into_iter()
             .filter(|(_, event)| event.channel == "+switch-master");
         let expected =
@@ -132,5 +132,26 @@ fn a_node_that_has_taken_over_stays_the_master_while_it_is_healthy() {
     ] {
         directory = seen_by(1, &directory, health, 0);
         assert_eq!(directory.address(directory.masters[0].node, RedisPort::Standalone).0, master);
+    }
+}
+
+#[test]
+fn a_database_that_does_not_exist_has_events_once_a_client_has_asked_for_it() {
+    let old = after(&empty(), [Ready; 3], 0);
+    let new = after(&old, [Down, Ready, Ready], 0);
+    let mut databases =
+        Vec::from_iter(sentinel::events(&old, &new, 1 << 3).iter().map(|(database, _)| *database));
+    databases.dedup();
+    assert_eq!(databases, [0, 3, 0]);
+}
+
+#[test]
+fn a_node_that_is_cut_off_is_no_master_and_makes_clients_ask_another() {
+    let directory = seen_by(0, &empty(), [Ready, Down, Down], 0);
+    assert!(directory.upstream(RedisPort::Cluster).is_some());
+    for (subcommand, hangs_up) in [("get-master-addr-by-name", true), ("CKQUORUM", false)] {
+        let args = ["", subcommand, "db0"].map(Bytes::from);
+        let error = sentinel::run(&directory, &args).unwrap_err();
+        assert_eq!(sentinel::hangs_up(&args, &error), hangs_up);
     }
 }

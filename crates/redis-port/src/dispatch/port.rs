@@ -37,10 +37,16 @@ impl Dispatcher {
         if self.queueing.is_some() {
             return Some(self.reject(Error::fixed("ERR Command not allowed inside a transaction")));
         }
+        let result = run(&self.server.discovery.directory(), args);
         if self.client.port == RedisPort::Sentinel {
-            self.server.discovery.asked.notify_one();
+            self.server.discovery.on_sentinel_command(args);
+            if let Err(error) = &result
+                && sentinel::hangs_up(args, error)
+            {
+                self.hang_up = Some(error.clone());
+            }
         }
-        Some(Step::reply(run(&self.server.discovery.directory(), args)))
+        Some(Step::reply(result))
     }
 
     /// Refuses a command that belongs on another port or node.

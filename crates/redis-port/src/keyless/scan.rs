@@ -114,6 +114,7 @@ pub(crate) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
     let db = db.scanning();
     let pattern = Pattern::new(glob);
     let time = TimeLimit::start();
+    let cursor = cursor.for_clients(db.placement);
     // A scan may repeat keys, so it starts again after a conversion.
     let is_stale = cursor != cursor.under(db.placement) && db.was_converted();
     let cursor = if is_stale { Cursor::ZERO } else { cursor.under(Placement::Key) };

@@ -12,9 +12,9 @@ use kvorum_frontend::*;
 use kvorum_journal::{Changes, Cursor, Watch};
 use kvorum_node::{
     ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
-    KeyRange, KeyspaceChange, KeyspaceId, Layout, LayoutMember, Limits, NodeId, Now, Page, Record,
-    ScanPage, Secret, Shard, ShardConfig, ShardEffect, ShardIndex, ShardInput, ShardOptions,
-    StoredKey, View, ViewMember,
+    FailureKind, KeyRange, KeyspaceChange, KeyspaceId, Layout, LayoutMember, Limits, NodeId, Now,
+    Page, Record, RequestError, ScanPage, Secret, Shard, ShardConfig, ShardEffect, ShardIndex,
+    ShardInput, ShardOptions, StoredKey, View, ViewMember,
 };
 use kvorum_ring::{Partitions, Placement, Replication};
 use tokio::sync::{oneshot, watch};
@@ -34,6 +34,8 @@ struct Node {
     disk: BTreeMap<StoredKey, Record>,
     requests: slab::Slab<Receiver>,
     sinks: Vec<Box<dyn ReplySink>>,
+    /// Larger requests are rejected, as if the cluster were unavailable.
+    available_bytes: usize,
 }
 
 #[derive(Clone)]
@@ -101,6 +103,7 @@ impl OneShard {
             disk: BTreeMap::new(),
             requests: slab::Slab::new(),
             sinks: Vec::new(),
+            available_bytes: usize::MAX,
         };
         node.step(ShardInput::Started);
         NODE.set(Some(node));
@@ -175,6 +178,10 @@ impl Node {
     fn keyspace(&self, name: &str) -> KeyspaceId {
         self.shard.view().catalog.by_name(name).map_or(DEFAULT_KEYSPACE, |keyspace| keyspace.id)
     }
+}
+
+pub(super) fn reject_requests_above(bytes: usize) {
+    with_node(|node| node.available_bytes = bytes);
 }
 
 fn change_catalog(change: KeyspaceChange) {
@@ -397,7 +404,14 @@ impl Session for SinkIndex {
                 });
             });
             let name = request.stored_in.unwrap_or(&request.keyspace);
-            with_node(|node| node.ask(node.keyspace(name), request.operation, receiver));
+            with_node(|node| {
+                if request.bytes > Some(node.available_bytes) {
+                    let error = RequestError::new(FailureKind::Rejected, "unavailable");
+                    receiver(node, ClientResponse::Failed(error));
+                } else {
+                    node.ask(node.keyspace(name), request.operation, receiver);
+                }
+            });
         }
     }
 

@@ -9,7 +9,7 @@ use kvorum_ring::{PartitionId, Placement};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::one_shard::OneShard;
+use super::one_shard::{OneShard, reject_requests_above};
 use super::*;
 
 const SINGLE: Placement = Placement::Single(PartitionId(0));
@@ -48,11 +48,16 @@ impl Client {
 }
 
 async fn start(placement: Placement) -> (OneShard, Client, Client) {
+    let (host, connect) = serve(placement).await;
+    (host, connect().await, connect().await)
+}
+
+async fn serve(placement: Placement) -> (OneShard, impl AsyncFn() -> Client) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let redis = Redis { listens: [(RedisPort::Standalone, address)].into(), ..Redis::default() };
     let (host, service) = OneShard::start(&redis, placement);
-    let connect = async || {
+    let connect = async move || {
         let client = TcpStream::connect(address).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
         tokio::spawn(service.serve(Accepted {
@@ -64,7 +69,7 @@ async fn start(placement: Placement) -> (OneShard, Client, Client) {
         }));
         Client(BufReader::new(client))
     };
-    (host, connect().await, connect().await)
+    (host, connect)
 }
 
 async fn check_pipeline(placement: Placement) {
@@ -182,4 +187,22 @@ async fn a_command_that_scripts_lack_here_undoes_the_earlier_writes() {
     client.check(&script("'FLUSHDB'"), "-ERR $-1").await;
     client.check(&script("'SELECT', 1"), "-ERR $-1").await;
     client.check(&script("'SELECT', 0"), "+OK 1").await;
+}
+
+#[tokio::test]
+#[ignore = "cargo xtask ci runs it"]
+async fn a_client_that_times_out_before_its_pop_can_run_passes_the_job_on() {
+    let (_, connect) = serve(SINGLE).await;
+    let mut producer = connect().await;
+    let mut first = connect().await;
+    let mut second = connect().await;
+    producer.check("SET a 1", "+OK").await;
+    first.send(&format!("BLPOP jobs {} 3", "x".repeat(500))).await;
+    second.send("BLPOP jobs other 0").await;
+    // Only sleeping clients depend on the wake-up. Any other order has the same replies.
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    reject_requests_above(500);
+    producer.check("RPUSH jobs job", ":1").await;
+    first.expect("*-1").await;
+    second.expect("*2 jobs job").await;
 }

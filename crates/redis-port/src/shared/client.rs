@@ -32,7 +32,7 @@ pub(crate) struct ClientState {
     pub(crate) wake: Arc<Notify>,
     /// The reply to a blocked command, once the connection is ending.
     pub(crate) ending: OnceLock<Error>,
-    /// The error of a blocking command, in whose place the connection is closed.
+    /// The error in whose place the connection is closed.
     pub(crate) hang_up: OnceLock<Error>,
     /// Its job waits until the sender is dropped.
     piece: Mutex<Option<(Piece, oneshot::Sender<()>)>>,

@@ -15,6 +15,8 @@ const PARTITION_BITS: u32 = 16;
 const HASH_BITS: u32 = 37;
 /// The placement replaces the top two bits of the hash.
 const PLACEMENT_SHIFT: u32 = PARTITION_BITS + HASH_BITS - 2;
+/// A script's cursor is the first of these plus the hash, because Lua prints only 14 digits.
+const OF_SCRIPTS: std::ops::Range<u64> = 1 << (HASH_BITS - 2)..1 << (HASH_BITS - 1);
 const REMEMBERED: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -56,6 +58,19 @@ impl Cursor {
             _ => 0,
         };
         Self(self.0 & !(3 << PLACEMENT_SHIFT) | code << PLACEMENT_SHIFT)
+    }
+
+    /// The cursor as a script sees it, with placement `single`.
+    pub(crate) fn for_script(self) -> u64 {
+        OF_SCRIPTS.start + (self.0 >> PARTITION_BITS)
+    }
+
+    /// A script's cursor as other clients see it, and any other cursor unchanged.
+    pub(crate) fn for_clients(self, placement: Placement) -> Self {
+        if matches!(placement, Placement::Single(_)) && OF_SCRIPTS.contains(&self.0) {
+            return Self((self.0 - OF_SCRIPTS.start) << PARTITION_BITS).under(placement);
+        }
+        self
     }
 
     pub(crate) fn partition(self) -> u32 {

@@ -78,15 +78,20 @@ impl UnitServices for Leading {
         self.channels.subscribers(database, message, budget)
     }
 
-    /// These are the cursors of `SCAN` outside a script, so a client can go on there.
+    /// `SCAN` outside a script accepts these cursors too, and the other way round.
     fn cursor_after(&self, database: u8, key: &Bytes) -> Option<u64> {
         let cursor = self.cursors.remember(kvorum_redis_leader::Database::new(database), 0, key);
-        Some(cursor.under(Placement::Single(PartitionId(0))).0)
+        Some(cursor.for_script())
     }
 
     fn key_of_cursor(&self, database: u8, cursor: u64) -> Option<Bytes> {
         let database = kvorum_redis_leader::Database::new(database);
-        self.cursors.key(database, Cursor(cursor).under(Placement::Key))
+        self.cursors.key(database, cursor_from_script(cursor))
+    }
+
+    fn is_cursor_after(&self, database: u8, cursor: u64, key: &[u8]) -> bool {
+        Cursor::after(kvorum_redis_leader::Database::new(database), 0, key)
+            == cursor_from_script(cursor)
     }
 
     fn run_script(
@@ -97,6 +102,10 @@ impl UnitServices for Leading {
     ) -> Result<Run, Interruption> {
         kvorum_script::run_in(call, database, limits)
     }
+}
+
+fn cursor_from_script(cursor: u64) -> Cursor {
+    Cursor(cursor).for_clients(Placement::Single(PartitionId(0))).under(Placement::Key)
 }
 
 struct OnShard {

@@ -38,7 +38,7 @@ pub(crate) struct Waiters {
     /// By their numbers, which rise in the order of arrival.
     all: BTreeMap<u64, Waiter>,
     arrivals: u64,
-    /// The numbers of the connections whose first attempt has found nothing.
+    /// The numbers of the connections whose first attempt has found nothing, or could not run.
     blocked: BTreeMap<u64, u64>,
     queues: BTreeMap<Key, Queue>,
     /// Those that are to send a request. It is the first one's turn.
@@ -131,6 +131,11 @@ impl Waiters {
 
     pub(crate) fn is_blocked(&self, connection: u64) -> bool {
         self.blocked.contains_key(&connection)
+    }
+
+    /// Counts a waiter as blocked, so that it can be interrupted.
+    pub(crate) fn set_blocked(&mut self, number: u64) {
+        self.blocked.insert(self.all[&number].connection, number);
     }
 
     /// Ends the wait of a connection with this reply, unless a request in flight serves it.
@@ -260,8 +265,8 @@ impl Waiters {
         let waiter = self.get(number);
         waiter.sleeps_on = feed;
         waiter.was_woken = false;
-        let Waiter { connection, is_woken, .. } = *waiter;
-        self.blocked.insert(connection, number);
+        let is_woken = waiter.is_woken;
+        self.set_blocked(number);
         if is_woken || feed.is_none() {
             self.turns.insert(number);
         }

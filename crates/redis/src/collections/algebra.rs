@@ -16,6 +16,7 @@ const MAX_REPEATED_MEMBERS: usize = 1_000_000;
 
 /// The cost of sorting one member, in steps of the budget.
 const STEPS_PER_MEMBER: u64 = 8;
+const MEMORY_PER_MEMBER: usize = size_of::<(Member<'_>, Reply, Reply)>();
 
 /// The members that a count compares at a time.
 const MAX_PART_MEMBERS: usize = 4096;
@@ -96,18 +97,30 @@ pub(super) fn load(
         Operation::Intersection => (0..inputs.len()).min_by_key(|index| inputs[*index].set.len()),
         Operation::Difference => Some(0),
     };
+    // Loading takes seconds, so what cannot fit is refused beforehand.
+    let bound_len = bound.map_or(usize::MAX, |bound| inputs[bound].set.len());
+    let is_looked_up = |set: &Stored| bound_len < set.len() / MEMBERS_PER_LOOKUP;
+    let mut least_bytes: usize = 0;
+    for (key, Input { set, .. }) in keys.iter().zip(&*inputs) {
+        if let Some(root) = &set.root
+            && !is_looked_up(set)
+        {
+            least_bytes += set.len() * MEMORY_PER_MEMBER + trees::flat_bytes(root) as usize;
+            slots.open(key).budget().fit::<u8>(least_bytes)?;
+        }
+    }
     let mut bytes = 0;
     for index in bound.into_iter().chain((0..inputs.len()).filter(|index| Some(*index) != bound)) {
         let slot = &mut slots.open(&keys[index]);
         let set = &inputs[index].set;
         let set = match bound.map(|bound| &inputs[bound].set) {
-            Some(bound) if bound.len() < set.len() / MEMBERS_PER_LOOKUP => {
+            Some(bound) if is_looked_up(set) => {
                 Stored::named(slot, set.kind, bound.items().map(|item| item.name))?
             }
             _ => Stored::whole(slot, set.kind)?,
         };
         slot.budget().spend(set.loaded_len() as u64 * STEPS_PER_MEMBER)?;
-        bytes += set.loaded_len() * size_of::<(Member<'_>, Reply, Reply)>();
+        bytes += set.loaded_len() * MEMORY_PER_MEMBER;
         bytes += if set.root.is_some() { set.bytes.len() } else { 0 };
         slot.budget().fit::<u8>(bytes)?;
         inputs[index].set = set;

@@ -15,6 +15,8 @@ use crate::{Error, Key, Kind, Reply};
 
 /// If a removal leaves less than this fraction, copying the rest is cheaper than freeing pages.
 const REBUILD_RATIO: usize = 16;
+/// The same for a sorted set, whose members are removed one by one, if a copy surely fits.
+const SORTED_REBUILD_RATIO: usize = 2;
 
 /// An encoded collection. That of a missing key is empty.
 ///
@@ -251,6 +253,13 @@ impl Stored {
     ) -> Result<usize, Error> {
         let ranges = ranges.filter(|ranks| !ranks.is_empty());
         let count = ranges.clone().map(|ranks| ranks.len()).sum();
+        let room = slot.budget().memory_bytes() as u64 / 4;
+        let ratio = match &self.root {
+            Some(root) if self.kind == Kind::SortedSet && trees::flat_bytes(root) < room => {
+                SORTED_REBUILD_RATIO
+            }
+            _ => REBUILD_RATIO,
+        };
         match self.root.as_deref_mut() {
             _ if count == 0 => {}
             None => {
@@ -259,7 +268,7 @@ impl Stored {
                     ranges.flatten().map_while(|rank| elements.find(|(at, _)| *at == rank));
                 self.remove(slot, removed.map(|(_, element)| element))?;
             }
-            Some(root) if self.len - count <= count / REBUILD_RATIO => {
+            Some(root) if self.len - count <= count / ratio => {
                 let starts = [0].into_iter().chain(ranges.clone().map(|ranks| ranks.end));
                 let ends = ranges.map(|ranks| ranks.start).chain([self.len]);
                 let kept =

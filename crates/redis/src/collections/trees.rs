@@ -14,6 +14,13 @@ use crate::{Context, Error, Kind};
 pub(crate) const WHOLE_BYTES: u64 = 1 << 20;
 /// How many members can be read in order for the cost of finding one.
 pub(super) const MEMBERS_PER_LOOKUP: usize = 8;
+/// Reading past this much costs about as much as another descent from the root.
+const MAX_GAP_BYTES: u64 = 2048;
+
+/// A large collection is built in this many parts, each with at least so many elements.
+const BUILD_PARTS: usize = 6;
+const MIN_BUILD_PART: usize = 16_384;
+
 /// The size of a digest, which is also the cursor of a scan, and of an insertion number.
 const SHORT_BYTES: usize = 6;
 pub(super) const SCORE_BYTES: usize = 8;
@@ -50,9 +57,27 @@ pub(super) fn by_rank(
     ranges: impl IntoIterator<Item = Range<usize>>,
 ) -> Result<Bytes, Error> {
     let mut excerpt = Excerpt::new(root, 0, slot);
-    for ranks in ranges.into_iter().filter(|ranks| !ranks.is_empty()) {
-        root.fit(slot, 0, wide(&ranks))?;
-        root.trees[0].scan(slot, wide(&ranks), |key, value| excerpt.push(key, value))?;
+    let tree = &root.trees[0];
+    let max_gap = (MAX_GAP_BYTES.saturating_mul(tree.len()) / tree.bytes().max(1)) as usize;
+    let mut ranges = ranges.into_iter().filter(|ranks| !ranks.is_empty()).peekable();
+    while let Some(first) = ranges.next() {
+        // Ranges that follow each other closely share a scan.
+        let mut span = first.clone();
+        let mut later = Vec::new();
+        while let Some(next) = ranges
+            .next_if(|next| next.start.checked_sub(span.end).is_some_and(|gap| gap <= max_gap))
+        {
+            span.end = next.end;
+            later.push(next);
+        }
+        for ranks in [&first].into_iter().chain(&later) {
+            root.fit(slot, 0, wide(ranks))?;
+        }
+        let mut wanted = first.chain(later.into_iter().flatten()).peekable();
+        tree.scan(slot, wide(&span), |key, value| {
+            let is_wanted = span.next().is_some_and(|rank| wanted.next_if_eq(&rank).is_some());
+            !is_wanted || excerpt.push(key, value)
+        })?;
         slot.budget().fit::<u8>(excerpt.body.len())?;
     }
     excerpt.finish(slot)
@@ -129,11 +154,17 @@ pub(super) fn whole(root: &Root, slot: &mut Key<'_>) -> Result<Bytes, Error> {
 /// Stores a flat collection in a new extent.
 pub(super) fn build(slot: &mut Key<'_>, kind: Kind, flat: &[u8]) -> Result<(), Error> {
     let mut root = Root::create(slot, kind);
-    let items = items(kind, flat);
+    let mut items = items(kind, flat);
     if kind == Kind::List {
         root.trees[0].edit(slot, items.map(|item| Edit::insert(0, &[], item.name)))?;
     } else {
-        update(&mut root, slot, [], items)?;
+        // The changes take far more memory than their pages. Each part may rewrite all pages, so
+        // there are only a few.
+        let len = items.clone().count();
+        let part_len = len.div_ceil(BUILD_PARTS).max(MIN_BUILD_PART);
+        for _ in 0..len.div_ceil(part_len) {
+            update(&mut root, slot, [], items.by_ref().take(part_len))?;
+        }
     }
     root.save(slot)
 }

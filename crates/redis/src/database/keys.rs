@@ -77,7 +77,7 @@ impl Database<'_> {
             }
         }
         if self.slots.is_in_script {
-            search.after = self.store.rows.key_of_cursor(cursor);
+            search.after = self.resume(cursor, search.pattern, budget)?;
             // One more key shows whether the scan goes on.
             search.limit = count.saturating_add(1);
         }
@@ -94,6 +94,32 @@ impl Database<'_> {
             }
         }
         Ok(Reply::Array(vec![Reply::bulk(next.to_string()), Reply::Array(keys)]))
+    }
+
+    /// The key after which a cursor goes on; `None` at the start, or if that key is gone.
+    fn resume(
+        &mut self,
+        cursor: u64,
+        pattern: &[u8],
+        budget: &mut Budget,
+    ) -> Result<Option<Bytes>, Failure> {
+        let rows = &mut *self.store.rows;
+        let remembered = rows.key_of_cursor(cursor);
+        if cursor == 0 || remembered.is_some() {
+            return Ok(remembered);
+        }
+        let prefix = Bytes::from(glob::literal_prefix(pattern));
+        let mut after = None;
+        loop {
+            let (keys, last) = rows.keys(&prefix, after.as_ref())?;
+            budget.spend(STEPS_PER_KEY * keys.len() as u64)?;
+            let found =
+                keys.into_iter().map(|(key, _)| key).find(|key| rows.is_cursor_after(cursor, key));
+            if found.is_some() || last.is_none() {
+                return Ok(found);
+            }
+            after = last;
+        }
     }
 
     /// The first keys that match, in order.

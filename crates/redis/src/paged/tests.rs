@@ -243,6 +243,8 @@ fn a_waiting_reader_writes_nothing_and_keeps_its_position() {
     let request = args("XREAD BLOCK 0 STREAMS k j $ $");
     let command = Command::resolve(&request).unwrap();
     assert_eq!(command.blocking(&request).unwrap().keys, args("k j"));
+    let of_pending = args("XREADGROUP GROUP g c BLOCK 9 STREAMS k j > 0");
+    assert!(Command::resolve(&of_pending).unwrap().blocking(&of_pending).is_none());
     let effects =
         disk.transact(|database| drop(database.run(command, &request, &mut { Budget::FULL })));
     assert_eq!(effects.resolved, Some(args("XREAD BLOCK 0 STREAMS k j 7-0 0-0")));
@@ -293,4 +295,27 @@ fn entries_that_were_trimmed_unread_are_no_lag() {
         disk.run("XREADGROUP GROUP group ada COUNT 1 STREAMS log >");
         assert_eq!(lag(&mut disk), Reply::Integer(unread - 1));
     }
+}
+
+#[test]
+fn work_on_many_members_follows_their_pages_and_is_refused_before_reading_any() {
+    let mut disk = Disk::default();
+    let members: String = (0..4000).map(|number| format!(" {number}")).collect();
+    disk.run(&format!("SADD k{members}"));
+    disk.run("COPY k j");
+
+    disk.page_reads = 0;
+    let mut for_one_set = Budget::FULL.with_memory(600_000);
+    assert_eq!(disk.try_run("SINTER k j", &mut for_one_set), Err(Interruption::Exhausted));
+    assert_eq!(disk.page_reads, 0);
+
+    let Ok(Reply::Set(popped)) = disk.try_run("SPOP k 2000", &mut Budget::new(20_000)) else {
+        panic!("each member has cost a descent");
+    };
+    let Reply::Set(missing) = disk.run("SDIFF j k") else { panic!("the reply is a set") };
+    assert_eq!(missing.len(), 2000);
+    assert_eq!(
+        BTreeSet::from_iter(popped.iter().map(render)),
+        missing.iter().map(render).collect()
+    );
 }

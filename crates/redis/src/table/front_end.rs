@@ -103,7 +103,7 @@ pub(super) const SERVER: &[Command] = &[
         .frees_space()
         .differs("One database after another. Other keyspaces are untouched."),
     command("info", -1, "Returns facts and statistics about the server.")
-        .differs("A subset of the fields. Every node reports itself as a standalone primary."),
+        .differs("A subset of the fields. The role is that of `ROLE`."),
     command("role", 1, "Returns the replication role.")
         .differs("`master`, unless discovery leads clients away from the node."),
     command("time", 1, "Returns the server's time."),

@@ -61,7 +61,8 @@ fn execute(args: &Arguments<'_>) -> Result<Reply, Fault> {
         return bridge.call(words, args.meter());
     }
     let (meter, session) = (args.meter(), &mut *args.host.session.borrow_mut());
-    let (key, granted) = (session.key.as_deref(), meter.command_steps());
+    let key = session.key.as_deref();
+    let granted = meter.command_steps();
     let mut budget = Budget::new(granted).with_memory(meter.memory_bytes());
     let result =
         call_from_script(key, &mut session.slot, &words, session.is_read_only, &mut budget);

@@ -185,7 +185,9 @@ fn keys_that_do_not_fit_in_memory_together_are_counted_and_deleted() {
 fn notifications_are_the_default_for_the_writable_databases_without_a_setting() {
     let mut cluster = start(1, &SINGLE);
     run(&cluster, "user create root --admin");
-    let token = run(&cluster, "user create shop --write db0 --write db1 --write db2");
+    let token = run(&cluster, "user create shop --write db0 --write db1 --write db2 --write db4");
+    connect(cluster.node("n1"), 4).run("SET k v");
+    run(&cluster, "keyspace alter db4 --notifications=");
     let node = cluster.node_mut("n1");
     assert_eq!(
         connect(node, 1).call(&["CONFIG", "SET", "notify-keyspace-events", ""]),
@@ -197,10 +199,26 @@ fn notifications_are_the_default_for_the_writable_databases_without_a_setting() 
     node.stop();
     node.restart();
     cluster.wait_until_up(1);
-    for (database, letters) in (0..).zip(["xE", "", "xE", ""]) {
+    for (database, letters) in (0..).zip(["xE", "", "xE", "", ""]) {
         let get = "CONFIG GET notify-keyspace-events";
         let setting = Value::bulks(&["notify-keyspace-events", letters]);
         let replies = connect(cluster.node("n1"), database).pipeline(&[get, "SET k v", get]);
         assert_eq!(replies, [setting.clone(), Value::ok(), setting], "db{database}");
     }
+}
+
+#[test]
+fn the_cursor_of_a_script_works_as_a_number_outside_scripts_and_after_a_restart() {
+    const PAGE: &str = "return redis.call('scan', tostring(tonumber(ARGV[1])), 'count', 1)";
+    let mut cluster = start(1, &SINGLE);
+    let mut client = connect(cluster.node("n1"), 0);
+    client.run("MSET a 1 b 1 c 1");
+    let first = client.call(&["EVAL", PAGE, "0", "0"]);
+    let cursor = first.items()[0].text();
+    cluster.node_mut("n1").stop();
+    cluster.node_mut("n1").restart();
+    cluster.wait_until_up(1);
+    let mut client = connect(cluster.node("n1"), 0);
+    assert_eq!(client.call(&["EVAL", PAGE, "0", &cursor]).items()[1], array("b"));
+    assert_eq!(client.call(&["SCAN", &cursor]).items()[1], array("b c"));
 }

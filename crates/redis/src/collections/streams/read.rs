@@ -93,8 +93,12 @@ impl<'a> Read<'a> {
 
     pub(crate) fn blocking(&self) -> Option<Blocking> {
         let timeout = Some(self.block_ms?).filter(|ms| *ms > 0).map(Duration::from_millis);
-        let takes_new = self.ids.iter().all(|id| id == ">");
-        let group = self.member.filter(|_| takes_new).map(|[group, _]| group.clone());
+        let group = self.member.map(|[group, _]| group.clone());
+        // A read of pending entries never waits. The reply to a timeout would say that there are
+        // none.
+        if group.is_some() && self.ids.iter().any(|id| id != ">") {
+            return None;
+        }
         Some(Blocking { keys: self.keys.to_vec(), kind: Kind::Stream, timeout, group })
     }
 

@@ -9,6 +9,7 @@ use kvorum_frontend::Right;
 use kvorum_gossip::State;
 use kvorum_node::control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
 use kvorum_node::{CatalogChange, Keyspace, KeyspaceChange, Layout, View};
+use kvorum_redis_leader::Database;
 use kvorum_ring::Replication;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -67,8 +68,39 @@ impl Admin {
         };
         let action = Action::new(name, Right::Manage);
         let actions: Vec<_> = keyspaces.iter().map(|name| action.on_keyspace(name)).collect();
-        let proposal = Proposal::new(ClusterChange::Keyspace(change), self.requester(&actions));
-        self.administer_all(&actions, async |node| node.propose(proposal, timeout).await).await
+        let proposal =
+            |change| Proposal::new(ClusterChange::Keyspace(change), self.requester(&actions));
+        let opt_out = self.opt_out_of_notifications(&change).map(proposal);
+        let proposal = proposal(change);
+        self.administer_all(&actions, async |node| {
+            let changed = node.propose(proposal, timeout).await?;
+            match opt_out {
+                Some(opt_out) => node.propose(opt_out, timeout).await,
+                None => Ok(changed),
+            }
+        })
+        .await
+    }
+
+    /// What must follow an alteration that turns a database's notifications off. The catalog keeps
+    /// "off" only beside a default, so a later `CONFIG SET` would otherwise turn them on again.
+    fn opt_out_of_notifications(&self, change: &KeyspaceChange) -> Option<KeyspaceChange> {
+        let view = self.view();
+        if let KeyspaceChange::WithNotifications { change, bits: 0 } = change
+            && let KeyspaceChange::Define { change: CatalogChange::Alter { name, .. }, .. } =
+                &**change
+            && Database::all().any(|database| database.keyspace() == &**name)
+            && !view.catalog.default_notifications().contains_key(name)
+            && view.protocol() >= kvorum_redis_leader::call::PROTOCOL
+        {
+            let defaults = vec![Arc::clone(name)];
+            return Some(KeyspaceChange::SetDefaultNotifications {
+                name: Arc::clone(name),
+                bits: 0,
+                defaults,
+            });
+        }
+        None
     }
 
     /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.

@@ -3,6 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::harness::wait_for;
 use crate::redis::groups::connect;
 use crate::redis::harness::{Raw, Value, start, words};
 
@@ -95,6 +96,10 @@ fn a_command_on_a_million_elements_succeeds_or_is_soon_refused_with_an_alternati
     for family in FAMILIES {
         fill(&mut client, family);
         for line in family.commands {
+            // Writes wait for the flush of the previous command, which is not this one's time.
+            wait_for("the database takes writes", || {
+                Some(client.run("SET probe 1")).filter(|reply| *reply == Value::ok())
+            });
             let mut forms = line.split(" | ").map(words);
             let (reply, time) = beside_reader(&mut client, &mut reader, &forms.next().unwrap());
             if let Value::Error(error) = reply {

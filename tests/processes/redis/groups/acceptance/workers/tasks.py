@@ -8,7 +8,7 @@ from rq import Queue
 
 redis = Redis.from_url(os.environ["REDIS_URL"])
 app = Celery("tasks", broker=os.environ["REDIS_URL"])
-app.conf.task_default_queue = "{celery}"
+app.conf.broker_transport_options = {"global_keyprefix": "{celery}"}
 
 
 def report(library):
