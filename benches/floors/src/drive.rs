@@ -14,9 +14,9 @@ use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
     timerfd_settime,
 };
-use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::net::unix::pipe;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::task::JoinSet;
 use tokio::time::sleep_until;
@@ -143,16 +143,18 @@ async fn open_loop(
     let mut latencies = histogram();
     let mut received = BytesMut::with_capacity(RECEIVE_BYTES);
     // Tokio's timers round up to milliseconds, which would count as latency.
-    #[expect(deprecated, reason = "sound for an owned descriptor, and its successor is unsafe")]
-    let timer = AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?)?;
+    let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
+    // A timer is read like a pipe, and yields the number of its expiries.
+    let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
+    let mut timer = pipe::Receiver::from_owned_fd_unchecked(timer)?;
     while next_due.get() < window.end {
         let due = next_due.replace(next_due.get() + Duration::from_secs(1) / rate);
         let wait = due.saturating_duration_since(Instant::now());
         if !wait.is_zero() {
             let it_value = Timespec::try_from(wait).map_err(io::Error::other)?;
             let once = Itimerspec { it_interval: Timespec::default(), it_value };
-            timerfd_settime(timer.get_ref(), TimerfdTimerFlags::empty(), &once)?;
-            timer.readable().await?.clear_ready();
+            timerfd_settime(&timer, TimerfdTimerFlags::empty(), &once)?;
+            timer.read_u64().await?;
         }
         exchange(&mut server, &mut dialogue, &mut received).await?;
         if window.begin <= due {
