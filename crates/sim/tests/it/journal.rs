@@ -37,6 +37,13 @@ fn a_write_in_flight_when_a_conversion_begins_gets_its_result() {
     });
 }
 
+/// A read that starts again at the switch must not look in the key's old partition.
+#[test]
+fn a_read_across_the_switch_to_a_journal_misses_no_key() {
+    let run = standard(9_900_095).with_strong_scenario(StrongScenario::Conversions);
+    assert!(clean_outcome(run.with_journal()).coverage.strong_conversions > 0);
+}
+
 #[test]
 fn writes_after_a_rollback_stay() {
     let runs = (0..16).map(|seed| standard(seed).with_strong_scenario(StrongScenario::Rollbacks));

@@ -177,6 +177,11 @@ impl InFlight<Leader> for Read {
         let (Ok(storage_id), Some(mut group)) = (env.cx.storage_id(keyspace), group) else {
             return self.ask_leader(env);
         };
+        // A read that starts again after a conversion's switch would look for the key in its old
+        // partition under the new storage id, and report it as absent.
+        if env.cx.view().catalog.placement(keyspace) != self.request.placement {
+            return self.ask_leader(env);
+        }
         if env.cx.omits(StrongMutant::GetOldSetOnly) {
             group.new = group.old;
         }
