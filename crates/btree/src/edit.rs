@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::node::{self, Cell, LEAF_BYTES, Node, capacity};
 use crate::pages::{allocate, free};
+use crate::path::{Path, Target};
 use crate::{Error, Pages, Tree};
 
 /// A change by rank, for [`Tree::edit`].
@@ -35,6 +36,25 @@ impl<'a> Edit<'a> {
     #[must_use]
     pub fn remove(ranks: Range<u64>) -> Self {
         Self { ranks, record: None }
+    }
+
+    /// Returns false if the edit takes more than one descent.
+    pub(crate) fn apply_in_place(
+        &self,
+        tree: &mut Tree,
+        pages: &mut dyn Pages,
+    ) -> Result<bool, Error> {
+        let Range { start, end } = self.ranks;
+        if end > tree.len() || !matches!(end.checked_sub(start), Some(0 | 1)) {
+            return Ok(false);
+        }
+        let Some(mut path) = Path::find(tree, pages, Target::Rank(start))? else {
+            return Ok(false);
+        };
+        if start == end {
+            path.step_back();
+        }
+        path.replace(tree, pages, self.record.map(|(key, value)| Cell::record(key, value)))
     }
 }
 

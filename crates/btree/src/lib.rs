@@ -4,6 +4,7 @@
 mod edit;
 mod node;
 mod pages;
+mod path;
 mod tree;
 
 pub use edit::Edit;

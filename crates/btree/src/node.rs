@@ -17,7 +17,7 @@ pub(crate) const LEAF_BYTES: usize = 2048;
 /// Smaller, because an insertion rewrites one inner page for each level.
 const INNER_BYTES: usize = 768;
 const MAX_PREFIX_BYTES: usize = 128;
-const MAX_HEIGHT: u8 = 64;
+pub(crate) const MAX_HEIGHT: u8 = 64;
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Cell<'a> {
@@ -69,8 +69,8 @@ impl<'a> Cell<'a> {
         }
     }
 
-    #[inline]
-    fn read(height: u8, rest: &mut &'a [u8]) -> Option<Self> {
+    #[inline(always)]
+    pub(crate) fn read(height: u8, rest: &mut &'a [u8]) -> Option<Self> {
         let key = read_string(rest)?;
         if height == 0 {
             return Some(Self::record(key, read_string(rest)?));
@@ -174,6 +174,10 @@ pub(crate) fn read_number(rest: &mut &[u8]) -> Option<u64> {
     if let [byte @ ..0x80, tail @ ..] = *rest {
         *rest = tail;
         return Some((*byte).into());
+    }
+    if let [low, high @ ..0x80, tail @ ..] = *rest {
+        *rest = tail;
+        return Some(u64::from(low & 0x7f) | u64::from(*high) << 7);
     }
     let mut number = 0;
     for index in 0..8 {

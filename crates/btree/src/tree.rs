@@ -6,7 +6,11 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::node::{self, Cell, LEAF_BYTES, Node, read_number, write_number};
+use crate::path::{Path, Target};
 use crate::{Edit, Error, Pages, edit};
+
+/// More changes than this are likely to share pages, and are applied in one pass.
+const MAX_SINGLE_CHANGES: usize = 4;
 
 /// A sequence of records, each with a key and a value. A record's *rank* is its position, from 0.
 ///
@@ -14,9 +18,9 @@ use crate::{Edit, Error, Pages, edit};
 /// need distinct keys in ascending order. For the others, keys may be anything, such as empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tree {
-    image: Bytes,
-    len: u64,
-    bytes: u64,
+    pub(crate) image: Bytes,
+    pub(crate) len: u64,
+    pub(crate) bytes: u64,
 }
 
 /// Where a key is, or would be.
@@ -89,7 +93,10 @@ impl Tree {
         offset: usize,
         suffix: &[u8],
     ) -> Result<Position, Error> {
-        search(&self.root(pages)?, pages, offset, suffix)
+        match Path::find(self, pages, Target::Suffix(offset, suffix))? {
+            Some(path) => Ok(path.position()),
+            None => search(&self.root(pages)?, pages, offset, suffix),
+        }
     }
 
     /// Visits the key and value of each record with these ranks, while `visit` returns `true`.
@@ -119,8 +126,9 @@ impl Tree {
         edits: impl IntoIterator<Item = Edit<'a>>,
     ) -> Result<(), Error> {
         let mut edits = edits.into_iter().peekable();
-        if edits.peek().is_some() {
-            *self = edit::apply(self, pages, &mut edits)?;
+        let Some(first) = edits.next() else { return Ok(()) };
+        if edits.peek().is_some() || !first.apply_in_place(self, pages)? {
+            *self = edit::apply(self, pages, &mut [first].into_iter().chain(edits))?;
         }
         Ok(())
     }
@@ -131,13 +139,36 @@ impl Tree {
         pages: &mut dyn Pages,
         changes: &BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     ) -> Result<(), Error> {
-        if changes.is_empty() {
-            return Ok(());
+        let mut tree = self.clone();
+        let mut rest = Vec::new();
+        for change @ (key, value) in changes {
+            if changes.len() > MAX_SINGLE_CHANGES
+                || !tree.set_in_place(pages, key, value.as_deref())?
+            {
+                rest.push(change);
+            }
         }
-        let changes: Vec<_> = changes.iter().collect();
-        let mut edits = Vec::with_capacity(changes.len());
-        collect_edits(&self.root(pages)?, pages, 0, &changes, &mut edits)?;
-        self.edit(pages, edits)
+        if !rest.is_empty() {
+            let mut edits = Vec::with_capacity(rest.len());
+            collect_edits(&tree.root(pages)?, pages, 0, &rest, &mut edits)?;
+            tree.edit(pages, edits)?;
+        }
+        *self = tree;
+        Ok(())
+    }
+
+    /// Returns false if the change takes more than one descent.
+    fn set_in_place(
+        &mut self,
+        pages: &mut dyn Pages,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<bool, Error> {
+        let Some(path) = Path::find(self, pages, Target::Suffix(0, key))? else { return Ok(false) };
+        if path.record().map(|record| record.value) == value {
+            return Ok(true);
+        }
+        path.replace(self, pages, value.map(|value| Cell::record(key, value)))
     }
 
     pub(crate) fn with_root(root: &Node<'_>) -> Self {
@@ -146,11 +177,16 @@ impl Tree {
         Self { image: node::image(height, &root.cells, true), len, bytes }
     }
 
-    pub(crate) fn root(&self, pages: &mut dyn Pages) -> Result<Node<'_>, Error> {
+    pub(crate) fn check_len(&self, pages: &mut dyn Pages) -> Result<(), Error> {
         // Links that share their children could make a few pages pass for an endless tree.
         if self.len / LEAF_BYTES as u64 > pages.space().count.into() {
             return Err(Error::Corrupt);
         }
+        Ok(())
+    }
+
+    pub(crate) fn root(&self, pages: &mut dyn Pages) -> Result<Node<'_>, Error> {
+        self.check_len(pages)?;
         Node::open(&self.image, &Cell { len: self.len, bytes: self.bytes, ..Cell::default() })
     }
 }

@@ -32,6 +32,8 @@ pub(crate) fn exercise(input: &[u8]) -> Result<(), Error> {
     let results = [
         tree.scan_back(&mut pages, 0..u64::MAX, |_, _| true),
         tree.bytes_in(&mut pages, 4..44).map(drop),
+        tree.clone().edit(&mut pages.clone(), [Edit::remove(40..41)]),
+        tree.clone().update(&mut pages.clone(), &records([4, 25, 70].into_iter())),
         tree.clone().edit(&mut pages.clone(), [Edit::remove(1..tree.len())]),
         tree.clone().update(&mut pages.clone(), &records((0..90).step_by(4))),
     ];

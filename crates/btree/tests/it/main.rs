@@ -93,6 +93,41 @@ proptest! {
     }
 
     #[test]
+    fn single_changes_agree_with_a_sorted_map(
+        steps in vec((0..1500_u32, 0..500usize, any::<bool>()), 150),
+    ) {
+        let pages = &mut Memory::default();
+        let key = |number: u32| format!("{number:030}").into_bytes();
+        let record = |number: u32| (key(3 * number), Some(vec![0; 150]));
+        let mut model: BTreeMap<_, _> = (0..500).map(record).collect();
+        let mut tree = Tree::default();
+        tree.update(pages, &model)?;
+        for (number, size, is_by_rank) in steps {
+            let key = key(number);
+            let found = tree.search(pages, &key)?;
+            let ranks = found.rank..found.rank + u64::from(found.value.is_some());
+            assert_eq!(found.rank, model.range(..key.clone()).count() as u64);
+            assert_eq!(found.value.map(Vec::from), model.remove(&key).flatten());
+            let value = size.checked_sub(250).map(|size| vec![1; size]);
+            match &value {
+                _ if !is_by_rank => tree.update(pages, &[(key.clone(), value.clone())].into())?,
+                Some(value) => tree.edit(pages, [Edit::replace(ranks, &key, value)])?,
+                None => tree.edit(pages, [Edit::remove(ranks)])?,
+            }
+            if value.is_some() {
+                model.insert(key, value);
+            }
+        }
+        verify(pages, slice::from_ref(&tree))?;
+        let mut expected = model.into_iter();
+        tree.scan(pages, 0..u64::MAX, |key, value| {
+            assert_eq!(expected.next(), Some((key.to_vec(), Some(value.to_vec()))));
+            true
+        })?;
+        assert_eq!(expected.next(), None);
+    }
+
+    #[test]
     fn corrupt_pages_cause_no_panic(inputs in vec([any::<u8>(), any::<u8>(), any::<u8>()], 200)) {
         let inputs =
             inputs.iter().map(|&[page, offset, byte]| [page, offset % 64, byte >> (page % 7)]);
@@ -168,5 +203,23 @@ fn an_update_of_many_keys_reads_each_page_a_few_times() -> Result<(), Error> {
     tree.update(pages, &keys().step_by(2).map(|key| (key, None)).collect())?;
     assert_eq!(tree.len(), 10_000);
     assert!(pages.reads < 6 * pages.memory.images.len(), "{} reads", pages.reads);
+    Ok(())
+}
+
+#[test]
+fn a_single_change_descends_once_and_notices_a_corrupt_leaf() -> Result<(), Error> {
+    let pages = &mut Counted::default();
+    let mut tree = Tree::default();
+    let key = |number: u32| number.to_be_bytes().to_vec();
+    tree.update(pages, &(0..20_000).map(|number| (key(number), Some(vec![0; 12]))).collect())?;
+    pages.reads = 0;
+    tree.update(pages, &[(key(10_010), None)].into())?;
+    assert_eq!((pages.reads, tree.len()), (2, 19_999));
+
+    // Each leaf loses its last record.
+    for leaf in pages.memory.images.iter_mut().filter(|image| image[0] == 0) {
+        leaf.truncate(leaf.len() - 18);
+    }
+    assert_eq!(tree.update(pages, &[(key(10_011), None)].into()), Err(Error::Corrupt));
     Ok(())
 }
