@@ -12,6 +12,8 @@ use crate::meter::Meter;
 
 /// The cost of moving one value into or out of Lua, besides its bytes.
 pub(crate) const VALUE_STEPS: u64 = 10;
+/// More than a value takes of Lua's heap, with its place in a table and besides its bytes.
+pub(crate) const VALUE_HEAP_BYTES: usize = 256;
 /// The deepest nesting of a result. It leaves room for the arrays that enclose a script's reply.
 const MAX_DEPTH: usize = MAX_REPLY_DEPTH - 8;
 

@@ -183,7 +183,9 @@ impl Engine {
         let (is_ok, value): (bool, Value) = self.sandbox.enter.call(inputs)?;
         let mut session = self.host.session.borrow_mut();
         if is_ok {
-            return convert::to_reply(meter, session.protocol, &value);
+            // It creates only the names of the fields that it looks for.
+            let convert = || convert::to_reply(meter, session.protocol, &value);
+            return meter.within_heap(lua, 8 * convert::VALUE_HEAP_BYTES, convert);
         }
         // Lua calls no error handler for a refused allocation.
         let (text, line) = match session.failure.take() {
@@ -201,12 +203,16 @@ impl Engine {
 
     fn strings(&self, strings: &[Bytes]) -> Result<Table, Fault> {
         self.host.meter.charge(convert::VALUE_STEPS * strings.len() as u64)?;
-        let table = self.lua.create_table_with_capacity(strings.len(), 0)?;
-        for (index, string) in strings.iter().enumerate() {
-            self.host.meter.charge_bytes(string.len())?;
-            table.raw_set(index + 1, mlua::LuaString::wrap(string))?;
-        }
-        Ok(table)
+        let most_bytes =
+            strings.iter().map(|string| convert::VALUE_HEAP_BYTES + string.len()).sum();
+        self.host.meter.within_heap(&self.lua, most_bytes, || {
+            let table = self.lua.create_table_with_capacity(strings.len(), 0)?;
+            for (index, string) in strings.iter().enumerate() {
+                self.host.meter.charge_bytes(string.len())?;
+                table.raw_set(index + 1, mlua::LuaString::wrap(string))?;
+            }
+            Ok(table)
+        })
     }
 
     /// Frees what the run has left, so that the next one does not pay for it.

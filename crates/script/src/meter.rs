@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kvorum_redis::{Budget, Error, Reason};
+use mlua::Lua;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::fault::Fault;
@@ -96,6 +97,26 @@ impl Meter {
         let limit = self.memory_bytes();
         let room = limit.saturating_add(self.first_heap_bytes.get()).saturating_sub(live_bytes);
         self.collect_at.set(live_bytes.saturating_add((room / 2).max(limit / 32)));
+    }
+
+    /// Does `work`, which runs no Lua code and adds at most `most_bytes` to the heap.
+    ///
+    /// Under a limit, mlua makes each string and table in a protected call, which triples its cost.
+    /// So the limit is lifted for work that cannot reach it.
+    pub(crate) fn within_heap<T>(
+        &self,
+        lua: &Lua,
+        most_bytes: usize,
+        work: impl FnOnce() -> T,
+    ) -> T {
+        let limit = self.first_heap_bytes.get().saturating_add(self.memory_bytes());
+        if lua.used_memory().saturating_add(most_bytes) >= limit {
+            return work();
+        }
+        let previous = lua.set_memory_limit(0).expect("the state uses mlua's allocator");
+        let result = work();
+        lua.set_memory_limit(previous).expect("the state uses mlua's allocator");
+        result
     }
 
     /// Ends the run. Returns its steps, and why it was stopped if it was.

@@ -4,7 +4,7 @@ use kvorum_redis::Reason;
 use mlua::{LuaString, MultiValue, Table, Value};
 
 use crate::arguments::Arguments;
-use crate::convert::VALUE_STEPS;
+use crate::convert::{VALUE_HEAP_BYTES, VALUE_STEPS};
 use crate::fault::Fault;
 use crate::host::Module;
 use crate::meter::Meter;
@@ -125,7 +125,9 @@ fn unpack(args: &Arguments<'_>, offset: i64, limit: i64) -> Result<(i64, MultiVa
             let message = "too many results; use unpack_one or unpack_limit";
             return Err(args.meter().refuse(Reason::ScriptLimit, message));
         }
-        values.push_back(unpacker.value(0)?);
+        // Each value takes at least one byte of the input.
+        let most_bytes = unpacker.rest.len() * VALUE_HEAP_BYTES;
+        values.push_back(args.meter().within_heap(args.lua, most_bytes, || unpacker.value(0))?);
     }
     let left = unpacker.rest.len();
     Ok((if left == 0 { -1 } else { (input.len() - left) as i64 }, values))

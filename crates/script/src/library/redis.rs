@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use kvorum_redis::number::{format_float, format_integer};
+use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Budget, Command, Error, Interruption, Reply, call_from_script};
 use mlua::Value;
@@ -106,7 +107,11 @@ fn words(args: &Arguments<'_>) -> Result<Option<Vec<Bytes>>, Fault> {
 
 fn to_lua(args: &Arguments<'_>, reply: &Reply) -> Result<Value, Fault> {
     let protocol = args.host.session.borrow().protocol;
-    convert::to_lua(args.lua, args.meter(), protocol, reply)
+    // The size of a reply includes that of a `Reply` for each value.
+    let most_bytes = reply_bytes(reply) / size_of::<Reply>() * convert::VALUE_HEAP_BYTES;
+    args.meter().within_heap(args.lua, most_bytes, || {
+        convert::to_lua(args.lua, args.meter(), protocol, reply)
+    })
 }
 
 /// The first word of the text is its code, unless it is the only one.
