@@ -85,7 +85,7 @@ impl Transaction<'_> {
     pub fn load_pages(&mut self, id: u128, numbers: impl Iterator<Item = u32>) -> Result<(), Miss> {
         let missing: Vec<_> = numbers
             .map(|number| page_key(id, number))
-            .filter(|key| self.before(key).is_err())
+            .filter(|key| self.earlier.get(key.clone()).is_err())
             .collect();
         if missing.is_empty() { Ok(()) } else { Err(Miss(Need::Rows(missing))) }
     }

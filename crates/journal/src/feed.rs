@@ -1,5 +1,7 @@
 //! The changes of a journal, as its watchers see them.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use prost::Message;
 
@@ -85,15 +87,24 @@ pub struct Event {
     pub is_page: bool,
 }
 
-impl Changes {
+/// Changes as the entries have them.
+#[derive(Debug)]
+pub(crate) struct Collected {
+    pub(crate) changes: Changes,
+    /// The indexes of the events that have only a part of their page.
+    pub(crate) spliced: VecDeque<usize>,
+}
+
+impl Collected {
     /// Takes the changes after a cursor, until it has examined `limit_bytes`.
-    pub(crate) fn collect<'a>(
+    pub(crate) fn new<'a>(
         commits: impl Iterator<Item = &'a Logged>,
         from: Cursor,
         Watch { keys, keys_only, pages, .. }: &Watch,
         limit_bytes: usize,
     ) -> Self {
         let mut events = Vec::new();
+        let mut spliced = VecDeque::new();
         let mut next = from;
         let mut bytes = 0;
         for Logged { first, last, commit, .. } in commits {
@@ -110,6 +121,13 @@ impl Changes {
                 };
                 bytes +=
                     weight(&change.key, change.row.as_deref().filter(|_| is_wanted && !keys_only));
+                if let Some(splice) = &change.splice
+                    && is_wanted
+                    && !keys_only
+                {
+                    bytes += splice.kept_bytes();
+                    spliced.push_back(events.len());
+                }
                 events.extend(is_wanted.then(|| Event {
                     key: change.key.slice(1..),
                     is_page,
@@ -121,7 +139,7 @@ impl Changes {
                     cursor,
                 }));
                 if bytes >= limit_bytes && !change.has_more && pages.is_none() {
-                    return Self { events, next: cursor };
+                    return Self { changes: Changes { events, next: cursor }, spliced };
                 }
             }
             next = Cursor::new(last + 1, 0);
@@ -129,6 +147,6 @@ impl Changes {
                 break;
             }
         }
-        Self { events, next }
+        Self { changes: Changes { events, next }, spliced }
     }
 }

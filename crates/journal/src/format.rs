@@ -13,6 +13,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::history::Progress;
+use crate::splice::Splice;
 use crate::{Cursor, Extent};
 
 /// A register holds something that no journal has written.
@@ -31,6 +32,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    pub(crate) const COUNT: usize = 6;
+
     pub(crate) fn holds(self, register: &[u8]) -> bool {
         register.first() == Some(&(self as u8))
     }
@@ -133,6 +136,16 @@ pub(crate) struct Commit {
     pub(crate) notices: Vec<Notice>,
 }
 
+impl Commit {
+    /// The keys that it has deleted after a version, and when.
+    pub(crate) fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
+        self.changes
+            .iter()
+            .filter(move |change| change.version > version && Kind::Row.holds(&change.key))
+            .map(|change| (&change.key[1..], change.version))
+    }
+}
+
 /// Something that a commit announces.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
@@ -163,6 +176,9 @@ pub(crate) struct Change {
     /// Whether the next change belongs to the same transaction.
     #[prost(bool, tag = "6")]
     pub(crate) has_more: bool,
+    /// Set if the row has only a part of a page.
+    #[prost(message, optional, boxed, tag = "7")]
+    pub(crate) splice: Option<Box<Splice>>,
 }
 
 impl Change {

@@ -23,8 +23,12 @@ pub struct Config {
     pub transaction_bytes: usize,
     /// The most rows in one [`Io::Get`].
     pub load_keys: usize,
-    /// The interval between flushes, unless memory is short.
+    /// The interval between flushes, unless memory is short. A busy journal with
+    /// [lazy flushes](Conditions::flushes_lazily) waits up to ten times as long.
     pub flush_interval: Duration,
+    /// For how long after an entry has left the next batch takes transactions. Later ones wait,
+    /// so that they can be [withdrawn](crate::Journal::withdraw) if the quorum is stuck.
+    pub lookahead: Duration,
     /// For how long entries are kept, for feeds and retries.
     pub retention: Duration,
     /// Whether it asks for an [`Io::Link`] before its first write.
@@ -42,6 +46,7 @@ impl Default for Config {
             transaction_bytes: 16 << 20,
             load_keys: 256,
             flush_interval: Duration::from_secs(1),
+            lookahead: Duration::from_millis(50),
             retention: Duration::from_secs(300),
             adds_link: false,
             mutant: None,
@@ -77,7 +82,14 @@ pub struct Conditions {
     /// Whether a journal with a [backlog](crate::Journal::has_expiry_backlog) may work on it.
     /// Journals that share a thread should take turns.
     pub may_sweep_backlog: bool,
-    /// A flush starts at a quarter of the unflushed bytes, and writes wait at the limit.
+    /// Whether commits may leave memory before their flush, so that it can wait for more rewrites
+    /// of the same rows. The caller must support [`Io::ScanEntries`].
+    pub flushes_lazily: bool,
+    /// Whether an entry may hold only the changed part of a page. No later leader may then run
+    /// a version of this crate that lacks this field. The caller must support [`Io::ScanEntries`].
+    pub logs_splices: bool,
+    /// A flush starts when changed rows take half of the unflushed bytes, or commits a quarter.
+    /// Writes wait at the limit.
     pub limits: Usage,
 }
 
@@ -94,6 +106,8 @@ impl Conditions {
             min_version: 0,
             announces_expiry: false,
             may_sweep_backlog: true,
+            flushes_lazily: false,
+            logs_splices: false,
             limits,
         }
     }
@@ -103,9 +117,9 @@ impl Conditions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Usage {
-    /// The memory of the commits whose rows are not flushed.
+    /// The memory that only a flush frees: changed rows, and commits that must stay until then.
     pub unflushed_bytes: u64,
-    /// The memory of flushed commits, and of the index of receipts.
+    /// The memory of the other commits, and of the index of receipts.
     pub cached_bytes: u64,
     /// The size of the flushed entries that are still stored.
     pub retained_bytes: u64,
@@ -195,6 +209,9 @@ pub enum Io {
         /// In the order of their transactions.
         notices: Vec<Notice>,
     },
+    /// Like [`Scan`](Self::Scan), but it must see all completed writes, even those that did not
+    /// have to be readable. Only lazy flushes and splices need it.
+    ScanEntries(Range),
 }
 
 /// The result of an [`Io`]; empty unless that is a read.

@@ -2,8 +2,10 @@
 
 mod announce;
 mod batch;
+mod commit;
 mod evaluate;
 mod flush;
+mod images;
 mod load;
 mod past;
 mod recovery;
@@ -18,16 +20,19 @@ use bytes::Bytes;
 
 use crate::format::{Head, Kind, Mark, State};
 use crate::history::Progress;
-use crate::log::{Logged, Reader, Tail};
+use crate::log::{Reader, Tail};
 use crate::receipts::Receipts;
-use crate::table::{Scan, Table, insert_found};
+use crate::scan::Scan;
+use crate::table::Table;
 use crate::{
     Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range, Reply,
     Request, Row, Ticket, Transaction, Usage, Wait, Watch,
 };
 use announce::Announcer;
 use batch::Batch;
+use commit::Sent;
 use flush::Flush;
+use images::Images;
 use past::Watcher;
 use sweep::Sweep;
 
@@ -68,6 +73,11 @@ pub struct Journal<C> {
     /// Jobs whose range waits for its turn.
     ranges: VecDeque<(BatchJob<C>, Range)>,
     batch: Batch<C>,
+    sent: Sent<C>,
+    /// The highest version that earlier leaders have committed.
+    recovered_version: u64,
+    /// Until when pages are logged whole, because someone is likely to watch them.
+    images_until: Duration,
     flush: Flush<C>,
     announcer: Announcer<C>,
     /// Rises whenever what a waiting job has read may have changed.
@@ -109,6 +119,7 @@ enum Pending<C> {
     /// A search for a receipt, and whether the attempt may run if it finds none.
     Search(BatchJob<C>, Reader, bool),
     Feed(Watcher<C>, Reader),
+    Images(C, Box<Images>),
 }
 
 /// Work for a batch.
@@ -165,6 +176,7 @@ impl<C> Pending<C> {
         match self {
             Self::Page(job) | Self::Search(job, ..) => job.call.as_ref(),
             Self::Feed(watcher, _) => Some(&watcher.call),
+            Self::Images(call, _) => Some(call),
             _ => None,
         }
     }
@@ -173,6 +185,7 @@ impl<C> Pending<C> {
         match self {
             Self::Page(job) | Self::Search(job, ..) => job.call,
             Self::Feed(watcher, _) => Some(watcher.call),
+            Self::Images(call, _) => Some(call),
             _ => None,
         }
     }
@@ -201,7 +214,10 @@ impl<C> Journal<C> {
             queue: VecDeque::new(),
             deferred: VecDeque::new(),
             ranges: VecDeque::new(),
-            batch: Batch::default(),
+            batch: Batch::new(0),
+            sent: Sent::default(),
+            recovered_version: 0,
+            images_until: Duration::ZERO,
             flush: Flush::default(),
             sweep: Sweep::default(),
             announcer: Announcer::default(),
@@ -271,15 +287,8 @@ impl<C> Journal<C> {
             Some(Pending::Replay(reader)) => self.on_replay(reader, found)?,
             Some(Pending::Link(reader)) => self.end_replay(reader),
             Some(Pending::Recommit) => self.on_recovered(),
-            Some(Pending::Load(keys)) => {
-                assert!(!self.batch.is_writing(), "nothing is committed while a batch loads rows");
-                self.batch.is_waiting = false;
-                let last = found.resume_after.as_deref();
-                let read = keys.into_iter().filter(|key| last.is_none_or(|last| key[..] <= *last));
-                self.batch.loaded.extend(read.map(|key| (key, None)));
-                self.batch.loaded_bytes += insert_found(&mut self.batch.loaded, found.records)?;
-            }
-            Some(Pending::Entry) => self.on_entry(),
+            Some(Pending::Load(keys)) => self.on_load(keys, found)?,
+            Some(Pending::Entry) => self.on_entry()?,
             Some(Pending::Confirm) => self.end_batch(),
             Some(Pending::FlushStep | Pending::FlushHead) => {
                 assert!(self.flush.is_running(), "a flush outlasts its writes");
@@ -292,7 +301,7 @@ impl<C> Journal<C> {
                 result?;
             }
             Some(Pending::PageOfQueued) => {
-                self.batch.is_waiting = false;
+                self.batch.is_loading = false;
                 let job = self.queue.iter_mut().find(|job| job.ticket == Some(ticket));
                 job.and_then(|job| job.scan.as_mut()).map_or(Ok(()), |scan| scan.fill(found))?;
             }
@@ -301,6 +310,7 @@ impl<C> Journal<C> {
                 self.on_search(job, reader, may_run, found)?;
             }
             Some(Pending::Feed(watcher, reader)) => self.on_feed(watcher, reader, found)?,
+            Some(Pending::Images(call, images)) => self.on_images(call, images, found)?,
         }
         Ok(())
     }
@@ -320,12 +330,13 @@ impl<C> Journal<C> {
         if core::mem::replace(&mut self.had_cache, self.cache.is_some()) && self.cache.is_none() {
             self.next_turn();
         }
+        self.release_commits();
         // Until all entries are replayed, the rows are stale and may be torn. Nothing may be read
         // from them, and a flush would put old rows over newer ones.
         if self.stage != Stage::Recovering {
             self.announce();
             // A step in the middle of an entry would cost the next one a second sync.
-            if !self.batch.is_writing() && core::mem::take(&mut self.flush.is_ready) {
+            if !self.sent.is_writing() && core::mem::take(&mut self.flush.is_ready) {
                 self.continue_flush();
             }
             self.serve_watchers();
@@ -333,15 +344,26 @@ impl<C> Journal<C> {
             self.fill_batch(&mut evaluate);
             self.start_ranges();
             self.start_flush();
-            let limit_bytes = conditions.limits.cached_bytes / 2;
-            self.tail.shrink(limit_bytes, self.oldest_ms());
-            self.receipts.shrink(
-                limit_bytes,
-                self.head.trimmed.state.version,
-                self.applied.state.version,
-            );
         }
+        let limit_bytes = conditions.limits.cached_bytes / 2;
+        self.tail.shrink(limit_bytes, self.oldest_ms(), &self.config);
+        self.receipts.shrink(
+            limit_bytes,
+            self.head.trimmed.state.version,
+            self.applied.state.version,
+        );
         out.append(&mut self.effects);
+    }
+
+    fn release_commits(&mut self) {
+        let flushed = self.head.flushed.position;
+        // Notices are announced from memory, and again by a new leader. Pinning their commits
+        // until the flush bounds what that one has to hold.
+        self.tail.release_while(|logged| {
+            let is_quiet =
+                logged.commit.notices.is_empty() || self.config.omits(Mutant::DropUnannounced);
+            logged.last <= flushed || self.conditions.flushes_lazily && is_quiet
+        });
     }
 
     /// Ends the journal, as the end of its term must. Returns the last replies.
@@ -361,15 +383,24 @@ impl<C> Journal<C> {
             .chain(
                 self.flush.waiting.into_iter().chain(self.announcer.waiting).map(|(call, _)| call),
             );
-        replies.chain(self.batch.abandon()).chain(waiting.map(|call| (call, Reply::NotRun)))
+        // No replica has heard of the open batch, so it ends with its writes and its receipts.
+        let keeps_replies = self.config.omits(Mutant::AnswerUnsentBatch);
+        let unsent =
+            self.batch.replies.into_iter().map(move |(call, reply)| {
+                (call, if keeps_replies { reply } else { Reply::NotRun })
+            });
+        replies
+            .chain(self.sent.abandon())
+            .chain(unsent)
+            .chain(waiting.map(|call| (call, Reply::NotRun)))
     }
 
     /// The resources in use.
     #[must_use]
     pub fn usage(&self) -> Usage {
         Usage {
-            unflushed_bytes: self.tail.unflushed_bytes,
-            cached_bytes: self.tail.flushed_bytes + self.receipts.bytes(),
+            unflushed_bytes: self.unflushed_bytes(),
+            cached_bytes: self.tail.released_bytes + self.receipts.bytes(),
             retained_bytes: self.head.flushed.bytes - self.head.trimmed.bytes,
         }
     }
@@ -386,11 +417,11 @@ impl<C> Journal<C> {
         let is_pending = |test: fn(&Pending<C>) -> bool| self.pending.values().any(test);
         if self.stage == Stage::Recovering {
             Wait::Recovery
-        } else if !self.deferred.is_empty() || self.batch.awaits_slots() {
+        } else if !self.deferred.is_empty() || self.sent.awaits_slots() {
             Wait::Flush
         } else if is_pending(|pending| matches!(pending, Pending::Entry | Pending::Confirm)) {
             Wait::Quorum
-        } else if self.batch.is_waiting || is_pending(|pending| pending.call().is_some()) {
+        } else if self.batch.is_loading || is_pending(|pending| pending.call().is_some()) {
             Wait::Load
         } else {
             Wait::Evaluation
@@ -447,6 +478,9 @@ impl<C> Journal<C> {
         let read = self.queue.iter().chain(&self.deferred).filter(|job| job.scan.is_some());
         for _ in reading.count() + read.count()..MAX_PAGES {
             let Some((job, range)) = self.ranges.pop_front() else { return };
+            if range.of_pages {
+                self.expect_page_watcher(self.conditions.now);
+            }
             self.start_scan(job, Scan::new(range.kind(), range));
         }
     }
@@ -483,31 +517,5 @@ impl<C> Journal<C> {
 
     fn reply(&mut self, call: Option<C>, reply: Reply) {
         self.effects.extend(call.map(|call| Effect::Reply(call, reply)));
-    }
-
-    fn apply(&mut self, logged: Logged) {
-        let skips = self.stage == Stage::Recovering && self.config.omits(Mutant::NoReplay);
-        if logged.last > self.head.flushed.position && !skips {
-            let dirty = Arc::make_mut(&mut self.dirty);
-            for change in logged.commit.changes.iter().filter(|change| !change.key.is_empty()) {
-                if self.config.omits(Mutant::SkipEqualRow)
-                    && change.row.is_none()
-                    && dirty.rows.remove(&change.key).is_some()
-                {
-                    continue;
-                }
-                dirty.apply(change);
-                if self.stage == Stage::Recovering {
-                    // An earlier leader may have begun to flush it.
-                    dirty.unwritten.clear();
-                }
-            }
-        }
-        self.applied = Mark {
-            position: logged.last,
-            bytes: self.applied.bytes + logged.bytes,
-            state: logged.commit.state,
-        };
-        self.tail.push(logged);
     }
 }

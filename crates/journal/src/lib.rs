@@ -13,9 +13,12 @@ mod range;
 mod receipts;
 mod request;
 mod salvage;
+mod scan;
 mod snapshot;
+mod splice;
 mod table;
 mod transaction;
+mod writes;
 
 pub use extent::Extent;
 pub use feed::{Changes, Cursor, Event, Watch};

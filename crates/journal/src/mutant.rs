@@ -89,9 +89,46 @@ pub enum Mutant {
     AnyFloor,
     /// Writes report only the flushed position, and not the one that their leader started from.
     StartNotReported,
+    /// The next batch does not read the writes of the one in flight.
+    IgnoreSentRows,
+    /// A load includes rows that the entry in flight changes.
+    LoadSentRows,
+    /// The replies of the next batch leave with those of the one in flight.
+    ReplyWithEarlierEntry,
+    /// The next batch counts as done when the term ends.
+    AnswerUnsentBatch,
+    /// An unflushed entry is read before the leader's own replica has it.
+    ReadEntriesEarly,
+    /// A commit leaves memory before its notices are handed over.
+    DropUnannounced,
+    /// The deletes of a commit are forgotten when it leaves memory.
+    ForgetDeletions,
+    /// A splice refers to an image from before the last flush began.
+    SpliceFlushedPage,
+    /// A splice refers to an image that an earlier leader has logged.
+    SpliceReplayedPage,
+    /// A flush begins while an entry with splices is in flight.
+    FlushDuringSplices,
+    /// A feed has the changed part of a page in place of its image.
+    FeedShowsSplices,
 }
 
 impl Mutant {
+    /// The mutants of the lookahead, of lazy flushes and of splices.
+    pub const OF_SHORTCUTS: &[Self] = &[
+        Self::IgnoreSentRows,
+        Self::LoadSentRows,
+        Self::ReplyWithEarlierEntry,
+        Self::AnswerUnsentBatch,
+        Self::ReadEntriesEarly,
+        Self::DropUnannounced,
+        Self::ForgetDeletions,
+        Self::SpliceFlushedPage,
+        Self::SpliceReplayedPage,
+        Self::FlushDuringSplices,
+        Self::FeedShowsSplices,
+    ];
+
     /// The mutants that show only after a rollback.
     pub const OF_HISTORIES: &[Self] = &[
         Self::MergeHistories,

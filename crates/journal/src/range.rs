@@ -55,6 +55,15 @@ impl Range {
         (Bound::Included(&self.start), end.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
+    /// Goes through ascending items from the end at which the range begins.
+    pub(crate) fn in_direction<I: DoubleEndedIterator>(
+        &self,
+        mut ascending: I,
+    ) -> impl Iterator<Item = I::Item> + use<I> {
+        let reverse = self.reverse;
+        core::iter::from_fn(move || if reverse { ascending.next_back() } else { ascending.next() })
+    }
+
     /// Makes a key within the range its last one.
     pub(crate) fn stop_after(&mut self, key: &Bytes) {
         if self.reverse {

@@ -8,7 +8,8 @@ use crate::extent::page_key;
 use crate::format::{Head, Kind, decode};
 use crate::log::Reader;
 use crate::range::successor;
-use crate::table::{Scan, Table};
+use crate::scan::Scan;
+use crate::table::Table;
 use crate::{Config, Corrupt, Extent, Found, Page, PageRow, Range};
 
 /// Replays a journal's registers, and yields its rows in key order, including expired ones.
@@ -107,7 +108,10 @@ impl Salvage {
                 Some(commits) => {
                     self.position = reader.next - 1;
                     for change in commits.iter().flat_map(|logged| &logged.commit.changes) {
-                        self.changes.apply(change);
+                        if self.changes.apply_copy(change).is_err() {
+                            // Without this page, its value is reported as incomplete.
+                            self.changes.insert(change.key.clone(), None);
+                        }
                     }
                 }
                 None => self.stage = Stage::Rows,
@@ -116,8 +120,8 @@ impl Salvage {
                 let Some(range) = self.wanted() else { return Ok(()) };
                 let mut scan = Scan::new(range.kind(), range);
                 scan.fill(found)?;
-                let empty = Table::default();
-                self.on_page(scan.page([&empty, &empty, &self.changes], self.config.entry_bytes));
+
+                self.on_page(scan.page(&[&self.changes], self.config.entry_bytes));
             }
         }
         Ok(())

@@ -86,7 +86,7 @@ impl Snapshot {
 
     fn read(&self, register: Bytes) -> Result<Option<Row>, Miss> {
         let [dirty, flushing] = &self.unflushed;
-        for rows in [&self.of_batch, &dirty.rows, &flushing.rows] {
+        for rows in [&self.of_batch, dirty.rows(), flushing.rows()] {
             if let Some(row) = rows.get(&register) {
                 return Ok(row.as_deref().cloned());
             }
@@ -102,12 +102,13 @@ impl Transaction<'_> {
     /// The rows for work on another thread, during which the evaluator returns [`Miss::BUSY`].
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        let [written, loaded, ..] = self.layers;
+        let [written, sent, loaded, ..] = self.earlier.layers;
         let mut of_batch = loaded.clone();
+        of_batch.extend(sent.clone());
         of_batch.extend(written.clone());
         Snapshot {
             turn: self.turn,
-            expired_ms: self.expired_ms,
+            expired_ms: self.earlier.expired_ms,
             of_batch,
             unflushed: self.unflushed.map(Arc::clone),
             stored: self.stored.and_then(Cache::detach),
@@ -129,6 +130,6 @@ impl Transaction<'_> {
         {
             return Ok(rows[index].1.clone());
         }
-        Ok(self.before(register)?.map(OldRow::of))
+        Ok(self.earlier.get(register.clone())?.map(OldRow::of))
     }
 }

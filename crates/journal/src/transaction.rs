@@ -1,13 +1,14 @@
 //! What an evaluator sees.
 
-use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use indexmap::map::Entry;
 
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
 use crate::table::{Rows, Table, weight};
+use crate::writes::Writes;
 use crate::{Cache, Cursor, Page, Range, Replaced, Row};
 
 /// The commands of a batch read the same pages again and again, and return little of them.
@@ -32,6 +33,18 @@ impl Miss {
     /// The work goes on elsewhere. Later transactions wait, and each
     /// [`advance`](crate::Journal::advance) calls the evaluator again.
     pub const BUSY: Self = Self(Need::Caller);
+
+    /// Has the rows of both misses loaded together. Any other need of `later` is dropped, and
+    /// the next evaluation meets it again.
+    #[must_use]
+    pub fn and(mut self, later: Self) -> Self {
+        if let Need::Rows(registers) = &mut self.0
+            && let Need::Rows(more) = later.0
+        {
+            registers.extend(more);
+        }
+        self
+    }
 }
 
 /// The number of rows in a journal, including expired ones that are not deleted yet.
@@ -46,33 +59,31 @@ pub struct Counts {
     pub expiring: u64,
 }
 
+/// The rows in memory, newest first: what the open batch and the one in flight have written, what
+/// the open one has loaded, and the two unflushed tables.
+pub(crate) type Layers<'a> = [&'a Rows; 5];
+
 /// The state after all earlier transactions, and this one's writes.
 #[derive(Debug)]
 pub struct Transaction<'a> {
-    /// Newest first.
-    pub(crate) layers: [&'a Rows; 4],
+    pub(crate) earlier: Earlier<'a>,
     /// The tables of the last two layers.
     pub(crate) unflushed: [&'a Arc<Table>; 2],
     pub(crate) replaced: Option<Replaced>,
-    /// The journal's cache, and the same if the batch has room for more of its rows.
+    /// The journal's cache.
     pub(crate) stored: Option<&'a dyn Cache>,
-    pub(crate) cache: Option<&'a dyn Cache>,
-    /// What it has read from there.
-    pub(crate) cached: Rows,
-    /// How much more it may read from there.
-    pub(crate) cache_bytes: usize,
-    pub(crate) expired_ms: Option<u64>,
     pub(crate) version: u64,
     pub(crate) page: Page,
     /// The range of `page`.
     pub(crate) range: Option<&'a Range>,
     pub(crate) tail: &'a Tail,
-    pub(crate) batch: &'a Commit,
+    /// The changes of the open batch, and of the one in flight.
+    pub(crate) uncommitted: [&'a Commit; 2],
     pub(crate) state: &'a State,
     pub(crate) turn: u64,
-    pub(crate) has_expiry: bool,
+    pub(crate) earliest_expiry_ms: Option<u64>,
     pub(crate) messages: Vec<Bytes>,
-    pub(crate) writes: Rows,
+    pub(crate) writes: Writes,
     pub(crate) adoption: Option<u64>,
     pub(crate) output: Option<Bytes>,
     pub(crate) read_bytes: usize,
@@ -88,14 +99,16 @@ impl Transaction<'_> {
     }
 
     pub(crate) fn read(&mut self, register: Bytes) -> Result<Option<&Row>, Miss> {
-        if !self.writes.contains_key(&register) {
-            self.before(&register)?;
+        let key_bytes = register.len();
+        let divisor = if Kind::Page.holds(&register) { PAGE_READ_DIVISOR } else { 1 };
+        let row = match self.writes.get(&register) {
+            Some(row) => row,
+            None => self.earlier.get(register)?,
+        };
+        self.read_bytes += (key_bytes + weight(&[], row)) / divisor;
+        if let Some(row) = row {
+            note_expiry(&mut self.earliest_expiry_ms, row);
         }
-        let own = self.writes.get(&register).or_else(|| self.cached.get(&register));
-        let row = own.map(Option::as_deref).or_else(|| lookup(self.layers, &register)).flatten();
-        self.read_bytes += weight(&register, row)
-            / if Kind::Page.holds(&register) { PAGE_READ_DIVISOR } else { 1 };
-        self.has_expiry |= row.is_some_and(|row| row.expires_at_ms.is_some());
         Ok(row)
     }
 
@@ -104,13 +117,22 @@ impl Transaction<'_> {
         if row.version == 0 {
             row.version = self.version;
         }
-        self.has_expiry |= row.expires_at_ms.is_some();
+        note_expiry(&mut self.earliest_expiry_ms, &row);
         self.writes.insert(Row::register(key.as_ref()), Some(Box::new(row)));
     }
 
     /// Deletes a row, if there is one.
     pub fn delete(&mut self, key: impl AsRef<[u8]>) {
         self.writes.insert(Row::register(key.as_ref()), None);
+    }
+
+    /// Gives the later writes the next version, for a transaction that does the work of several
+    /// clients. Feeds show each step's writes, except a row with pages that a later step replaces.
+    pub fn next_step(&mut self) {
+        if !self.writes.is_empty() {
+            self.writes.step += 1;
+            self.version += 1;
+        }
     }
 
     /// The version of this transaction's writes. It is above all earlier ones.
@@ -155,14 +177,12 @@ impl Transaction<'_> {
         self.state.version
     }
 
-    /// The keys that were deleted after a version, and when, as far as the commits in memory reach.
+    /// The keys that were deleted after a version, and when. That covers all unflushed commits,
+    /// and the others that are still in memory.
     pub fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
-        let commits =
-            self.tail.newest_first().take_while(move |commit| commit.state.version > version);
-        let changes = commits.chain([self.batch]).flat_map(|commit| &commit.changes);
-        changes
-            .filter(move |change| change.version > version && Kind::Row.holds(&change.key))
-            .map(|change| (&change.key[1..], change.version))
+        let uncommitted =
+            self.uncommitted.into_iter().flat_map(move |commit| commit.deleted_since(version));
+        self.tail.deleted_since(version).chain(uncommitted)
     }
 
     /// While this stays the same, so does all that earlier evaluations of the request have read.
@@ -174,7 +194,13 @@ impl Transaction<'_> {
     /// Whether this evaluation has met a row with an expiry, and so depends on the clock.
     #[must_use]
     pub fn has_expiry(&self) -> bool {
-        self.has_expiry
+        self.earliest_expiry_ms.is_some()
+    }
+
+    /// The earliest expiry among those rows.
+    #[must_use]
+    pub fn earliest_expiry_ms(&self) -> Option<u64> {
+        self.earliest_expiry_ms
     }
 
     /// Adds a message for [`Io::Announce`](crate::Io::Announce).
@@ -206,33 +232,52 @@ impl Transaction<'_> {
 
     /// Discards the writes and the output. Unless an output is set again, a retry can still run.
     pub fn roll_back(&mut self) {
-        self.writes.clear();
+        self.writes = Writes::default();
         self.adoption = self.state.adoption;
         self.messages.clear();
         self.output = None;
     }
+}
 
-    pub(crate) fn before(&mut self, register: &Bytes) -> Result<Option<&Row>, Miss> {
-        let miss = || Miss(Need::Rows(vec![register.clone()]));
-        let row = match lookup(self.layers, register) {
-            Some(row) => row,
-            None => match self.cached.entry(register.clone()) {
-                Entry::Occupied(known) => known.into_mut().as_deref(),
-                Entry::Vacant(unknown) => {
-                    let row = cached(self.cache, register).ok_or_else(miss)?;
-                    self.cache_bytes = self
-                        .cache_bytes
-                        .checked_sub(weight(register, row.as_deref()))
-                        .ok_or_else(miss)?;
-                    unknown.insert(row).as_deref()
-                }
-            },
+/// The rows before a transaction.
+#[derive(Debug)]
+pub(crate) struct Earlier<'a> {
+    pub(crate) layers: Layers<'a>,
+    /// The journal's cache, if the batch has room for more of its rows.
+    pub(crate) cache: Option<&'a dyn Cache>,
+    /// What the transaction has read from there, and how much more it may.
+    pub(crate) cached: Rows,
+    pub(crate) cache_bytes: usize,
+    pub(crate) expired_ms: Option<u64>,
+}
+
+impl Earlier<'_> {
+    pub(crate) fn get(&mut self, register: Bytes) -> Result<Option<&Row>, Miss> {
+        let miss = |register: &Bytes| Miss(Need::Rows(vec![register.clone()]));
+        let is_expired = |register: &Bytes, row: Option<&Row>| {
+            Kind::Row.holds(register) && row.is_some_and(|row| row.is_expired(self.expired_ms))
         };
-        if Kind::Row.holds(register) && row.is_some_and(|row| row.is_expired(self.expired_ms)) {
-            Err(miss())
-        } else {
-            Ok(row)
+        if let Some(row) = lookup(self.layers, &register) {
+            return if is_expired(&register, row) { Err(miss(&register)) } else { Ok(row) };
         }
+        let unknown = match self.cached.entry(register) {
+            Entry::Occupied(known) => return Ok(known.into_mut().as_deref()),
+            Entry::Vacant(unknown) => unknown,
+        };
+        let register = unknown.key();
+        let row = cached(self.cache, register).ok_or_else(|| miss(register))?;
+        let bytes = weight(register, row.as_deref());
+        if bytes > self.cache_bytes || is_expired(register, row.as_deref()) {
+            return Err(miss(register));
+        }
+        self.cache_bytes -= bytes;
+        Ok(unknown.insert(row).as_deref())
+    }
+}
+
+fn note_expiry(earliest_ms: &mut Option<u64>, row: &Row) {
+    if let Some(at_ms) = row.expires_at_ms {
+        *earliest_ms = Some(earliest_ms.map_or(at_ms, |earlier_ms| earlier_ms.min(at_ms)));
     }
 }
 
@@ -242,6 +287,6 @@ pub(crate) fn cached(cache: Option<&dyn Cache>, register: &[u8]) -> Option<Optio
 }
 
 /// `None` if the key is not loaded.
-pub(crate) fn lookup<'a>(layers: [&'a Rows; 4], key: &[u8]) -> Option<Option<&'a Row>> {
+pub(crate) fn lookup<'a>(layers: Layers<'a>, key: &[u8]) -> Option<Option<&'a Row>> {
     layers.into_iter().find_map(|rows| rows.get(key)).map(Option::as_deref)
 }

@@ -35,7 +35,7 @@ impl<C> Journal<C> {
         let first =
             if self.config.omits(Mutant::ForgetNotices) { self.applied } else { self.head.flushed };
         let after = self.announcer.started.replace(self.applied.position).unwrap_or(first.position);
-        let commits = self.tail.since(after + 1).into_iter().flatten();
+        let commits = self.tail.since(after.max(self.tail.after) + 1).into_iter().flatten();
         let due: Vec<_> = commits
             .filter(|logged| !logged.commit.notices.is_empty())
             .map(|logged| {

@@ -1,19 +1,13 @@
 //! Runs one job within a batch.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 
-use super::batch::Batch;
 use super::{BatchJob, Journal, Ready};
-use crate::extent::{id_of_page, unowned_key};
 use crate::format::{Change, Kind, Receipt};
-use crate::table::{Rows, Table, weight};
-use crate::transaction::{Need, cached};
-use crate::{
-    Cache, Changes, Config, Cursor, Extent, Miss, Mutant, Notice, Page, PageRow, Reply, Row,
-    Transaction,
-};
+use crate::table::{Rows, weight};
+use crate::transaction::{Earlier, Layers, Need, cached, lookup};
+use crate::writes::{Impact, Writes, take_changes};
+use crate::{Cache, Changes, Cursor, Miss, Mutant, Notice, Page, PageRow, Reply, Row, Transaction};
 
 /// What any job counts towards its batch.
 const JOB_BYTES: usize = 64;
@@ -23,8 +17,14 @@ const REWRITE_DIVISOR: usize = 16;
 pub(super) type Evaluator<'a, C> = dyn FnMut(&mut C, &mut Transaction<'_>) -> Result<(), Miss> + 'a;
 
 impl<C> Journal<C> {
-    pub(super) fn layers(&self) -> [&Rows; 4] {
-        [&self.batch.written.rows, &self.batch.loaded, &self.dirty.rows, &self.flushing.rows]
+    pub(super) fn layers(&self) -> Layers<'_> {
+        let written = self.batch.written.rows();
+        let sent = if self.config.omits(Mutant::IgnoreSentRows) {
+            written
+        } else {
+            self.sent.written.rows()
+        };
+        [written, sent, &self.batch.loaded, self.dirty.rows(), self.flushing.rows()]
     }
 
     /// Returns the job if it has to wait.
@@ -33,10 +33,7 @@ impl<C> Journal<C> {
         job: BatchJob<C>,
         evaluate: &mut Evaluator<'_, C>,
     ) -> Option<(BatchJob<C>, Need)> {
-        assert!(
-            !self.batch.is_waiting && !self.batch.awaits_slots(),
-            "only an open batch takes jobs"
-        );
+        assert!(!self.batch.is_loading && !self.batch.is_closed, "only an open batch takes jobs");
         if let Some(watch) = &job.watch {
             let next = watch.from.unwrap_or(self.cursor());
             let reply = if next <= self.cursor() {
@@ -65,25 +62,17 @@ impl<C> Journal<C> {
             job.ready = Ready { batch: self.batch.number, ..Ready::default() };
         }
         loop {
-            while let Some(key) = job.keys.get(job.ready.keys).cloned() {
-                // The row is read several times, and the batch's tables are far smaller.
-                let Batch { written, loaded, .. } = &self.batch;
-                match written.rows.get(&key).or_else(|| loaded.get(&key)).map(Option::as_deref) {
+            while let Some(key) = job.keys.get(job.ready.keys) {
+                match lookup(self.layers(), key) {
                     None => {
-                        if let Some(row) =
-                            self.dirty.rows.get(&key).or_else(|| self.flushing.rows.get(&key))
-                        {
-                            self.batch.loaded.insert(key, row.clone());
-                            continue;
-                        }
-                        let Some(row) = cached(self.usable_cache(), &key) else {
+                        let Some(row) = cached(self.usable_cache(), key) else {
                             return Some((job, Need::Rows(Vec::new())));
                         };
-                        self.keep_loaded([(key, row)]);
+                        self.keep_loaded([(key.clone(), row)]);
                         continue;
                     }
-                    Some(Some(row)) if Kind::Row.holds(&key) && row.is_expired(job.expired_ms) => {
-                        self.expire(key, row.clone());
+                    Some(Some(row)) if Kind::Row.holds(key) && row.is_expired(job.expired_ms) => {
+                        self.expire(key.clone(), row.clone());
                     }
                     Some(row) => job.ready.bytes += row.map_or(0, |row| row.value.len()),
                 }
@@ -116,6 +105,8 @@ impl<C> Journal<C> {
     }
 
     fn keep_loaded(&mut self, rows: impl IntoIterator<Item = (Bytes, Option<Box<Row>>)>) {
+        let rows = rows.into_iter();
+        self.batch.loaded.reserve(rows.size_hint().0);
         for (key, row) in rows {
             self.batch.loaded_bytes += weight(&key, row.as_deref());
             self.batch.loaded.insert(key, row);
@@ -139,15 +130,16 @@ impl<C> Journal<C> {
         } else {
             self.batch.commit.changes.len() as u32
         };
-        Cursor::new(self.position + 1, offset)
+        Cursor::new(self.batch_position(), offset)
     }
 
     pub(super) fn page(&self, job: &BatchJob<C>) -> Page {
         let Some(scan) = &job.scan else { return Page::default() };
         if self.config.omits(Mutant::BypassJournal) {
-            return scan.page([&Table::default(); 3], self.config.entry_bytes);
+            return scan.page(&[], self.config.entry_bytes);
         }
-        scan.page([&self.flushing, &self.dirty, &self.batch.written], self.config.entry_bytes)
+        let tables = [&*self.flushing, &self.dirty, &self.sent.written, &self.batch.written];
+        scan.page(&tables, self.config.entry_bytes)
     }
 
     pub(super) fn next_version(&self) -> u64 {
@@ -173,7 +165,13 @@ impl<C> Journal<C> {
         let version = self.next_version().max(anchor.saturating_add(1));
         let read_bytes = page.rows.iter().map(|found| weight(&found.key, Some(&found.row))).sum();
         let mut transaction = Transaction {
-            layers: self.layers(),
+            earlier: Earlier {
+                layers: self.layers(),
+                cache: self.usable_cache(),
+                cached: Rows::default(),
+                cache_bytes: self.config.transaction_bytes / 4,
+                expired_ms,
+            },
             unflushed: if self.config.omits(Mutant::SnapshotLacksCommits) {
                 [&self.flushing; 2]
             } else {
@@ -181,20 +179,16 @@ impl<C> Journal<C> {
             },
             replaced: None,
             stored: self.cache.as_deref(),
-            cache: self.usable_cache(),
-            cached: Rows::new(),
-            cache_bytes: self.config.transaction_bytes / 4,
-            expired_ms,
             version,
-            has_expiry: page.rows.iter().any(|found| found.row.expires_at_ms.is_some()),
+            earliest_expiry_ms: page.rows.iter().filter_map(|found| found.row.expires_at_ms).min(),
             page,
             range: job.scan.as_ref().map(|scan| &scan.range),
             tail: &self.tail,
-            batch: &self.batch.commit,
+            uncommitted: [&self.batch.commit, &self.sent.commit],
             state: &self.state,
             turn: self.turn,
             messages: Vec::new(),
-            writes: Rows::new(),
+            writes: Writes::default(),
             adoption: self.state.adoption,
             output: None,
             read_bytes,
@@ -208,10 +202,11 @@ impl<C> Journal<C> {
         // they would take effect twice.
         let (result, changes) = match result {
             Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
-            result => (result, changes(&mut transaction, &self.config)),
+            result => (result, take_changes(&mut transaction, &self.config)),
         };
-        let Transaction { output, read_bytes, messages, cached, adoption, .. } = transaction;
-        self.keep_loaded(cached);
+        let Transaction { output, read_bytes, messages, earlier, adoption, version, .. } =
+            transaction;
+        self.keep_loaded(earlier.cached);
         let changes = changes?;
         if has_written && self.lacks_room() {
             return Err(Miss(Need::Room));
@@ -251,21 +246,32 @@ impl<C> Journal<C> {
                     version,
                     output,
                 };
-                self.receipts.insert(&receipt, self.position + 1);
+                self.receipts.insert(&receipt, self.batch_position());
                 self.batch.commit.receipts.push(receipt);
             }
         }
 
         self.batch.commit.changes.reserve(changes.len());
-        for (existed, change) in changes {
-            // A full batch takes no further job that could read these rows, so a large transaction
-            // need not be held twice.
-            let is_last = result.is_ok() && self.batch.bytes >= self.config.entry_bytes;
-            if is_last && !self.config.omits(Mutant::FlushUncommitted) {
-                let change = self.account(existed, change);
-                self.batch.commit.changes.push(change);
-            } else {
-                self.record(existed, change);
+        // No job runs after a large transaction until that is committed, so its rows need not be
+        // held twice.
+        if result.is_ok()
+            && written_bytes > self.config.write_bytes()
+            && !self.config.omits(Mutant::FlushUncommitted)
+        {
+            self.batch.is_opaque = true;
+            self.batch.is_closed = true;
+        }
+        for (impact, mut change) in changes {
+            if let Some(row) = &mut change.row {
+                change.version = 0;
+                row.due_ms = None;
+            }
+            match impact {
+                Impact::Final { existed } => self.record(existed, change),
+                Impact::Interim => {
+                    self.batch.bytes += weight(&change.key, change.row.as_deref());
+                    self.batch.commit.changes.push(change);
+                }
             }
         }
         result.map(|()| Reply::Done)
@@ -273,7 +279,9 @@ impl<C> Journal<C> {
 
     pub(super) fn record(&mut self, existed: bool, change: Change) {
         let change = self.account(existed, change);
-        self.batch.written.apply(&change);
+        if !self.batch.is_opaque {
+            self.batch.written.apply(&change);
+        }
         self.batch.commit.changes.push(change);
     }
 
@@ -305,76 +313,16 @@ impl<C> Journal<C> {
                 self.sweep.added_items += 1;
             }
             state.version = state.version.max(row.version);
-        } else {
+        } else if change.version == 0 {
             change.version = state.version;
         }
         let is_replaced =
-            Kind::Page.holds(&change.key) && self.batch.written.rows.contains_key(&change.key);
+            Kind::Page.holds(&change.key) && self.batch.written.rows().contains_key(&change.key);
         if Kind::Page.holds(&change.key) && change.row.is_some() && !is_replaced {
             self.sweep.added_pages += 1;
         }
         self.batch.bytes += weight(&change.key, change.row.as_deref())
             / if is_replaced { REWRITE_DIVISOR } else { 1 };
         change
-    }
-}
-
-/// What a transaction has written, each with whether it existed.
-fn changes(
-    transaction: &mut Transaction<'_>,
-    config: &Config,
-) -> Result<Vec<(bool, Change)>, Miss> {
-    let writes = core::mem::take(&mut transaction.writes);
-    let owned: BTreeSet<_> =
-        writes.values().filter_map(|row| Some(row.as_deref()?.extent?.id())).collect();
-    let mut changes = Vec::with_capacity(writes.len());
-    let mut missing = Vec::new();
-    let mut garbage = Vec::new();
-    for (key, row) in writes {
-        let mut change = Change { key, row, has_more: true, ..Change::default() };
-        if Kind::Page.holds(&change.key) {
-            // A page is stored only together with a row that owns it. A transaction that extends a
-            // value and then deletes it would otherwise leak pages.
-            if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
-                changes.push((false, change));
-            }
-            continue;
-        }
-        let Ok(old) = transaction.old_row(&change.key) else {
-            missing.push(change.key);
-            continue;
-        };
-        let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
-        if let Some(old) = &old {
-            change.old_due_ms = old.due_ms;
-            if let Some(extent) = &old.pages
-                && (is_moved || !owned.contains(&extent.id()))
-            {
-                garbage.push(**extent);
-            }
-        }
-        if old.is_some() || change.row.is_some() {
-            changes.push((old.is_some(), change));
-        }
-    }
-    if !missing.is_empty() {
-        return Err(Miss(Need::Rows(missing)));
-    }
-    if let Some((_, last)) = changes.last_mut() {
-        last.has_more = false;
-    }
-    // Pages that have lost their owner get a hidden row in the same commit. Whoever leads later
-    // finds it in the expiry index, and frees them.
-    if !config.omits(Mutant::LeakPages) {
-        changes.extend(garbage.into_iter().map(|extent| (false, disown(extent))));
-    }
-    Ok(changes)
-}
-
-pub(super) fn disown(extent: Extent) -> Change {
-    Change {
-        key: unowned_key(extent.id()),
-        row: Some(Box::new(extent.into_garbage())),
-        ..Change::default()
     }
 }

@@ -7,9 +7,8 @@ use bytes::Bytes;
 
 use super::{Journal, Pending};
 use crate::format::{Head, Kind, Mark, encode, entry_key};
-use crate::range::successor;
 use crate::table::weight;
-use crate::{Effect, Mutant, Reply};
+use crate::{Config, Effect, Mutant, Reply};
 
 /// The retained entries are trimmed in about this many steps.
 const TRIM_STEPS: u64 = 16;
@@ -17,6 +16,14 @@ const MAX_MARKS: usize = 64;
 const ENTRIES_PER_STEP: usize = 3;
 /// Bounds the time for which a step occupies the leader's thread.
 const MAX_STEP_ROWS: usize = 4096;
+
+/// The [cost](crate::log::Logged::replay_cost) of the commits at which a flush starts, and half of
+/// that at which writes wait. It bounds the pause of a failover, and is some 180,000 small changes.
+const MAX_REPLAY_COST: u64 = 48 << 20;
+/// The most intervals that a busy journal lets pass without a flush.
+const MAX_INTERVALS: u32 = 10;
+/// This many full entries are quick to replay, or to copy.
+const FEW_ENTRIES: u64 = 8;
 
 type Records = Vec<(Bytes, Option<Bytes>)>;
 
@@ -29,6 +36,13 @@ pub(super) struct Flush<C> {
     head: Head,
     step_bytes: usize,
     pub(super) started_at: Duration,
+    /// When the current interval began, and the cost of replaying the unflushed commits then.
+    interval_start: Duration,
+    interval_start_cost: u64,
+    /// Whether a commit since the last flush had to copy the changed rows for a snapshot.
+    pub(super) has_copied_table: bool,
+    /// The ends of two commits that are [`FEW_ENTRIES`] apart, the later one as close to the end.
+    recent: [Mark; 2],
     /// The entries up to here are deleted, or being deleted by this flush.
     pub(super) deleted: u64,
     /// Requests, with the position that they wait for.
@@ -38,8 +52,8 @@ pub(super) struct Flush<C> {
 /// What follows the write in flight.
 #[derive(Debug)]
 enum Step {
-    /// The rows from a register on.
-    Rows(Bytes),
+    /// The rows from an index of their table on.
+    Rows(usize),
     WriteHead,
     AdoptHead,
     Deletes,
@@ -53,6 +67,10 @@ impl<C> Default for Flush<C> {
             head: Head::default(),
             step_bytes: 0,
             started_at: Duration::ZERO,
+            interval_start: Duration::ZERO,
+            interval_start_cost: 0,
+            has_copied_table: false,
+            recent: Default::default(),
             deleted: 0,
             waiting: Vec::new(),
         }
@@ -63,41 +81,103 @@ impl<C> Flush<C> {
     pub(super) fn is_running(&self) -> bool {
         self.step.is_some()
     }
+
+    pub(super) fn note_commit(&mut self, end: Mark, config: &Config) {
+        if end.bytes > self.recent[1].bytes + FEW_ENTRIES * config.entry_bytes as u64 {
+            self.recent = [self.recent[1], end];
+        }
+    }
 }
 
 impl<C> Journal<C> {
+    /// The memory that only a flush frees.
+    pub(super) fn unflushed_bytes(&self) -> u64 {
+        self.dirty.memory_bytes()
+            + self.flushing.memory_bytes()
+            + self.tail.pinned_bytes
+            + self.tail.deletion_bytes
+    }
+
+    /// Whether writes have to wait for a flush, which frees memory and the registers of entries.
+    pub(super) fn lacks_room(&self) -> bool {
+        self.unflushed_bytes() > self.conditions.limits.unflushed_bytes
+            || self.dirty.replay_cost + self.flushing.replay_cost > 2 * MAX_REPLAY_COST
+            || self.position >= self.head.deleted + u64::from(self.config.slots)
+    }
+
+    fn needs_flush(&self) -> bool {
+        let limit_bytes = self.conditions.limits.unflushed_bytes;
+        let is_slow_to_copy =
+            self.dirty.memory_bytes() > FEW_ENTRIES * self.config.entry_bytes as u64;
+        self.unflushed_bytes() > limit_bytes / 2
+            || self.tail.pinned_bytes > limit_bytes / 4
+            || self.dirty.replay_cost > limit_bytes.min(MAX_REPLAY_COST)
+            || self.flush.has_copied_table && is_slow_to_copy
+            || self.sent.awaits_slots()
+            || self.lacks_room()
+            || !self.flush.waiting.is_empty()
+    }
+
+    /// Whether waiting for another interval is likely to merge rewrites of the same rows.
+    fn may_postpone_flush(&self) -> bool {
+        let recent_cost = self.dirty.replay_cost - self.flush.interval_start_cost;
+        // Entries are trimmed flush by flush, so one must cover a small part of those retained.
+        let flushed = self.head.flushed;
+        let is_short = self.applied.position - flushed.position
+            <= u64::from(self.config.slots) / TRIM_STEPS
+            && self.applied.bytes - flushed.bytes
+                <= 2 * (self.conditions.limits.retained_bytes / TRIM_STEPS);
+        is_short
+            && self.tail.pinned_bytes == 0
+            && recent_cost >= self.config.entry_bytes as u64
+            && self.conditions.now
+                < self.flush.started_at + MAX_INTERVALS * self.config.flush_interval
+    }
+
     pub(super) fn start_flush(&mut self) {
         let flushed = self.head.flushed.position;
         let done = self.flush.waiting.extract_if(.., |(_, position)| {
             *position.get_or_insert(self.applied.position) <= flushed
         });
         self.effects.extend(done.map(|(call, _)| Effect::Reply(call, Reply::Done)));
-        let is_due = self.conditions.now >= self.flush.started_at + self.config.flush_interval
-            || self.tail.unflushed_bytes > self.conditions.limits.unflushed_bytes / 4
-            || self.batch.awaits_slots()
-            || self.lacks_room()
-            || !self.flush.waiting.is_empty();
-        if self.flush.is_running() || !is_due {
+        // The splices in flight refer to images that a replay from this flush would skip.
+        if self.flush.is_running()
+            || self.sent.has_splices && !self.config.omits(Mutant::FlushDuringSplices)
+        {
             return;
         }
-        self.flush.started_at = self.conditions.now;
+        let now = self.conditions.now;
+        let is_needed = self.needs_flush();
+        if !is_needed && now < self.flush.interval_start + self.config.flush_interval {
+            return;
+        }
+        self.flush.interval_start = now;
+        if !is_needed && self.may_postpone_flush() {
+            self.flush.interval_start_cost = self.dirty.replay_cost;
+            return;
+        }
+        self.flush.interval_start_cost = 0;
+        self.flush.has_copied_table = false;
+        self.flush.started_at = now;
         self.flush.head = self.next_head();
         if self.flush.head == self.head && self.flush.deleted == self.head.trimmed.position {
             return;
         }
         if self.config.omits(Mutant::FlushUncommitted) {
-            Arc::make_mut(&mut self.dirty).rows.extend(self.batch.written.rows.clone());
+            for (key, row) in self.sent.written.rows().iter().chain(self.batch.written.rows()) {
+                Arc::make_mut(&mut self.dirty).insert(key.clone(), row.clone());
+            }
         }
         if self.config.omits(Mutant::HeadBeforeRows) {
             self.write_blindly(self.head_record());
         }
-        assert!(self.flushing.rows.is_empty(), "the previous flush has released its rows");
+        assert!(self.flushing.rows().is_empty(), "the previous flush has released its rows");
         // Only committed changes are flushed. The batch in flight may be lost with the term, and
         // nothing could undo its rows.
         self.flushing = core::mem::take(&mut self.dirty);
         self.progress = self.progress.max(self.flush.head.flushed.progress());
         self.flush.step_bytes = self.step_bytes();
-        self.flush.step = Some(Step::Rows(Bytes::new()));
+        self.flush.step = Some(Step::Rows(0));
         self.continue_flush();
     }
 
@@ -110,7 +190,10 @@ impl<C> Journal<C> {
         };
         let Head { mut replayed, mut trimmed, mut marks, .. } = self.head.clone();
         if flushed != self.head.flushed {
-            replayed = self.head.flushed;
+            // A new leader needs only the latest receipts at hand, and can search for the others.
+            replayed = core::cmp::max_by_key(self.head.flushed, self.flush.recent[0], |mark| {
+                mark.position
+            });
             let last = marks.last().unwrap_or(&trimmed);
             let age = Duration::from_millis(flushed.state.unix_ms.abs_diff(last.state.unix_ms));
             if marks.len() < MAX_MARKS
@@ -146,9 +229,10 @@ impl<C> Journal<C> {
                     records = self.rows_from(start);
                     // The head follows the last row. Recovery skips the changes that the head
                     // covers, so it must find all of them in the rows.
-                    Some(match records.last() {
-                        Some((last, _)) => Step::Rows(successor(last)),
-                        None => Step::WriteHead,
+                    Some(if records.is_empty() {
+                        Step::WriteHead
+                    } else {
+                        Step::Rows(start + records.len())
                     })
                 }
                 Step::WriteHead
@@ -177,7 +261,7 @@ impl<C> Journal<C> {
                     // write has waited for that disk, so only now may the rows leave memory.
                     self.evict();
                     self.head = core::mem::take(&mut self.flush.head);
-                    self.tail.set_flushed(self.head.flushed.position);
+                    self.tail.set_flushed(self.head.flushed);
                     Some(Step::Deletes)
                 }
                 Step::Deletes => {
@@ -202,12 +286,12 @@ impl<C> Journal<C> {
     }
 
     /// Every changed row is written: only a higher ballot defeats an earlier leader's write.
-    fn rows_from(&self, start: Bytes) -> Records {
+    fn rows_from(&self, start: usize) -> Records {
         let mut records = Records::new();
         let is_urgent = self.lacks_room() && !self.config.omits(Mutant::StepsAwaitOwnDisk);
         let limit_bytes = if is_urgent { self.config.write_bytes() } else { self.flush.step_bytes };
         let mut bytes = 0;
-        for (key, row) in self.flushing.rows.range(start..).take(MAX_STEP_ROWS) {
+        for (key, row) in self.flushing.rows()[start..].iter().take(MAX_STEP_ROWS) {
             records.push((key.clone(), row.as_deref().map(encode)));
             bytes += weight(key, row.as_deref());
             if bytes >= limit_bytes {
@@ -219,10 +303,8 @@ impl<C> Journal<C> {
 
     /// Commits wait behind a step, so it is only large enough to outpace them.
     fn step_bytes(&self) -> usize {
-        let rows = self.flushing.rows.iter();
-        let bytes: usize = rows.map(|(key, row)| weight(key, row.as_deref())).sum();
         let entries = self.flush.head.flushed.position - self.head.flushed.position;
-        (ENTRIES_PER_STEP * bytes / entries.max(1) as usize)
+        (ENTRIES_PER_STEP * self.flushing.weight() / entries.max(1) as usize)
             .clamp(self.config.entry_bytes / 32, self.config.write_bytes())
     }
 
@@ -230,7 +312,9 @@ impl<C> Journal<C> {
     fn evict(&mut self) {
         let table = core::mem::take(&mut self.flushing);
         if self.config.omits(Mutant::EvictNewer) {
-            Arc::make_mut(&mut self.dirty).rows.retain(|key, _| !table.rows.contains_key(key));
+            for key in table.rows().keys() {
+                Arc::make_mut(&mut self.dirty).remove(key);
+            }
         }
         let aside = self.pending.values_mut().filter_map(|pending| match pending {
             Pending::Page(job) | Pending::Search(job, ..) => Some(job),

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use super::batch::Batch;
 use super::{BatchJob, Journal, Pending};
 use crate::extent::pages_around;
-use crate::format::Kind;
-use crate::table::Scan;
+use crate::format::{Kind, decode};
+use crate::scan::Scan;
 use crate::transaction::lookup;
-use crate::{Io, Range};
+use crate::{Corrupt, Found, Io, Mutant, Range};
 
 /// A batch with results waits for no more loads than this.
 const MAX_LOADS: usize = 4;
@@ -26,16 +26,37 @@ impl<C> Journal<C> {
         let ahead = self.read_ahead(&mut job);
         self.queue.push_front(job);
         if has_jobs && (loads >= MAX_LOADS || is_full) {
-            return self.close_batch();
+            self.batch.is_closed = true;
+            return;
         }
         let jobs = if is_full { 1 } else { self.config.load_keys };
         let declared = self.queue.iter().take(jobs).flat_map(|job| &job.keys).skip(ready);
-        let missing = declared.chain(&ahead).filter(|key| lookup(self.layers(), key).is_none());
+        // A row of the entry in flight is never loaded. Its stored value would hide the new one
+        // after the commit.
+        let is_missing = |key: &&Bytes| {
+            lookup(self.layers(), key).is_none()
+                || self.config.omits(Mutant::LoadSentRows)
+                    && self.sent.written.rows().contains_key(*key)
+        };
+        let missing = declared.chain(&ahead).filter(is_missing);
         let keys: BTreeSet<_> = missing.take(self.config.load_keys).cloned().collect();
         let get = Io::Get(keys.iter().cloned().collect());
         self.start(get, Pending::Load(keys.into_iter().collect()));
-        self.batch.is_waiting = true;
+        self.batch.is_loading = true;
         self.batch.loads += 1;
+    }
+
+    pub(super) fn on_load(&mut self, keys: Vec<Bytes>, found: Found) -> Result<(), Corrupt> {
+        assert!(self.batch.is_loading, "a batch outlasts its loads");
+        self.batch.is_loading = false;
+        let last = found.resume_after.as_deref();
+        let read = keys.into_iter().filter(|key| last.is_none_or(|last| key[..] <= *last));
+        self.batch.loaded.extend(read.map(|key| (key, None)));
+        for (key, value) in found.records {
+            self.batch.loaded_bytes += value.len();
+            self.batch.loaded.insert(key, Some(decode(value)?));
+        }
+        Ok(())
     }
 
     /// The neighbours of the page that a job lacks, four times as many with each load. Without a
@@ -55,7 +76,8 @@ impl<C> Journal<C> {
     pub(super) fn load_page(&mut self, job: BatchJob<C>, range: Range) {
         if self.batch.has_jobs && self.batch.loads >= MAX_LOADS {
             self.queue.push_front(job);
-            return self.close_batch();
+            self.batch.is_closed = true;
+            return;
         }
         self.batch.loads += 1;
         let scan = Scan::new(range.kind(), range);
@@ -65,6 +87,6 @@ impl<C> Journal<C> {
             ticket: Some(self.last_ticket),
             ..job
         });
-        self.batch.is_waiting = true;
+        self.batch.is_loading = true;
     }
 }

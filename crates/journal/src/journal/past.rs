@@ -3,9 +3,10 @@
 use core::time::Duration;
 
 use super::{BatchJob, Journal, Pending, Stage};
+use crate::feed::Collected;
 use crate::format::Commit;
 use crate::log::{Logged, Reader};
-use crate::{Attempt, Changes, Corrupt, Cursor, Found, Mutant, Reply, Watch};
+use crate::{Attempt, Corrupt, Cursor, Found, Io, Mutant, Reply, Watch};
 
 #[derive(Debug)]
 pub(super) struct Watcher<C> {
@@ -29,6 +30,9 @@ impl<C> Journal<C> {
     }
 
     fn serve(&mut self, mut watcher: Watcher<C>) {
+        if watcher.watch.pages.is_some() {
+            self.expect_page_watcher(self.conditions.now);
+        }
         let end = self.applied.position + 1;
         let waited =
             self.conditions.now.saturating_sub(*watcher.since.get_or_insert(self.conditions.now));
@@ -47,32 +51,28 @@ impl<C> Journal<C> {
                 from = from.max(Cursor::new(self.tail.after + 1, 0));
             }
             let shows_batch =
-                self.config.omits(Mutant::FeedUncommitted) && !self.batch.commit.changes.is_empty();
+                self.config.omits(Mutant::FeedUncommitted) && !self.sent.commit.changes.is_empty();
             let batch = shows_batch.then(|| Logged {
                 first: end,
                 last: end,
                 bytes: 0,
-                commit: self.batch.commit.clone(),
+                commit: self.sent.commit.clone(),
             });
             // Watchers see only committed changes. If some after the cursor are trimmed, the cursor
             // expires, so a feed never has a gap.
-            let changes = self.tail.since(from.position).map(|commits| {
-                Changes::collect(
-                    commits.chain(&batch),
-                    from,
-                    &watcher.watch,
-                    self.config.entry_bytes,
-                )
+            let collected = self.tail.since(from.position).map(|commits| {
+                Collected::new(commits.chain(&batch), from, &watcher.watch, self.config.entry_bytes)
             });
-            let Some(changes) = changes else {
+            let Some(collected) = collected else {
                 if from.position <= self.head.trimmed.position {
                     return self.reply(Some(watcher.call), Reply::CursorExpired);
                 }
-                let reader = Reader::new(from.position, self.head.flushed.position);
-                return self.start(reader.scan(&self.config), Pending::Feed(watcher, reader));
+                let reader = self.reader_from(from.position);
+                return self.start(self.read_entries(&reader), Pending::Feed(watcher, reader));
             };
+            let changes = &collected.changes;
             if !changes.events.is_empty() || changes.next.position < end {
-                return self.reply(Some(watcher.call), Reply::Changes(changes));
+                return self.send_changes(watcher.call, collected);
             }
             watcher.watch.from = Some(changes.next);
             if waited < Duration::from_millis(watcher.watch.wait_ms.into()) {
@@ -99,19 +99,36 @@ impl<C> Journal<C> {
         match commits.zip(watcher.watch.from) {
             None => self.reply(Some(watcher.call), Reply::CursorExpired),
             Some((commits, _)) if commits.is_empty() => {
-                self.start(reader.scan(&self.config), Pending::Feed(watcher, reader));
+                self.start(self.read_entries(&reader), Pending::Feed(watcher, reader));
             }
             Some((commits, from)) => {
-                let changes =
-                    Changes::collect(commits.iter(), from, &watcher.watch, self.config.entry_bytes);
-                self.reply(Some(watcher.call), Reply::Changes(changes));
+                let collected =
+                    Collected::new(commits.iter(), from, &watcher.watch, self.config.entry_bytes);
+                self.send_changes(watcher.call, collected);
             }
         }
         Ok(())
     }
 
+    /// For commits that have left memory.
+    fn reader_from(&self, position: u64) -> Reader {
+        let flushed = self.head.flushed.position;
+        Reader::new(position, if position <= flushed { flushed } else { self.tail.after })
+    }
+
+    pub(super) fn read_entries(&self, reader: &Reader) -> Io {
+        // Only a flush waits for the leader's own replica. Before it, that one may lack a committed
+        // entry, or have an earlier leader's in its place.
+        if reader.last > self.head.flushed.position && !self.config.omits(Mutant::ReadEntriesEarly)
+        {
+            Io::ScanEntries(reader.range(&self.config))
+        } else {
+            reader.scan(&self.config)
+        }
+    }
+
     /// Keeps a request for `close` to hand back.
-    fn fail(&mut self, call: Option<C>, corrupt: Corrupt) -> Result<(), Corrupt> {
+    pub(super) fn fail(&mut self, call: Option<C>, corrupt: Corrupt) -> Result<(), Corrupt> {
         self.reply(call, Reply::NotRun);
         Err(corrupt)
     }
@@ -120,7 +137,9 @@ impl<C> Journal<C> {
     pub(super) fn admit(&mut self, job: BatchJob<C>) -> Option<BatchJob<C>> {
         let Some(Attempt { id, anchor, is_retry }) = job.attempt else { return Some(job) };
         if let Some(position) = self.receipts.position(id) {
-            match receipt_in(&self.batch.commit, job.attempt) {
+            let uncommitted = receipt_in(&self.batch.commit, job.attempt)
+                .or_else(|| receipt_in(&self.sent.commit, job.attempt));
+            match uncommitted {
                 Some(reply) => return self.answer(job, reply),
                 None => self.search(job, position, false),
             }
@@ -161,8 +180,8 @@ impl<C> Journal<C> {
                 self.queue.push_front(BatchJob { searched: Some(self.applied.position), ..job });
             }
             None if position > self.head.trimmed.position => {
-                let reader = Reader::new(position, self.head.flushed.position);
-                self.start(reader.scan(&self.config), Pending::Search(job, reader, may_run));
+                let reader = self.reader_from(position);
+                self.start(self.read_entries(&reader), Pending::Search(job, reader, may_run));
             }
             _ => self.reply(job.call, Reply::Unknown),
         }
@@ -190,7 +209,7 @@ impl<C> Journal<C> {
             (Some(reply), _) => self.reply(job.call, reply),
             (None, Some(logged)) => self.search(job, logged.last + 1, may_run),
             (None, None) => {
-                self.start(reader.scan(&self.config), Pending::Search(job, reader, may_run));
+                self.start(self.read_entries(&reader), Pending::Search(job, reader, may_run));
             }
         }
         Ok(())

@@ -22,6 +22,7 @@ impl<C> Journal<C> {
         self.applied = mark;
         self.tail = Tail::default();
         self.tail.after = mark.position;
+        self.tail.set_flushed(self.head.flushed);
         self.receipts = Receipts::default();
         self.receipts.forgotten_position = mark.position;
         self.receipts.forgotten_version = mark.state.version;
@@ -49,11 +50,11 @@ impl<C> Journal<C> {
                     .iter()
                     .for_each(|receipt| self.receipts.insert(receipt, logged.first));
             }
-            self.apply(logged);
+            self.apply(logged)?;
             if self.config.omits(Mutant::FlushDuringReplay) {
                 let rows = self
                     .dirty
-                    .rows
+                    .rows()
                     .iter()
                     .map(|(key, row)| (key.clone(), row.as_deref().map(encode)));
                 self.write_blindly(rows.collect());
@@ -68,7 +69,7 @@ impl<C> Journal<C> {
         self.position = reader.next - 1;
         self.state = self.applied.state;
         self.sweep.start = due_item(self.state.swept_ms, &[]);
-        self.tail.set_flushed(self.head.flushed.position);
+        self.recovered_version = self.state.version;
         let mut records = Vec::new();
         if self.head != Head::default() {
             // It may be uncommitted, and a successor must not repeat the deletes of reused slots.

@@ -36,7 +36,7 @@ impl<C> Journal<C> {
         let is_at_rest = self.stage != Stage::Recovering
             && self.outstanding() == 0
             && self.adoption().is_none()
-            && !self.batch.awaits_slots()
+            && !self.sent.awaits_slots()
             && !self.flush.is_running()
             && !self.has_expiry_backlog()
             && head.flushed.position == self.applied.position

@@ -7,13 +7,13 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::evaluate::disown;
 use super::{BatchJob, Journal, Pending};
 use crate::extent::page_key;
 use crate::format::{Change, Kind, due_item, due_time};
 use crate::range::successor;
-use crate::table::Scan;
+use crate::scan::Scan;
 use crate::transaction::lookup;
+use crate::writes::disown;
 use crate::{Extent, Notice, Page, Range, Row};
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);

@@ -2,6 +2,7 @@
 
 mod background;
 mod salvage;
+mod shortcuts;
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -27,6 +28,12 @@ enum Call {
     PutPages,
     /// Reads those one by one.
     GetPages,
+    /// Writes a page of 2,000 bytes, with this one in the middle.
+    EditPage(u8),
+    /// Writes two values to the key 0 and deletes it, in three steps.
+    Steps,
+    /// Creates a value with a page, and deletes it in a second step.
+    PagedSteps,
 }
 
 struct Stored {
@@ -114,7 +121,7 @@ impl Stored {
                 let stored = |key: Bytes| Some(key.clone()).zip(self.registers.get(&key).cloned());
                 found.records = keys.into_iter().filter_map(stored).collect();
             }
-            Io::Scan(range) => found = self.scan(&range),
+            Io::Scan(range) | Io::ScanEntries(range) => found = self.scan(&range),
             Io::Write { records, .. } => {
                 for (key, value) in records {
                     self.registers.remove(&key);
@@ -140,6 +147,12 @@ impl Stored {
         found.resume_after = within.next().and(found.records.last()).map(|(key, _)| key.clone());
         found
     }
+}
+
+fn edited_page(byte: u8) -> Bytes {
+    let mut page = vec![0; 2000];
+    page[1000] = byte;
+    page.into()
 }
 
 fn awaits_own_disk(io: &Io) -> bool {
@@ -170,6 +183,24 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
             let mut root = Row::default();
             root.extent = Some(Extent::new(1, PAGES));
             rows.put("paged", root);
+        }
+        Call::EditPage(byte) => {
+            rows.put_page(2, 0, edited_page(byte));
+            let mut root = Row::default();
+            root.extent = Some(Extent::new(2, 1));
+            rows.put("edited", root);
+        }
+        Call::PagedSteps => {
+            evaluate(Call::EditPage(0), rows)?;
+            rows.next_step();
+            rows.delete("edited");
+        }
+        Call::Steps => {
+            for value in ["first", "second"] {
+                rows.put([0; 4], Row::new(value));
+                rows.next_step();
+            }
+            rows.delete([0; 4]);
         }
         Call::GetPages => {
             for number in 0..PAGES {

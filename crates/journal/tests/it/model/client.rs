@@ -20,6 +20,8 @@ pub(super) struct Call {
     output: Bytes,
     page: Page,
     sent_ms: u64,
+    /// The versions of the deletes that its last evaluation knew of.
+    deletions: Vec<u64>,
     /// What a worker has read, and in which turn.
     remembered: Option<(u64, Option<Value>)>,
 }
@@ -51,6 +53,7 @@ impl Call {
             Op::Page(range) if self.has_worker() => rows.scan(range)?.clone(),
             _ => rows.page().clone(),
         };
+        self.deletions = rows.deleted_since(0).map(|(_, version)| version).collect();
         let expired_ms = expired_ms.and(Some(self.sent_ms));
         let is_live = |row: &Row| row.expires_at_ms.is_none() || row.expires_at_ms > expired_ms;
         assert!(self.page.rows.iter().all(|found| is_live(&found.row)));
@@ -107,6 +110,8 @@ fn row_of(value: &Value) -> Row {
 
 pub(super) enum Role {
     Worker,
+    /// Rewrites the pages of one value.
+    Editor,
     Watcher(Option<Cursor>),
     Backup(Backup),
 }
@@ -162,6 +167,16 @@ impl Client {
                     _ => Op::Get(first),
                 };
             }
+            Role::Editor if random.percent(80) => {
+                return Op::Grow("a".into(), random.below(1000).to_string().into());
+            }
+            Role::Editor => {
+                let extent = Some(Extent::new(random.below(u64::MAX).into(), 1));
+                return Op::Put(
+                    "a".into(),
+                    Some(Value { bytes: "new".into(), expires_at_ms: None, extent }),
+                );
+            }
             Role::Backup(backup) => return backup.next(watch),
             Role::Watcher(from) => {
                 watch.from = *from;
@@ -191,6 +206,7 @@ impl Client {
                 output: Bytes::new(),
                 page: Page::default(),
                 sent_ms: now,
+                deletions: Vec::new(),
                 remembered: None,
             }
         });
@@ -217,12 +233,15 @@ impl Client {
         let id = call.attempt.id as usize;
         self.serial += 1;
         match (&reply, &call.op) {
-            (Reply::Done, _) => oracle.done(id, &call.output, &call.page)?,
+            (Reply::Done, _) => {
+                oracle.done(id, &call.output, &call.page)?;
+                oracle.check_deletions(call.page.cursor, &call.deletions)?;
+            }
             (Reply::Repeated { output, .. }, _) => oracle.repeated(id, output)?,
             (Reply::Changes(changes), Op::Watch(watch)) => oracle.watched(id, watch, changes)?,
             (Reply::InDoubt, _) => return Ok(()),
             (Reply::Unknown, _) if bug != Some(Bug::RenewAnchor) => {}
-            (Reply::CursorExpired, _) => {}
+            (Reply::CursorExpired, Op::Watch(watch)) => oracle.expired(watch)?,
             (Reply::StaleAnchor(_) | Reply::NotRun | Reply::Unknown, _) => {
                 if let Reply::StaleAnchor(anchor) = reply {
                     self.anchor = anchor;
@@ -239,7 +258,7 @@ impl Client {
             (Role::Backup(backup), reply) => backup.on_reply(call.page, reply, oracle, bug)?,
             (Role::Watcher(from), Reply::Changes(changes)) => *from = Some(changes.next),
             (Role::Watcher(from), _) => *from = None,
-            (Role::Worker, _) => {}
+            (Role::Worker | Role::Editor, _) => {}
         }
         Ok(())
     }

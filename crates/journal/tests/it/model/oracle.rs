@@ -123,6 +123,30 @@ struct Change {
     version: u64,
     #[prost(bool, tag = "5")]
     is_expiry: bool,
+    #[prost(message, optional, tag = "7")]
+    splice: Option<Splice>,
+}
+
+#[derive(Message)]
+struct Splice {
+    #[prost(uint32, tag = "2")]
+    prefix_bytes: u32,
+    #[prost(uint32, tag = "3")]
+    suffix_bytes: u32,
+}
+
+#[derive(Message)]
+struct Head {
+    #[prost(message, required, tag = "1")]
+    flushed: Mark,
+    #[prost(message, required, tag = "3")]
+    trimmed: Mark,
+}
+
+#[derive(Message)]
+struct Mark {
+    #[prost(uint64, tag = "1")]
+    position: u64,
 }
 
 impl Change {
@@ -153,6 +177,11 @@ pub(super) struct Oracle {
     entries: Vec<Entry>,
     steps: Vec<Step>,
     pub(super) hidden: Hidden,
+    /// The position of the last change of each page.
+    page_positions: BTreeMap<Bytes, u64>,
+    /// The flushed positions of all proposed heads, and their highest trimmed one.
+    flushes: BTreeSet<u64>,
+    trimmed: u64,
     /// By id: each operation, and the number of steps when it began.
     calls: Vec<(Op, usize)>,
     outputs: BTreeMap<usize, Bytes>,
@@ -189,6 +218,29 @@ impl Oracle {
         self.state_after(self.steps.len())
     }
 
+    pub(super) fn proposed_head(&mut self, head: Bytes) {
+        let head = Head::decode(head).unwrap();
+        self.flushes.insert(head.flushed.position);
+        self.trimmed = self.trimmed.max(head.trimmed.position);
+    }
+
+    /// A transaction must know of all earlier deletes that no flush has covered.
+    pub(super) fn check_deletions(&self, cursor: Cursor, known: &[u64]) -> Verdict {
+        let earlier = self.steps[..self.steps_before(cursor)].iter().rev();
+        let mut unflushed =
+            earlier.take_while(|step| Some(&step.cursor.position) > self.flushes.last());
+        check(
+            unflushed.all(|step| step.change.row.is_some() || known.contains(&step.change.version)),
+            "a forgotten delete",
+        )
+    }
+
+    pub(super) fn expired(&self, watch: &Watch) -> Verdict {
+        // Pages may need the entries since an earlier flush.
+        let is_trimmed = watch.from.is_some_and(|from| from.position <= self.trimmed);
+        check(is_trimmed || watch.pages.is_some(), "a cursor expires early")
+    }
+
     /// Takes an entry that a quorum has accepted. No clock is past `latest_ms`.
     pub(super) fn chosen(&mut self, entry: Bytes, latest_ms: u64) -> Verdict {
         let entry = Entry::decode(entry).or(Err("a corrupt entry"))?;
@@ -211,7 +263,25 @@ impl Oracle {
         let mut notices = BTreeMap::new();
         for (mut change, offset) in commit.changes.into_iter().zip(1..) {
             if change.key.first() != Some(&ROW) {
-                self.hidden.remove(&change.key);
+                let old = self.hidden.remove(&change.key).unwrap_or_default().value;
+                let previous =
+                    self.page_positions.insert(change.key.clone(), position).unwrap_or(0);
+                if let Some(splice) = &change.splice
+                    && let Some(page) = &mut change.row
+                {
+                    // A successor may replay from any head that has been proposed.
+                    check(
+                        self.flushes.range(previous..position).next().is_none(),
+                        "a splice across a flush",
+                    )?;
+                    let suffix = old
+                        .len()
+                        .checked_sub(splice.suffix_bytes as usize)
+                        .ok_or("a splice of nothing")?;
+                    let prefix =
+                        old.get(..splice.prefix_bytes as usize).ok_or("a splice of nothing")?;
+                    page.value = [prefix, &page.value, &old[suffix..]].concat().into();
+                }
                 self.hidden.extend(change.row.map(|row| (change.key, row)));
                 continue;
             }
@@ -324,6 +394,9 @@ impl Oracle {
             .map(|Step { change, cursor, .. }| {
                 (*cursor, &change.key, &change.row, change.version())
             });
+        let mut pages =
+            changes.events.iter().filter(|event| event.is_page).flat_map(|event| &event.row);
+        check(pages.all(|page| page.value.len() >= 2 * pages::EDGE_BYTES), "a part of a page")?;
         let events = changes.events.iter().filter(|event| !event.is_page || watch.pages.is_none());
         let found = events.map(|event| (event.cursor, &event.key, &event.row, event.version));
         check(found.eq(expected), "a feed differs from the history")

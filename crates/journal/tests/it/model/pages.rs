@@ -10,12 +10,15 @@ use super::replicas::PAGE;
 use super::{Verdict, check};
 
 pub(super) const MAX_PAGES: u32 = 5;
+pub(super) const EDGE_BYTES: usize = 16;
 
 /// The registers of pages and of unowned extents.
 pub(super) type Hidden = BTreeMap<Bytes, Row>;
 
+/// A new value changes only the middle of a page, which a splice can log.
 pub(super) fn page_of(value: &Value, number: u32) -> Bytes {
-    value.bytes.iter().copied().take(3).chain([number as u8]).collect()
+    let edge = [number as u8; EDGE_BYTES];
+    [&edge, &value.bytes[..value.bytes.len().min(3)], &edge].concat().into()
 }
 
 fn places(extent: Option<Extent>) -> impl Iterator<Item = (u128, u32)> {

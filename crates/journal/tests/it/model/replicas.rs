@@ -54,7 +54,7 @@ pub(super) fn read(quorum: [&Replica; 2], io: &Io, mut page: usize) -> Found {
     let mut keys: Vec<&Bytes> = Vec::new();
     if let Io::Get(wanted) = io {
         keys.extend(wanted);
-    } else if let Io::Scan(range) = io {
+    } else if let Io::Scan(range) | Io::ScanEntries(range) = io {
         for replica in quorum {
             let later = replica.records.range(range.start.clone()..).map(|(key, _)| key);
             keys.extend(later.take_while(|key| range.contains(key)));

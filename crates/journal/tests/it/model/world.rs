@@ -77,6 +77,8 @@ pub(super) struct World {
     bug: Option<Bug>,
     config: Config,
     limits: Usage,
+    /// Whether leaders flush lazily and log splices.
+    takes_shortcuts: bool,
     faults: Faults,
     now: u64,
     events: BTreeMap<u64, Vec<Event>>,
@@ -112,12 +114,14 @@ impl World {
             think_ms: random.pick(&[10, 40, 150]),
         };
         let backup = Role::Backup(Backup::default());
-        let roles = [Role::Worker, Role::Worker, Role::Worker, Role::Watcher(None), backup];
+        let third = if seed % 3 == 2 { Role::Editor } else { Role::Worker };
+        let roles = [Role::Worker, Role::Worker, third, Role::Watcher(None), backup];
         Self {
             random,
             bug,
             config,
             limits,
+            takes_shortcuts: !seed.is_multiple_of(5),
             faults,
             now: 0,
             events: BTreeMap::new(),
@@ -310,6 +314,8 @@ impl World {
         conditions.min_version = (term as u64) << TERM_SHIFT;
         conditions.limits = self.limits;
         conditions.announces_expiry = true;
+        conditions.flushes_lazily = self.takes_shortcuts;
+        conditions.logs_splices = self.takes_shortcuts;
         let Leader { journal: Some(journal), place, reads_locally, .. } = &mut self.leaders[term]
         else {
             return;
@@ -342,8 +348,17 @@ impl World {
         let operation = self.operations.len();
         let own = self.leaders[term].place;
         let other = self.other_than(own);
-        self.soon(Event::Arrive { operation, place: other });
+        let mut delay = self.delay();
+        if matches!(io, Io::ScanEntries(_)) {
+            delay += self.leaders[term].stored_at.saturating_sub(self.now);
+        }
+        self.after(delay, Event::Arrive { operation, place: other });
         if let Io::Write { records, .. } = &io {
+            if let [(key, Some(head)), ..] = &records[..]
+                && key[0] == HEAD
+            {
+                self.oracle.proposed_head(head.clone());
+            }
             let stored_at = self.leaders[term].stored_at.max(self.now + self.delay());
             self.leaders[term].stored_at = stored_at;
             self.after(stored_at - self.now, Event::Arrive { operation, place: own });
@@ -393,6 +408,8 @@ impl World {
                     .then(Found::default)
             }
             Io::Confirm => (is_current && self.replicas[own].promise(term)).then(Found::default),
+            // Its own replica may have refused an entry, and then never has all completed writes.
+            Io::ScanEntries(_) if self.replicas[own].promised > term => None,
             Io::Announce { .. } if self.leaders[term].journal.is_none() => None,
             Io::Announce { number, notices, .. } => {
                 self.oracle.announced(number, notices)?;

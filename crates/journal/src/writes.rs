@@ -1,0 +1,144 @@
+//! The writes of a transaction, and the changes that they become in a commit.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use crate::extent::{id_of_page, unowned_key};
+use crate::format::{Change, Kind};
+use crate::transaction::Need;
+use crate::{Config, Extent, Miss, Mutant, Row, Transaction};
+
+#[derive(Debug, Default)]
+pub(crate) struct Writes {
+    last: BTreeMap<Bytes, Write>,
+    /// The writes that a later [step](Transaction::next_step) has replaced.
+    interim: Vec<(Bytes, Write)>,
+    /// The number of the current step, from 0.
+    pub(crate) step: u32,
+}
+
+#[derive(Debug)]
+struct Write {
+    row: Option<Box<Row>>,
+    step: u32,
+    has_interim: bool,
+}
+
+/// What a change means for the rows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Impact {
+    Final {
+        existed: bool,
+    },
+    /// It is only for feeds. A final change of the same row follows.
+    Interim,
+}
+
+impl Writes {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.last.is_empty()
+    }
+
+    /// `None` if the register is not written.
+    pub(crate) fn get(&self, register: &[u8]) -> Option<Option<&Row>> {
+        self.last.get(register).map(|write| write.row.as_deref())
+    }
+
+    pub(crate) fn insert(&mut self, register: Bytes, row: Option<Box<Row>>) {
+        let write = Write { row, step: self.step, has_interim: false };
+        match self.last.entry(register) {
+            Entry::Vacant(entry) => drop(entry.insert(write)),
+            Entry::Occupied(mut entry) => {
+                let old = entry.insert(write);
+                let is_interim = old.step < self.step && Kind::Row.holds(entry.key());
+                entry.get_mut().has_interim = is_interim || old.has_interim;
+                // A replaced root would describe pages that are never stored.
+                if is_interim && old.row.as_ref().is_none_or(|row| row.extent.is_none()) {
+                    self.interim.push((entry.key().clone(), old));
+                }
+            }
+        }
+    }
+}
+
+/// Takes what a transaction has written. Each change has the version of its step.
+pub(crate) fn take_changes(
+    transaction: &mut Transaction<'_>,
+    config: &Config,
+) -> Result<Vec<(Impact, Change)>, Miss> {
+    if transaction.writes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let Writes { last, interim, step } = core::mem::take(&mut transaction.writes);
+    let first_version = transaction.version - u64::from(step);
+    let change_of = |key, Write { row, step, .. }| {
+        let version = first_version + u64::from(step);
+        Change { key, row, version, has_more: true, ..Change::default() }
+    };
+    let owned: BTreeSet<_> =
+        last.values().filter_map(|write| Some(write.row.as_deref()?.extent?.id())).collect();
+    let mut changes = Vec::with_capacity(last.len() + interim.len());
+    let mut missing = Vec::new();
+    let mut garbage = Vec::new();
+    for (key, write) in last {
+        let has_interim = write.has_interim;
+        let mut change = change_of(key, write);
+        if Kind::Page.holds(&change.key) {
+            // A page is stored only together with a row that owns it. A transaction that extends a
+            // value and then deletes it would otherwise leak pages.
+            if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
+                changes.push((Impact::Final { existed: false }, change));
+            }
+            continue;
+        }
+        let Ok(old) = transaction.old_row(&change.key) else {
+            missing.push(change.key);
+            continue;
+        };
+        let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
+        if let Some(old) = &old {
+            change.old_due_ms = old.due_ms;
+            if let Some(extent) = &old.pages
+                && (is_moved || !owned.contains(&extent.id()))
+            {
+                garbage.push(**extent);
+            }
+        }
+        // After an earlier step has written it, even the delete of an absent row is a change.
+        if old.is_some() || change.row.is_some() || has_interim {
+            changes.push((Impact::Final { existed: old.is_some() }, change));
+        }
+    }
+    if !missing.is_empty() {
+        return Err(Miss(Need::Rows(missing)));
+    }
+    if step > 0 {
+        changes.extend(
+            interim.into_iter().map(|(key, write)| (Impact::Interim, change_of(key, write))),
+        );
+        changes.sort_by(|(_, left), (_, right)| {
+            left.version.cmp(&right.version).then_with(|| left.key.cmp(&right.key))
+        });
+    }
+    if let Some((_, last)) = changes.last_mut() {
+        last.has_more = false;
+    }
+    // Pages that have lost their owner get a hidden row in the same commit. Whoever leads later
+    // finds it in the expiry index, and frees them.
+    if !config.omits(Mutant::LeakPages) {
+        for extent in garbage {
+            changes.push((Impact::Final { existed: false }, disown(extent)));
+        }
+    }
+    Ok(changes)
+}
+
+pub(crate) fn disown(extent: Extent) -> Change {
+    Change {
+        key: unowned_key(extent.id()),
+        row: Some(Box::new(extent.into_garbage())),
+        ..Change::default()
+    }
+}
