@@ -10,7 +10,7 @@ use crate::data::record::{History, Receipt, Receipts};
 use crate::shard::context::Context;
 use crate::shard::context::errors::READ_FIRST;
 use crate::shard::replica::clocks::{
-    earliest_clock_ms, expired_ms, is_clock_confirmed, unconfirmed_clock,
+    check_not_overdue, earliest_clock_ms, expired_ms, is_clock_confirmed, unconfirmed_clock,
 };
 use crate::strong::command::{Command, Outcome};
 use crate::strong::journal::{Action, entry_of};
@@ -154,7 +154,9 @@ impl Batch {
                 unchanged(Err(unconfirmed_clock(env.cx, self.key.partition())))
             }
             Command::Read | Command::ReadAtLeader => {
-                unchanged(Ok(Outcome::unchanged(Status::Applied, self.found())))
+                let expires_at_ms = self.entry.as_ref().and_then(|entry| entry.expires_at_ms);
+                let checked = check_not_overdue(env.cx, self.key.keyspace(), expires_at_ms);
+                unchanged(checked.map(|()| Outcome::unchanged(Status::Applied, self.found())))
             }
             Command::Update(update) | Command::Anchored(update, _) => {
                 if env.cx.omits(StrongMutant::BlindPut) && matches!(update, Update::Set { .. }) {

@@ -25,7 +25,7 @@ pub(crate) fn is_surely_live(
 ) -> bool {
     let never_expires = record.is_live(u64::MAX);
     never_expires
-        || record.is_live(expired_ms(cx, storage_id).unwrap_or(0))
+        || record.is_live(expired_ms(cx, storage_id).or(overdue_ms(cx, storage_id)).unwrap_or(0))
             && (is_clock_confirmed(cx, store, partition)
                 || peer_clocks_ms(cx, partition).all(|clock_ms| record.is_live(clock_ms)))
 }
@@ -34,11 +34,36 @@ pub(crate) fn is_surely_live(
 /// It stands still at the end of a conversion, and then continues from the fastest clock.
 pub(crate) fn expired_ms(cx: &Context, storage_id: KeyspaceId) -> Option<u64> {
     let catalog = &cx.view().catalog;
-    let is_sealed = catalog
-        .conversion_of(storage_id)
-        .is_some_and(|running| running.phase == ConversionPhase::Sealing);
-    (!is_sealed && !catalog.is_staged(storage_id))
-        .then(|| cx.unix_ms().max(catalog.expired_ms(storage_id)))
+    if catalog.is_staged(storage_id) || overdue_ms(cx, storage_id).is_some() {
+        return None;
+    }
+    Some(cx.unix_ms().max(catalog.expired_ms(storage_id)))
+}
+
+/// While expiry stands still, the time up to which values would have expired.
+fn overdue_ms(cx: &Context, storage_id: KeyspaceId) -> Option<u64> {
+    let catalog = &cx.view().catalog;
+    if catalog.conversion_of(storage_id)?.phase != ConversionPhase::Sealing
+        || catalog.is_staged(storage_id)
+    {
+        return None;
+    }
+    Some(cx.unix_ms().max(catalog.expired_ms(storage_id)))
+}
+
+/// Rejects the read of a value that is past its time, but cannot expire now. Calling it absent
+/// would be wrong too: after the switch, a slower clock could bring it back.
+pub(crate) fn check_not_overdue(
+    cx: &Context,
+    storage_id: KeyspaceId,
+    expires_at_ms: Option<u64>,
+) -> Result<(), RequestError> {
+    if expires_at_ms.is_some() && expires_at_ms <= overdue_ms(cx, storage_id) {
+        let why = "a value is due to expire, which has to wait for the conversion of its keyspace; \
+                   retry, and start any node that is down";
+        return Err(RequestError::new(FailureKind::Rejected, why));
+    }
+    Ok(())
 }
 
 /// The time that the known clocks of all replicas have reached.

@@ -13,7 +13,7 @@ use crate::shard::io::PAGE_BYTES;
 use crate::shard::leader::batch::{decide, indeterminate, require_interpreter};
 use crate::shard::leader::round::JobResult;
 use crate::shard::replica::clocks::{
-    earliest_clock_ms, expired_ms, is_clock_confirmed, unconfirmed_clock,
+    check_not_overdue, earliest_clock_ms, expired_ms, is_clock_confirmed, unconfirmed_clock,
 };
 use crate::shard::store::Store;
 use crate::strong::command::Command;
@@ -102,6 +102,12 @@ impl<'a> Evaluator<'a> {
             _ if rows.has_expiry() && !self.is_clock_confirmed => {
                 rows.roll_back();
                 JobResult::Declined(unconfirmed_clock(self.cx, self.name.0))
+            }
+            _ if let Err(overdue) =
+                check_not_overdue(self.cx, self.name.1, rows.earliest_expiry_ms()) =>
+            {
+                rows.roll_back();
+                JobResult::Done(Err(overdue))
             }
             Ok(receipt) => {
                 if call.job.attempt.is_some() {
