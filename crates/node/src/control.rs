@@ -454,6 +454,12 @@ impl Control {
         self.members.announce_shards(shards);
     }
 
+    /// Announces what each shard may use for the changed rows of journals, on top of its limits.
+    /// A journal uses the least that any of its replicas has announced.
+    pub fn announce_journal_memory(&mut self, bytes_per_shard: u32) {
+        self.announce_label(crate::strong::journal::MEMORY_LABEL, &bytes_per_shard.to_string());
+    }
+
     /// Gives this node a label in every member's view, until it restarts. A text above 512 bytes is
     /// ignored.
     pub fn announce_label(&mut self, name: &str, text: &str) {

@@ -27,11 +27,11 @@ impl StoredKey {
     /// Builds a stored key, copying `key`.
     #[must_use]
     pub fn new(keyspace: KeyspaceId, partition: PartitionId, key: &[u8]) -> Self {
-        let mut bytes = BytesMut::with_capacity(PREFIX + key.len());
-        bytes.put_u32(keyspace.0);
-        bytes.put_u16(partition.0);
-        bytes.put_slice(key);
-        Self(bytes.freeze())
+        let mut bytes = Vec::with_capacity(PREFIX + key.len());
+        bytes.extend_from_slice(&keyspace.0.to_be_bytes());
+        bytes.extend_from_slice(&partition.0.to_be_bytes());
+        bytes.extend_from_slice(key);
+        Self(bytes.into())
     }
 
     /// Validates bytes from a peer or an engine.

@@ -27,7 +27,7 @@ mod tests;
 use core::cmp::Ordering;
 use core::fmt;
 
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes};
 use kvorum_vclock::{Context, Dot, Timestamp};
 
 use crate::{ActorId, Digest};
@@ -212,6 +212,20 @@ impl Record {
             (Some(cell.version(self.dot(), &self.0)), Vec::new())
         };
         one.into_iter().chain(several)
+    }
+
+    /// The value, unless this is a tombstone or has siblings.
+    pub(crate) fn into_single_value(mut self) -> Option<Bytes> {
+        let body = self.body();
+        if body[0] == CAUSAL {
+            return None;
+        }
+        let cell =
+            Cell::parse(body[1], &body[HEADER..]).expect("validated when the record was created");
+        // The value ends the record. Unlike a slice, this needs no reference count.
+        let start = self.0.len() - cell.value?.len();
+        self.0.advance(start);
+        Some(self.0)
     }
 
     /// The versions visible at that wall-clock time, which excludes tombstones and expired values.

@@ -15,6 +15,11 @@ use super::update::{Entry, Status};
 use crate::data::record::History;
 use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
 
+/// The first peer protocol whose leaders can replay splices and lazily flushed commits.
+pub(crate) const SPLICE_PROTOCOL: u32 = 15;
+/// The label of [`Control::announce_journal_memory`](crate::Control::announce_journal_memory).
+pub(crate) const MEMORY_LABEL: &str = "journal-memory";
+
 /// A place in the changes of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

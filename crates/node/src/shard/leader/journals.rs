@@ -5,6 +5,7 @@ mod announce;
 mod cache;
 mod call;
 mod evaluate;
+mod limits;
 mod link;
 mod quorum;
 mod timeouts;
@@ -26,22 +27,19 @@ use crate::shard::context::journals::{Name, config, mutant};
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::JournalStats;
+use crate::strong::journal::SPLICE_PROTOCOL;
 use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey};
 use announce::Announce;
 use call::JournalCall;
 use evaluate::Evaluator;
+use limits::{account, limits, spare_bytes};
 use link::Chain;
-use quorum::Quorum;
+use quorum::{Fastest, Quorum};
 
 pub(super) use timeouts::timed_out;
 pub(crate) use upkeep::{adopt_view, tick};
 
 const TICK: Duration = Duration::from_millis(100);
-/// The entries that a shard's journals retain together, and the same on a full disk.
-const RETAINED_BYTES: u64 = 256 << 20;
-const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
-/// The most memory for unflushed commits, and again for flushed ones.
-const MAX_MEMORY_BYTES: usize = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Journals {
@@ -82,6 +80,9 @@ struct Led {
     has_started: bool,
     /// The quorum of its last commit or confirmation.
     replicas: Replicas,
+    /// The first quorum that has confirmed its term since the last tick.
+    fastest: Option<Fastest>,
+    spare_bytes: u64,
 }
 
 /// One opening of a journal.
@@ -197,6 +198,8 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
             used_at: Duration::ZERO,
             has_started: false,
             replicas: Replicas::default(),
+            fastest: None,
+            spare_bytes: spare_bytes(env.cx, name.0),
         })
     })
 }
@@ -255,12 +258,6 @@ fn fail(env: &mut Env<'_>, name: Name, why: &dyn core::fmt::Display) {
     close(env, name, Some(&failure));
 }
 
-fn account(total: &mut Usage, before: Usage, now: Usage) {
-    total.unflushed_bytes = total.unflushed_bytes + now.unflushed_bytes - before.unflushed_bytes;
-    total.cached_bytes = total.cached_bytes + now.cached_bytes - before.cached_bytes;
-    total.retained_bytes = total.retained_bytes + now.retained_bytes - before.retained_bytes;
-}
-
 /// Whether a quorum of the replicas that are up has room for new data.
 fn has_space(cx: &Context, store: &Store, partition: PartitionId) -> bool {
     let full = &cx.view().conditions.full_disks;
@@ -273,26 +270,9 @@ fn has_space(cx: &Context, store: &Store, partition: PartitionId) -> bool {
                 .is_some_and(|register| register.group().is_quorum(roomy())))
 }
 
-fn memory_bytes(cx: &Context) -> u64 {
-    (cx.limits().operation_bytes / 8).min(MAX_MEMORY_BYTES) as u64
-}
-
-/// A journal may use what the others leave of the shard's limits, and always an equal share.
-fn limits(env: &Env<'_>, own: Usage, has_space: bool) -> Usage {
-    let Journals { open, stats: JournalStats { usage: total, .. }, .. } = &env.state.journals;
-    let share =
-        |limit: u64, others: u64| limit.saturating_sub(others).max(limit / open.len() as u64);
-    let memory = memory_bytes(env.cx);
-    let retained = if has_space { RETAINED_BYTES } else { RETAINED_BYTES_IF_FULL };
-    let mut limits = Usage::default();
-    limits.unflushed_bytes = share(memory, total.unflushed_bytes - own.unflushed_bytes);
-    limits.cached_bytes = share(memory, total.cached_bytes - own.cached_bytes);
-    limits.retained_bytes = share(retained, total.retained_bytes - own.retained_bytes);
-    limits
-}
-
 fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
-    let Some(&Led { handle, usage, .. }) = env.state.journals.open.get(&name).map(Box::as_ref)
+    let Some(&Led { handle, usage, spare_bytes, .. }) =
+        env.state.journals.open.get(&name).map(Box::as_ref)
     else {
         return;
     };
@@ -310,7 +290,10 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.expired_ms = evaluator.expired_ms;
     conditions.min_version =
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
-    conditions.limits = limits(env, usage, evaluator.has_space);
+    conditions.limits = limits(env, usage, spare_bytes, evaluator.has_space);
+    // An older leader would take a splice for the page, and keep all unflushed commits in memory.
+    conditions.logs_splices = env.cx.view().protocol() >= SPLICE_PROTOCOL;
+    conditions.flushes_lazily = conditions.logs_splices;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
     let Journals { open, stats, unfinished, sweepers, busy_until, .. } = &mut env.state.journals;
@@ -358,6 +341,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         match effect {
             Effect::Io(ticket, Io::Announce { number, notices, .. }) => {
                 env.spawn(Announce { handle, ticket, number, notices });
+            }
+            Effect::Io(ticket, Io::ScanEntries(range)) => {
+                env.spawn(Quorum::new(handle, ticket, Io::Scan(range), true));
             }
             Effect::Io(ticket, io) => {
                 let stats = &mut env.state.journals.stats;

@@ -43,5 +43,5 @@ impl Cache for Detached {
 }
 
 fn value_of(record: Option<Record>) -> Option<Bytes> {
-    Some(record?.entry()?.value)
+    record?.into_single_value()
 }

@@ -113,7 +113,12 @@ pub(super) fn submit(
         Some(Action::Adopt(step)) => {
             request.keys.extend(step.rows.iter().map(|found| found.key.clone()));
         }
-        Some(Action::Page(page)) => request.range = Some(page.range.clone()),
+        Some(Action::Page(page)) => {
+            if page.with_roots {
+                journal.expect_page_watcher(now);
+            }
+            request.range = Some(page.range.clone());
+        }
         None if let Some(invocation) = job.command.procedure() => {
             if let Some(interpreter) = interpreter
                 && let Some((started, keys)) = interpreter.start(&invocation.input)

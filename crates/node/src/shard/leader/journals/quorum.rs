@@ -34,13 +34,23 @@ const MAX_RESEND: Duration = Duration::from_secs(2);
 /// A large write gets the time to cross a link of 8 Mbit/s, which a repeat would only congest.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
+/// A confirmation asks the other replicas too once it has taken twice the usual time, and this.
+const HEDGE_SLACK: Duration = Duration::from_millis(5);
+
+/// The quorum that was first to respond when all replicas were asked.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Fastest {
+    places: Places,
+    round_trip: Duration,
+}
+
 #[derive(Debug)]
 pub(super) struct Quorum {
     op: Op,
     handle: Handle,
     ticket: Ticket,
     io: Io,
-    /// Whether it waits for the writes of an earlier opening in this term.
+    /// Whether it first waits until this replica's earlier writes are readable.
     awaits_log: bool,
     /// Whether it is a read for which this replica suffices.
     is_local: bool,
@@ -51,6 +61,9 @@ pub(super) struct Quorum {
     newest: BTreeMap<StoredKey, Record>,
     reach: Option<StoredKey>,
     agreed: Places,
+    started_at: Duration,
+    /// Set while a confirmation asks only those replicas.
+    fastest: Option<Fastest>,
     resend_at: Duration,
     resend_after: Duration,
 }
@@ -69,6 +82,8 @@ impl Quorum {
             newest: BTreeMap::new(),
             reach: None,
             agreed: Places::EMPTY,
+            started_at: Duration::ZERO,
+            fastest: None,
             resend_at: Duration::MAX,
             resend_after: MIN_RESEND,
         }
@@ -168,7 +183,8 @@ impl Quorum {
         }
         for (place, replica) in (0..).zip(view.replicas(partition)) {
             let is_asked = if place == term.place { to_self } else { replica.up && !self.is_local };
-            if is_asked && !skipped.contains(place) {
+            let is_spared = self.fastest.is_some_and(|fastest| !fastest.places.contains(place));
+            if is_asked && !is_spared && !skipped.contains(place) {
                 let to = (replica.id, view.row_version(partition));
                 let message = self.request(env);
                 env.cx.ask_batched(to, partition, Duration::MAX, message);
@@ -178,7 +194,8 @@ impl Quorum {
         let bytes: usize = self.proposed.iter().map(|(_, record)| record.as_bytes().len()).sum();
         let transfer = TIME_PER_BYTE * bytes as u32;
         self.resend_at = now + self.resend_after + transfer + allowance(env.cx, partition);
-        env.cx.wake_at(now + PROBE_AFTER, self.op);
+        let wait = self.fastest.map_or(PROBE_AFTER, |fastest| 2 * fastest.round_trip + HEDGE_SLACK);
+        env.cx.wake_at(now + wait.min(PROBE_AFTER), self.op);
     }
 
     /// Appends one record of a write. Its ballot is issued only now, or the floor could pass it.
@@ -249,6 +266,13 @@ impl Quorum {
             let mut found = Found::default();
             if self.is_read() {
                 found = self.found(link::stamp_for_replay(env, self.handle.name));
+            }
+            if matches!(self.io, Io::Confirm)
+                && self.fastest.is_none()
+                && let Some(led) = env.state.journals.open.get_mut(&self.handle.name)
+            {
+                let round_trip = env.cx.now().elapsed - self.started_at;
+                led.fastest = Some(Fastest { places: self.agreed, round_trip });
             }
             complete(env, self.handle, self.ticket, found, replicas);
             env.cx.end();
@@ -322,6 +346,9 @@ impl InFlight<Leader> for Quorum {
                 }
             }
             Io::Confirm => {
+                self.started_at = env.cx.now().elapsed;
+                self.fastest =
+                    env.state.journals.open.get(&self.handle.name).and_then(|led| led.fastest);
                 self.send(env, false);
                 self.count(env, self.handle.term.place);
             }
@@ -392,6 +419,9 @@ impl InFlight<Leader> for Quorum {
     fn on_timeout(&mut self, env: &mut Env<'_>) {
         if !self.goes_on(env) {
             return;
+        }
+        if self.fastest.take().is_some() {
+            return self.send(env, false);
         }
         let now = env.cx.now().elapsed;
         let partition = self.handle.name.0;

@@ -7,7 +7,8 @@ use kvorum_journal::{Mutant, Sleep};
 use kvorum_merkle::Tree;
 use kvorum_ring::Placement;
 
-use super::{Env, Journals, RETAINED_BYTES, TICK, advance, close, memory_bytes, omits, open};
+use super::limits::{RETAINED_BYTES, memory_bytes, spare_bytes};
+use super::{Env, Journals, TICK, advance, close, omits, open};
 use crate::gc::millis;
 use crate::shard::context::Context;
 use crate::shard::leader::election::{
@@ -65,6 +66,8 @@ pub(crate) fn tick(env: &mut Env<'_>) {
         advance(env, name);
         hand_over_if_lagging(env, name.0);
         let Some(led) = env.state.journals.open.get_mut(&name) else { continue };
+        led.spare_bytes = spare_bytes(env.cx, name.0);
+        led.fastest = None;
         longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
         led.sleep = led.journal.sleep().filter(|sleep| lasts(env.cx, *sleep));
     }

@@ -1,0 +1,50 @@
+//! Divides a shard's memory and disk space among its journals.
+
+use kvorum_journal::Usage;
+use kvorum_ring::PartitionId;
+
+use super::{Env, Journals};
+use crate::shard::context::Context;
+use crate::strong::JournalStats;
+use crate::strong::journal::MEMORY_LABEL;
+
+/// The entries that a shard's journals retain together, and the same on a full disk.
+pub(super) const RETAINED_BYTES: u64 = 256 << 20;
+const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
+/// The most memory for changed rows without [`spare_bytes`], and again for recent commits.
+const MAX_MEMORY_BYTES: usize = 64 << 20;
+
+pub(super) fn account(total: &mut Usage, before: Usage, now: Usage) {
+    total.unflushed_bytes = total.unflushed_bytes + now.unflushed_bytes - before.unflushed_bytes;
+    total.cached_bytes = total.cached_bytes + now.cached_bytes - before.cached_bytes;
+    total.retained_bytes = total.retained_bytes + now.retained_bytes - before.retained_bytes;
+}
+
+pub(super) fn memory_bytes(cx: &Context) -> u64 {
+    (cx.limits().operation_bytes / 8).min(MAX_MEMORY_BYTES) as u64
+}
+
+/// A journal may use what the others leave of the shard's limits, and always an equal share.
+pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: bool) -> Usage {
+    let Journals { open, stats: JournalStats { usage: total, .. }, .. } = &env.state.journals;
+    let share =
+        |limit: u64, others: u64| limit.saturating_sub(others).max(limit / open.len() as u64);
+    let memory = memory_bytes(env.cx);
+    let retained = if has_space { RETAINED_BYTES } else { RETAINED_BYTES_IF_FULL };
+    let mut limits = Usage::default();
+    limits.unflushed_bytes =
+        share(memory + spare_bytes, total.unflushed_bytes - own.unflushed_bytes);
+    limits.cached_bytes = share(memory, total.cached_bytes - own.cached_bytes);
+    limits.retained_bytes = share(retained, total.retained_bytes - own.retained_bytes);
+    limits
+}
+
+/// The memory that each replica has set aside for changed rows. Any of them may have to replay the
+/// rows, so the one with the least decides.
+pub(super) fn spare_bytes(cx: &Context, partition: PartitionId) -> u64 {
+    let view = cx.view();
+    let announced = view
+        .replicas(partition)
+        .map(|replica| view.label(replica.id, MEMORY_LABEL)?.parse::<u32>().ok());
+    announced.min().flatten().map_or(0, u64::from)
+}
