@@ -37,7 +37,7 @@ pub(crate) struct TargetsArgs {
     #[arg(long, value_name = "R", default_value = "5")]
     pub(super) rounds: NonZeroU32,
     /// Length of one measurement; rounded up to whole seconds for valkey-benchmark
-    #[arg(long, value_name = "DURATION", value_parser = longer_than_nothing, default_value = "2s")]
+    #[arg(long, value_name = "DURATION", value_parser = longer_than_nothing, default_value = "5s")]
     pub(super) duration: Duration,
     /// How long to run before each measurement; rounded down to whole seconds for valkey-benchmark
     #[arg(

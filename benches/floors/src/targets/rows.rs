@@ -143,6 +143,8 @@ pub(super) fn all() -> Vec<Row> {
             One, [(Kvorum, Put), (Valkey, Put)]),
         row("valkey", "get", "quorum get, 64 connections / Valkey's single copy", 0.9,
             Own, [(Kvorum, Get), (Valkey, Get)]),
+        row("valkey", "get-256", "quorum get, 256 in flight / Valkey's single copy", 0.5, Pipelined,
+            [(Kvorum, Get), (Valkey, Get)]),
         row("memory", "memory-get", "get, beyond memory / within memory", 0.65,
             Shared, [(BeyondMemory, Get), (WithinMemory, Get)]),
         row("memory", "memory-put", "put, beyond memory / within memory", 0.8,
@@ -157,6 +159,8 @@ pub(super) fn all() -> Vec<Row> {
             Pipelined, [(RedisPort, Increment), (Valkey, Increment)]),
         row("redis", "redis-get", "GET, 64 connections / Valkey's single copy", 0.8,
             Own, [(RedisPort, Get), (Valkey, Get)]),
+        row("single", "single-get", "single: GET, 64 connections / Valkey's single copy", 0.7, Own,
+            [(RedisSingle, Get), (ValkeyForSingle, Get)]),
         row("single", "single-incr", "single: INCR of one key / Valkey", 1.3,
             Own, [(RedisSingle, HotIncrement), (ValkeyForSingle, HotIncrement)]),
         row("single", "single-queue", "single: LPUSH with BRPOP / Valkey", 1.0,
@@ -227,7 +231,7 @@ pub(super) mod tests {
     #[test]
     fn rows_are_selected_by_name_or_group() {
         let names = |rows: Vec<Row>| rows.iter().map(|row| row.name).collect::<Vec<_>>();
-        assert_eq!(selected("", "").unwrap().len(), 30);
+        assert_eq!(selected("", "").unwrap().len(), 32);
         assert_eq!(names(selected("memory put", "memory-get").unwrap()), ["put", "memory-put"]);
         assert_eq!(selected("", "valkey redis single trees journal cas-etcd").unwrap().len(), 6);
         assert!(selected("", "puts").unwrap_err().to_string().contains("no row or group puts"));

@@ -1,4 +1,4 @@
-//! The results: medians over the rounds, as a Markdown table and as JSON.
+//! The results: the median round of each row, as a Markdown table and as JSON.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::TargetsArgs;
 use super::plan::{Build, Step};
 use super::rows::Row;
-use crate::report::{grouped, markdown, median, rounded};
+use crate::report::{grouped, markdown, rounded};
 
 /// One measurement.
 #[derive(Debug, Clone, Copy)]
@@ -55,14 +55,15 @@ pub(super) struct Outcome {
     pub(super) met: bool,
     /// `None` without `--before`, or if that build cannot run the row.
     pub(super) before: Option<Figures>,
+    /// The same for the subject, divided by that build's.
+    speedup: Option<Figures>,
 }
 
-/// Medians over the rounds, for one build.
+/// The round with the median ratio, for one build. Of two in the middle, it is the lower.
 #[derive(Debug, Serialize)]
 pub(super) struct Figures {
     throughput: f64,
     reference_throughput: f64,
-    /// The median of the ratios within each round.
     pub(super) ratio: f64,
     ratio_range: [f64; 2],
     server_cpu_us_per_op: f64,
@@ -88,7 +89,7 @@ impl Table {
             "",
             "Kvorum ops/s",
             "reference ops/s",
-            "before",
+            "before (speedup)",
             "ratio",
             "range",
             "target",
@@ -104,7 +105,7 @@ impl Table {
             }
         }
         format!(
-            "{}\nMedians of {} alternating rounds of {} s, with {} records ({} beyond memory).\n\
+            "{}\nMedian of {} alternating rounds of {} s, with {} records ({} beyond memory).\n\
              Server CPU, of all three servers, and p99 are Kvorum / reference.\n",
             markdown(&lines),
             self.rounds,
@@ -124,7 +125,20 @@ impl Outcome {
         };
         let (current, before) = (figures(Build::Current)?, figures(Build::Before));
         let Row { group, name, label, target, .. } = *row;
-        Some(Outcome { group, name, label, met: current.ratio >= target, current, target, before })
+        let subject = |build| samples.get(&Step::new(row.subject, build));
+        let speedup = subject(Build::Current)
+            .zip(subject(Build::Before))
+            .map(|(new, old)| Figures::new(new, old));
+        Some(Outcome {
+            group,
+            name,
+            label,
+            met: current.ratio >= target,
+            current,
+            target,
+            before,
+            speedup,
+        })
     }
 
     fn cells(&self) -> Vec<String> {
@@ -133,7 +147,10 @@ impl Outcome {
             self.label.to_owned(),
             grouped(it.throughput),
             grouped(it.reference_throughput),
-            self.before.as_ref().map_or("-".to_owned(), |before| format!("{:.2}", before.ratio)),
+            match self.before.as_ref().zip(self.speedup.as_ref()) {
+                Some((before, speedup)) => format!("{:.2} ({:.2})", before.ratio, speedup.ratio),
+                None => "-".to_owned(),
+            },
             format!("{:.2}", it.ratio),
             format!("{:.2}-{:.2}", it.ratio_range[0], it.ratio_range[1]),
             format!("{:?}", self.target),
@@ -149,23 +166,20 @@ impl Outcome {
 
 impl Figures {
     fn new(subject: &[Sample], reference: &[Sample]) -> Figures {
-        let ratios = subject.iter().zip(reference).map(|(own, other)| own.score() / other.score());
-        let throughput = |samples: &[Sample]| median(samples.iter().map(|it| it.throughput));
-        let cpu = |samples: &[Sample]| rounded(median(samples.iter().map(|it| it.cpu_us)), 1);
-        let p99 = |samples: &[Sample]| {
-            let rounds: Option<Vec<f64>> = samples.iter().map(|sample| sample.p99_us).collect();
-            rounds.map(|rounds| median(rounds.into_iter()).round())
-        };
-        let range = [ratios.clone().fold(f64::MAX, f64::min), ratios.clone().fold(0.0, f64::max)];
+        let ratio = |round: usize| subject[round].score() / reference[round].score();
+        let mut rounds: Vec<usize> = (0..subject.len()).collect();
+        rounds.sort_by(|left, right| ratio(*left).total_cmp(&ratio(*right)));
+        let last = rounds.len() - 1;
+        let middle = rounds[last / 2];
         Figures {
-            throughput: throughput(subject).round(),
-            reference_throughput: throughput(reference).round(),
-            ratio: rounded(median(ratios), 2),
-            ratio_range: range.map(|ratio| rounded(ratio, 2)),
-            server_cpu_us_per_op: cpu(subject),
-            reference_server_cpu_us_per_op: cpu(reference),
-            half_rate_p99_us: p99(subject),
-            reference_half_rate_p99_us: p99(reference),
+            throughput: subject[middle].throughput.round(),
+            reference_throughput: reference[middle].throughput.round(),
+            ratio: rounded(ratio(middle), 2),
+            ratio_range: [rounds[0], rounds[last]].map(|round| rounded(ratio(round), 2)),
+            server_cpu_us_per_op: rounded(subject[middle].cpu_us, 1),
+            reference_server_cpu_us_per_op: rounded(reference[middle].cpu_us, 1),
+            half_rate_p99_us: subject[middle].p99_us.map(f64::round),
+            reference_half_rate_p99_us: reference[middle].p99_us.map(f64::round),
         }
     }
 }
@@ -192,12 +206,12 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_ratio_is_the_median_of_the_ratios_within_rounds() {
+    fn all_figures_are_from_the_round_with_the_median_ratio() {
         // The ratio of the medians would be 1.5, and miss the target.
         let put = outcome("put", &[&[18e3, 9e3, 15e3], &[10e3, 4e3, 12e3]]);
-        let cells = ["15,000", "10,000", "-", "1.80", "1.25-2.25", "1.7", "met", "66.7 / 100.0"];
+        let cells = ["18,000", "10,000", "-", "1.80", "1.25-2.25", "1.7", "met", "55.6 / 100.0"];
         assert_eq!(put.cells()[1..9], cells);
-        assert_eq!(put.cells()[9..], ["2.00 / 3.00"]);
+        assert_eq!(put.cells()[9..], ["1.67 / 3.00"]);
         assert!(outcome("put", &[&[170.0], &[100.0]]).met);
         assert!(!outcome("put", &[&[169.0], &[100.0]]).met);
     }
@@ -207,6 +221,7 @@ pub(super) mod tests {
         let before = |name, throughputs| outcome(name, throughputs).before.map(|it| it.ratio);
         assert_eq!(before("put", &[&[20.0], &[10.0], &[15.0]]), Some(1.5));
         assert_eq!(before("memory-get", &[&[20.0], &[10.0], &[15.0], &[30.0]]), Some(0.5));
+        assert_eq!(outcome("put", &[&[30.0], &[10.0], &[15.0]]).cells()[3], "1.50 (2.00)");
         assert_eq!(before("redis-set", &[&[20.0], &[10.0]]), None);
     }
 }
