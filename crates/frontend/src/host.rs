@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use kvorum_engine::Durability;
 use kvorum_journal::{Changes, Cursor};
 use kvorum_node::{
-    Address, ClientOperation, ClientResponse, KeyspaceId, NodeId, Now, Placement, View,
+    Address, ClientOperation, ClientRequest, ClientResponse, KeyspaceId, NodeId, Now, Placement,
+    View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::watch;
@@ -79,6 +81,9 @@ pub trait Host: Send + Sync {
         timeout: Duration,
         operation: ClientOperation,
     ) -> BoxFuture<'static, ClientResponse>;
+
+    /// Runs one request for several clients, which have all been [admitted](Session::admit_part).
+    fn call_combined(&self, request: ClientRequest) -> BoxFuture<'static, ClientResponse>;
 
     /// Waits some seconds for the changes of a journal, without their values. Returns `None` if
     /// they cannot be read, or the cursor has expired. It checks no rights.
@@ -176,6 +181,10 @@ pub trait Session: Send {
     /// Takes a batch of requests. Each gets exactly one reply, perhaps before this returns.
     fn submit(&mut self, batch: &mut Vec<Submission>);
 
+    /// Whether the client may have this part in a [combined request](Host::call_combined). If it
+    /// lacks the right, or has a rate limit, or is audited, it needs a request of its own.
+    fn admit_part(&mut self, part: Part<'_>) -> bool;
+
     /// Releases replies of this total [`weight`](crate::Reply::weight).
     fn mark_sent(&self, weight: usize);
 
@@ -194,6 +203,18 @@ pub trait Session: Send {
 
     /// Publishes what [`count`](Self::count) has noted.
     fn flush_counts(&self);
+}
+
+/// One client's share of a combined request.
+#[derive(Clone, Copy)]
+pub struct Part<'a> {
+    pub target: Target,
+    pub keyspace: KeyspaceId,
+    /// [`Right::Read`] or [`Right::Write`].
+    pub right: Right,
+    /// Its first key and its size, for the statistics of hot keys.
+    pub key: &'a Bytes,
+    pub bytes: usize,
 }
 
 pub struct Submission {

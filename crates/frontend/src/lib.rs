@@ -19,7 +19,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use access::{Bearer, Credentials, Origin, Refusal, RefusalKind, Right, Target};
 pub use failure::Failure;
-pub use host::{Feed, Host, NodeFacts, Principal, Rights, Session, Standing, Submission};
+pub use host::{Feed, Host, NodeFacts, Part, Principal, Rights, Session, Standing, Submission};
 pub use kvorum_engine::{Durability, Figure};
 pub use link::{Answer, Dropped, Link};
 pub use protocol::{

@@ -22,6 +22,11 @@ pub trait Protocol: Send + Sync {
         0
     }
 
+    /// Whether its clients usually write to journals, which then get a part of the `--memory`.
+    fn uses_journals(&self) -> bool {
+        false
+    }
+
     /// Tells the control plane about settings that concern the cluster, before the node joins it.
     fn announce(&self, _control: &mut Control) {}
 

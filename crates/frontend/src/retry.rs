@@ -48,6 +48,14 @@ impl<'a, E: Transient> Retry<'a, E> {
         }
     }
 
+    /// For a request that has used up this much of its time already.
+    #[must_use]
+    pub fn after_waiting(mut self, waited: Duration) -> Self {
+        self.deadline -= waited.min(DEFAULT_TIMEOUT);
+        self.timeout = MIN_TIMEOUT.max(DEFAULT_TIMEOUT.saturating_sub(waited));
+        self
+    }
+
     /// The timeout of the next attempt.
     pub fn timeout(&self) -> Duration {
         self.timeout

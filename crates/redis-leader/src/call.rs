@@ -35,9 +35,22 @@ pub struct GroupCall {
     /// Whether the first unit has proved too slow for a shard thread already.
     #[prost(bool, tag = "11")]
     pub starts_on_worker: bool,
+    /// With [`Mode::Combined`], whose the commands are, in their order.
+    #[prost(message, repeated, tag = "12")]
+    pub parts: Vec<Part>,
 }
 
-/// The first peer protocol whose leaders heed `loads_on_demand` and `lacks_space`.
+/// The pipeline of one connection within a combined call.
+#[derive(Clone, Copy, Message)]
+pub struct Part {
+    #[prost(uint32, tag = "1")]
+    pub commands: u32,
+    /// As for a whole call.
+    #[prost(uint64, tag = "2")]
+    pub reply_bytes: u64,
+}
+
+/// The first peer protocol whose leaders heed `loads_on_demand`, `lacks_space` and `parts`.
 pub const PROTOCOL: u32 = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
@@ -50,6 +63,8 @@ pub enum Mode {
     Resumed = 2,
     /// Returns the stamps of the watched keys.
     Watch = 3,
+    /// Several pipelines, each of which runs as far as it can without delaying the others.
+    Combined = 4,
 }
 
 #[derive(Clone, Message)]
@@ -85,6 +100,9 @@ pub struct Output {
     /// The arguments for the later attempts of a blocking command, if they differ.
     #[prost(bytes = "bytes", repeated, tag = "10")]
     pub resolved: Vec<Bytes>,
+    /// For each part, the number of its commands that have run, and have a reply.
+    #[prost(uint32, repeated, tag = "13")]
+    pub answered: Vec<u32>,
 }
 
 /// Only the first comes with effects. Replies are encoded as a [`kvorum_redis::Outcome`].

@@ -10,7 +10,8 @@ use kvorum_node::{Record, StoredKey};
 use kvorum_redis::{Attribute, Command, Notifications, paged};
 use prost::Message;
 
-use crate::call::{GroupCall, Words};
+use crate::call::{GroupCall, Mode, Words};
+use crate::combined::CombinedProcedure;
 use crate::command::{Prepared, ScriptSource, declared_keys};
 use crate::database::Database;
 use crate::procedure::CallProcedure;
@@ -54,6 +55,11 @@ impl Interpreter for RedisInterpreter {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
         let mut call = GroupCall::decode(input.clone()).ok()?;
         let steps = self.prepare(&mut call)?;
+        if call.mode() == Mode::Combined {
+            // Its rows are usually in memory, and it asks for the others together.
+            let procedure = CombinedProcedure::new(Arc::clone(&self.0), call, steps)?;
+            return Some((Box::new(procedure), Vec::new()));
+        }
         let watched = call.watched.iter().map(|stamp| &stamp.key);
         let preloaded = if call.loads_on_demand { &[] } else { &steps[..] };
         let keys = declared_keys(preloaded).chain(watched).cloned().collect();

@@ -3,10 +3,12 @@
 #![forbid(unsafe_code)]
 
 pub mod call;
+mod combined;
 mod command;
 mod database;
 pub mod envelope;
 pub mod evaluator;
+mod inline;
 mod interpreter;
 pub mod messages;
 mod procedure;

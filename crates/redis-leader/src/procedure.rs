@@ -6,28 +6,22 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_journal::{Miss, Page, Range, Row, Transaction};
+use kvorum_journal::{Miss, Transaction};
 use kvorum_node::strong::{Procedure, ProcedureInput};
-use kvorum_redis::database::Settings;
-use kvorum_redis::{Attribute, Budget, Context, Error, Exhausted, Interruption, Notifications};
+use kvorum_redis::{Attribute, Budget, Error, Exhausted, Interruption};
 use prost::Message;
 
 use crate::call::{GroupCall, Mode, Output, Verdict, encode_replies};
 use crate::command::Prepared;
+use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, scope_of};
 use crate::services::{Leader, Mutant};
 use crate::slow_unit::{RunningUnit, UnitEnd};
-use crate::tier::{Tier, weight};
-use crate::unit::{Evaluated, Scope, Source, Stop};
-use crate::{unit, watch};
+use crate::tier::weight;
+use crate::unit::{Evaluated, Scope, Stop};
+use crate::watch;
 
 /// What a call may use of the shard thread, with all its repeated work: some 10 ms.
 const INLINE: Budget = Budget::new(1_000_000).with_memory(4 << 20);
-const MAX_MISSES: usize = 16;
-/// A unit that reads more pages than this is searching a large value. On the shard thread, it would
-/// start again whenever the journal has to load some.
-const MAX_PAGES: usize = 1024;
-/// The steps that count like one byte of a journal's batch.
-const STEPS_PER_BYTE: u64 = 8;
 
 #[derive(Debug)]
 pub(crate) struct CallProcedure {
@@ -107,18 +101,9 @@ impl CallProcedure {
     }
 
     fn begin(&self, turn: u64, input: ProcedureInput) -> Progress {
-        let mut context = Context::new(input.unix_ms, self.leader.services.for_units().random());
-        context.max_value_bytes = input.pair_bytes;
-        context.default_ttl_ms = input.default_ttl_ms;
-        let slot = input.placement.token_of(&self.call.key);
-        let mut settings = Settings::new(self.call.database as u8, context);
-        settings.notifications = Notifications::from_bits(input.notifications);
-        settings.measures_growth = self.call.lacks_space;
-        settings.is_whole = slot.is_none();
-        settings.is_resumed = self.call.mode() == Mode::Resumed;
         Progress {
             turn,
-            scope: Scope { settings, slot },
+            scope: scope_of(&self.call, &self.leader, input),
             budget: INLINE,
             done: Evaluated::default(),
             output: Output::default(),
@@ -183,27 +168,14 @@ impl CallProcedure {
             return worker.poll(rows);
         }
         if progress.misses < MAX_MISSES && !self.call.starts_on_worker {
-            let mut source = Inline { rows, is_first, pages: 0, miss: None };
-            let mut tier = Tier::shard();
-            tier.budget = progress.budget;
-            let result = unit::evaluate(
-                unit,
-                &mut source,
-                progress.scope,
-                &mut tier,
-                self.leader.services.for_units(),
-            );
-            progress.budget = tier.budget;
-            if let Some(miss) = source.miss {
-                progress.misses += 1;
-                return Err(miss);
-            }
-            let needs_worker = matches!(
-                result,
-                Err(Stop::Interrupted(Interruption::Unavailable | Interruption::Exhausted))
-            );
-            if tier.is_enough() && !needs_worker {
-                return Ok(result.into());
+            let place = Place { scope: progress.scope, is_first };
+            match inline::evaluate(unit, place, &mut progress.budget, rows, &self.leader) {
+                Ok(UnitEnd::NoWorker) => {}
+                Ok(end) => return Ok(end),
+                Err(miss) => {
+                    progress.misses += 1;
+                    return Err(miss);
+                }
             }
         }
         // A worker's scans and counts would miss the writes of the earlier units.
@@ -253,24 +225,6 @@ fn append<T>(all: &mut Vec<T>, more: Vec<T>) {
     }
 }
 
-fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
-    if let Some(replaced) = &evaluated.replaced {
-        rows.set_replaced(replaced);
-    }
-    for (key, row) in &evaluated.writes {
-        match row {
-            Some(row) => rows.put(key, Row::clone(row)),
-            None => rows.delete(key),
-        }
-    }
-    for ((id, number), page) in &evaluated.pages {
-        rows.put_page(*id, *number, page.clone());
-    }
-    for message in &evaluated.messages {
-        rows.announce(message.clone());
-    }
-}
-
 fn verdict_of(stop: Stop) -> Verdict {
     let error = match stop {
         Stop::Interrupted(Interruption::OtherKey(key)) => return Verdict::OtherGroup(key),
@@ -278,42 +232,4 @@ fn verdict_of(stop: Stop) -> Verdict {
         Stop::Refused(error) => error,
     };
     Verdict::Refused(encode_replies(vec![error.into()]))
-}
-
-/// The rows as the shard thread has them.
-struct Inline<'a, 'b> {
-    rows: &'a mut Transaction<'b>,
-    is_first: bool,
-    pages: usize,
-    miss: Option<Miss>,
-}
-
-impl Inline<'_, '_> {
-    fn on_miss(&mut self, miss: Miss) -> Interruption {
-        self.miss = Some(miss);
-        Interruption::Unavailable
-    }
-}
-
-impl Source for Inline<'_, '_> {
-    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
-        self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.on_miss(miss))
-    }
-
-    fn scan(&mut self, _: Range) -> Result<Page, Interruption> {
-        Err(Interruption::Unavailable)
-    }
-
-    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
-        self.pages += 1;
-        if self.pages > MAX_PAGES {
-            return Err(Interruption::Unavailable);
-        }
-        self.rows.get_page(id, number).map_err(|miss| self.on_miss(miss))
-    }
-
-    fn count(&mut self) -> Result<u64, Interruption> {
-        // The count lacks the keys that earlier units have added.
-        if self.is_first { Ok(self.rows.counts().keys) } else { Err(Interruption::Unavailable) }
-    }
 }

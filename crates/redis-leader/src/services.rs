@@ -72,6 +72,10 @@ pub enum Mutant {
     SkipWatchCheck,
     /// A call keeps what it has read and computed when the journal's turn changes.
     KeepProgress,
+    /// In a combined call, a pipeline goes on behind a command that has not run.
+    SkipStoppedCommand,
+    /// In a combined call, a command keeps its writes although its reply does not fit.
+    KeepStoppedWrites,
 }
 
 impl std::fmt::Debug for Leader {

@@ -122,11 +122,12 @@ pub fn evaluate(
     if rows.has_unknown_type {
         return Err(Stop::Refused(UNKNOWN_TYPE));
     }
+    if effects.writes.is_empty() && effects.messages.is_empty() {
+        return Ok(Evaluated { replies, resolved: effects.resolved, ..Evaluated::default() });
+    }
     // Redis would have run a command that one of our limits has stopped. Without it, the other
     // writes could leave a state that the application never sees there, so none is kept.
-    if !effects.writes.is_empty() || !effects.messages.is_empty() {
-        within_limits(&replies)?;
-    }
+    within_limits(&replies)?;
     let messages =
         effects.messages.iter().map(|message| messages::encode(scope.settings.number, message));
     let mut writes = Vec::with_capacity(effects.writes.len());

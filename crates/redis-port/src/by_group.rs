@@ -2,6 +2,7 @@
 //! command, script or transaction is atomic. `docs/internals/redis.md` has the rules.
 
 mod blocking;
+pub(crate) mod combined;
 mod request;
 mod split;
 pub(crate) mod transaction;

@@ -58,10 +58,21 @@ pub(crate) async fn serve(
     port: RedisPort,
 ) {
     let mut stopped = server.host.stopped();
-    let mut stopped = pin!(async move { drop(stopped.wait_for(|stopped| *stopped).await) });
+    stopped.mark_unchanged();
+    let signal = stopped.clone();
+    let mut is_registered = false;
+    let mut stopped = pin!(tokio::task::unconstrained(async move {
+        drop(stopped.wait_for(|stopped| *stopped).await);
+    }));
     let mut connection = Connection::new(socket, Dispatcher::new(server, remote, port), backlog);
     poll_fn(|cx| {
-        if connection.rejection.is_none() && stopped.as_mut().poll(cx).is_ready() {
+        // Once the signal can wake this task, a look at its version is cheaper than a poll.
+        let may_have_stopped =
+            !std::mem::replace(&mut is_registered, true) || signal.has_changed().unwrap_or(true);
+        if may_have_stopped
+            && connection.rejection.is_none()
+            && stopped.as_mut().poll(cx).is_ready()
+        {
             connection.read(cx, &connection.usage());
             connection.reject_rest(STOPPING);
         }
@@ -125,7 +136,7 @@ impl Connection {
         if self.output.len() == 0 {
             self.written_at = now;
         }
-        self.is_unread = now - self.written_at >= TICK;
+        self.is_unread = self.output.len() > 0 && now - self.written_at >= TICK;
         let has_read = self.read(cx, &self.usage());
         let unparsed = self.input.ahead_bytes();
         if let Some(error) = self.dispatcher.revocation() {

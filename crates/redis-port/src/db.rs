@@ -40,6 +40,8 @@ pub(crate) struct Db<'a> {
     pub(crate) database: Database,
     waits_for_rate_limit: bool,
     pub(crate) is_blocking: bool,
+    /// How long the commands have spent in a combined procedure that did not run them.
+    pub(crate) waited: Duration,
     /// The job, if others of the connection may run beside it.
     job: Option<u64>,
     /// The placement that pages follow. With `single`, they number its partition as 0.
@@ -76,6 +78,7 @@ impl<'a> Db<'a> {
             database: Database::new(number),
             waits_for_rate_limit: false,
             is_blocking: false,
+            waited: Duration::ZERO,
             job: None,
             placement: Placement::default(),
         }
@@ -95,7 +98,7 @@ impl<'a> Db<'a> {
     }
 
     pub(crate) fn retry(self) -> Retry<'a> {
-        Retry::new(self.host(), self.waits_for_rate_limit)
+        Retry::new(self.host(), self.waits_for_rate_limit).after_waiting(self.waited)
     }
 
     pub(crate) fn has_journals(self) -> bool {

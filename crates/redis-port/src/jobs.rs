@@ -10,12 +10,13 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use kvorum_frontend::{Refusal, Session, lock};
+use kvorum_frontend::{Outcome, Refusal, Session, lock};
 use kvorum_redis::{Error, Reply};
-use kvorum_redis_leader::Resolved;
 use kvorum_redis_leader::tier::weight;
+use kvorum_redis_leader::{Database, Resolved};
 use slab::Slab;
 
+use crate::by_group::combined::{self, Ending, Joined, Pipeline};
 use crate::db::{Db, JobResult};
 use crate::keyless::pubsub;
 use crate::shared::client::{ClientState, Piece};
@@ -35,13 +36,15 @@ pub(crate) enum Job {
     Exec { exec: Resolved, commands: Vec<(u8, Resolved)> },
 }
 
-/// One connection's access to the data. Requests are submitted only during [`Self::poll`], so
-/// dropping it abandons the jobs.
+/// One connection's access to the data. Dropping it abandons the jobs, so that they make no
+/// further request.
 pub(crate) struct Jobs {
     session: Box<dyn Session>,
     client: Arc<ClientState>,
     /// Each yields its index in `running`.
     jobs: FuturesUnordered<BoxFuture<'static, (usize, JobResult)>>,
+    /// The jobs in combined procedures, which need no future, with the same index.
+    joined: Vec<(usize, Joined)>,
     running: Slab<(u64, Running)>,
 }
 
@@ -51,6 +54,7 @@ impl Jobs {
             session,
             client: Arc::new(client),
             jobs: FuturesUnordered::new(),
+            joined: Vec::new(),
             running: Slab::new(),
         }
     }
@@ -58,7 +62,8 @@ impl Jobs {
     /// Queues a job, whose result will carry `id`. `selected` is the connection's database.
     pub(crate) fn start(&mut self, id: u64, job: Job, selected: u8) {
         let client = Arc::clone(&self.client);
-        let running = Running::of(&job, selected, client.shared.host.elapsed());
+        let since = client.shared.host.elapsed();
+        let running = Running::of(&job, selected, since);
         let index = self.running.insert((id, running));
         self.jobs.push(match job {
             Job::Key { db, key, commands } => Box::pin(async move {
@@ -67,9 +72,13 @@ impl Jobs {
                     by_key::run_pipelined(Db::new(&client, db).in_job(id), &key, commands).await,
                 )
             }),
-            Job::Group { db, commands } => Box::pin(async move {
-                (index, route::run_in_group(Db::new(&client, db).in_job(id), commands).await)
-            }),
+            Job::Group { db, commands } => {
+                let pipeline = Pipeline { job: id, database: Database::new(db), commands, since };
+                return match combined::join(&client, &mut *self.session, pipeline) {
+                    Ok(joined) => self.joined.push((index, joined)),
+                    Err(pipeline) => self.start_alone(index, pipeline),
+                };
+            }
             Job::Publish { db, commands } => Box::pin(async move {
                 (index, pubsub::run_pipelined(Db::new(&client, db).in_job(id), commands).await)
             }),
@@ -84,26 +93,64 @@ impl Jobs {
         });
     }
 
+    fn start_alone(&mut self, index: usize, pipeline: Pipeline) {
+        let client = Arc::clone(&self.client);
+        self.jobs.push(Box::pin(async move {
+            let mut db = Db::new(&client, pipeline.database.number()).in_job(pipeline.job);
+            db.waited = client.shared.host.elapsed().saturating_sub(pipeline.since);
+            (index, route::run_in_group(db, pipeline.commands).await)
+        }));
+    }
+
     /// Advances the jobs, and appends those that end to `done`. The task is woken when a job can
     /// advance, when the node starts to drain, and when [`Self::refusal`] changes.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, done: &mut Vec<(u64, JobResult)>) {
         self.client.link.register(cx.waker());
-        loop {
-            let mut unavailable = None;
-            while let Poll::Ready(Some((index, result))) = self.jobs.poll_next_unpin(cx) {
-                let (id, running) = self.running.remove(index);
-                let unavailable =
-                    *unavailable.get_or_insert_with(|| self.client.link.unavailable());
-                running.finish(&*self.session, &self.client, &result, unavailable);
-                if !result.replies().is_empty() {
-                    self.client.account.on_replies(weight(result.replies()));
+        let earlier = done.len();
+        let mut place = 0;
+        while let Some((_, joined)) = self.joined.get_mut(place) {
+            let Poll::Ready(ending) = joined.poll(&self.client, cx) else {
+                place += 1;
+                continue;
+            };
+            let (index, _) = self.joined.swap_remove(place);
+            match ending {
+                Ending::Done(result, unavailable) => {
+                    done.push(self.finish(index, result, unavailable))
                 }
-                done.push((id, result));
-            }
-            if !self.client.link.submit(&mut *self.session) {
-                return self.session.flush_counts();
+                Ending::Alone(pipeline) => self.start_alone(index, pipeline),
             }
         }
+        loop {
+            let mut unavailable = None;
+            while !self.jobs.is_empty()
+                && let Poll::Ready(Some((index, result))) = self.jobs.poll_next_unpin(cx)
+            {
+                let unavailable =
+                    *unavailable.get_or_insert_with(|| self.client.link.unavailable());
+                done.push(self.finish(index, result, unavailable));
+            }
+            if !self.client.link.submit(&mut *self.session) {
+                break;
+            }
+        }
+        if done.len() > earlier {
+            self.session.flush_counts();
+        }
+    }
+
+    fn finish(
+        &mut self,
+        index: usize,
+        result: JobResult,
+        unavailable: Outcome,
+    ) -> (u64, JobResult) {
+        let (id, running) = self.running.remove(index);
+        running.finish(&*self.session, &self.client, &result, unavailable);
+        if !result.replies().is_empty() {
+            self.client.account.on_replies(weight(result.replies()));
+        }
+        (id, result)
     }
 
     pub(crate) fn take_piece(&self) -> Option<Piece> {

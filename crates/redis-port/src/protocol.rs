@@ -58,6 +58,10 @@ impl Protocol for Redis {
         if self.listens.is_empty() { 0 } else { memory::reserved_bytes(budget) }
     }
 
+    fn uses_journals(&self) -> bool {
+        !self.listens.is_empty() && self.settings.placement != Some(kvorum_ring::Placement::Key)
+    }
+
     fn announce(&self, control: &mut Control) {
         if let Some(placement) = self.settings.placement {
             control.announce_redis_placement(placement);

@@ -1,6 +1,7 @@
 //! The state that commands work with: that of the node, and that of one client.
 
 pub(crate) mod client;
+pub(crate) mod combiner;
 pub(crate) mod cursor;
 pub(crate) mod kill;
 pub(crate) mod leading;
@@ -26,6 +27,7 @@ use crate::settings::Settings;
 use crate::shared::leading::Leading;
 use crate::shared::waiters::Waiters;
 use crate::usage::RedisUsage;
+use combiner::Combiner;
 
 pub(crate) type Key = (Database, Bytes);
 
@@ -39,6 +41,8 @@ pub(crate) struct Shared {
     pub(crate) counts: Mutex<BTreeMap<Database, CachedCounts>>,
     pub(crate) memory: Arc<Allowance>,
     pub(crate) scripts: ScriptCache,
+    /// By shard.
+    combiners: Vec<Arc<Combiner>>,
 
     /// By [`Database::index`], the id of the keyspace whose creation this node has waited for.
     writable: [AtomicU64; DATABASES as usize + 1],
@@ -60,6 +64,7 @@ impl Shared {
         let memory = Allowance::new(host.facts().memory_budget, Arc::clone(&leading.channels.used));
         Arc::new(Self {
             usage: RedisUsage::new(address, host.facts().shards),
+            combiners: (0..host.facts().shards).map(|_| Combiner::new(Arc::clone(&host))).collect(),
             host,
             settings,
             leading,

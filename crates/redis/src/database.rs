@@ -269,6 +269,13 @@ impl<'a> Database<'a> {
     /// Returns what the caller must store and publish.
     #[must_use]
     pub fn into_effects(self) -> Effects {
+        if self.writes.is_empty() {
+            return Effects {
+                messages: self.messages,
+                resolved: self.slots.resolved,
+                ..Effects::default()
+            };
+        }
         Effects {
             writes: self.writes.into_iter().collect(),
             messages: self.messages,

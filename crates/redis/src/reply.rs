@@ -63,7 +63,8 @@ impl Reply {
     }
 
     /// Copies the strings, so that they do not keep the value that they are part of in memory.
-    pub(crate) fn unshare(&mut self) {
+    #[doc(hidden)]
+    pub fn unshare(&mut self) {
         match self {
             Self::Bulk(bytes) => *bytes = Bytes::copy_from_slice(bytes),
             Self::Array(items) | Self::Set(items) => items.iter_mut().for_each(Self::unshare),

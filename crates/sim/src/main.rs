@@ -14,7 +14,9 @@ use kvorum_node::broadcast::BroadcastMutant::{
 };
 use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, GC_PROTOCOL, Mode, PlacementMutant};
-use kvorum_redis_leader::Mutant::{KeepProgress, SkipWatchCheck};
+use kvorum_redis_leader::Mutant::{
+    KeepProgress, KeepStoppedWrites, SkipStoppedCommand, SkipWatchCheck,
+};
 use kvorum_sim::{
     Coverage, GcSabotage, GcScenario, IoSabotage, MOST_NODES, Outcome, PEER_PROTOCOLS,
     PlacementScenario, Sabotage, Scenario, SimConfig, Simulation, Stats, StrongScenario,
@@ -190,7 +192,10 @@ struct Options {
     #[arg(
         long,
         value_name = "BUG",
-        value_parser = |text: &str| parse_mutant(text, &[SkipWatchCheck, KeepProgress]),
+        value_parser = |text: &str| parse_mutant(
+            text,
+            &[SkipWatchCheck, KeepProgress, SkipStoppedCommand, KeepStoppedWrites],
+        ),
         requires = "strong_scenario"
     )]
     redis_sabotage: Option<kvorum_redis_leader::Mutant>,
@@ -483,8 +488,13 @@ fn print_garbage(coverage: &Coverage) {
 
 fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
     use kvorum_journal::Mutant;
-    [Mutant::ALL, Mutant::OF_HISTORIES, &[Mutant::StepsAwaitOwnDisk, Mutant::SnapshotLacksCommits]]
-        .concat()
+    [
+        Mutant::ALL,
+        Mutant::OF_HISTORIES,
+        Mutant::OF_SHORTCUTS,
+        &[Mutant::StepsAwaitOwnDisk, Mutant::SnapshotLacksCommits],
+    ]
+    .concat()
 }
 
 fn print_outage(outage_ms: u64) {

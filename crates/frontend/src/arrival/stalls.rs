@@ -25,6 +25,9 @@ pub struct StallWatch {
 struct Rounds {
     /// The times of the latest rounds, oldest first.
     latest: [Instant; SETTLE_ROUNDS],
+    /// The start of the first stall between them, and when the next round would end another.
+    stalled_since: Option<Instant>,
+    late_at: Instant,
     count: usize,
     /// Rounds run back to back until this count.
     hurry_until: usize,
@@ -82,7 +85,13 @@ impl StallWatch {
 
 impl Rounds {
     fn new(now: Instant) -> Self {
-        Self { latest: [now; SETTLE_ROUNDS], count: 0, hurry_until: 0 }
+        Self {
+            latest: [now; SETTLE_ROUNDS],
+            stalled_since: None,
+            late_at: now + STALL,
+            count: 0,
+            hurry_until: 0,
+        }
     }
 
     /// Records a round, and returns whether the next one should follow immediately.
@@ -90,13 +99,18 @@ impl Rounds {
         self.latest.rotate_left(1);
         self.latest[SETTLE_ROUNDS - 1] = now;
         self.count += 1;
-        self.count < self.hurry_until || self.moment(now).stalled_since.is_some()
+        let stall = self.latest.windows(2).find(|pair| pair[1] - pair[0] >= STALL);
+        self.stalled_since = stall.map(|pair| pair[0]);
+        self.late_at = now + STALL;
+        self.count < self.hurry_until || self.stalled_since.is_some()
     }
 
     fn moment(&self, now: Instant) -> Moment {
-        let ends = self.latest[1..].iter().chain([&now]);
-        let stall = self.latest.iter().zip(ends).find(|(start, end)| **end - **start >= STALL);
-        Moment { now, round: self.count, stalled_since: stall.map(|(start, _)| *start) }
+        let mut stalled_since = self.stalled_since;
+        if stalled_since.is_none() && now >= self.late_at {
+            stalled_since = Some(self.latest[SETTLE_ROUNDS - 1]);
+        }
+        Moment { now, round: self.count, stalled_since }
     }
 }
 

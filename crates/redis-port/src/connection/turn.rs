@@ -41,7 +41,10 @@ impl Connection {
                 self.collect(cx, turn);
             }
             self.reply(turn);
-            if turn.steps == before {
+            // Without commands or input, another round would find nothing.
+            let is_idle =
+                self.input.is_starved() && self.local.is_none() && self.pipeline.is_empty();
+            if turn.steps == before || is_idle {
                 return;
             }
         }

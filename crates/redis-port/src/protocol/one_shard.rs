@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use kvorum_frontend::remote::Remote;
-use kvorum_frontend::*;
+use kvorum_frontend::{Part, *};
 use kvorum_journal::{Changes, Cursor, Watch};
 use kvorum_node::{
     ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
@@ -36,6 +36,7 @@ struct Node {
     sinks: Vec<Box<dyn ReplySink>>,
     /// Larger requests are rejected, as if the cluster were unavailable.
     available_bytes: usize,
+    combined_calls: usize,
 }
 
 #[derive(Clone)]
@@ -104,6 +105,7 @@ impl OneShard {
             requests: slab::Slab::new(),
             sinks: Vec::new(),
             available_bytes: usize::MAX,
+            combined_calls: 0,
         };
         node.step(ShardInput::Started);
         NODE.set(Some(node));
@@ -182,6 +184,10 @@ impl Node {
 
 pub(super) fn reject_requests_above(bytes: usize) {
     with_node(|node| node.available_bytes = bytes);
+}
+
+pub(super) fn combined_calls() -> usize {
+    with_node(|node| node.combined_calls)
 }
 
 fn change_catalog(change: KeyspaceChange) {
@@ -268,6 +274,11 @@ impl Host for OneShard {
         let receiver: Receiver = Box::new(|_, response| drop(sender.send(response)));
         with_node(|node| node.ask(keyspace, operation, receiver));
         Box::pin(async { response.await.unwrap() })
+    }
+
+    fn call_combined(&self, request: ClientRequest) -> BoxFuture<'static, ClientResponse> {
+        with_node(|node| node.combined_calls += 1);
+        self.call_internal(request.keyspace, request.timeout, request.operation)
     }
 
     fn poll_keys(&self, feed: Feed, from: Option<Cursor>) -> BoxFuture<'static, Option<Changes>> {
@@ -413,6 +424,10 @@ impl Session for SinkIndex {
                 }
             });
         }
+    }
+
+    fn admit_part(&mut self, _: Part<'_>) -> bool {
+        with_node(|node| node.available_bytes == usize::MAX)
     }
 
     fn mark_sent(&self, _: usize) {}

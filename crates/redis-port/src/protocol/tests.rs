@@ -9,7 +9,7 @@ use kvorum_ring::{PartitionId, Placement};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::one_shard::{OneShard, reject_requests_above};
+use super::one_shard::{OneShard, combined_calls, reject_requests_above};
 use super::*;
 
 const SINGLE: Placement = Placement::Single(PartitionId(0));
@@ -205,4 +205,40 @@ async fn a_client_that_times_out_before_its_pop_can_run_passes_the_job_on() {
     producer.check("RPUSH jobs job", ":1").await;
     first.expect("*-1").await;
     second.expect("*2 jobs job").await;
+}
+
+#[tokio::test]
+async fn the_connections_of_a_turn_share_a_procedure_and_fail_alone() {
+    let (_host, connect) = serve(SINGLE).await;
+    let mut clients = [connect().await, connect().await, connect().await];
+    let element = "x".repeat(9000);
+    for length in 1..=9 {
+        clients[0].check(&format!("RPUSH large {element}"), &format!(":{length}")).await;
+    }
+    for client in &mut clients {
+        client.check("SET text a", "+OK").await;
+    }
+    let before = combined_calls();
+    // Sending does not yield, so the node finds all of these together.
+    for _ in 0..20 {
+        for (client, key) in clients.iter_mut().zip(["a", "b", "c"]) {
+            client.send(&format!("SET {key} {key}; GET {key}")).await;
+        }
+        for (client, key) in clients.iter_mut().zip(["a", "b", "c"]) {
+            client.expect(&format!("+OK {key}")).await;
+        }
+    }
+    assert!((20..60).contains(&(combined_calls() - before)));
+
+    // The large reply does not fit, so its pipeline stops there, and goes on alone.
+    clients[0].send("INCR own; LPOP large 9; EXISTS large; INCR own").await;
+    clients[1].send("INCR text; APPEND text b").await;
+    clients[2].send("RPUSH list a; LPOP list").await;
+    clients[1].expect("-ERR :2").await;
+    clients[2].expect(":1 a").await;
+    clients[0].expect(":1 *9").await;
+    for _ in 0..9 {
+        clients[0].expect(&element).await;
+    }
+    clients[0].expect(":0 :2").await;
 }

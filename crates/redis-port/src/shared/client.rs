@@ -11,6 +11,7 @@ use kvorum_redis_leader::Database;
 use kvorum_redis_leader::call::Stamp;
 use tokio::sync::{Notify, oneshot};
 
+use super::combiner::Combiner;
 use crate::discovery::Discovery;
 use crate::shared::Shared;
 use crate::usage::RedisCounters;
@@ -101,6 +102,10 @@ impl ClientState {
 
     pub(crate) fn counters(&self) -> &RedisCounters {
         self.shared.usage.of_shard(self.shard)
+    }
+
+    pub(crate) fn combiner(&self) -> &Arc<Combiner> {
+        &self.shared.combiners[self.shard]
     }
 
     /// Waits until the connection has taken a part of a reply.

@@ -59,7 +59,16 @@ impl Outcome {
     #[doc(hidden)]
     #[must_use]
     pub fn encode_for(&self, knows_reasons: bool, max_bytes: usize) -> Option<Bytes> {
-        let mut writer = Writer { out: Vec::with_capacity(16), max_bytes, knows_reasons };
+        let replies = if let Self::Replies(replies) = self { &replies[..] } else { &[] };
+        let expected: usize = replies
+            .iter()
+            .map(|reply| if let Reply::Bulk(bytes) = reply { bytes.len() + 4 } else { 1 })
+            .sum();
+        let mut writer = Writer {
+            out: Vec::with_capacity(16 + expected.min(max_bytes)),
+            max_bytes,
+            knows_reasons,
+        };
         writer.out.push(FORMAT);
         match self {
             Self::Replies(replies) => writer.list(REPLIES, replies)?,

@@ -209,6 +209,15 @@ impl Parser {
 
 /// Takes a line with a marker and a number.
 fn header(input: &mut BytesMut, malformed: ParseError) -> Result<Option<i64>, ParseError> {
+    // Most lengths have one or two digits.
+    if let [_, ones @ b'0'..=b'9', b'\r', b'\n', ..] = input[..] {
+        input.advance(4);
+        return Ok(Some((ones - b'0').into()));
+    }
+    if let [_, tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', b'\n', ..] = input[..] {
+        input.advance(5);
+        return Ok(Some((10 * (tens - b'0') + (ones - b'0')).into()));
+    }
     let Some(end) = input.iter().take(MAX_HEADER + 1).position(|byte| *byte == b'\n') else {
         return if input.len() > MAX_HEADER { Err(malformed) } else { Ok(None) };
     };

@@ -8,7 +8,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use kvorum_frontend::{ApiRequest, Operation, Outcome, Refusal, ReplySink, RequestKind, Right};
+use kvorum_frontend::{
+    ApiRequest, Operation, Outcome, Part, Refusal, ReplySink, RequestKind, Right,
+};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientOperation, ClientRequest, ClientResponse, FailureKind, Keyspace, KeyspaceId, Now,
@@ -77,6 +79,16 @@ impl Session {
     /// Reserves and submits a batch of requests. The sink may be called before this returns.
     pub(crate) fn turn<T>(&mut self, requests: impl FnOnce(&mut Turn<'_>) -> T) -> T {
         shard_loop::with(|shard| Turn::run(shard, self.id, &mut self.principal, requests))
+    }
+
+    /// See [`kvorum_frontend::Session::admit_part`].
+    pub(crate) fn admit_part(&mut self, part: Part<'_>) -> bool {
+        let now = refresh(&mut self.principal);
+        let is_admitted = self.principal.admit_part(part, now);
+        if is_admitted {
+            shard_loop::with(|shard| shard.sample_part(part, now.elapsed));
+        }
+        is_admitted
     }
 
     /// Fails reserved requests that will not be submitted, because the client has gone.
@@ -257,6 +269,32 @@ pub(crate) async fn call_internal(
         },
         |called| called.reply.response,
     )
+}
+
+/// Runs a request whose parts have been admitted and sampled one by one.
+pub(crate) async fn call_combined(request: ClientRequest) -> ClientResponse {
+    let (sender, receiver) = oneshot::channel();
+    let if_stopped = if request.operation.is_write() {
+        FailureKind::Indeterminate
+    } else {
+        FailureKind::Rejected
+    };
+    shard_loop::with(|shard| {
+        shard.adopt_posted_view();
+        let view = Arc::clone(shard.view());
+        let now = shard.clock().now();
+        let session = shard.sessions.open(Destination::Call(sender, None), Client::default());
+        if let Some(ticket) = shard.reserve(session, 0, RequestKind::Transact, 0, None, now.elapsed)
+        {
+            let deadline = now.elapsed + request.timeout;
+            shard.start_unsampled(ticket, request, deadline, &view, now);
+        }
+        shard.end_turn();
+    });
+    match receiver.await {
+        Ok(called) => called.reply.response,
+        Err(_) => ClientResponse::Failed(RequestError::new(if_stopped, "the node has stopped")),
+    }
 }
 
 /// Counts requests that are turned away before they are reserved, each with the keyspace that it

@@ -13,7 +13,9 @@ use kvorum_frontend::{
     Standing,
 };
 use kvorum_journal::{Changes, Cursor, Range};
-use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId, Now, Placement, View};
+use kvorum_node::{
+    ClientOperation, ClientRequest, ClientResponse, KeyspaceId, Now, Placement, View,
+};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -147,6 +149,10 @@ impl Host for ProtocolHost {
         operation: ClientOperation,
     ) -> BoxFuture<'static, ClientResponse> {
         Box::pin(data::call_internal(keyspace, timeout, operation))
+    }
+
+    fn call_combined(&self, request: ClientRequest) -> BoxFuture<'static, ClientResponse> {
+        Box::pin(data::call_combined(request))
     }
 
     fn poll_keys(&self, feed: Feed, from: Option<Cursor>) -> BoxFuture<'static, Option<Changes>> {

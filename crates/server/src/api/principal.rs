@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_auth::User;
-use kvorum_frontend::{ApiRequest, Credentials, Origin, Refusal};
+use kvorum_frontend::{ApiRequest, Credentials, Origin, Part, Refusal};
 use kvorum_node::{Catalog, Now, View};
 
 use super::action::Action;
@@ -136,6 +136,17 @@ impl Principal {
     ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
         self.authorize(action_of(request))?;
         self.0.meter.admit(&self.gate().observer, self.caller(), request, now)
+    }
+
+    /// Whether a request is allowed, and needs neither a charge nor an audit line.
+    pub(super) fn admit_part(&self, part: Part<'_>, now: Now) -> bool {
+        self.may(Action::new("combined", part.right).on_target(part.target))
+            && self.0.meter.admit_unobserved(
+                &self.gate().observer,
+                self.caller(),
+                part.target.keyspace,
+                now,
+            )
     }
 
     /// Charges a response of a watch to its user, or returns how long it has to wait.

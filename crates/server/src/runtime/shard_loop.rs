@@ -404,10 +404,19 @@ impl ShardLoop {
 
     fn flush(&mut self) {
         self.shard.flush(&mut self.effects);
+        // A journal's next entry leaves before the replies of its last, so that the replicas work
+        // while this thread writes to the clients. Its record takes one more round of inputs.
+        let is_reply = |effect: &mut ShardEffect| matches!(effect, ShardEffect::Reply { .. });
+        let replies: Vec<_> = self.effects.extract_if(.., is_reply).collect();
         self.perform();
-        if !self.inputs.is_empty() || !self.mail.is_empty() {
-            self.run();
+        if !self.inputs.is_empty() {
+            self.work(self.shared.clock.now());
+            self.shard.flush(&mut self.effects);
         }
+        self.effects.extend(replies);
+        self.perform();
+        // A confirmation may have set a timer that is earlier than all others.
+        self.run();
     }
 
     /// Ends a turn by posting its mail, in one batch per thread.

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use kvorum_node::ClientOperation;
 use kvorum_node::strong::Invocation;
 use kvorum_redis::Reply;
-use kvorum_redis_leader::call::{GroupCall, Mode, Output, Stamp, Verdict, Words, decode_replies};
+use kvorum_redis_leader::call::{
+    GroupCall, Mode, Output, Part, Stamp, Verdict, Words, decode_replies,
+};
 use prost::Message;
 
 use super::procedure::attempt;
@@ -30,6 +32,7 @@ const APPEND: &str = "
     local length = redis.call('RPUSH', 'log{bank}', ARGV[2])
     redis.call('SET', 'count{bank}', count)
     return {count, length}";
+const APPEND_REPLY_BYTES: u64 = 3 * size_of::<Reply>() as u64;
 const READ: &str = "
     local count = redis.call('GET', 'count{bank}') or 0
     local last = redis.call('LRANGE', 'log{bank}', -8, -1)
@@ -81,7 +84,8 @@ impl RedisClients {
     }
 
     pub(super) fn draw(&mut self) -> RedisRequest {
-        match self.random.below(8) {
+        match self.random.below(10) {
+            8.. => self.combined(),
             0 => {
                 let id = self.next_id();
                 let commands = [
@@ -107,6 +111,22 @@ impl RedisClients {
                 self.request(Stage::Read, call(Mode::Pipeline, &[command]))
             }
         }
+    }
+
+    /// The pipelines of several connections. Some have the memory for only one reply, or for none.
+    fn combined(&mut self) -> RedisRequest {
+        let mut parts = Vec::new();
+        let mut ids = Vec::new();
+        for _ in 0..2 + self.random.below(2) {
+            let commands = 1 + self.random.below(2) as u32;
+            ids.extend((0..commands).map(|_| self.next_id()));
+            parts.push(Part { commands, reply_bytes: self.random.below(4) * APPEND_REPLY_BYTES });
+        }
+        let append = |id| format!("EVALSHA {} {id:0ID_BYTES$}", self.script(APPEND));
+        let commands: Vec<_> = ids.iter().map(append).collect();
+        let call =
+            GroupCall { parts, sources: vec![APPEND.into()], ..call(Mode::Combined, &commands) };
+        self.request(Stage::Append(ids), call)
     }
 
     /// A read of the whole log.
@@ -140,7 +160,9 @@ impl RedisClients {
         };
         // A script returns in one array what a transaction returns as its last replies.
         let units: Vec<&[Reply]> = match request.call.mode() {
-            Mode::Pipeline => replies.iter().map(elements).collect::<Result<_, _>>()?,
+            Mode::Pipeline | Mode::Combined => {
+                replies.iter().map(elements).collect::<Result<_, _>>()?
+            }
             _ => vec![&replies],
         };
         match (&request.stage, &units[..]) {
@@ -155,22 +177,43 @@ impl RedisClients {
                 let ids: Result<Vec<_>, _> = elements(last)?.iter().map(number).collect();
                 self.order.observe(same(count, length)?, &ids?, request.known_length)?;
             }
-            (Stage::Append(ids), [_, ..]) => {
-                let mut known_length = request.known_length;
-                for (id, replies) in ids.iter().zip(&units) {
-                    let [.., count, length] = replies else {
-                        return Err(format!("write {id} has the replies {replies:?}"));
-                    };
-                    let length = same(count, length)?;
-                    self.order.observe(length, &[*id], known_length + 1)?;
-                    known_length = length;
-                    coverage.redis_writes += 1;
+            (Stage::Append(ids), mut units) if request.call.mode() == Mode::Combined => {
+                let mut ids = &ids[..];
+                for (part, answered) in request.call.parts.iter().zip(output.answered) {
+                    let own_ids =
+                        ids.split_off(..part.commands as usize).expect("the parts add up");
+                    let own_units =
+                        units.split_off(..answered as usize).ok_or("a reply is missing")?;
+                    self.record_appends(request, own_ids, own_units, coverage)?;
                 }
-                self.order.reject(&ids[units.len()..])?;
+            }
+            (Stage::Append(ids), [_, ..]) => {
+                self.record_appends(request, ids, &units, coverage)?;
             }
             _ => return Err(format!("the leader replies {replies:?} to {:?}", request.call)),
         }
         Ok(None)
+    }
+
+    /// Checks one connection's writes. Those without a reply must never take effect.
+    fn record_appends(
+        &mut self,
+        request: &RedisRequest,
+        ids: &[u64],
+        units: &[&[Reply]],
+        coverage: &mut Coverage,
+    ) -> Result<(), String> {
+        let mut known_length = request.known_length;
+        for (id, replies) in ids.iter().zip(units) {
+            let [.., count, length] = replies else {
+                return Err(format!("write {id} has the replies {replies:?}"));
+            };
+            let length = same(count, length)?;
+            self.order.observe(length, &[*id], known_length + 1)?;
+            known_length = length;
+            coverage.redis_writes += 1;
+        }
+        self.order.reject(&ids[units.len()..])
     }
 
     /// Notes that a request must never take effect.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kvorum_frontend::{
-    ApiRequest, Failure, Operation, Outcome, Refusal, ReplySink, RequestKind, Right, Rights,
+    ApiRequest, Failure, Operation, Outcome, Part, Refusal, ReplySink, RequestKind, Right, Rights,
     Submission, Target, lock,
 };
 use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId, strong};
@@ -146,6 +146,10 @@ impl kvorum_frontend::Session for ProtocolSession {
                 }
             }
         });
+    }
+
+    fn admit_part(&mut self, part: Part<'_>) -> bool {
+        self.0.admit_part(part)
     }
 
     fn mark_sent(&self, weight: usize) {

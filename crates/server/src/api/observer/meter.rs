@@ -84,6 +84,22 @@ impl Meter {
         })
     }
 
+    /// Admits a request only if no rate limit and no audit applies to it.
+    pub(in crate::api) fn admit_unobserved(
+        &self,
+        observer: &Observer,
+        caller: &Caller,
+        keyspace: &str,
+        now: Now,
+    ) -> bool {
+        self.note_activity(observer, caller, now);
+        self.allowance.is_none()
+            && !self
+                .auditing
+                .as_ref()
+                .is_some_and(|(security, _)| security.policy().audits(keyspace))
+    }
+
     /// Charges a response with events like a request, or returns how long it has to wait.
     pub(in crate::api) fn pace(
         &self,

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, KeyspaceId};
+use kvorum_frontend::{Part, Right};
+use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, KeyspaceId, View};
 use kvorum_ring::{PartitionId, Token};
 use kvorum_stats::Windows;
 
@@ -49,10 +50,7 @@ impl KeySampler {
         now: Duration,
         partition: impl FnOnce() -> Option<PartitionId>,
     ) -> Option<Box<Sampled>> {
-        // Knuth's constants for MMIX. Only the high bits are good.
-        self.random =
-            self.random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        if self.random > u64::MAX / SAMPLE_ONE_IN {
+        if !self.draws() {
             return None;
         }
         let operation = &request.operation;
@@ -76,8 +74,40 @@ impl KeySampler {
         }))
     }
 
+    /// Samples one client's share of a combined request, and counts it at once.
+    pub(super) fn sample_part(&mut self, part: Part<'_>, now: Duration, view: &View) {
+        if !self.draws() {
+            return;
+        }
+        let Part { keyspace, key, right, bytes, .. } = part;
+        if let Some(layout) = &view.layout {
+            let partition = view.catalog.placement(keyspace).partition_of(layout.partitions(), key);
+            self.partitions.at(now).record((keyspace, partition), 0, || ());
+        }
+        self.record(
+            &Sampled {
+                keyspace,
+                key: key.clone(),
+                is_write: right == Right::Write,
+                bytes,
+                at: now,
+            },
+            0,
+        );
+    }
+
+    fn draws(&mut self) -> bool {
+        // Knuth's constants for MMIX. Only the high bits are good.
+        self.random =
+            self.random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
+        self.random <= u64::MAX / SAMPLE_ONE_IN
+    }
+
     pub(super) fn count(&mut self, sampled: &Sampled, response: &ClientResponse) {
-        let response_bytes = response.record().map_or(0, |record| record.as_bytes().len());
+        self.record(sampled, response.record().map_or(0, |record| record.as_bytes().len()));
+    }
+
+    fn record(&mut self, sampled: &Sampled, response_bytes: usize) {
         let Sampled { keyspace, ref key, is_write, bytes, at } = *sampled;
         let windows = if is_write { &mut self.writes } else { &mut self.reads };
         // The top 16 bits give the partition, and the others tell the keys of a tag apart.

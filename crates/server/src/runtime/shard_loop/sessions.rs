@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_frontend::{RefusalKind, Reply, ReplySink, RequestKind};
+use kvorum_frontend::{Part, RefusalKind, Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_PAIR_BYTES, FailureKind,
@@ -352,6 +352,21 @@ impl ShardLoop {
         {
             pending.sampled = Some(sampled);
         }
+        self.start_unsampled(ticket, request, deadline, view, now);
+    }
+
+    pub(crate) fn sample_part(&mut self, part: Part<'_>, now: Duration) {
+        self.sessions.keys.sample_part(part, now, self.shard.view());
+    }
+
+    pub(crate) fn start_unsampled(
+        &mut self,
+        ticket: Ticket,
+        request: ClientRequest,
+        deadline: Duration,
+        view: &View,
+        now: Now,
+    ) {
         if let ClientOperation::Range(range) = &request.operation
             && let Some((placement, _)) = range.partition
             && let Some(pending) = self.sessions.pending(&ticket)

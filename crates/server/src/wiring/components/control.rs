@@ -120,6 +120,7 @@ pub(crate) fn prepare(
 fn announce(parts: &Parts<'_>, control: &mut Control) {
     let config = &parts.settings.config;
     control.announce_shards(config.shards);
+    control.announce_journal_memory(super::shards::journal_bytes(config, &parts.lasting.protocols));
     for protocol in &parts.lasting.protocols {
         protocol.announce(control);
     }

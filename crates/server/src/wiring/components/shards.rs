@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_frontend::ShardAccess;
+use kvorum_frontend::{Protocol, ShardAccess};
 use kvorum_node::{
     HintsConfig, Limits, Record, Shard, ShardIndex, ShardInput, ShardOptions, StoredKey,
 };
@@ -21,6 +21,10 @@ use crate::wiring::store::Store;
 
 /// The most that a source sends for one request of a stream.
 const MAX_WINDOW_BYTES: usize = 4 << 20;
+/// Journals get a sixth of the `--memory` above this, and on each shard no more than they can fill.
+const LEAN_BUDGET_BYTES: u64 = 128 << 20;
+const JOURNAL_DIVISOR: u64 = 6;
+const MAX_JOURNAL_BYTES: u64 = 96 << 20;
 
 pub(crate) fn start(
     parts: &mut Parts<'_>,
@@ -77,6 +81,15 @@ impl ShardAccess for Access {
     fn resume(&self) {
         self.mailbox.post([Mail::Input(ShardInput::Resume)]);
     }
+}
+
+/// What each shard gets for the changed rows of its journals, on top of its limits.
+pub(super) fn journal_bytes(config: &Config, protocols: &[Arc<dyn Protocol>]) -> u32 {
+    if !protocols.iter().any(|protocol| protocol.uses_journals()) {
+        return 0;
+    }
+    let total = config.memory.saturating_sub(LEAN_BUDGET_BYTES) / JOURNAL_DIVISOR;
+    (total / config.shards.max(1) as u64).min(MAX_JOURNAL_BYTES) as u32
 }
 
 /// The limits of each shard.

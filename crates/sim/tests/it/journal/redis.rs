@@ -23,8 +23,10 @@ fn a_run_with_scripts_is_determined_by_its_seed() {
 }
 
 #[test]
-fn a_skipped_watch_and_progress_from_another_turn_are_detected() {
-    for mutant in [Mutant::SkipWatchCheck, Mutant::KeepProgress] {
+fn each_broken_rule_of_the_leader_is_detected() {
+    use Mutant::*;
+
+    for mutant in [SkipWatchCheck, KeepProgress, SkipStoppedCommand, KeepStoppedWrites] {
         let exposing = (0..60).map(redis).find(|run| {
             let outcome = run.clone().with_redis_sabotage(mutant).run(None);
             outcome.violation_kinds().any(|kind| kind == "transactions")

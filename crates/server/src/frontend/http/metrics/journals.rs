@@ -16,7 +16,7 @@ pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
         ),
         Figure::gauge(
             "kvorum_journal_unflushed",
-            "Memory of the commits whose rows are not flushed",
+            "Memory of the changes that are not flushed",
             sum(|stats| stats.usage.unflushed_bytes),
         )
         .with_unit(Unit::Bytes),

@@ -1,0 +1,121 @@
+//! Evaluates a unit on the shard thread, and hands its effects to the journal.
+
+use crate::call::{GroupCall, Mode};
+use crate::command::Prepared;
+use crate::services::Leader;
+use crate::slow_unit::UnitEnd;
+use crate::tier::Tier;
+use crate::unit;
+use crate::unit::{Evaluated, Scope, Source, Stop};
+use bytes::Bytes;
+use kvorum_journal::{Miss, Page, Range, Row, Transaction};
+use kvorum_node::strong::ProcedureInput;
+use kvorum_redis::database::Settings;
+use kvorum_redis::{Budget, Context, Interruption, Notifications};
+
+/// How often a unit may meet a row that is not loaded.
+pub(crate) const MAX_MISSES: usize = 16;
+/// A unit that reads more pages than this is searching a large value. On the shard thread, it would
+/// start again whenever the journal has to load some.
+const MAX_PAGES: usize = 1024;
+/// The steps that count like one byte of a journal's batch.
+pub(crate) const STEPS_PER_BYTE: u64 = 8;
+
+/// Where in its call a unit runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Place {
+    pub(crate) scope: Scope,
+    pub(crate) is_first: bool,
+}
+
+pub(crate) fn scope_of(call: &GroupCall, leader: &Leader, input: ProcedureInput) -> Scope {
+    let mut context = Context::new(input.unix_ms, leader.services.for_units().random());
+    context.max_value_bytes = input.pair_bytes;
+    context.default_ttl_ms = input.default_ttl_ms;
+    let slot = input.placement.token_of(&call.key);
+    let mut settings = Settings::new(call.database as u8, context);
+    settings.notifications = Notifications::from_bits(input.notifications);
+    settings.measures_growth = call.lacks_space;
+    settings.is_whole = slot.is_none();
+    settings.is_resumed = call.mode() == Mode::Resumed;
+    Scope { settings, slot }
+}
+
+/// Ends with [`UnitEnd::NoWorker`] if the unit needs one.
+pub(crate) fn evaluate(
+    unit: &[Prepared],
+    Place { scope, is_first }: Place,
+    budget: &mut Budget,
+    rows: &mut Transaction<'_>,
+    leader: &Leader,
+) -> Result<UnitEnd, Miss> {
+    let mut source = Inline { rows, is_first, pages: 0, miss: None };
+    let mut tier = Tier::shard();
+    tier.budget = *budget;
+    let result = unit::evaluate(unit, &mut source, scope, &mut tier, leader.services.for_units());
+    *budget = tier.budget;
+    if let Some(miss) = source.miss {
+        return Err(miss);
+    }
+    let needs_worker = matches!(
+        result,
+        Err(Stop::Interrupted(Interruption::Unavailable | Interruption::Exhausted))
+    );
+    Ok(if tier.is_enough() && !needs_worker { result.into() } else { UnitEnd::NoWorker })
+}
+
+pub(crate) fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
+    if let Some(replaced) = &evaluated.replaced {
+        rows.set_replaced(replaced);
+    }
+    for (key, row) in &evaluated.writes {
+        match row {
+            Some(row) => rows.put(key, Row::clone(row)),
+            None => rows.delete(key),
+        }
+    }
+    for ((id, number), page) in &evaluated.pages {
+        rows.put_page(*id, *number, page.clone());
+    }
+    for message in &evaluated.messages {
+        rows.announce(message.clone());
+    }
+}
+
+/// The rows as the shard thread has them.
+struct Inline<'a, 'b> {
+    rows: &'a mut Transaction<'b>,
+    is_first: bool,
+    pages: usize,
+    miss: Option<Miss>,
+}
+
+impl Inline<'_, '_> {
+    fn on_miss(&mut self, miss: Miss) -> Interruption {
+        self.miss = Some(miss);
+        Interruption::Unavailable
+    }
+}
+
+impl Source for Inline<'_, '_> {
+    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
+        self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.on_miss(miss))
+    }
+
+    fn scan(&mut self, _: Range) -> Result<Page, Interruption> {
+        Err(Interruption::Unavailable)
+    }
+
+    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        self.pages += 1;
+        if self.pages > MAX_PAGES {
+            return Err(Interruption::Unavailable);
+        }
+        self.rows.get_page(id, number).map_err(|miss| self.on_miss(miss))
+    }
+
+    fn count(&mut self) -> Result<u64, Interruption> {
+        // The count lacks the keys that earlier units have added.
+        if self.is_first { Ok(self.rows.counts().keys) } else { Err(Interruption::Unavailable) }
+    }
+}

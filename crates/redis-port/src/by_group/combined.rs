@@ -1,0 +1,156 @@
+//! One connection's side of a [combined procedure](crate::shared::combiner). Whatever that cannot
+//! do for a pipeline, a request of its own does afterwards.
+
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use kvorum_frontend::memory::{Cost, Permit};
+use kvorum_frontend::{DEFAULT_TIMEOUT, Outcome, Part, Right, Session, lock};
+use kvorum_node::FailureKind;
+use kvorum_redis::{Attribute, Reply};
+use kvorum_redis_leader::call::PROTOCOL;
+use kvorum_redis_leader::tier::weight;
+use kvorum_redis_leader::{Database, Resolved, check_key};
+use kvorum_ring::Placement;
+use tokio::sync::oneshot;
+
+use crate::db::{JobResult, target_of};
+use crate::fault::Fault;
+use crate::shared::client::ClientState;
+use crate::shared::combiner::{Admitted, Group, Returned};
+
+/// A larger pipeline gains little, and would hold up the others.
+const MAX_ARGUMENTS: usize = 512;
+const MAX_EXPECTED_BYTES: usize = 128 << 10;
+/// A value is copied into the call, the entry, the record, the log and the messages.
+const COPIES: usize = 5;
+
+/// Commands of one connection in one group.
+pub(crate) struct Pipeline {
+    pub(crate) job: u64,
+    pub(crate) database: Database,
+    pub(crate) commands: Vec<Resolved>,
+    pub(crate) since: Duration,
+}
+
+/// A pipeline in a combined procedure.
+pub(crate) struct Joined {
+    /// Without its commands.
+    pipeline: Pipeline,
+    key: Bytes,
+    returned: oneshot::Receiver<Returned>,
+    _memory: Permit,
+}
+
+pub(crate) enum Ending {
+    /// With the outcome that counts for a `TRYAGAIN`.
+    Done(JobResult, Outcome),
+    /// No command has run.
+    Alone(Pipeline),
+}
+
+/// Returns the pipeline if it has to run alone.
+pub(crate) fn join(
+    client: &ClientState,
+    session: &mut dyn Session,
+    mut pipeline: Pipeline,
+) -> Result<Joined, Pipeline> {
+    let Some((admitted, permit)) = admit(client, session, &mut pipeline) else {
+        return Err(pipeline);
+    };
+    Ok(Joined {
+        pipeline,
+        key: admitted.key.clone(),
+        returned: client.combiner().join(admitted),
+        _memory: permit,
+    })
+}
+
+/// Takes the commands if they may join.
+fn admit(
+    client: &ClientState,
+    session: &mut dyn Session,
+    pipeline: &mut Pipeline,
+) -> Option<(Admitted, Permit)> {
+    let mut arguments = 0;
+    let mut bytes = 0;
+    let mut writes = false;
+    for Resolved { command, args } in &pipeline.commands {
+        arguments += args.len();
+        // A script costs far more than its request, and may have to be looked up first.
+        if arguments > MAX_ARGUMENTS || command.has(Attribute::Script) {
+            return None;
+        }
+        bytes += args.iter().map(Bytes::len).sum::<usize>();
+        writes |= command.is_write();
+    }
+    let Resolved { command, args } = pipeline.commands.first()?;
+    let key = command.keys(args).next().filter(|key| check_key(key).is_ok())?.clone();
+    let database = pipeline.database;
+    let group = client.shared.host.with_view(|view| {
+        let keyspace = view.catalog.by_name(database.keyspace())?.id;
+        let placement = view.catalog.placement(keyspace);
+        if view.protocol() < PROTOCOL
+            || placement == Placement::Key
+            || !view.catalog.is_strong(keyspace)
+        {
+            return None;
+        }
+        Some(Group { database, keyspace, slot: placement.token_of(&key), writes })
+    })?;
+    if writes && !client.shared.is_writable(database, group.keyspace) {
+        return None;
+    }
+    let copies = COPIES * bytes;
+    let cost = Cost::Request(copies + (pipeline.commands.len() + arguments) * size_of::<Reply>());
+    let permit = client.account.ticket().acquire(cost, Some(pipeline.job)).now_or_never()?.ok()?;
+    // The procedure runs for the node and not for a client, so this is the only check of rights.
+    let right = if writes { Right::Write } else { Right::Read };
+    let part =
+        Part { target: target_of(database), keyspace: group.keyspace, right, key: &key, bytes };
+    if permit.bytes > MAX_EXPECTED_BYTES || !session.admit_part(part) {
+        return None;
+    }
+    let admitted = Admitted {
+        group,
+        key,
+        commands: std::mem::take(&mut pipeline.commands),
+        expected_bytes: permit.bytes,
+        reply_bytes: permit.bytes - copies + permit.slack,
+        since: pipeline.since,
+    };
+    Some((admitted, permit))
+}
+
+impl Joined {
+    pub(crate) fn poll(&mut self, client: &ClientState, cx: &mut Context<'_>) -> Poll<Ending> {
+        let Ok(Returned { result, rest, has_messages }) = ready!(self.returned.poll_unpin(cx))
+        else {
+            unreachable!("the task of a procedure outlasts the connections of its thread");
+        };
+        let is_late = || client.shared.host.elapsed() >= self.pipeline.since + DEFAULT_TIMEOUT;
+        Poll::Ready(match result {
+            Ok(replies) if !replies.is_empty() => {
+                client.account.expect(weight(&replies));
+                if has_messages
+                    && let Some(feed) = client.shared.feed_of(self.pipeline.database, &self.key)
+                {
+                    lock(&client.unannounced).insert(feed);
+                }
+                Ending::Done(JobResult::partial(replies, rest), Outcome::Rejected)
+            }
+            // After an indeterminate result, any of the commands may have run, so none may again.
+            Err(error) if error.kind == FailureKind::Indeterminate || is_late() => {
+                let outcome = error.kind.into();
+                Ending::Done(
+                    JobResult::Replies(vec![Fault::from(*error).into(); rest.len()]),
+                    outcome,
+                )
+            }
+            // A refusal may be due to another connection's command.
+            _ => Ending::Alone(Pipeline { commands: rest, ..self.pipeline }),
+        })
+    }
+}

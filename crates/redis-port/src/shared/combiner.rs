@@ -1,0 +1,199 @@
+//! Combines the pipelines that one thread's connections have ready for a group into one procedure.
+//!
+//! The first pipeline spawns the task that sends it. That runs after all connections that are ready
+//! already, so no command waits for others to arrive.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_frontend::{DEFAULT_TIMEOUT, Host, lock, random};
+use kvorum_node::strong::Invocation;
+use kvorum_node::{
+    Attempt, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, RequestError,
+};
+use kvorum_redis::Reply;
+use kvorum_redis_leader::call::{GroupCall, Mode, Output, Part, Verdict, Words, decode_replies};
+use kvorum_redis_leader::{Database, Resolved};
+use kvorum_ring::Token;
+use prost::Message;
+use tokio::sync::oneshot;
+
+/// A procedure takes no further pipeline once it has this many arguments, or this much memory.
+const FULL_ARGUMENTS: usize = 1024;
+const FULL_BYTES: usize = 1 << 20;
+/// The replies in a larger output are copied, so that a slow client holds only its own.
+const MAX_SHARED_OUTPUT_BYTES: usize = 16 << 10;
+
+/// One for each shard thread, so its lock is never contended.
+pub(crate) struct Combiner {
+    host: Arc<dyn Host>,
+    open: Mutex<BTreeMap<Group, Combined>>,
+}
+
+/// What the pipelines of a procedure have in common. Reads go apart from writes, so that they are
+/// never stored in a receipt, refused for lack of space, or indeterminate.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Group {
+    pub(crate) database: Database,
+    pub(crate) keyspace: KeyspaceId,
+    pub(crate) slot: Option<Token>,
+    pub(crate) writes: bool,
+}
+
+/// A pipeline whose client has the right and the memory to run it.
+pub(crate) struct Admitted {
+    pub(crate) group: Group,
+    pub(crate) key: Bytes,
+    pub(crate) commands: Vec<Resolved>,
+    /// The memory that it is expected to need, and the most that its replies may take.
+    pub(crate) expected_bytes: usize,
+    pub(crate) reply_bytes: usize,
+    pub(crate) since: Duration,
+}
+
+/// What has become of a pipeline.
+pub(crate) struct Returned {
+    /// The replies to its first commands, if any have run.
+    pub(crate) result: Result<Vec<Reply>, Box<RequestError>>,
+    /// The commands without a reply.
+    pub(crate) rest: Vec<Resolved>,
+    pub(crate) has_messages: bool,
+}
+
+#[derive(Default)]
+struct Combined {
+    members: Vec<(Admitted, oneshot::Sender<Returned>)>,
+    arguments: usize,
+    expected_bytes: usize,
+}
+
+impl Combiner {
+    pub(crate) fn new(host: Arc<dyn Host>) -> Arc<Self> {
+        Arc::new(Self { host, open: Mutex::default() })
+    }
+
+    pub(crate) fn join(self: &Arc<Self>, pipeline: Admitted) -> oneshot::Receiver<Returned> {
+        let group = pipeline.group;
+        let (sender, receiver) = oneshot::channel();
+        let mut open = lock(&self.open);
+        let combined = open.entry(group).or_default();
+        combined.arguments +=
+            pipeline.commands.iter().map(|command| command.args.len()).sum::<usize>();
+        combined.expected_bytes += pipeline.expected_bytes;
+        combined.members.push((pipeline, sender));
+        if combined.arguments >= FULL_ARGUMENTS || combined.expected_bytes >= FULL_BYTES {
+            tokio::spawn(Arc::clone(self).send(group, open.remove(&group)));
+        } else if combined.members.len() == 1 {
+            tokio::spawn(Arc::clone(self).send(group, None));
+        }
+        receiver
+    }
+
+    /// Sends a full procedure, or else the open one.
+    async fn send(self: Arc<Self>, group: Group, full: Option<Combined>) {
+        // No pipeline joins once the request has begun. The quorum that confirms the leader's term
+        // is thus asked after the last read has arrived.
+        let Some(mut combined) = full.or_else(|| lock(&self.open).remove(&group)) else { return };
+        // The commands of a connection that has ended must not start.
+        combined.members.retain(|(_, sender)| !sender.is_closed());
+        let Some((earliest, _)) = combined.members.first() else { return };
+        let timeout = (earliest.since + DEFAULT_TIMEOUT).saturating_sub(self.host.elapsed());
+        let request = ClientRequest::new(group.keyspace, timeout, combined.operation(group));
+        let response = self.host.call_combined(request).await;
+        match combined.decode(response) {
+            Ok((output, replies)) => combined.answer(&output, replies),
+            Err(error) => combined.fail(&error),
+        }
+    }
+}
+
+impl Combined {
+    fn commands(&mut self) -> impl Iterator<Item = &mut Resolved> {
+        self.members.iter_mut().flat_map(|(pipeline, _)| &mut pipeline.commands)
+    }
+
+    fn operation(&mut self, group: Group) -> ClientOperation {
+        let parts = self.members.iter().map(|(pipeline, _)| Part {
+            commands: pipeline.commands.len() as u32,
+            reply_bytes: pipeline.reply_bytes as u64,
+        });
+        let call = GroupCall {
+            database: group.database.number().into(),
+            key: self.members[0].0.key.clone(),
+            mode: Mode::Combined.into(),
+            parts: parts.collect(),
+            commands: self
+                .commands()
+                .map(|command| Words { args: std::mem::take(&mut command.args) })
+                .collect(),
+            ..GroupCall::default()
+        };
+        let mut invocation = Invocation::default();
+        invocation.input = call.encode_to_vec().into();
+        for (resolved, words) in self.commands().zip(call.commands) {
+            resolved.args = words.args;
+            invocation.needs_space |= resolved.command.needs_space();
+        }
+        // The node repeats the same input under this id if the leader changes.
+        let attempt = Attempt { id: random(), retried_after_ms: None, first_asked: None };
+        ClientOperation::procedure(
+            call.key,
+            invocation,
+            if group.writes { Some(attempt) } else { None },
+        )
+    }
+
+    fn decode(&self, response: ClientResponse) -> Result<(Output, Vec<Reply>), RequestError> {
+        let updated = response.into_updated()?;
+        if updated.is_too_large {
+            return Ok((
+                Output { answered: vec![0; self.members.len()], ..Output::default() },
+                Vec::new(),
+            ));
+        }
+        let malformed =
+            || RequestError::new(FailureKind::Indeterminate, crate::fault::malformed().why());
+        let output = Output::decode(updated.output).map_err(|_| malformed())?;
+        let Some(Verdict::Replies(encoded)) = &output.verdict else { return Err(malformed()) };
+        let mut replies = decode_replies(encoded).ok_or_else(malformed)?;
+        // A reply that went to the wrong connection would show one client's data to another.
+        let counts = output.answered.iter().map(|count| *count as usize);
+        if counts.len() != self.members.len()
+            || counts.clone().sum::<usize>() != replies.len()
+            || counts
+                .zip(&self.members)
+                .any(|(count, (pipeline, _))| count > pipeline.commands.len())
+        {
+            return Err(malformed());
+        }
+        if encoded.len() > MAX_SHARED_OUTPUT_BYTES && self.members.len() > 1 {
+            for reply in &mut replies {
+                reply.unshare();
+            }
+        }
+        Ok((output, replies))
+    }
+
+    fn answer(self, output: &Output, replies: Vec<Reply>) {
+        let mut replies = replies.into_iter();
+        for ((pipeline, sender), count) in self.members.into_iter().zip(&output.answered) {
+            let own: Vec<_> = replies.by_ref().take(*count as usize).collect();
+            let mut rest = pipeline.commands;
+            rest.drain(..own.len());
+            let _ =
+                sender.send(Returned { result: Ok(own), rest, has_messages: output.has_messages });
+        }
+    }
+
+    fn fail(self, error: &RequestError) {
+        for (pipeline, sender) in self.members {
+            let _ = sender.send(Returned {
+                result: Err(Box::new(error.clone())),
+                rest: pipeline.commands,
+                has_messages: false,
+            });
+        }
+    }
+}
