@@ -345,6 +345,11 @@ impl Fetch {
 
 impl InFlight<Pace> for Fetch {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        // The keyspace was truncated or dropped during the pull. Its rows cannot be stored, so the
+        // pull would ask for them for as long as the peer has any.
+        if env.cx.view().catalog.is_retired(self.keyspace) {
+            return self.end(env, Some(Fetched::default()));
+        }
         self.op = op;
         env.cx.wake_at(self.deadline, op);
         match self.wanted {
