@@ -84,7 +84,7 @@ impl Simulation {
             // Writers often wait for slots, and then overtake a unit that has begun.
             config.entry_bytes = 4 << 10;
             config.transaction_bytes = 32 << 10;
-            config.slots = 64 << random.below(3);
+            config.slots = 16 << random.below(3);
             return Some(config);
         }
         let row_bytes = self.config.max_entry_bytes();

@@ -27,7 +27,9 @@ fn each_broken_rule_of_the_leader_is_detected() {
     use Mutant::*;
 
     for mutant in [SkipWatchCheck, KeepProgress, SkipStoppedCommand, KeepStoppedWrites] {
-        let exposing = (0..60).map(redis).find(|run| {
+        // About one seed in a hundred exposes this one.
+        let seeds = if mutant == KeepProgress { 91..500 } else { 0..60 };
+        let exposing = seeds.map(redis).find(|run| {
             let outcome = run.clone().with_redis_sabotage(mutant).run(None);
             outcome.violation_kinds().any(|kind| kind == "transactions")
         });
@@ -43,4 +45,23 @@ fn a_worker_that_misses_unflushed_rows_is_detected() {
         sabotaged.run(None).violation_kinds().any(|kind| kind == "transactions")
     });
     clean_outcome(exposing.expect("no seed exposes the mutant"));
+}
+
+#[test]
+fn broken_rules_of_the_lookahead_and_of_splices_are_detected() {
+    use kvorum_journal::Mutant::*;
+
+    for mutant in [
+        IgnoreSentRows,
+        LoadSentRows,
+        ReplyWithEarlierEntry,
+        AnswerUnsentBatch,
+        SpliceFlushedPage,
+        FlushDuringSplices,
+    ] {
+        let exposing = (0..100).map(redis).find(|run| {
+            run.clone().with_journal_sabotage(mutant).run(None).violation_kinds().next().is_some()
+        });
+        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
+    }
 }

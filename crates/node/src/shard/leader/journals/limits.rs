@@ -35,6 +35,10 @@ pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: boo
     limits.unflushed_bytes =
         share(memory + spare_bytes, total.unflushed_bytes - own.unflushed_bytes);
     limits.cached_bytes = share(memory, total.cached_bytes - own.cached_bytes);
+    // The commits of a simulated journal are so small that they would never leave memory.
+    if let Some(config) = env.cx.journal_override() {
+        limits.cached_bytes = limits.cached_bytes.min(4 * config.transaction_bytes as u64);
+    }
     limits.retained_bytes = share(retained, total.retained_bytes - own.retained_bytes);
     limits
 }
