@@ -116,7 +116,7 @@ impl Jobs {
             let (index, _) = self.joined.swap_remove(place);
             match ending {
                 Ending::Done(result, unavailable) => {
-                    done.push(self.finish(index, result, unavailable))
+                    done.push(self.finish(index, result, unavailable));
                 }
                 Ending::Alone(pipeline) => self.start_alone(index, pipeline),
             }

@@ -219,7 +219,7 @@ impl Oracle {
     }
 
     pub(super) fn proposed_head(&mut self, head: Bytes) {
-        let head = Head::decode(head).unwrap();
+        let head = Head::decode(head).expect("a journal has encoded it");
         self.flushes.insert(head.flushed.position);
         self.trimmed = self.trimmed.max(head.trimmed.position);
     }
