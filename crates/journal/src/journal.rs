@@ -58,7 +58,7 @@ pub struct Journal<C> {
     /// The last committed entry. It is beyond `applied` within a commit of several parts.
     position: u64,
     applied: Mark,
-    /// Rises with each flush, so that replicas need not store their stamps with each entry.
+    /// Rises with each interval or flush, so that replicas need not store a stamp with each entry.
     progress: Progress,
     /// The state after the transactions that have been evaluated.
     state: State,

@@ -154,6 +154,8 @@ impl<C> Journal<C> {
         self.flush.interval_start = now;
         if !is_needed && self.may_postpone_flush() {
             self.flush.interval_start_cost = self.dirty.replay_cost;
+            // A rollback of these commits must be noticed as if they had been flushed.
+            self.progress = self.progress.max(self.applied.progress());
             return;
         }
         self.flush.interval_start_cost = 0;

@@ -46,6 +46,8 @@ fn a_busy_journal_flushes_every_ten_seconds_and_a_quiet_one_each_second() {
             stored.call(Call::Put(10, 20_000));
             assert!(!has_flushed(&stored));
         }
+        let Some(Io::Write { progress, .. }) = stored.done.last() else { panic!("no entry") };
+        assert!(progress.position >= 3 * (second - 1), "the stamps keep up");
         assert!(stored.journal.usage().unflushed_bytes < 210_000);
         stored.tick(0);
         assert_eq!(has_flushed(&stored), second == 10);
