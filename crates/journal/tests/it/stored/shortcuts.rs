@@ -30,7 +30,7 @@ fn edit(stored: &mut Stored, byte: u8) -> usize {
 
 fn all_events(stored: &mut Stored) -> Vec<Event> {
     let mut watch = Watch::default();
-    watch.from = Some(Cursor::new(1, 0));
+    watch.from = Some(Cursor::new(2, 0));
     watch.pages = Some("".into());
     stored.journal.watch(Call::Nothing, watch);
     let Some((_, Reply::Changes(changes))) = stored.run().pop() else { panic!("no changes") };
