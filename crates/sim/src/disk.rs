@@ -435,6 +435,11 @@ impl Disk {
         self.backups.insert(id, backup);
     }
 
+    /// Whether the clock's high-water mark has risen since a backup, which reveals its restore.
+    pub(crate) fn has_outlived(&self, id: u32) -> bool {
+        self.backups.get(&id).is_some_and(|backup| backup.ceiling < self.ceiling)
+    }
+
     /// Restores a backup while no process runs.
     pub(crate) fn restore(&mut self, id: u32) {
         let Backup { boot, state, ceiling, in_doubt, directory, store_id, marker, medium } =

@@ -117,6 +117,11 @@ impl World {
             }
             Fault::LostDisk(_) if self.skipped.remove(&id) => {}
             Fault::LostDisk(host) => self.release(host),
+            // This scenario draws backups of any age. A node that cannot detect the restore repeats
+            // its terms, which strong keyspaces do not promise to survive.
+            Fault::RestoredDisk(host)
+                if self.is_in(crate::StrongScenario::Conversions)
+                    && !self.hosts[host].disk.has_outlived(id) => {}
             Fault::RestoredDisk(host)
                 if self.can_tolerate(host, DataLoss::Restored)
                     && self.is_remembered(host)
