@@ -152,6 +152,11 @@ fn a_full_disk_leaves_reads_and_deletes_working_even_for_a_new_leader() {
     assert_refused(&cluster, "-k bank put new value --timeout 2s", "disk is almost full");
     run(&cluster, "-k bank del --prefix {u3} --yes");
     assert_eq!(run(&cluster, "-k bank count"), "90\n");
+    // The metrics lag. Once they count a further entry, they are newer than those deletes.
+    let entries = || cluster.node("n1").metric("kvorum_journal_entries_total");
+    let before = entries();
+    run(&cluster, "-k bank del --prefix {u4} --yes");
+    wait_for("the metrics are fresh", || Some(entries()).filter(|count| *count > before));
     wait_for("the deletes are flushed", || {
         (cluster.node("n1").metric("kvorum_journal_unflushed_bytes") == 0.0).then_some(())
     });

@@ -40,10 +40,16 @@ fn count_scores(cluster: &Cluster, node: &str) -> usize {
 
 /// Copies a node's directory once it has all writes, and their rows.
 fn take_snapshot(cluster: &Cluster, name: &str) {
+    let total = |metric| NODES.iter().map(|name| cluster.node(name).metric(metric)).sum::<f64>();
+    // The metrics lag. Once they count a further entry, they are newer than the earlier writes.
+    let entries = total("kvorum_journal_entries_total");
+    redis(cluster, "n1", "SET marker 1");
+    redis(cluster, "n1", "DEL marker");
+    wait_for("the metrics are fresh", || {
+        Some(total("kvorum_journal_entries_total")).filter(|count| *count > entries)
+    });
     wait_for("the journal is flushed", || {
-        let unflushed =
-            NODES.map(|name| cluster.node(name).metric("kvorum_journal_unflushed_bytes"));
-        Some(()).filter(|()| unflushed == [0.0; 3])
+        Some(total("kvorum_journal_unflushed_bytes")).filter(|bytes| *bytes == 0.0)
     });
     operate(cluster, name, "repair");
     cluster.node(name).copy_data(&cluster.path(&format!("{name}.snapshot")));

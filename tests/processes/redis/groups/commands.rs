@@ -123,6 +123,9 @@ fn a_stop_ends_a_wait_and_a_script_then_loads_hundreds_of_undeclared_keys() {
     // Each key names the next, and fills a block of its table.
     let link = "for i = 1, 300 do redis.call('rpush', i, i + 1, ARGV[1]) end return 1";
     assert_eq!(client.call(&["EVAL", link, "0", &"x".repeat(4096)]), Value::Integer(1));
+    wait_for("the metrics, which lag, include the script", || {
+        Some(node.metric("kvorum_journal_flushed_records_total")).filter(|count| *count >= 300.0)
+    });
     wait_for("the journal is flushed", || {
         (node.metric("kvorum_journal_unflushed_bytes") == 0.0).then_some(())
     });
