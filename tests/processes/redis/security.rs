@@ -132,6 +132,26 @@ fn a_user_can_do_only_what_its_rights_allow() {
     }
 }
 
+/// Only in a database without an audit do commands share a procedure, which runs for no user.
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn rights_and_rate_limits_hold_for_commands_that_could_be_combined() {
+    let node = Secured::start();
+    let mut root = node.log_in(&node.kvctl("token create root"));
+    let mut reader = node.log_in(&node.kvctl("user create reader --read db0"));
+    for command in ["SET kept 0", "SET kept 1"] {
+        assert_eq!(root.run(command), Value::ok());
+    }
+    reader.run("SET kept 2").assert_error("NOPERM");
+    reader.pipeline(&["GET kept", "DEL kept"])[1].assert_error("NOPERM");
+    assert_eq!(reader.run("GET kept"), Value::bulk("1"));
+
+    node.kvctl("user limit reader --requests 1");
+    let limited = (0..200).map(|_| reader.run("GET absent")).find(|reply| !reply.is_null());
+    limited.expect("one is over the limit").assert_error("rate limit");
+}
+
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
