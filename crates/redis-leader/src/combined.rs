@@ -54,6 +54,8 @@ struct Pipeline {
     /// The commands that may still run.
     rest: Range<usize>,
     answered: u32,
+    /// Of the command that waits for rows. With another, `SPOP` would need other pages each time.
+    seed: Option<u64>,
     budget: Budget,
     /// The memory that its connection has left for replies.
     reply_bytes: u64,
@@ -109,6 +111,7 @@ impl CombinedProcedure {
             pipelines.push(Pipeline {
                 rest: start..end,
                 answered: 0,
+                seed: None,
                 budget: PIPELINE_BUDGET,
                 reply_bytes: part.reply_bytes,
             });
@@ -139,7 +142,8 @@ impl CombinedProcedure {
             if step.script.is_none() && step.command.has(Attribute::Script) {
                 break;
             }
-            progress.scope.settings.context.seed = self.leader.services.for_units().random();
+            progress.scope.settings.context.seed =
+                *pipeline.seed.get_or_insert_with(|| self.leader.services.for_units().random());
             let place = Place { scope: progress.scope, is_first: progress.done.is_empty() };
             let before = pipeline.budget;
             let end = inline::evaluate(
@@ -169,6 +173,7 @@ impl CombinedProcedure {
             progress.replies[pipeline.rest.start] = evaluated.replies.pop();
             pipeline.rest.start += 1;
             pipeline.answered += 1;
+            pipeline.seed = None;
             if !evaluated.writes.is_empty() || !evaluated.messages.is_empty() {
                 progress.done.push((index, evaluated));
                 progress.apply(progress.done.len() - 1, rows);
