@@ -16,6 +16,7 @@ use kvorum_redis_leader::{Database, Resolved, check_key};
 use kvorum_ring::Placement;
 use tokio::sync::oneshot;
 
+use crate::db::sizes::VALUE_COPIES;
 use crate::db::{JobResult, target_of};
 use crate::fault::Fault;
 use crate::shared::client::ClientState;
@@ -24,8 +25,6 @@ use crate::shared::combiner::{Admitted, Group, Returned};
 /// A larger pipeline gains little, and would hold up the others.
 const MAX_ARGUMENTS: usize = 512;
 const MAX_EXPECTED_BYTES: usize = 128 << 10;
-/// A value is copied into the call, the entry, the record, the log and the messages.
-const COPIES: usize = 5;
 
 /// Commands of one connection in one group.
 pub(crate) struct Pipeline {
@@ -103,7 +102,7 @@ fn admit(
     if writes && !client.shared.is_writable(database, group.keyspace) {
         return None;
     }
-    let copies = COPIES * bytes;
+    let copies = VALUE_COPIES * bytes;
     let cost = Cost::Request(copies + (pipeline.commands.len() + arguments) * size_of::<Reply>());
     let permit = client.account.ticket().acquire(cost, Some(pipeline.job)).now_or_never()?.ok()?;
     // The procedure runs for the node and not for a client, so this is the only check of rights.

@@ -22,7 +22,7 @@ use prost::Message;
 
 use crate::db::Db;
 use crate::db::escalation::escalate;
-use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
+use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, VALUE_COPIES, most_keys};
 use crate::fault::{Fault, Retry, malformed};
 use crate::shared::workers;
 
@@ -78,8 +78,7 @@ pub(crate) async fn run(
         loads_on_demand,
         ..GroupCall::default()
     };
-    // A value is copied into the call, the entry, the record, the log and the messages.
-    let copies = 5 * call.encoded_len() + key_bytes;
+    let copies = VALUE_COPIES * call.encoded_len() + key_bytes;
     let mut cost = Cost::Request(copies + steps.len() * size_of::<Reply>());
     let mut retry = db.retry();
     let mut charged = steps.len().max(1) as u32;

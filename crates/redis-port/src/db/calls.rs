@@ -10,6 +10,7 @@ use kvorum_redis_leader::{check_key, envelope};
 
 use super::compat;
 use crate::db::Db;
+use crate::db::sizes::VALUE_COPIES;
 use crate::fault::{Fault, malformed};
 
 /// The replies of the key's leader, and the version that it has written; `None` if it declines.
@@ -23,8 +24,7 @@ pub(crate) async fn call(
     if Envelope::BYTES + bytes > MAX_CALL_BYTES || check_key(key).is_err() {
         return Ok(None);
     }
-    // A value is copied into the call, the request, the record, the log and the messages.
-    let copies = 5 * bytes;
+    let copies = VALUE_COPIES * bytes;
     let mut cost = Cost::Request(copies + program.steps.len() * size_of::<Reply>());
     let has_envelope = db.with_view(|view| view.protocol() >= envelope::PROTOCOL);
     let updated = loop {
