@@ -250,29 +250,20 @@ pub(crate) async fn call_internal(
     timeout: Duration,
     operation: ClientOperation,
 ) -> ClientResponse {
-    let (sender, receiver) = oneshot::channel();
-    shard_loop::with(|shard| {
-        shard.adopt_posted_view();
-        let view = Arc::clone(shard.view());
-        let now = shard.clock().now();
-        let session = shard.sessions.open(Destination::Call(sender, None), Client::default());
-        if let Some(ticket) = shard.reserve(session, 0, RequestKind::Internal, 0, None, now.elapsed)
-        {
-            let request = ClientRequest::new(keyspace, timeout, operation);
-            shard.start(ticket, request, now.elapsed + timeout, &view, now);
-        }
-        shard.end_turn();
-    });
-    receiver.await.map_or_else(
-        |_| {
-            ClientResponse::Failed(RequestError::new(FailureKind::Rejected, "the node has stopped"))
-        },
-        |called| called.reply.response,
-    )
+    let request = ClientRequest::new(keyspace, timeout, operation);
+    call_as_node(request, RequestKind::Internal, ShardLoop::start).await
 }
 
 /// Runs a request whose parts have been admitted and sampled one by one.
 pub(crate) async fn call_combined(request: ClientRequest) -> ClientResponse {
+    call_as_node(request, RequestKind::Transact, ShardLoop::start_unsampled).await
+}
+
+async fn call_as_node(
+    request: ClientRequest,
+    kind: RequestKind,
+    start: fn(&mut ShardLoop, Ticket, ClientRequest, Duration, &View, Now),
+) -> ClientResponse {
     let (sender, receiver) = oneshot::channel();
     let if_stopped = if request.operation.is_write() {
         FailureKind::Indeterminate
@@ -284,10 +275,9 @@ pub(crate) async fn call_combined(request: ClientRequest) -> ClientResponse {
         let view = Arc::clone(shard.view());
         let now = shard.clock().now();
         let session = shard.sessions.open(Destination::Call(sender, None), Client::default());
-        if let Some(ticket) = shard.reserve(session, 0, RequestKind::Transact, 0, None, now.elapsed)
-        {
+        if let Some(ticket) = shard.reserve(session, 0, kind, 0, None, now.elapsed) {
             let deadline = now.elapsed + request.timeout;
-            shard.start_unsampled(ticket, request, deadline, &view, now);
+            start(shard, ticket, request, deadline, &view, now);
         }
         shard.end_turn();
     });
