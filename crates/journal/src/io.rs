@@ -26,8 +26,8 @@ pub struct Config {
     /// The interval between flushes, unless memory is short. A busy journal with
     /// [lazy flushes](Conditions::flushes_lazily) waits up to ten times as long.
     pub flush_interval: Duration,
-    /// For how long after an entry has left the next batch takes transactions. Later ones wait,
-    /// so that they can be [withdrawn](crate::Journal::withdraw) if the quorum is stuck.
+    /// While an entry is in flight, the next batch is evaluated for this long. Later transactions
+    /// stay queued, so that they can be [withdrawn](crate::Journal::withdraw) from a stuck journal.
     pub lookahead: Duration,
     /// For how long entries are kept, for feeds and retries.
     pub retention: Duration,

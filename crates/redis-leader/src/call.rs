@@ -35,7 +35,7 @@ pub struct GroupCall {
     /// Whether the first unit has proved too slow for a shard thread already.
     #[prost(bool, tag = "11")]
     pub starts_on_worker: bool,
-    /// With [`Mode::Combined`], whose the commands are, in their order.
+    /// With [`Mode::Combined`], divides the commands into consecutive pipelines.
     #[prost(message, repeated, tag = "12")]
     pub parts: Vec<Part>,
 }

@@ -101,7 +101,7 @@ impl Meter {
 
     /// Does `work`, which runs no Lua code and adds at most `most_bytes` to the heap.
     ///
-    /// Under a limit, mlua makes each string and table in a protected call, which triples its cost.
+    /// Under a limit, mlua makes each string and table in a protected call, which is slow.
     /// So the limit is lifted for work that cannot reach it.
     pub(crate) fn within_heap<T>(
         &self,

@@ -41,7 +41,8 @@ pub(super) struct Flush<C> {
     interval_start_cost: u64,
     /// Whether a commit since the last flush had to copy the changed rows for a snapshot.
     pub(super) has_copied_table: bool,
-    /// The ends of two commits that are [`FEW_ENTRIES`] apart, the later one as close to the end.
+    /// The last two of the marks that are taken every [`FEW_ENTRIES`]. A new leader reads receipts
+    /// from the older one on.
     recent: [Mark; 2],
     /// The entries up to here are deleted, or being deleted by this flush.
     pub(super) deleted: u64,

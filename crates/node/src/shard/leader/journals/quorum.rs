@@ -34,7 +34,7 @@ const MAX_RESEND: Duration = Duration::from_secs(2);
 /// A large write gets the time to cross a link of 8 Mbit/s, which a repeat would only congest.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
-/// A confirmation asks the other replicas too once it has taken twice the usual time, and this.
+/// A confirmation is hedged to all replicas after twice its usual round trip plus this margin.
 const HEDGE_SLACK: Duration = Duration::from_millis(5);
 
 /// The quorum that was first to respond when all replicas were asked.
