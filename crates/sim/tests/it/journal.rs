@@ -44,19 +44,6 @@ fn a_read_across_the_switch_to_a_journal_misses_no_key() {
     assert!(clean_outcome(run.with_journal()).coverage.strong_conversions > 0);
 }
 
-/// Expiry stands still while a conversion waits for a node that is down.
-#[test]
-fn no_expired_value_is_read_before_the_switch() {
-    let run = standard(9_900_089).with_strong_scenario(StrongScenario::Conversions);
-    clean_outcome(run.with_journal());
-}
-
-/// The stream must not go on asking for the rows from before the truncation.
-#[test]
-fn a_resync_ends_although_its_keyspace_is_truncated() {
-    clean_outcome(standard(9_930_086).with_strong_scenario(StrongScenario::Any).with_journal());
-}
-
 #[test]
 fn writes_after_a_rollback_stay() {
     let runs = (0..16).map(|seed| standard(seed).with_strong_scenario(StrongScenario::Rollbacks));

@@ -10,7 +10,7 @@ use crate::shard::tests::bench::*;
 use crate::shard::{Page, PullProgress, Report, ShardInput, StoreError};
 use crate::{
     Alteration, Body, Catalog, CatalogChange, DEFAULT_KEYSPACE, Digest, FailureKind, KeyRange,
-    KeyspaceId, Lane, NodeId, Op, Record, StoredKey,
+    KeyspaceChange, KeyspaceId, Lane, NodeId, Op, Record, StoredKey,
 };
 
 /// A catalog with only the default keyspace, whose writes need at least `min_write` replicas.
@@ -94,6 +94,26 @@ fn the_next_page_is_requested_once_the_previous_one_is_durable() {
     assert_eq!(bench.store[&key("b")], record(5, "newer here"));
     assert_eq!(bench.store[&key("c")], record(9, "theirs"));
     assert_eq!(progress(&mut bench), [(0, 1)]);
+}
+
+/// Its rows cannot be stored, so the stream would ask for them for as long as the source has any.
+#[test]
+fn a_stream_skips_a_keyspace_that_is_truncated_meanwhile() {
+    let mut bench = recovering_node(with_default(3));
+    let (node, op, _) = page(&mut bench);
+    let truncate = KeyspaceChange::Truncate { names: vec![crate::DEFAULT_KEYSPACE_NAME.into()] };
+    bench.update_view(|view| view.catalog = view.catalog.apply(&truncate).unwrap().0.into());
+    bench.peer(node, page_of(op, vec![(key("a"), record(0, "old"))], true));
+    bench.sync();
+    bench.wait(ms(9000));
+    for (node, message) in bench.sent() {
+        if let Body::Scan { op, range, .. } = message {
+            assert_ne!(range.place(), Some((DEFAULT_KEYSPACE, PARTITION)));
+            bench.peer(node, page_of(op, vec![], false));
+        }
+    }
+    answer_all(&mut bench);
+    assert_eq!(progress(&mut bench).last(), Some(&(1, 1)));
 }
 
 #[test]

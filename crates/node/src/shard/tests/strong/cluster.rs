@@ -226,7 +226,9 @@ impl Cluster {
                 ShardEffect::Report(Report::Pull { filled, .. }) => {
                     node.filled = filled.first().map(|(_, row)| *row).or(node.filled);
                 }
-                ShardEffect::Report(_) | ShardEffect::GcReport(_) => {}
+                ShardEffect::Report(_)
+                | ShardEffect::GcReport(_)
+                | ShardEffect::ConversionReport(_) => {}
                 ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
                 other => unreachable!("{other:?} needs openings"),
             }

@@ -1,8 +1,10 @@
 //! Slow links, stalled disks and wrong clocks.
 
+use std::sync::Arc;
+
 use super::cluster::*;
 use crate::strong::{Condition, Expiry, Update};
-use crate::{ClientOperation, FailureKind, NodeId};
+use crate::{ClientOperation, FailureKind, KeyspaceChange, NodeId, Placement};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -134,5 +136,34 @@ fn an_expired_value_is_deleted_unread_while_a_replica_is_down() {
             assert!(keys().all(|key| cluster.stored(node, &key).unwrap().has_tombstone()));
             assert_eq!(cluster.get(node, "live").unwrap(), "v");
         }
+    }
+}
+
+/// Expiry stands still while a conversion waits for a node that is down.
+#[test]
+fn no_expired_value_is_read_before_a_conversion_switches() {
+    for placement in [Placement::Key, Placement::Single(PARTITION)] {
+        let mut cluster = Cluster::led();
+        let create =
+            KeyspaceChange::CreateStrong { name: "leases".into(), ttl_ms: None, pair_bytes: None };
+        let place = KeyspaceChange::Place { create: Box::new(create), placement };
+        let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
+        let copying = catalog.with_attempt(keyspace.id, Placement::Tag).with_next_phase().unwrap();
+        let run = |cluster: &mut Cluster, operation| {
+            let ticket = cluster.ask_in(A, keyspace.id, operation);
+            cluster.finish(ticket)
+        };
+        cluster.spec.catalog = Arc::new(catalog);
+        cluster.protocol = crate::strong::INTERPRETER_PROTOCOL;
+        cluster.publish();
+        run(&mut cluster, expiring("k", 5000));
+
+        cluster.spec.catalog = Arc::new(copying.with_next_phase().unwrap());
+        cluster.publish();
+        assert_eq!(text(&run(&mut cluster, get("k"))).as_deref(), Some("v"));
+        cluster.wait(ms(5000));
+        let response = run(&mut cluster, get("k"));
+        assert_eq!(failure(&response).kind, FailureKind::Rejected);
+        assert!(failure(&response).message.contains("due to expire"), "{response:?}");
     }
 }
