@@ -114,6 +114,22 @@ impl Batch {
         Ok(())
     }
 
+    /// Like [`Self::put`], with the arguments of [`Db::put`](crate::Db::put).
+    ///
+    /// # Errors
+    /// Same as [`Self::put`].
+    pub fn insert(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<()> {
+        self.put(key.as_ref(), value.as_ref())
+    }
+
+    /// Like [`Self::delete`], with the argument of [`Db::delete`](crate::Db::delete).
+    ///
+    /// # Errors
+    /// Same as [`Self::put`].
+    pub fn remove(&mut self, key: impl AsRef<[u8]>) -> Result<()> {
+        self.delete(key.as_ref())
+    }
+
     /// Returns the number of operations.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -315,9 +315,13 @@ impl Db {
         self.range::<[u8]>(..).next_back().transpose()
     }
 
-    /// Returns a double-ended iterator over a key range as of now: `db.range("a".."b")`,
-    /// `db.range::<str>(..)`. It first sorts the memtable entries written since the previous range
-    /// was created.
+    /// Returns a double-ended iterator over all entries as of now, in key order.
+    pub fn iter(&self) -> Range {
+        self.range::<[u8]>(..)
+    }
+
+    /// Returns a double-ended iterator over a key range as of now: `db.range("a".."b")`. It first
+    /// sorts the memtable entries written since the previous range was created.
     pub fn range<K: AsRef<[u8]> + ?Sized>(&self, range: impl RangeBounds<K>) -> Range {
         self.engine().range(Edges::new(&range), None)
     }

@@ -272,6 +272,11 @@ impl Snapshot {
         self.range::<[u8]>(..).next_back().transpose()
     }
 
+    /// Iterates over all entries in the snapshot, in key order.
+    pub fn iter(&self) -> Range {
+        self.range::<[u8]>(..)
+    }
+
     /// Iterates over a key range in the snapshot.
     pub fn range<K: AsRef<[u8]> + ?Sized>(&self, range: impl core::ops::RangeBounds<K>) -> Range {
         self.engine.range(Edges::new(&range), Some(self.sequence))
