@@ -17,6 +17,8 @@ pub enum DecodeError {
     TooMany(usize),
     /// The saved tree is damaged, or was saved with another secret or kind of digest.
     Checksum,
+    /// A message of a [`Summary`](crate::Summary) has the wrong checksum.
+    Mismatch,
 }
 
 impl fmt::Display for DecodeError {
@@ -32,6 +34,10 @@ impl fmt::Display for DecodeError {
             Self::TooMany(max) => write!(
                 f,
                 "the message has more than {max} queries or responses; use one limit on both sides"
+            ),
+            Self::Mismatch => f.write_str(
+                "the message is damaged, or belongs to another secret or request; use one secret \
+                 on both sides, and compare again",
             ),
             Self::Checksum => f.write_str(
                 "the saved tree is damaged or belongs to another secret; rebuild it from the data",

@@ -7,6 +7,7 @@
 //!
 //! | Topic | Types |
 //! |---|---|
+//! | all of this for two plain maps | [`Summary`], [`Differences`] |
 //! | keyed hashes of keys and versions | [`Secret`], [`KeyHash`], [`Item`] |
 //! | the tree and its hash ranges | [`Tree`], [`Part`] |
 //! | finding the ranges that differ | [`Comparison`], [`Question`], [`Answer`], [`answer`] |
@@ -28,6 +29,7 @@ mod encoding;
 mod listing;
 mod message;
 mod part;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -38,4 +40,5 @@ pub use encoding::DecodeError;
 pub use listing::{BadListing, Held, Listing};
 pub use message::Message;
 pub use part::{FAN_OUT, MAX_LEVEL, Part};
+pub use summary::{Differences, Summary};
 pub use tree::Tree;

@@ -92,7 +92,8 @@ impl Listing {
         self.entries.is_empty()
     }
 
-    /// Adds a key and its local version.
+    /// Adds a key. `version` must rise with each write of the key, as a timestamp does. Without
+    /// such a number, pass 0: a hash would make half of all changes look [`Held::Newer`].
     pub fn add(&mut self, item: Item, version: u64) {
         let entry = self.entry(item, version);
         self.is_sorted &= self.entries.last().is_none_or(|last| *last <= entry);
@@ -109,7 +110,8 @@ impl Listing {
         self
     }
 
-    /// Compares the listing's entry for a key with the local `item` and `version`.
+    /// Compares the listing's entry for a key with the local `item` and `version`, which is as in
+    /// [`Self::add`].
     ///
     /// # Panics
     /// If keys were added since it was [sorted](Self::sorted).
