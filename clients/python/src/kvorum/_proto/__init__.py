@@ -1,0 +1,1 @@
+"""The messages of kv.proto. `clients/python/generate` writes them."""
