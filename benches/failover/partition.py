@@ -80,15 +80,17 @@ def configure(args, system, host, directory):
     return [["valkey-server", "server.conf"], ["valkey-server", "sentinel.conf", "--sentinel"]]
 
 
-def agreed_primary():
-    """Waits until all Sentinels know each other, and name one primary with two live replicas."""
+def agreed_primary(system):
+    """Waits until all Sentinels know each other, and name one primary with its live replicas."""
+    # Kvorum's Sentinels list no replicas.
+    expected_links = [] if system == "kvorum" else ["ok", "ok"]
 
     def view(host):
         with Redis(host, 26379, retry=None) as sentinel:
             master = sentinel.sentinel_master(MASTER)
             replicas = sentinel.sentinel_slaves(MASTER)
         links = [replica["master-link-status"] for replica in replicas]
-        return master["num-other-sentinels"] == 2 and links == ["ok", "ok"] and master["ip"]
+        return master["num-other-sentinels"] == 2 and links == expected_links and master["ip"]
 
     for _ in range(600):
         with contextlib.suppress(RedisError):
@@ -96,7 +98,7 @@ def agreed_primary():
             if len(views) == 1 and all(views):
                 return views.pop()
         time.sleep(0.2)
-    sys.exit("the Sentinels do not agree on a primary with two replicas")
+    sys.exit("the Sentinels do not agree on a primary and its replicas")
 
 
 class Producer:
@@ -138,8 +140,8 @@ def measure(args, system, stack):
             stack.enter_context(process)
             stack.callback(process.kill)
     # Kvorum has no leader for a database until the first write has created it.
-    Producer(system, agreed_primary(), args.timeout).push_for(WARM_UP_S)
-    primary = agreed_primary()
+    Producer(system, agreed_primary(system), args.timeout).push_for(WARM_UP_S)
+    primary = agreed_primary(system)
     Redis(primary).delete("jobs")
     producer = Producer(system, primary, args.timeout)
     producer.push_for(WARM_UP_S)
@@ -148,7 +150,7 @@ def measure(args, system, stack):
     producer.push_for(HEALED_S)
     times = [*producer.acknowledged.values(), time.monotonic()]
     pause = max(later - earlier for earlier, later in itertools.pairwise(times))
-    stored = {int(job) for job in Redis(agreed_primary()).lrange("jobs", 0, -1)}
+    stored = {int(job) for job in Redis(agreed_primary(system)).lrange("jobs", 0, -1)}
     return len(producer.acknowledged), len(producer.acknowledged.keys() - stored), round(pause, 1)
 
 

@@ -12,7 +12,7 @@ use crate::cargo;
 use crate::process::{Process, Programs};
 
 const CLIENTS_PER_NODE: usize = 64;
-const RUN: &str = "run --distribution uniform --duration 4s --warm-up 0s";
+const RUN: &str = "run --distribution uniform --duration 5s --warm-up 0s";
 const REPORT: &str = "report.json";
 /// The name of each workload, and its flags.
 const WORKLOADS: [(&str, &str); 3] = [

@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn no_store_is_in_two_stages() {
         let stages = stages(&all());
-        assert_eq!(stages.iter().map(Vec::len).collect::<Vec<_>>(), [9, 1, 2, 6, 4, 8]);
+        assert_eq!(stages.iter().map(Vec::len).collect::<Vec<_>>(), [10, 1, 2, 7, 4, 8]);
         let has =
             |stage: &[Row], store| stage.iter().flat_map(Row::jobs).any(|it| it.store == store);
         for job in all().iter().flat_map(Row::jobs) {
