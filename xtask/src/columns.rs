@@ -13,8 +13,8 @@ use anyhow::{Context, Result, bail};
 /// The maximum line length, in characters.
 const MAX_COLUMNS: usize = 100;
 /// The folders to check, in addition to the files in the root.
-const FOLDERS: [&str; 8] =
-    ["docs", "deploy", "crates", "bin", "benches", "examples", "tests", "xtask"];
+const FOLDERS: [&str; 9] =
+    ["docs", "deploy", "crates", "bin", "clients", "benches", "examples", "tests", "xtask"];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
     let mut wrong = Vec::new();

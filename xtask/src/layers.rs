@@ -33,9 +33,13 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-journal", &[]),
     ("kvorum-btree", &[]),
     ("kvorum-auth", &[]),
-    ("kvorum-tls", &[]),
+    ("kvorum-tls-client", &[]),
     ("kvorum-history", &[]),
     ("kvorum-lsm", &[]),
+    // Servers and certificates, which a client does not need.
+    ("kvorum-tls", &["kvorum-tls-client"]),
+    // The timers and sockets that these two leave out.
+    ("kvorum-tokio", &["kvorum-gossip", "kvorum-quorum"]),
     // Redis commands, which keep large values in trees.
     ("kvorum-redis", &["kvorum-btree"]),
     // Lua scripts, which call Redis commands.
@@ -67,7 +71,14 @@ const TABLE: &[(&str, &[&str])] = &[
     // What any protocol needs, and Redis: on a leader, and on a client's node.
     (
         "kvorum-frontend",
-        &["kvorum-node", "kvorum-engine", "kvorum-journal", "kvorum-ring", "kvorum-tls"],
+        &[
+            "kvorum-node",
+            "kvorum-engine",
+            "kvorum-journal",
+            "kvorum-ring",
+            "kvorum-tls",
+            "kvorum-wire",
+        ],
     ),
     (
         "kvorum-redis-leader",
@@ -85,6 +96,20 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-redis",
             "kvorum-ring",
             "kvorum-script",
+        ],
+    ),
+    // The HTTP API, and the JSON that it shares with `kvctl`.
+    ("kvorum-json", &["kvorum-dump", "kvorum-redis"]),
+    (
+        "kvorum-http",
+        &[
+            "kvorum-frontend",
+            "kvorum-journal",
+            "kvorum-json",
+            "kvorum-node",
+            "kvorum-quorum",
+            "kvorum-ring",
+            "kvorum-wire",
         ],
     ),
     (
@@ -128,12 +153,13 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-frontend",
             "kvorum-redis-leader",
             "kvorum-redis-port",
+            "kvorum-http",
             "kvorum-stats",
             "kvorum-journal",
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
-    ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum", "kvorum-tls"]),
+    ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum", "kvorum-tls-client"]),
     // Command-line code shared by the programs.
     ("kvorum-cli", &["kvorum-auth", "kvorum-client", "kvorum-textfile", "kvorum-wire"]),
     // Local clusters, and load tests, which inject faults into them.
@@ -167,6 +193,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-client",
             "kvorum-dump",
             "kvorum-inspect",
+            "kvorum-json",
             "kvorum-textfile",
             "kvorum-tls",
         ],

@@ -21,7 +21,7 @@ pub(crate) use options::{
     CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, RangeArgs, ScanArgs,
     StatusArgs,
 };
-pub(crate) use strong::{CasArgs, IncrArgs, LockArgs, TxnArgs, WatchArgs, parse_version};
+pub(crate) use strong::{CasArgs, IncrArgs, LockArgs, TxnArgs, WatchArgs};
 
 use crate::KVCTL;
 use crate::backup::args::{BackupCommand, RestoreArgs};

@@ -6,7 +6,7 @@ use core::panic::AssertUnwindSafe;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use kvorum_tls::ClientTls;
+use kvorum_tls_client::ClientTls;
 use tonic::metadata::AsciiMetadataValue;
 
 use crate::Error;

@@ -82,8 +82,25 @@ pub use strong::watch::cursor::WatchCursor;
 pub use strong::watch::{Watch, WatchError, WatchEvent, WatchEventKind, WatchOptions};
 
 pub use kvorum_ring::{Placement, Token};
-pub use kvorum_tls::{ClientTls, Error as TlsError, IdentityFiles};
+pub use kvorum_tls_client::{ClientTls, Error as TlsError, IdentityFiles};
 pub use kvorum_wire::RELEASE;
 
 /// Keys and values are [`Bytes`]: cheap to clone, and sliced from the response without copying.
 pub use bytes::Bytes;
+
+/// Copies a borrowed key or value. A request owns its bytes, because it can outlive a cancelled
+/// call.
+///
+/// ```
+/// use kvorum_client::{Client, Error, copied};
+///
+/// async fn store(client: &Client, key: &str, value: &[u8]) -> Result<(), Error> {
+///     client.put(copied(key), copied(value)).await?;
+///     Ok(())
+/// }
+/// assert_eq!(copied(&String::from("user:1")[..4]), "user");
+/// ```
+#[must_use]
+pub fn copied(borrowed: impl AsRef<[u8]>) -> Bytes {
+    Bytes::copy_from_slice(borrowed.as_ref())
+}

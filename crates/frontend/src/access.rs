@@ -34,6 +34,24 @@ pub enum Bearer<'a> {
     Malformed,
 }
 
+impl<'a> Bearer<'a> {
+    /// Parses `Bearer TOKEN` (RFC 6750, section 2.1). The scheme is case-insensitive.
+    pub fn of_headers(mut headers: impl Iterator<Item = &'a [u8]>) -> Self {
+        let Some(header) = headers.next() else { return Bearer::Absent };
+        let parts = str::from_utf8(header).ok().and_then(|header| header.trim().split_once(' '));
+        match parts {
+            Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
+                if headers.next().is_some() {
+                    Bearer::Malformed
+                } else {
+                    Bearer::Text(token.trim())
+                }
+            }
+            _ => Bearer::Malformed,
+        }
+    }
+}
+
 impl<'a> Credentials<'a> {
     pub fn of(remote: &'a Remote, token: Bearer<'a>) -> Self {
         let origin = Origin { address: remote.address(), is_encrypted: remote.is_encrypted() };
@@ -124,5 +142,26 @@ impl From<Refusal> for RequestError {
             RefusalKind::RateLimited { .. } => FailureKind::Overloaded,
         };
         Self::new(kind, refusal.message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse<'a>(headers: &[&'a [u8]]) -> Bearer<'a> {
+        Bearer::of_headers(headers.iter().copied())
+    }
+
+    #[test]
+    fn only_a_missing_header_is_no_token() {
+        assert!(matches!(parse(&[]), Bearer::Absent));
+        for header in ["Bearer abc", "bearer abc", "BEARER   abc "] {
+            assert!(matches!(parse(&[header.as_bytes()]), Bearer::Text("abc")), "{header}");
+        }
+        for header in [&b""[..], b"Bearer", b"Bearer ", b"abc", b"Basic abc", b"Bearer \xff"] {
+            assert!(matches!(parse(&[header]), Bearer::Malformed), "{header:?}");
+        }
+        assert!(matches!(parse(&[b"Bearer abc", b"Bearer def"]), Bearer::Malformed));
     }
 }

@@ -11,16 +11,18 @@ use futures_util::stream::BoxStream;
 use kvorum_engine::Durability;
 use kvorum_journal::{Changes, Cursor};
 use kvorum_node::{
-    Address, ClientOperation, ClientRequest, ClientResponse, KeyspaceId, NodeId, Now, Placement,
-    View,
+    ActorId, Address, ClientOperation, ClientRequest, ClientResponse, KeyspaceId, NodeId, Now,
+    Placement, RequestError, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::remote::Remote;
+use crate::watch::{Chunks, WatchError, WatchRequest};
 use crate::{
-    ApiRequest, Bearer, Failure, Operation, Outcome, Refusal, ReplySink, RequestKind, Right, Target,
+    ApiRequest, Bearer, Failure, Operation, Outcome, Refusal, Reply, ReplySink, RequestKind, Right,
+    Target,
 };
 
 /// The node. Its methods before [`visit_view`](Self::visit_view) work on any thread. The
@@ -114,7 +116,31 @@ pub trait Principal: Send + Sync {
         &self,
         kind: RequestKind,
         request: ApiRequest,
-    ) -> BoxFuture<'static, Result<ClientResponse, Failure>>;
+    ) -> BoxFuture<'static, Result<ClientResponse, Failure>> {
+        let exchange = self.exchange(kind, request, std::time::Instant::now());
+        Box::pin(async move {
+            let reply = exchange.await?;
+            match reply.response {
+                ClientResponse::Failed(error) => Err(Failure::of_reply(error, reply.refusal)),
+                response => Ok(response),
+            }
+        })
+    }
+
+    /// Like [`call`](Self::call), with the whole reply, and a timeout that counts from `arrived`.
+    /// It fails only if the node stops.
+    fn exchange(
+        &self,
+        kind: RequestKind,
+        request: ApiRequest,
+        arrived: std::time::Instant,
+    ) -> BoxFuture<'static, Result<Reply, RequestError>>;
+
+    fn watch(&self, request: WatchRequest) -> BoxFuture<'static, Result<Chunks, WatchError>>;
+
+    /// The limit of a key with its value. For a keyspace that the client may not see, it is the
+    /// cluster's.
+    fn max_pair_bytes(&self, keyspace: &str) -> usize;
 
     /// Opens a stream of requests, which needs no task or channel for each.
     fn open(&self, sink: Box<dyn ReplySink>) -> Box<dyn Session>;
@@ -231,6 +257,8 @@ pub struct Submission {
 pub struct NodeFacts {
     pub name: String,
     pub id: NodeId,
+    /// Identifies this run of the node.
+    pub process: ActorId,
     /// The version of Kvorum.
     pub release: &'static str,
     pub shards: usize,

@@ -13,6 +13,7 @@ mod request;
 mod retry;
 pub mod socket;
 mod usage;
+pub mod watch;
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -23,9 +24,12 @@ pub use host::{Feed, Host, NodeFacts, Part, Principal, Rights, Session, Standing
 pub use kvorum_engine::{Durability, Figure};
 pub use link::{Answer, Dropped, Link};
 pub use protocol::{
-    Accepted, Listen, PortSettings, PortStatus, Protocol, Service, ShardAccess, Sharing, Shortfall,
+    Accepted, Http2Guest, HttpBody, Listen, PortSettings, PortStatus, Protocol, Service,
+    ShardAccess, Sharing, Shortfall,
 };
-pub use request::{ApiRequest, DEFAULT_TIMEOUT, Reply, ReplySink, RequestKind, TRANSACT, scan_in};
+pub use request::{
+    ApiRequest, DEFAULT_TIMEOUT, MAX_SCAN_BOUND, Reply, ReplySink, RequestKind, TRANSACT, scan_in,
+};
 pub use retry::{Prospect, Retry, Transient};
 pub use usage::{Operation, Outcome};
 

@@ -1,14 +1,18 @@
 //! A protocol as a node sees it.
 
+use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use http::{HeaderMap, Request, Response, Uri};
+use http_body_util::combinators::UnsyncBoxBody;
 use kvorum_engine::Figure;
 use kvorum_node::{Control, Record, ShardOptions, StoredKey};
 
 use crate::Host;
-use crate::arrival::Backlog;
+use crate::arrival::{Backlog, SharedBacklog};
 use crate::remote::Remote;
 use crate::socket::Socket;
 
@@ -39,6 +43,11 @@ pub trait Service: Send + Sync {
     /// Serves a connection on its shard thread.
     fn serve(&self, connection: Accepted) -> BoxFuture<'static, ()>;
 
+    /// Its handler for requests that arrive among the gRPC calls of the client port.
+    fn http2_guest(&self) -> Option<Arc<dyn Http2Guest>> {
+        None
+    }
+
     /// Gives a shard the protocol's interpreter.
     fn equip(&self, _options: &mut ShardOptions, _shard: Arc<dyn ShardAccess>) {}
 
@@ -55,6 +64,20 @@ pub trait Service: Send + Sync {
     fn status(&self) -> Option<PortStatus> {
         None
     }
+}
+
+pub type HttpBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
+
+/// With TLS, most HTTP clients choose HTTP/2, so only their requests tell them from gRPC clients.
+pub trait Http2Guest: Send + Sync {
+    fn claims(&self, uri: &Uri, headers: &HeaderMap) -> bool;
+
+    fn respond(
+        self: Arc<Self>,
+        request: Request<HttpBody>,
+        remote: Remote,
+        backlog: SharedBacklog,
+    ) -> BoxFuture<'static, Response<HttpBody>>;
 }
 
 /// What an interpreter needs from the node that runs it.

@@ -11,6 +11,9 @@ use crate::{RefusalKind, Right};
 /// The timeout of a request that specifies none.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The maximum length of a prefix, bound or cursor, well above the maximum key length.
+pub const MAX_SCAN_BOUND: usize = 4 << 10;
+
 /// The name of the action of a transaction.
 pub const TRANSACT: &str = "transact";
 

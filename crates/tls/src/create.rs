@@ -7,13 +7,12 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use kvorum_tls_client::internal::{Identity, PemFile};
 use rcgen::{CertificateParams, Issuer, KeyPair};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
-use crate::identity::Identity;
-use crate::pem::PemFile;
 use crate::{CertificateInfo, Error, IdentityFiles, PROVIDER};
 
 const CA_VALIDITY: Duration = Duration::from_hours(10 * 365 * 24);

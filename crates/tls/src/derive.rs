@@ -5,13 +5,12 @@
 
 use std::sync::Arc;
 
+use kvorum_tls_client::internal::{Identity, Roots};
 use rcgen::{CertifiedIssuer, KeyPair, PKCS_ED25519};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::sign::CertifiedKey;
 
 use crate::create::params;
-use crate::identity::Identity;
-use crate::verify::Roots;
 use crate::{CertificateInfo, Error, PROVIDER};
 
 const CONTEXT: &str = "kvorum 2026-12 peer certificate authority";

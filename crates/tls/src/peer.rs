@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
+use kvorum_tls_client::internal::{ClientVerifier, Identity, Link, Remote, Roots, ServerVerifier};
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -14,11 +15,8 @@ use rustls::{ClientConfig, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
-use crate::handshake::Remote;
-use crate::identity::Identity;
 use crate::reload::{Contents, Watched};
 use crate::server::without_resumption;
-use crate::verify::{ClientVerifier, Link, Roots, ServerVerifier};
 use crate::{
     CertificateInfo, ClientStream, Error, HandshakeError, IdentityFiles, PROVIDER, Reload,
     ServerStream, TlsAcceptor, derive,

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
-use crate::identity::Identity;
-use crate::pem::PemFile;
-use crate::verify::Roots;
+use kvorum_tls_client::internal::{Identity, PemFile, Roots};
+
 use crate::{CertificateInfo, Error, IdentityFiles};
 
 /// The outcome of reading the files again.

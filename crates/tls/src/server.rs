@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::SystemTime;
 
+use kvorum_tls_client::internal::{ClientVerifier, Link};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 
 use crate::reload::{Contents, Watched};
-use crate::verify::{ClientVerifier, Link};
 use crate::{
     CertificateInfo, Error, IdentityFiles, PROVIDER, Protocol, Reload, ServerStream, TlsAcceptor,
 };

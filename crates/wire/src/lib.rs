@@ -21,6 +21,7 @@ pub mod v1 {
 /// share. Not a stable interface.
 #[doc(hidden)]
 pub mod internal {
+    mod cursor;
     pub mod variables;
 
     /// Whether this program was compiled without optimisation, as by the profiles `dev` and

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::ArgGroup;
 use kvorum_cli::duration;
 use kvorum_client::{UpdateOptions, WatchCursor};
+use kvorum_json::parse_version;
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -187,18 +188,6 @@ impl ExpiryArgs {
         let options = UpdateOptions::new().ttl(self.ttl);
         if self.no_ttl { options.forever() } else { options }
     }
-}
-
-/// Parses a version: a decimal number, or the same as a timestamp, `millis.counter`.
-pub(crate) fn parse_version(text: &str) -> Result<u64, String> {
-    let version = match text.split_once('.') {
-        None => text.parse().ok(),
-        Some((millis, counter)) => {
-            let high = millis.parse::<u64>().ok().and_then(|millis| millis.checked_mul(1 << 16));
-            high.zip(counter.parse::<u16>().ok()).map(|(high, low)| high | u64::from(low))
-        }
-    };
-    version.ok_or_else(|| "not a version; use the one that `kvctl get -o json` shows".to_owned())
 }
 
 #[cfg(test)]

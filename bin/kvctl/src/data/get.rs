@@ -3,10 +3,11 @@
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Bytes, GetOptions, Got, TypedGot, json};
 use kvorum_dump::{Expiry, OutputFormat, Record, Value};
+use kvorum_json::Shown;
 
 use crate::KVCTL;
 use crate::args::{self, GetArgs};
-use crate::data::collection::{self, Shown};
+use crate::data::collection;
 use crate::data::several::MissingKeys;
 use crate::output::terminal::print_data;
 use crate::output::{note_fallback, print, print_json, quoted, unix_ms};

@@ -7,10 +7,11 @@ use kvorum_bulk::{flatten_next, to_record};
 use kvorum_cli::Failure;
 use kvorum_client::{Error, RangeOptions, Replicas, Row, ScanOptions, TypedRow, WatchCursor, json};
 use kvorum_dump::{OutputFormat, add_bom_if_ambiguous, write_tsv_key};
+use kvorum_json::Shown;
 
 use crate::KVCTL;
 use crate::args::{self, RangeArgs, ScanArgs};
-use crate::data::collection::{self, Shown};
+use crate::data::collection;
 use crate::output::terminal::{print_data, print_json_text};
 use crate::output::{advice, number_of_keys, print, unix_ms};
 use crate::target::Target;

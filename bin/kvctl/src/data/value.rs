@@ -2,7 +2,6 @@
 
 use std::slice;
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kvorum_cli::Failure;
 use kvorum_client::{ValueType, Version};
 use kvorum_dump::write_tsv_key;
@@ -18,21 +17,7 @@ pub(super) fn fields(
 ) -> Result<Value, Failure> {
     let Some(found) = found else { return Ok(json!({})) };
     let elements = collection::elements(key, value_type, slice::from_ref(found))?;
-    let mut fields = match (elements, str::from_utf8(&found.value)) {
-        (Some(elements), _) => json!(elements),
-        (None, Ok(text)) => json!({"value": text}),
-        (None, Err(_)) => {
-            json!({"value": BASE64_STANDARD.encode(&found.value), "encoding": "base64"})
-        }
-    };
-    // An event has a `type` of its own.
-    if let Some(name) = fields.as_object_mut().and_then(|object| object.remove("type")) {
-        fields["value_type"] = name;
-    }
-    if let Some(at_ms) = found.expires_at_ms {
-        fields["expires_at"] = at_ms.into();
-    }
-    Ok(fields)
+    Ok(kvorum_json::value_fields(&found.value, elements, found.expires_at_ms))
 }
 
 /// Appends `key<TAB>value` as in `scan`, or only the key.

@@ -5,7 +5,7 @@ use core::task::{Context, Poll};
 use std::sync::Arc;
 
 use hyper_util::rt::TokioIo;
-use kvorum_tls::Protocol;
+use kvorum_tls_client::Protocol;
 use kvorum_wire::CLUSTER_HEADER;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response, Uri};

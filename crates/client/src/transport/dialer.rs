@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use kvorum_tls::{HandshakeErrorKind, Protocol};
+use kvorum_tls_client::{HandshakeErrorKind, Protocol};
 use kvorum_wire::{CLUSTER_HEADER, plain};
 use tonic::codegen::StdError;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};

@@ -7,7 +7,7 @@ use std::error::Error as StdError;
 use std::io::{self, IoSlice};
 use std::sync::{Arc, OnceLock};
 
-use kvorum_tls::{ClientStream, HandshakeError};
+use kvorum_tls_client::{ClientStream, HandshakeError};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 

@@ -112,7 +112,7 @@ impl Backlog {
     }
 }
 
-/// The backlog of an HTTP/2 connection, which all of its calls consult.
+/// The backlog of an HTTP connection, which all of its calls consult.
 #[derive(Clone, Debug)]
 pub struct SharedBacklog(Arc<Mutex<Backlog>>);
 
@@ -123,6 +123,20 @@ impl SharedBacklog {
 
     pub fn lock(&self) -> MutexGuard<'_, Backlog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets the connection read its backlog. If that contains the client's cancellation, the
+    /// transport drops the call while it waits here.
+    pub async fn catch_up(&self) {
+        loop {
+            let is_catching_up = self.lock().is_catching_up();
+            // Yield once more after the last read: the transport only checks for cancellation
+            // while the call is pending.
+            tokio::task::yield_now().await;
+            if !is_catching_up {
+                return;
+            }
+        }
     }
 
     /// A backlog for one stream of the connection, which has a buffer of its own.

@@ -8,7 +8,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use kvorum_frontend::remote::Remote;
-use kvorum_frontend::{Part, *};
+use kvorum_frontend::watch::{Chunks, WatchError, WatchRequest};
+use kvorum_frontend::{Part, Reply, *};
 use kvorum_journal::{Changes, Cursor, Watch};
 use kvorum_node::{
     ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
@@ -75,6 +76,7 @@ impl OneShard {
     /// Starts a node on this thread, whose databases get `placement`.
     pub(super) fn start(protocol: &dyn Protocol, placement: Placement) -> (Self, Arc<dyn Service>) {
         let facts = NodeFacts {
+            process: ActorId(1),
             name: "n1".into(),
             id: ME,
             release: "0",
@@ -315,12 +317,21 @@ impl Principal for OneShard {
         true
     }
 
-    fn call(
+    fn exchange(
         &self,
         _: RequestKind,
         _: ApiRequest,
-    ) -> BoxFuture<'static, Result<ClientResponse, Failure>> {
+        _: std::time::Instant,
+    ) -> BoxFuture<'static, Result<Reply, RequestError>> {
         unreachable!("Redis connections use sessions")
+    }
+
+    fn watch(&self, _: WatchRequest) -> BoxFuture<'static, Result<Chunks, WatchError>> {
+        unreachable!("Redis connections poll their feeds")
+    }
+
+    fn max_pair_bytes(&self, _: &str) -> usize {
+        unreachable!("the leader checks the sizes of Redis values")
     }
 
     fn open(&self, sink: Box<dyn ReplySink>) -> Box<dyn Session> {

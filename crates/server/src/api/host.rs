@@ -122,6 +122,7 @@ impl Host for ProtocolHost {
             principal: principal.into(),
             is_anonymous,
             port: self.port,
+            stopped: self.stopped(),
             databases: Arc::clone(&self.databases),
         }))
     }

@@ -15,11 +15,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kvorum_frontend::{ApiRequest, Feed, Refusal, Right};
+use kvorum_frontend::watch::{
+    Batch, Chunks, Encoder, Keys, Parts, WatchCursor, WatchError, WatchRequest,
+};
+use kvorum_frontend::{ApiRequest, Feed, Right};
 use kvorum_journal::{Cursor, Event, Range};
 use kvorum_node::strong::Outcome;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, RequestError, View};
-use kvorum_ring::PartitionId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -46,54 +48,6 @@ thread_local! {
     static SUBSCRIPTIONS: Cell<usize> = const { Cell::new(0) };
 }
 
-pub(crate) struct WatchRequest {
-    pub(crate) keyspace: String,
-    pub(crate) keys: Keys,
-    /// Without one, the watch starts now.
-    pub(crate) from: Option<WatchCursor>,
-    /// Whether to follow only the partitions that `from` names.
-    pub(crate) is_partial: bool,
-    pub(crate) keys_only: bool,
-    /// Asks for roots, and for the pages with this prefix.
-    pub(crate) pages: Option<Bytes>,
-    pub(crate) encode: Encoder,
-}
-
-/// Turns a batch into the bytes of the stream, always the same ones.
-pub(crate) type Encoder = Box<dyn Fn(Batch) -> Vec<u8> + Send + Sync>;
-
-pub(crate) enum Keys {
-    One(Bytes),
-    Prefix(Bytes),
-}
-
-#[derive(Clone)]
-pub(crate) struct WatchCursor {
-    pub(crate) storage_id: KeyspaceId,
-    pub(crate) positions: BTreeMap<PartitionId, Cursor>,
-}
-
-/// Changes of one partition, up to the end of a transaction.
-pub(crate) struct Batch {
-    pub(crate) events: Vec<(PartitionId, Event)>,
-    /// Where to resume after them.
-    pub(crate) cursor: WatchCursor,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum WatchError {
-    /// The changes after the cursor are gone.
-    Expired,
-    Refused(Refusal),
-    Failed(RequestError),
-}
-
-impl WatchError {
-    fn new(kind: FailureKind, why: impl Into<String>) -> Self {
-        Self::Failed(RequestError::new(kind, why))
-    }
-}
-
 type Update = Result<Bytes, WatchError>;
 
 /// Starts a watch on this shard thread. Its first batch has no events, and an error ends it.
@@ -101,7 +55,7 @@ pub(crate) async fn start(
     mut principal: Principal,
     request: WatchRequest,
     mut stopped: watch::Receiver<bool>,
-) -> Result<mpsc::Receiver<Update>, WatchError> {
+) -> Result<Chunks, WatchError> {
     let now = refresh(&mut principal);
     let get = ClientOperation::Get { key: Bytes::new(), level: None, consistency: None };
     let mut admission = ApiRequest::new(request.keyspace.clone(), Duration::ZERO, get);
@@ -149,52 +103,53 @@ async fn until_ended(principal: Principal, action: Action<'_>, id: KeyspaceId) -
     }
 }
 
-impl WatchRequest {
-    /// The journals to follow, at least one, each with the cursor to start from.
-    fn feeds(&self, view: &View) -> Result<Vec<(Feed, Option<Cursor>)>, WatchError> {
-        let Some(layout) = &view.layout else {
-            let why = format!("not ready: {}", view.not_ready_because());
-            return Err(WatchError::new(FailureKind::Rejected, why));
-        };
-        let catalog = &view.catalog;
-        let keyspace = data::keyspace(view, &self.keyspace).map_err(WatchError::Failed)?.id;
-        let current = catalog.storage_id(keyspace).unwrap_or(keyspace);
-        let storage_id = self.from.as_ref().map_or(current, |from| from.storage_id);
-        if catalog.is_retired(storage_id) {
-            return Err(WatchError::Expired);
-        }
-        if catalog.by_storage_id(storage_id).is_some_and(|owner| owner.id != keyspace) {
-            let why = "the cursor is from another keyspace; watch that one, or omit the cursor";
-            return Err(WatchError::new(FailureKind::Invalid, why));
-        }
-        let staged = catalog.conversion().map(|running| running.storage_id);
-        if storage_id != current && staged == Some(storage_id) {
-            let why = "this node has yet to learn of the keyspace's new placement; retry";
-            return Err(WatchError::new(FailureKind::Rejected, why));
-        }
-        catalog
-            .require_journals(keyspace)
-            .map_err(|why| WatchError::new(FailureKind::Precondition, why))?;
-        let placement = catalog.placement(keyspace);
-        let all = layout.partitions();
-        let only = match &self.keys {
-            Keys::One(key) => Some(placement.partition_of(all, key)),
-            Keys::Prefix(prefix) => placement.partition_of_range(all, prefix, &[], None),
-        };
-        let partitions = only.map_or_else(|| all.iter().collect(), |only| vec![only]);
-        let with_cursor = |partition| {
-            let from = self.from.as_ref().and_then(|from| from.positions.get(&partition));
-            (Feed { keyspace, storage_id, partition }, from.copied())
-        };
-        let mut feeds: Vec<_> = partitions.into_iter().map(with_cursor).collect();
-        feeds.retain(|(_, from)| from.is_some() || !self.is_partial);
-        if feeds.is_empty() || self.from.is_some() && feeds.iter().any(|(_, from)| from.is_none()) {
-            let why = "the cursor does not cover the watched keys; watch a prefix with the {tag} \
-                       that it came from, or pass the cursor of a scan of all these keys";
-            return Err(WatchError::new(FailureKind::Invalid, why));
-        }
-        Ok(feeds)
+/// The journals to follow, at least one, each with the cursor to start from.
+fn feeds_of(
+    request: &WatchRequest,
+    view: &View,
+) -> Result<Vec<(Feed, Option<Cursor>)>, WatchError> {
+    let Some(layout) = &view.layout else {
+        let why = format!("not ready: {}", view.not_ready_because());
+        return Err(WatchError::new(FailureKind::Rejected, why));
+    };
+    let catalog = &view.catalog;
+    let keyspace = data::keyspace(view, &request.keyspace).map_err(WatchError::Failed)?.id;
+    let current = catalog.storage_id(keyspace).unwrap_or(keyspace);
+    let storage_id = request.from.as_ref().map_or(current, |from| from.storage_id);
+    if catalog.is_retired(storage_id) {
+        return Err(WatchError::Expired);
     }
+    if catalog.by_storage_id(storage_id).is_some_and(|owner| owner.id != keyspace) {
+        let why = "the cursor is from another keyspace; watch that one, or omit the cursor";
+        return Err(WatchError::new(FailureKind::Invalid, why));
+    }
+    let staged = catalog.conversion().map(|running| running.storage_id);
+    if storage_id != current && staged == Some(storage_id) {
+        let why = "this node has yet to learn of the keyspace's new placement; retry";
+        return Err(WatchError::new(FailureKind::Rejected, why));
+    }
+    catalog
+        .require_journals(keyspace)
+        .map_err(|why| WatchError::new(FailureKind::Precondition, why))?;
+    let placement = catalog.placement(keyspace);
+    let all = layout.partitions();
+    let only = match &request.keys {
+        Keys::One(key) => Some(placement.partition_of(all, key)),
+        Keys::Prefix(prefix) => placement.partition_of_range(all, prefix, &[], None),
+    };
+    let partitions = only.map_or_else(|| all.iter().collect(), |only| vec![only]);
+    let with_cursor = |partition| {
+        let from = request.from.as_ref().and_then(|from| from.positions.get(&partition));
+        (Feed { keyspace, storage_id, partition }, from.copied())
+    };
+    let mut feeds: Vec<_> = partitions.into_iter().map(with_cursor).collect();
+    feeds.retain(|(_, from)| from.is_some() || !request.is_partial);
+    if feeds.is_empty() || request.from.is_some() && feeds.iter().any(|(_, from)| from.is_none()) {
+        let why = "the cursor does not cover the watched keys; watch a prefix with the {tag} \
+                   that it came from, or pass the cursor of a scan of all these keys";
+        return Err(WatchError::new(FailureKind::Invalid, why));
+    }
+    Ok(feeds)
 }
 
 struct Watch {
@@ -212,7 +167,7 @@ struct Watch {
 
 impl Watch {
     async fn open(principal: Principal, request: WatchRequest) -> Result<Self, WatchError> {
-        let feeds = data::with_view(|view| request.feeds(view))?;
+        let feeds = data::with_view(|view| feeds_of(&request, view))?;
         if WATCHES.get() >= MAX_WATCHES || SUBSCRIPTIONS.get() + feeds.len() > MAX_SUBSCRIPTIONS {
             let why = "too many watches on this node; close some, or use another node";
             return Err(WatchError::new(FailureKind::Overloaded, why));
@@ -252,9 +207,10 @@ impl Watch {
         let mut heartbeat = Instant::now();
         while out.reserve().await.is_ok() {
             if Instant::now() >= heartbeat {
-                let encoded =
-                    (self.encode)(Batch { events: Vec::new(), cursor: self.cursor.clone() });
-                let _ = out.send(Ok(encoded.into())).await;
+                for part in (self.encode)(Batch { events: Vec::new(), cursor: self.cursor.clone() })
+                {
+                    let _ = out.send(Ok(part.into())).await;
+                }
                 heartbeat = Instant::now() + HEARTBEAT;
             } else if let Ok(Some(mut subscription)) =
                 timeout_at(heartbeat, self.waiting.next()).await
@@ -306,13 +262,12 @@ impl Watch {
             }
             let partition = subscription.feed.partition;
             let batch = std::mem::take(&mut events).into_iter().map(|event| (partition, event));
-            let encoded =
+            let parts =
                 (self.encode)(Batch { events: batch.collect(), cursor: self.cursor.clone() });
-            sent += send_chunks(&encoded[sent..], loan, patience, out).await;
-            if sent == encoded.len() {
-                return Ok(());
+            match send_chunks(parts, sent, loan, patience, out).await {
+                Sent::All => return Ok(()),
+                Sent::Until(offset) => sent = offset,
             }
-            drop(encoded);
             if out.reserve().await.is_err() {
                 return Ok(());
             }
@@ -354,26 +309,38 @@ impl Watch {
     }
 }
 
-/// Returns how much it has sent before the client has left, or has stalled with a wanted loan.
+enum Sent {
+    All,
+    /// After this many bytes the client has left, or has stalled with a wanted loan.
+    Until(usize),
+}
+
+/// Sends an encoded batch, except for the bytes that have been `sent` before.
 async fn send_chunks(
-    bytes: &[u8],
+    parts: Parts,
+    mut sent: usize,
     loan: Loan,
     patience: Duration,
     out: &mpsc::Sender<Update>,
-) -> usize {
-    let mut sent = 0;
-    while let Some(chunk) = bytes[sent..].chunks(CHUNK_BYTES).next() {
-        match timeout(patience, out.reserve()).await {
-            Ok(Ok(slot)) => {
-                // A slice would keep the whole batch in memory.
-                slot.send(Ok(Bytes::copy_from_slice(chunk)));
-                sent += chunk.len();
+) -> Sent {
+    let mut part_start = 0;
+    for part in parts {
+        while sent < part_start + part.len() {
+            let rest = &part[sent - part_start..];
+            let chunk = &rest[..rest.len().min(CHUNK_BYTES)];
+            match timeout(patience, out.reserve()).await {
+                Ok(Ok(slot)) => {
+                    // A slice would keep the whole part in memory.
+                    slot.send(Ok(Bytes::copy_from_slice(chunk)));
+                    sent += chunk.len();
+                }
+                Err(_) if !loan.is_wanted() => {}
+                _ => return Sent::Until(sent),
             }
-            Err(_) if !loan.is_wanted() => {}
-            _ => break,
         }
+        part_start += part.len();
     }
-    sent
+    Sent::All
 }
 
 impl Drop for Watch {

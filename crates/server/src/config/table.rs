@@ -67,7 +67,7 @@ pub(super) static SETTINGS: [Setting; 52] = [
         key: "listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "Listen address for gRPC clients and operators; port 0 picks a free port; with \
+        meaning: "Listen address for gRPC and HTTP clients; port 0 picks a free port; with \
                   seeds on other machines, defaults to the local address that routes to them \
                   unless a peer address is set",
         allowed: ADDRESS,
@@ -104,8 +104,8 @@ pub(super) static SETTINGS: [Setting; 52] = [
         key: "http-hosts",
         kind: Kind::List,
         placeholder: "NAMES",
-        meaning: "Host names that the console answers to, besides IP addresses, localhost and the \
-                  node's own and advertised names",
+        meaning: "Host names that the console and the HTTP API answer to, besides IP addresses, \
+                  localhost and the node's own and advertised names",
         allowed: "a list of host names, such as kvorum.example.com",
         fallback: Fallback::Open("none"),
     },

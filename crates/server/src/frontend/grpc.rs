@@ -7,6 +7,7 @@ mod call_time;
 mod chunks;
 mod cluster_guard;
 mod convert;
+mod guests;
 mod health;
 mod journal;
 mod kv;
@@ -21,6 +22,7 @@ mod update;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_frontend::Http2Guest;
 use kvorum_frontend::arrival::StallWatch;
 use kvorum_node::ActorId;
 use kvorum_wire::internal::v1;
@@ -29,6 +31,7 @@ use tokio::sync::{mpsc, watch};
 use tonic::service::InterceptorLayer;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
+use tower::layer::layer_fn;
 use tower::util::{MapRequestLayer, MapResponseLayer};
 use v1::admin_server::AdminServer;
 use v1::backup_server::BackupServer;
@@ -47,6 +50,7 @@ use crate::net::arrivals::Arrivals;
 use crate::runtime::usage::Port;
 use admin::AdminService;
 use cluster_guard::ClusterGuard;
+use guests::WithGuests;
 use kv::KvService;
 use rules::Enforcer;
 use session::SessionStream;
@@ -70,6 +74,7 @@ pub(crate) async fn serve(
     stalls: Arc<StallWatch>,
     node: Arc<NodeHandle>,
     process: ActorId,
+    guests: Arc<[Arc<dyn Http2Guest>]>,
 ) {
     const COMPILED: &str = "the descriptors were compiled with this crate";
     let (reporter, health_service) = tonic_health::server::health_reporter();
@@ -111,6 +116,7 @@ pub(crate) async fn serve(
     });
     let interceptor = InterceptorLayer::new(guard.clone());
     let server = builder()
+        .layer(layer_fn(move |grpc| WithGuests { grpc, guests: Arc::clone(&guests) }))
         .layer(MapResponseLayer::new(move |response| guard.stamp(response)))
         .layer(interceptor)
         .layer(MapRequestLayer::new(rules::attach))

@@ -2,9 +2,9 @@
 //! the ports are adjacent. It names that port and the client address.
 
 use axum::Router;
-use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, Response, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
@@ -20,29 +20,31 @@ pub(crate) struct WrongPort {
 }
 
 impl WrongPort {
-    /// Responds to every gRPC call that the router does not handle. `port` is the port's name.
+    /// Responds to every request that the router does not handle. `port` is the port's name.
     pub(crate) fn explain(self, router: Router, port: &'static str) -> Router {
-        router.fallback(move |headers: HeaderMap| {
+        router.fallback(move |uri: Uri, headers: HeaderMap| {
             let speaks_grpc = headers
                 .get(CONTENT_TYPE)
                 .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
-            let answer = if speaks_grpc { self.status(port).into_http() } else { not_found() };
+            let answer = if speaks_grpc {
+                self.status(port).into_http()
+            } else if uri.path().starts_with("/v1/") {
+                // A client of the HTTP API would take a 404 for a missing key.
+                (StatusCode::MISDIRECTED_REQUEST, self.message(port) + "\n").into_response()
+            } else {
+                StatusCode::NOT_FOUND.into_response()
+            };
             async { answer }
         })
     }
 
+    fn message(&self, port: &str) -> String {
+        format!("this is the {port} port of {}; clients use {}", self.node, self.clients)
+    }
+
     fn status(&self, port: &'static str) -> Status {
-        let WrongPort { node, clients } = self;
-        let mut status = Status::unimplemented(format!(
-            "this is the {port} port of {node}; clients use {clients}"
-        ));
+        let mut status = Status::unimplemented(self.message(port));
         status.metadata_mut().insert(HEADER, MetadataValue::from_static(port));
         status
     }
-}
-
-fn not_found() -> Response<Body> {
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::NOT_FOUND;
-    response
 }

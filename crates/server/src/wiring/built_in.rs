@@ -1,17 +1,21 @@
-//! The protocol that every node has besides gRPC. Only this file of the layer knows it.
+//! The protocols that every node has besides gRPC. Only this file of the layer knows them.
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kvorum_frontend::{PortSettings, Protocol};
+use kvorum_http::HttpProtocol;
 use kvorum_redis_port::RedisPort;
 
 use super::server::Ready;
 use crate::config::Validated;
+use crate::frontend::http::console::Hosts;
 
 pub(super) fn protocols(settings: &Validated) -> Vec<Arc<dyn Protocol>> {
-    vec![Arc::new(settings.redis_protocol())]
+    let hosts = Hosts::of(&settings.config, &settings.console);
+    let http = HttpProtocol::new(move |name| hosts.contains(name));
+    vec![Arc::new(settings.redis_protocol()), Arc::new(http)]
 }
 
 /// [`Ready`] with the addresses of optional ports. `Display` formats it as `kvnode run` prints it.

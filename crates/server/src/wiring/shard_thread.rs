@@ -120,7 +120,8 @@ async fn run_services(index: ShardIndex, services: Services, connections: Connec
     let stalls = StallWatch::start();
     let mut stopped = node.stopped.clone();
     let process = peer_service.process;
-    let grpc = grpc::serve(connections.clients, Arc::clone(&stalls), node, process);
+    let guests = protocols.iter().filter_map(|running| running.service.http2_guest()).collect();
+    let grpc = grpc::serve(connections.clients, Arc::clone(&stalls), node, process, guests);
     let mut client_tasks = vec![tokio::spawn(grpc)];
     for (running, connections) in protocols.into_iter().zip(connections.protocols) {
         let stalls = Arc::clone(&stalls);

@@ -24,7 +24,7 @@ pub(super) fn lock(dir: &Path) -> Result<File, Error> {
         let _ = handle.lock();
         Ok(handle)
     };
-    locked().map_err(|cause| Error::Write { path: dir.to_owned(), cause })
+    locked().map_err(|cause| Error::write(dir, cause))
 }
 
 /// Also true for a dangling symbolic link.
@@ -57,5 +57,5 @@ fn write(
         rename(staged)?;
         File::open(dir)?.sync_all()
     };
-    written().map_err(|cause| Error::Write { path: path.to_owned(), cause })
+    written().map_err(|cause| Error::write(path, cause))
 }

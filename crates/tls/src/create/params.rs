@@ -2,6 +2,7 @@
 //!
 //! They have the key usages and key identifiers that strict verifiers demand, such as Python 3.13.
 
+use kvorum_tls_client::internal::server_name;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, KeyPair, KeyUsagePurpose,
@@ -10,7 +11,6 @@ use rcgen::{
 use rustls::pki_types::ServerName;
 
 use crate::Error;
-use crate::certificate::server_name;
 
 /// A CA whose name ends in a digest of its public key, so that two CAs in one file differ by name.
 pub(crate) fn authority(name: &str, key: &KeyPair) -> CertificateParams {

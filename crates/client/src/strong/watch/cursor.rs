@@ -1,5 +1,4 @@
-//! The cursor of a watch. Its text is the storage id, and `_PARTITION:ENTRY.OFFSET` for each
-//! position, without consecutive partitions and zero offsets.
+//! The cursor of a watch.
 
 use core::fmt;
 use core::str::FromStr;
@@ -49,40 +48,11 @@ impl WatchCursor {
     pub(super) fn advance(&mut self, to: v1::WatchPosition) {
         self.positions.insert(to.partition, (to.entry, to.offset));
     }
-
-    fn parse(text: &str) -> Option<WatchCursor> {
-        let (storage_id, parts) = text.split_once('_')?;
-        let mut positions = BTreeMap::new();
-        let mut partition = 0_u32;
-        for mut part in parts.split('_') {
-            if let Some((number, rest)) = part.split_once(':') {
-                partition = number.parse::<u32>().ok().filter(|number| *number >= partition)?;
-                part = rest;
-            }
-            let (entry, offset) = part.split_once('.').unwrap_or((part, "0"));
-            positions.insert(partition, (entry.parse().ok()?, offset.parse().ok()?));
-            partition = partition.checked_add(1)?;
-        }
-        Some(WatchCursor { storage_id: storage_id.parse().ok()?, positions })
-    }
 }
 
 impl fmt::Display for WatchCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.storage_id)?;
-        let mut next = 0;
-        for (&partition, &(entry, offset)) in &self.positions {
-            if partition == next {
-                write!(f, "_{entry}")?;
-            } else {
-                write!(f, "_{partition}:{entry}")?;
-            }
-            if offset > 0 {
-                write!(f, ".{offset}")?;
-            }
-            next = partition.saturating_add(1);
-        }
-        Ok(())
+        self.clone().into_wire().fmt(f)
     }
 }
 
@@ -91,7 +61,9 @@ impl FromStr for WatchCursor {
 
     fn from_str(text: &str) -> Result<WatchCursor, Error> {
         let why = "not a watch cursor; use that of an event, a range, a scan or a transaction";
-        WatchCursor::parse(text).ok_or_else(|| Error::Config(why.into()))
+        v1::WatchCursor::parse(text)
+            .map(WatchCursor::from_wire)
+            .ok_or_else(|| Error::Config(why.into()))
     }
 }
 

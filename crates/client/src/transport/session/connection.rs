@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvorum_tls::Protocol;
+use kvorum_tls_client::Protocol;
 use kvorum_wire::internal::v1::admin_client::AdminClient;
 use kvorum_wire::internal::v1::kv_client::KvClient;
 use kvorum_wire::internal::v1::{Anchor, SessionResponse, StatusRequest};

@@ -197,7 +197,7 @@ fn a_difference_among_a_million_keys_costs_at_most_600_bytes_besides_its_value()
     assert!(pair.sent <= 600 + 100, "{} bytes", pair.sent);
 }
 
-/// Prints the table for `docs/getting-started/benchmarks.md`.
+/// Prints the table for `benches/repair/RESULTS.md`.
 #[test]
 #[ignore = "prints a table"]
 fn measure_repair_costs() {

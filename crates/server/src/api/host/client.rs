@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kvorum_frontend::watch::{Chunks, WatchError, WatchRequest};
 use kvorum_frontend::{
-    ApiRequest, Failure, Operation, Outcome, Part, Refusal, ReplySink, RequestKind, Right, Rights,
-    Submission, Target, lock,
+    ApiRequest, Failure, Operation, Outcome, Part, Refusal, Reply, ReplySink, RequestKind, Right,
+    Rights, Submission, Target, lock,
 };
-use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId, strong};
+use kvorum_node::{ClientOperation, FailureKind, KeyspaceId, RequestError, strong};
 use tokio::time::Instant;
 
 use crate::api::admin::Databases;
 use crate::api::data::{self, Counted, Session};
 use crate::api::server_access::ServerAccess;
-use crate::api::{Action, Principal};
+use crate::api::{Action, Principal, watch};
 use crate::runtime::usage::Port;
 
 pub(super) struct ProtocolClient {
@@ -23,6 +24,7 @@ pub(super) struct ProtocolClient {
     /// As of its login.
     pub(super) is_anonymous: bool,
     pub(super) port: Port,
+    pub(super) stopped: tokio::sync::watch::Receiver<bool>,
     pub(super) databases: Arc<Databases>,
 }
 
@@ -41,32 +43,38 @@ impl kvorum_frontend::Principal for ProtocolClient {
         self.is_anonymous
     }
 
-    fn call(
+    fn exchange(
         &self,
         kind: RequestKind,
         request: ApiRequest,
-    ) -> BoxFuture<'static, Result<ClientResponse, Failure>> {
+        arrived: std::time::Instant,
+    ) -> BoxFuture<'static, Result<Reply, RequestError>> {
         let counted = Counted::in_keyspace(&request.keyspace);
         let called = data::call(&mut lock(&self.principal), kind, counted, |turn| {
-            let deadline = turn.now() + request.timeout;
+            let deadline = turn.time_of(arrived).min(turn.now()) + request.timeout;
             Ok((request, deadline))
         });
         Box::pin(async move {
             let Ok(called) = called.await else {
-                let why = "the node has stopped during the request".to_owned();
-                return Err(if kind.is_write() {
-                    Failure::Indeterminate(why)
+                let failure = if kind.is_write() {
+                    FailureKind::Indeterminate
                 } else {
-                    Failure::Unavailable(why)
-                });
+                    FailureKind::Rejected
+                };
+                return Err(RequestError::new(failure, "the node has stopped during the request"));
             };
-            match called.reply.response {
-                ClientResponse::Failed(error) => {
-                    Err(Failure::of_reply(error, called.reply.refusal))
-                }
-                response => Ok(response),
-            }
+            Ok(called.reply)
         })
+    }
+
+    fn watch(&self, request: WatchRequest) -> BoxFuture<'static, Result<Chunks, WatchError>> {
+        Box::pin(watch::start(self.principal(), request, self.stopped.clone()))
+    }
+
+    fn max_pair_bytes(&self, keyspace: &str) -> usize {
+        let mut principal = lock(&self.principal);
+        data::refresh(&mut principal);
+        data::max_pair_bytes(&principal, keyspace)
     }
 
     fn open(&self, sink: Box<dyn ReplySink>) -> Box<dyn kvorum_frontend::Session> {

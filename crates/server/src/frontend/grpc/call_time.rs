@@ -60,22 +60,13 @@ impl CallTime {
         Self { arrived: header.read, ends: header.ends(header.read) }
     }
 
-    /// After a stall, first lets the connection read its backlog. If that contains the client's
-    /// cancellation, the transport drops the call while it waits here.
+    /// After a stall, first lets the connection read its backlog.
     pub(crate) async fn of_write<T>(request: &Request<T>) -> Self {
         let (header, backlog) = (Header::of(request), &ConnectionInfo::of(request).backlog);
         let now = Instant::now();
         let delayed_since = header.delayed_since.or_else(|| backlog.lock().delayed_since());
         if delayed_since.is_some() {
-            loop {
-                let is_catching_up = backlog.lock().is_catching_up();
-                // Yield once more after the last read: the transport only checks for cancellation
-                // while the call is pending.
-                tokio::task::yield_now().await;
-                if !is_catching_up {
-                    break;
-                }
-            }
+            backlog.catch_up().await;
         }
         let ends = header.ends(header.delayed_since.unwrap_or(header.read));
         Self { arrived: delayed_since.unwrap_or(now), ends }

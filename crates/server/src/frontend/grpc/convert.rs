@@ -4,7 +4,7 @@ use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_frontend::{ApiRequest, RefusalKind, Reply, RequestKind};
+use kvorum_frontend::{ApiRequest, MAX_SCAN_BOUND, RefusalKind, Reply, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientOperation, ClientResponse, FailureKind, RangeRead, Record, RequestError, request,
@@ -20,8 +20,6 @@ use crate::codec::client::{
 };
 use crate::net::transit::Transit;
 
-/// The maximum length of a prefix, bound or cursor, well above the maximum key length.
-pub(super) const MAX_SCAN_BOUND: usize = 4 << 10;
 /// Reserved for each row of a range, so that a session can have hundreds of short ones in flight.
 const ROW_BYTES: usize = 1 << 10;
 

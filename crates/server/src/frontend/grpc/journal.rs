@@ -1,10 +1,13 @@
 //! Transactions and watches in protobuf.
 
+use std::iter;
+
 use bytes::Bytes;
-use kvorum_frontend::ApiRequest;
-use kvorum_journal::{Cursor, Event, Row};
+use kvorum_frontend::watch::{Batch, Encoder, Keys, WatchCursor, WatchRequest, position_to_wire};
+use kvorum_frontend::{ApiRequest, MAX_SCAN_BOUND};
+use kvorum_journal::{Event, Row};
 use kvorum_node::strong::{FeedPosition, MAX_TRANSACTION_BYTES, ROOT_TAG, Step, Test, Transaction};
-use kvorum_node::{ClientResponse, KeyspaceId, RequestError};
+use kvorum_node::{ClientResponse, RequestError};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 use prost::Message;
@@ -15,9 +18,8 @@ use v1::watch_event::Type;
 use v1::watch_request::Keys as WireKeys;
 
 use super::chunks;
-use super::convert::{MAX_SCAN_BOUND, timeout};
+use super::convert::timeout;
 use crate::api::data::Turn;
-use crate::api::watch::{Batch, Encoder, Keys, WatchCursor, WatchRequest};
 use crate::codec::client::{attempt_from_wire, error_to_wire, invalid, replicas_to_wire};
 
 /// A response of a split watch ends with the event that reaches this size.
@@ -89,8 +91,7 @@ pub(super) fn transaction_to_wire(response: ClientResponse) -> Answer {
 }
 
 pub(super) fn snapshot_to_wire(position: &FeedPosition) -> v1::WatchCursor {
-    let positions = vec![position_to_wire((position.partition, position.cursor))];
-    v1::WatchCursor { storage_id: position.storage_id.0, positions }
+    WatchCursor::from(position).to_wire()
 }
 
 pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest, RequestError> {
@@ -113,9 +114,9 @@ pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest,
     }
     let has_pages = request.pages.is_some();
     let encode: Encoder = if request.split {
-        Box::new(move |batch| encode_split(batch, has_pages))
+        Box::new(move |batch| Box::new(iter::once(encode_split(batch, has_pages))))
     } else {
-        Box::new(encode_whole)
+        Box::new(|batch| Box::new(iter::once(encode_whole(batch))))
     };
     Ok(WatchRequest {
         encode,
@@ -129,15 +130,8 @@ pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest,
 }
 
 fn cursor_from_wire(cursor: v1::WatchCursor) -> Result<WatchCursor, RequestError> {
-    let positions = cursor.positions.iter().map(|position| {
-        let partition = PartitionId(position.partition.try_into().ok()?);
-        Some((partition, Cursor::new(position.entry, position.offset)))
-    });
-    let malformed = || invalid("the cursor is malformed; pass one that a watch returned".into());
-    Ok(WatchCursor {
-        storage_id: KeyspaceId(cursor.storage_id),
-        positions: positions.collect::<Option<_>>().ok_or_else(malformed)?,
-    })
+    WatchCursor::from_wire(&cursor)
+        .ok_or_else(|| invalid("the cursor is malformed; pass one that a watch returned".into()))
 }
 
 fn encode_whole(Batch { events, cursor }: Batch) -> Vec<u8> {
@@ -170,11 +164,7 @@ fn encode_split(Batch { events, cursor }: Batch, has_pages: bool) -> Vec<u8> {
 }
 
 fn append_response(events: Vec<v1::WatchEvent>, cursor: &WatchCursor, out: &mut Vec<u8>) {
-    let positions =
-        cursor.positions.iter().map(|(partition, at)| position_to_wire((*partition, *at)));
-    let cursor =
-        v1::WatchCursor { storage_id: cursor.storage_id.0, positions: positions.collect() };
-    chunks::append(&v1::WatchResponse { events, cursor: Some(cursor) }, out);
+    chunks::append(&v1::WatchResponse { events, cursor: Some(cursor.to_wire()) }, out);
 }
 
 fn event_to_wire((partition, event): (PartitionId, Event)) -> v1::WatchEvent {
@@ -190,15 +180,7 @@ fn event_to_wire((partition, event): (PartitionId, Event)) -> v1::WatchEvent {
         key: event.key,
         version: event.version,
         value: event.row.map(row_to_wire),
-        position: Some(position_to_wire((partition, event.cursor))),
-    }
-}
-
-fn position_to_wire((partition, cursor): (PartitionId, Cursor)) -> v1::WatchPosition {
-    v1::WatchPosition {
-        partition: partition.0.into(),
-        entry: cursor.position,
-        offset: cursor.offset,
+        position: Some(position_to_wire(partition, event.cursor)),
     }
 }
 

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use kvorum_frontend::Refusal;
+use kvorum_frontend::watch::WatchError;
 use kvorum_node::RequestError;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};
 use kvorum_wire::RETRY_AFTER_HEADER;
@@ -13,7 +14,6 @@ use tonic::{Code, Status};
 
 use super::convert::failure_to_wire;
 use crate::api::admin::AdminError;
-use crate::api::watch::WatchError;
 use crate::codec::client::error_to_wire;
 use crate::codec::error_text;
 
@@ -33,16 +33,11 @@ pub(super) fn of_refusal(refusal: Refusal) -> Status {
     of_error(failure_to_wire(refusal.into(), Some(kind)))
 }
 
-impl From<WatchError> for Status {
-    fn from(error: WatchError) -> Self {
-        match error {
-            WatchError::Expired => Self::out_of_range(
-                "the cursor has expired: its changes are no longer retained, or the keyspace was \
-                 truncated, converted or dropped; read the keys again, and watch from there",
-            ),
-            WatchError::Refused(refusal) => of_refusal(refusal),
-            WatchError::Failed(failure) => of_failure(failure),
-        }
+pub(super) fn of_watch(error: WatchError) -> Status {
+    match error {
+        WatchError::Expired => Status::out_of_range(WatchError::EXPIRED),
+        WatchError::Refused(refusal) => of_refusal(refusal),
+        WatchError::Failed(failure) => of_failure(failure),
     }
 }
 

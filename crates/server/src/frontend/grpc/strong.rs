@@ -63,8 +63,8 @@ impl v1::strong_server::Strong for StrongService {
         let principal = principal(&request);
 
         let request = journal::watch_from_wire(request.into_inner()).map_err(status::of_failure)?;
-        let batches =
-            ReceiverStream::new(watch::start(principal, request, self.stopped.clone()).await?);
-        Ok(chunks::respond(batches.map(|chunk| chunk.map_err(Status::from))))
+        let started = watch::start(principal, request, self.stopped.clone()).await;
+        let batches = ReceiverStream::new(started.map_err(status::of_watch)?);
+        Ok(chunks::respond(batches.map(|chunk| chunk.map_err(status::of_watch))))
     }
 }

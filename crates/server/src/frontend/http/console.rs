@@ -35,7 +35,7 @@ use tokio::runtime::Handle;
 
 use self::cluster::Overviews;
 use self::error::{ApiError, ErrorKind};
-use self::hosts::Hosts;
+pub(crate) use self::hosts::Hosts;
 use self::query::Query;
 use self::shards::Shards;
 use self::shared::Shared;

@@ -92,6 +92,7 @@ fn start_protocols(parts: &Parts<'_>, node: &Arc<NodeHandle>) -> Vec<RunningProt
     let facts = NodeFacts {
         name: config.name.clone(),
         id: parts.process.identity.node(),
+        process: parts.process.actor,
         release: kvorum_wire::RELEASE,
         shards: config.shards,
         memory_budget: config.memory,

@@ -13,10 +13,10 @@ use crate::config::{Config, ConsoleSettings};
 /// A refusal quotes at most this much of a name, which is the limit of DNS.
 const MAX_NAME_BYTES: usize = 253;
 
-pub(super) struct Hosts(BTreeSet<String>);
+pub(crate) struct Hosts(BTreeSet<String>);
 
 impl Hosts {
-    pub(super) fn of(config: &Config, settings: &ConsoleSettings) -> Self {
+    pub(crate) fn of(config: &Config, settings: &ConsoleSettings) -> Self {
         let system = rustix::system::uname();
         let advertised = config.advertise.iter().chain(&config.peer_advertise);
         let names = ["localhost", &config.name].into_iter().chain(system.nodename().to_str().ok());
@@ -24,11 +24,16 @@ impl Hosts {
         Self(names.chain(settings.hosts.iter().map(String::as_str)).map(normalise).collect())
     }
 
+    /// Whether a host without a port is an IP address, or one of the names.
+    pub(crate) fn contains(&self, host: &str) -> bool {
+        is_ip_address(host) || self.0.contains(&normalise(host))
+    }
+
     /// Accepts the value of a `Host` header, whatever its port: proxies and tunnels change that.
     pub(super) fn check(&self, header: &HeaderValue) -> Result<(), ApiError> {
         let header = String::from_utf8_lossy(header.as_bytes());
         let host = without_port(&header);
-        if is_ip_address(host) || self.0.contains(&normalise(host)) {
+        if self.contains(host) {
             return Ok(());
         }
         let host = &host[..host.floor_char_boundary(MAX_NAME_BYTES)];

@@ -23,19 +23,20 @@ use crate::{CertificateInfo, Error, PROVIDER};
 
 /// Trusted certificates: at least one.
 #[derive(Clone, Debug)]
-pub(crate) struct Roots {
+#[doc(hidden)]
+pub struct Roots {
     store: Arc<RootCertStore>,
     certificates: Arc<[CertificateDer<'static>]>,
 }
 
 impl Roots {
-    pub(crate) fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, rustls::Error> {
+    pub fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, rustls::Error> {
         let mut store = RootCertStore::empty();
         certificates.iter().try_for_each(|each| store.add(each.clone()))?;
         Ok(Self { store: Arc::new(store), certificates: certificates.into() })
     }
 
-    pub(crate) fn parse(file: &PemFile) -> Result<Self, Error> {
+    pub fn parse(file: &PemFile) -> Result<Self, Error> {
         Self::new(file.certificates()?)
             .map_err(|_| file.unusable("holds a damaged CA certificate; copy it again"))
     }
@@ -75,7 +76,8 @@ impl Roots {
 
 /// What the connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Link {
+#[doc(hidden)]
+pub enum Link {
     /// A client and a server: the server must have the name that was dialled, and the client needs
     /// no certificate.
     Client,
@@ -97,9 +99,10 @@ impl Link {
 
 /// Verifies the side that accepted the connection.
 #[derive(Debug)]
-pub(crate) struct ServerVerifier {
-    pub(crate) roots: Roots,
-    pub(crate) link: Link,
+#[doc(hidden)]
+pub struct ServerVerifier {
+    pub roots: Roots,
+    pub link: Link,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -163,14 +166,15 @@ impl ServerCertVerifier for ServerVerifier {
 
 /// Verifies the side that opened the connection.
 #[derive(Debug)]
-pub(crate) struct ClientVerifier {
+#[doc(hidden)]
+pub struct ClientVerifier {
     roots: Roots,
     chains: Arc<dyn ClientCertVerifier>,
     link: Link,
 }
 
 impl ClientVerifier {
-    pub(crate) fn new(roots: Roots, link: Link) -> Result<Arc<Self>, Error> {
+    pub fn new(roots: Roots, link: Link) -> Result<Arc<Self>, Error> {
         let (store, provider) = (Arc::clone(&roots.store), Arc::clone(&PROVIDER));
         let chains = WebPkiClientVerifier::builder_with_provider(store, provider).build();
         Ok(Arc::new(Self { roots, chains: chains.map_err(Error::library)?, link }))

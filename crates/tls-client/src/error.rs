@@ -48,11 +48,18 @@ pub enum Error {
 }
 
 impl Error {
-    pub(crate) fn unusable(path: &Path, problem: impl Into<String>) -> Self {
+    #[doc(hidden)]
+    pub fn write(path: &Path, cause: io::Error) -> Self {
+        Self::Write { path: path.to_owned(), cause }
+    }
+
+    #[doc(hidden)]
+    pub fn unusable(path: &Path, problem: impl Into<String>) -> Self {
         Self::Unusable { path: path.to_owned(), problem: problem.into() }
     }
 
-    pub(crate) fn library(cause: impl ToString) -> Self {
+    #[doc(hidden)]
+    pub fn library(cause: impl ToString) -> Self {
         Self::Library(cause.to_string())
     }
 }

@@ -28,13 +28,15 @@ pub enum Protocol {
 
 impl Protocol {
     /// In the order of their discriminants.
-    pub(crate) const ALL: [Self; 3] = [Self::Grpc, Self::Http1, Self::Other];
+    #[doc(hidden)]
+    pub const ALL: [Self; 3] = [Self::Grpc, Self::Http1, Self::Other];
 
     pub(crate) fn offered(self) -> Vec<Vec<u8>> {
         self.accepted().into_iter().take(1).collect()
     }
 
-    pub(crate) fn accepted(self) -> Vec<Vec<u8>> {
+    #[doc(hidden)]
+    pub fn accepted(self) -> Vec<Vec<u8>> {
         match self {
             Self::Grpc => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
             Self::Http1 => vec![b"http/1.1".to_vec()],
@@ -76,7 +78,8 @@ use HandshakeErrorKind as Kind;
 
 /// Who is on the other side, which decides the remedy.
 #[derive(Clone, Copy)]
-pub(crate) enum Remote<'a> {
+#[doc(hidden)]
+pub enum Remote<'a> {
     Server { ca: Option<&'a Path> },
     PeerWithKey,
     PeerWithCa,
@@ -101,7 +104,8 @@ impl HandshakeError {
         Self { kind: Kind::Other, message }
     }
 
-    pub(crate) fn new(error: &io::Error, remote: Remote<'_>) -> Self {
+    #[doc(hidden)]
+    pub fn new(error: &io::Error, remote: Remote<'_>) -> Self {
         use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
         if let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref()) {
             return Self::from_tls(cause, remote);
@@ -118,7 +122,8 @@ impl HandshakeError {
         Self { kind: Kind::Io, message: format!("the TLS handshake failed: {error}") }
     }
 
-    pub(crate) fn from_tls(error: &rustls::Error, remote: Remote<'_>) -> Self {
+    #[doc(hidden)]
+    pub fn from_tls(error: &rustls::Error, remote: Remote<'_>) -> Self {
         use rustls::Error as Tls;
         let who = remote.name();
         let (kind, message) = match error {

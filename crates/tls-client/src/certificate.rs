@@ -17,17 +17,21 @@ pub struct CertificateInfo {
     not_after: SystemTime,
     names: Vec<String>,
     common_name: Option<String>,
-    pub(crate) der: CertificateDer<'static>,
+    #[doc(hidden)]
+    pub der: CertificateDer<'static>,
     /// The DER of the subject public key info.
     pub(crate) public_key: Vec<u8>,
     pub(crate) is_version_3: bool,
-    pub(crate) is_ca: bool,
-    pub(crate) allows_server_use: bool,
+    #[doc(hidden)]
+    pub is_ca: bool,
+    #[doc(hidden)]
+    pub allows_server_use: bool,
     pub(crate) allows_client_use: bool,
 }
 
 impl CertificateInfo {
-    pub(crate) fn parse(der: &CertificateDer<'_>) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn parse(der: &CertificateDer<'_>) -> Option<Self> {
         let (_, parsed) = X509Certificate::from_der(der).ok()?;
         let names = parsed.subject_alternative_name().ok()?;
         let names = names.iter().flat_map(|names| &names.value.general_names);
@@ -81,12 +85,14 @@ impl CertificateInfo {
         rustls::client::verify_server_name(&parsed, &name).is_ok()
     }
 
-    pub(crate) fn allows_peer_use(&self) -> bool {
+    #[doc(hidden)]
+    pub fn allows_peer_use(&self) -> bool {
         self.allows_server_use && self.allows_client_use
     }
 
     /// Why the certificate is not valid at `now`, as the rest of a sentence about its file.
-    pub(crate) fn validity_problem(&self, now: SystemTime) -> Option<String> {
+    #[doc(hidden)]
+    pub fn validity_problem(&self, now: SystemTime) -> Option<String> {
         if now > self.not_after {
             Some(format!("expired at {}; renew it", format_time(self.not_after)))
         } else if now < self.not_before {
@@ -98,7 +104,8 @@ impl CertificateInfo {
 }
 
 /// Parses a host name or an IP address, which may be in brackets as in a URL.
-pub(crate) fn server_name(host: &str) -> Option<ServerName<'static>> {
+#[doc(hidden)]
+pub fn server_name(host: &str) -> Option<ServerName<'static>> {
     let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
     ServerName::try_from(bare.to_owned()).ok()
 }

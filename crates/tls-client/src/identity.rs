@@ -9,7 +9,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use crate::pem::PemFile;
 use crate::{CertificateInfo, Error, PROVIDER};
 
-/// The file names of Kubernetes, cert-manager and [`crate::CertificateDir`], then of certbot.
+/// The file names of Kubernetes, cert-manager and `kvctl cert create`, then of certbot.
 const NAMES_IN_DIR: [(&str, &str); 2] = [("tls.crt", "tls.key"), ("fullchain.pem", "privkey.pem")];
 
 /// The paths of a certificate chain and of its private key, both in PEM format.
@@ -65,17 +65,18 @@ impl IdentityFiles {
 }
 
 /// A private key, and a chain that starts with that key's certificate.
-pub(crate) struct Identity {
-    pub(crate) certified: Arc<CertifiedKey>,
-    pub(crate) leaf: CertificateInfo,
+#[doc(hidden)]
+pub struct Identity {
+    pub certified: Arc<CertifiedKey>,
+    pub leaf: CertificateInfo,
 }
 
 impl Identity {
-    pub(crate) fn read(files: &IdentityFiles) -> Result<Self, Error> {
+    pub fn read(files: &IdentityFiles) -> Result<Self, Error> {
         Self::parse(&PemFile::read(files.cert())?, &PemFile::read(files.key())?)
     }
 
-    pub(crate) fn parse(cert: &PemFile, key: &PemFile) -> Result<Self, Error> {
+    pub fn parse(cert: &PemFile, key: &PemFile) -> Result<Self, Error> {
         // The key comes first: in a combined file, an encrypted key looks like damaged PEM.
         let signer = PROVIDER.key_provider.load_private_key(key.private_key()?).map_err(|_| {
             key.unusable(
@@ -105,7 +106,7 @@ impl Identity {
         Ok(Self { certified: Arc::new(CertifiedKey::new(chain, signer)), leaf: leaf.clone() })
     }
 
-    pub(crate) fn resolver(&self) -> Arc<SingleCertAndKey> {
+    pub fn resolver(&self) -> Arc<SingleCertAndKey> {
         Arc::new(Arc::clone(&self.certified).into())
     }
 }

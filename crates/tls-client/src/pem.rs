@@ -13,13 +13,14 @@ use crate::Error;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// The text of one file. It may hold a private key, so it is not `Debug`.
-pub(crate) struct PemFile {
+#[doc(hidden)]
+pub struct PemFile {
     path: PathBuf,
     text: String,
 }
 
 impl PemFile {
-    pub(crate) fn read(path: &Path) -> Result<Self, Error> {
+    pub fn read(path: &Path) -> Result<Self, Error> {
         let unreadable = |cause| Error::Read { path: path.to_owned(), cause };
         // Checked before opening, which would block on a named pipe.
         if !fs::metadata(path).map_err(unreadable)?.is_file() {
@@ -35,16 +36,16 @@ impl PemFile {
         Ok(Self { path: path.to_owned(), text: normalize(&decode(&bytes)) })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(crate) fn digest(&self) -> blake3::Hash {
+    pub fn digest(&self) -> blake3::Hash {
         blake3::hash(self.text.as_bytes())
     }
 
     /// All certificates in the file: at least one.
-    pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
+    pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         let found = CertificateDer::pem_slice_iter(self.text.as_bytes());
         let found = found.collect::<Result<Vec<_>, _>>().map_err(|error| self.damaged(&error))?;
         if !found.is_empty() {
@@ -66,7 +67,7 @@ impl PemFile {
     }
 
     /// The first private key in the file.
-    pub(crate) fn private_key(&self) -> Result<PrivateKeyDer<'static>, Error> {
+    pub fn private_key(&self) -> Result<PrivateKeyDer<'static>, Error> {
         let path = self.path.display();
         if self.text.contains("BEGIN ENCRYPTED PRIVATE KEY") || self.text.contains("4,ENCRYPTED") {
             return Err(self.unusable(format!(
@@ -90,7 +91,7 @@ impl PemFile {
         })
     }
 
-    pub(crate) fn unusable(&self, problem: impl Into<String>) -> Error {
+    pub fn unusable(&self, problem: impl Into<String>) -> Error {
         Error::unusable(&self.path, problem)
     }
 

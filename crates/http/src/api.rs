@@ -1,0 +1,183 @@
+//! The way of a request, in any version of HTTP: guards, route, login, body, and then its endpoint.
+
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use futures_util::future::BoxFuture;
+use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, ORIGIN};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
+use http_body::Body as _;
+use kvorum_frontend::arrival::SharedBacklog;
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{Bearer, Host, Http2Guest, HttpBody, Principal, lock};
+
+use crate::downloads::Downloads;
+use crate::endpoints::call::Call;
+use crate::endpoints::{batch, keys, pages, transaction, watch};
+use crate::error::ApiError;
+use crate::openapi;
+use crate::request::body::{BodyLimit, Uploads, discard};
+use crate::request::browser::BrowserGuard;
+use crate::request::parameters::Parameters;
+use crate::request::write_id::WriteId;
+use crate::response::Answer;
+use crate::routes::{self, Content, Endpoint, ROOT};
+
+pub(crate) struct Api {
+    pub(crate) host: Arc<dyn Host>,
+    browsers: BrowserGuard,
+    uploads: Uploads,
+    downloads: Arc<Downloads>,
+}
+
+/// The client at the other end of a connection.
+pub(crate) struct Caller {
+    remote: Remote,
+    backlog: SharedBacklog,
+    last_login: Mutex<Option<Login>>,
+}
+
+struct Login {
+    /// A proxy sends the requests of many users over one connection.
+    authorization: Vec<HeaderValue>,
+    principal: Arc<dyn Principal>,
+}
+
+impl Caller {
+    pub(crate) fn new(remote: Remote, backlog: SharedBacklog) -> Self {
+        Self { remote, backlog, last_login: Mutex::default() }
+    }
+
+    /// A principal applies its present rights, so reusing it lets no revoked token through.
+    fn log_in(&self, host: &dyn Host, headers: &HeaderMap) -> Result<Arc<dyn Principal>, ApiError> {
+        let authorization = headers.get_all(AUTHORIZATION);
+        let mut last_login = lock(&self.last_login);
+        if let Some(login) = &*last_login
+            && login.authorization.iter().eq(&authorization)
+        {
+            return Ok(Arc::clone(&login.principal));
+        }
+        let token = Bearer::of_headers(authorization.iter().map(HeaderValue::as_bytes));
+        let principal = host.authenticate(&self.remote, token, None)?;
+        let authorization = authorization.iter().cloned().collect();
+        *last_login = Some(Login { authorization, principal: Arc::clone(&principal) });
+        Ok(principal)
+    }
+
+    /// The earliest time at which a write may have arrived. Its timeout counts from then, so that
+    /// it does not start after its client has given up and written a newer value elsewhere.
+    async fn arrival_of_write(&self) -> Instant {
+        let Some(stalled_since) = self.backlog.lock().delayed_since() else {
+            return Instant::now();
+        };
+        self.backlog.catch_up().await;
+        stalled_since
+    }
+}
+
+impl Api {
+    pub(crate) fn new(host: Arc<dyn Host>, browsers: BrowserGuard) -> Self {
+        let budget = host.facts().memory_budget;
+        Self { host, browsers, uploads: Uploads::new(budget), downloads: Downloads::new(budget) }
+    }
+
+    pub(crate) async fn answer(
+        &self,
+        request: Request<HttpBody>,
+        caller: &Caller,
+    ) -> Response<HttpBody> {
+        let (head, mut body) = request.into_parts();
+        let answer = match self.dispatch(&head, &mut body, caller).await {
+            Ok(answer) => answer.counted(&self.downloads, &caller.remote),
+            Err(error) if body.is_end_stream() => error.into(),
+            // The next request would be behind the rest of this one.
+            Err(error) if head.version < Version::HTTP_2 => {
+                Answer::from(error).header(CONNECTION, "close")
+            }
+            Err(error) => {
+                // An unread body resets the stream, and `curl` then drops the response.
+                discard(body).await;
+                error.into()
+            }
+        };
+        if head.method == Method::HEAD { answer.into_head() } else { answer.into_response() }
+    }
+
+    async fn dispatch(
+        &self,
+        head: &Parts,
+        body: &mut HttpBody,
+        caller: &Caller,
+    ) -> Result<Answer, ApiError> {
+        self.browsers.check_origin(head)?;
+        let target = routes::find(&head.method, head.uri.path())?;
+        let route = target.route;
+        if route.endpoint == Endpoint::Description {
+            return Ok(Answer::json(StatusCode::OK, &openapi::document()));
+        }
+        let principal = caller.log_in(&*self.host, &head.headers)?;
+        if principal.is_anonymous() && !caller.remote.is_encrypted() {
+            self.browsers.check_host(head)?;
+        }
+        let parameters = Parameters::parse(route, head)?;
+        let limit = match route.body {
+            Content::Value => BodyLimit::Pair {
+                key_bytes: target.key.len(),
+                max_bytes: principal.max_pair_bytes(&target.keyspace),
+            },
+            Content::Json(_) => BodyLimit::Json,
+            Content::None | Content::Events | Content::Text => BodyLimit::None,
+        };
+        let upload = self.uploads.read(body, limit).await?;
+        let mut arrived = Instant::now();
+        if !head.method.is_safe() {
+            // The client does not see the wait for memory either.
+            arrived = caller.arrival_of_write().await - upload.waited;
+        }
+        let call = Call::new(
+            &*self.host,
+            principal,
+            target,
+            parameters,
+            upload.bytes.clone(),
+            arrived,
+            self.downloads.start(),
+        )?;
+
+        // The large futures are boxed, so that a get or put need not move their bytes.
+        let answer = match route.endpoint {
+            Endpoint::Get => keys::get(&call).await?,
+            Endpoint::Put => keys::put(&call).await?,
+            Endpoint::Delete => Box::pin(keys::delete(&call)).await?,
+            Endpoint::Increment => keys::increment(&call).await?,
+            Endpoint::Batch => Box::pin(batch::run(&call)).await?,
+            Endpoint::Range => Box::pin(pages::range(&call)).await?,
+            Endpoint::Scan => Box::pin(pages::scan(&call)).await?,
+            Endpoint::Transaction => Box::pin(transaction::run(&call)).await?,
+            Endpoint::Watch => Box::pin(watch::start(&call)).await?,
+            Endpoint::NewId => Answer::text(WriteId::issue(&*self.host)?.to_string()),
+            Endpoint::Description => unreachable!("the description needs no login"),
+        };
+        Ok(answer)
+    }
+}
+
+impl Http2Guest for Api {
+    fn claims(&self, uri: &Uri, headers: &HeaderMap) -> bool {
+        // gRPC's server ignores the content type, but a page of another site can send a call only
+        // with a wrong one. Such a request comes here to be refused.
+        let is_grpc = |value: &HeaderValue| value.as_bytes().starts_with(b"application/grpc");
+        uri.path().starts_with(ROOT)
+            || headers.contains_key(ORIGIN) && !headers.get(CONTENT_TYPE).is_some_and(is_grpc)
+    }
+
+    fn respond(
+        self: Arc<Self>,
+        request: Request<HttpBody>,
+        remote: Remote,
+        backlog: SharedBacklog,
+    ) -> BoxFuture<'static, Response<HttpBody>> {
+        Box::pin(async move { self.answer(request, &Caller::new(remote, backlog)).await })
+    }
+}

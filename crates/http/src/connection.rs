@@ -1,0 +1,140 @@
+//! One HTTP/1.1 connection: its limits, and how it ends.
+
+use std::convert::Infallible;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use http::Request;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use kvorum_frontend::Accepted;
+use kvorum_frontend::arrival::SharedBacklog;
+use kvorum_frontend::socket::Socket;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::time::{Sleep, sleep, timeout};
+
+use crate::api::{Api, Caller};
+
+/// The request line with all headers. It holds the cursor of a watch on thousands of partitions.
+const MAX_HEAD_BYTES: usize = 64 << 10;
+/// Proxies keep an idle connection for a minute, or a minute and a half. They should close it
+/// first, or a request could cross our close.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a client may read nothing of a response.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the rest of a refused request is read and discarded.
+const LINGER: Duration = Duration::from_secs(2);
+
+pub(crate) async fn serve(api: Arc<Api>, accepted: Accepted) {
+    let backlog = SharedBacklog::new(accepted.backlog);
+    let caller = Caller::new(accepted.remote, backlog.clone());
+    let mut stream = Stream { socket: accepted.socket, backlog, write_timer: None };
+    answer_requests(&api, &caller, &mut stream).await;
+
+    // Closing with unread input would reset the connection, and discard the last response.
+    let linger = async {
+        stream.shutdown().await?;
+        if !api.host.is_draining() {
+            tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
+        }
+        io::Result::Ok(())
+    };
+    let _ = timeout(LINGER, linger).await;
+}
+
+/// Returns when the client has left or has broken the protocol, or the node stops.
+async fn answer_requests(api: &Api, caller: &Caller, stream: &mut Stream) {
+    let service = service_fn(|request: Request<Incoming>| {
+        let request = request.map(|body| body.map_err(Into::into).boxed_unsync());
+        async move { Ok::<_, Infallible>(api.answer(request, caller).await) }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE_TIMEOUT)
+        .max_buf_size(MAX_HEAD_BYTES)
+        // A copy of a response would outlive the guard that counts its memory.
+        .writev(true)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut connection = pin!(connection);
+    let mut stopped = api.host.stopped();
+    tokio::select! {
+        biased;
+        _ = connection.as_mut() => return,
+        _ = stopped.wait_for(|stopped| *stopped) => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    let _ = connection.await;
+}
+
+/// A socket that notes the input from stalls of this node, and fails once its client stops reading.
+struct Stream {
+    socket: Socket,
+    backlog: SharedBacklog,
+    /// Runs while a write makes no progress.
+    write_timer: Option<Pin<Box<Sleep>>>,
+}
+
+impl Stream {
+    fn limit_wait<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        written: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if written.is_ready() {
+            self.write_timer = None;
+            return written;
+        }
+        let timer = self.write_timer.get_or_insert_with(|| Box::pin(sleep(WRITE_TIMEOUT)));
+        ready!(timer.as_mut().poll(cx));
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
+        let polled = Pin::new(&mut self.socket).poll_read(cx, buf);
+        let mut backlog = self.backlog.lock();
+        backlog.record_read(None, || buf.filled().len() - before);
+        backlog.check_drained(|| !self.socket.has_unread_bytes());
+        polled
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[io::IoSlice::new(buf)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
+        self.limit_wait(cx, written)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut self.socket).poll_flush(cx);
+        self.limit_wait(cx, flushed)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_shutdown(cx)
+    }
+}
