@@ -1,5 +1,8 @@
 //! The Python example: generates stubs and runs against a node, as its README describes.
 
+#[cfg(feature = "slow")]
+pub(super) mod package;
+
 use std::path::Path;
 use std::process::Command;
 

@@ -1,0 +1,25 @@
+"""Logs in to a cluster that requires TLS, as a user with a rate limit who may write `default`."""
+
+import os
+import sys
+
+import kvorum
+import pytest
+
+endpoint = os.environ["KVORUM_ENDPOINT"]
+ca, token, cert, key = sys.argv[1:]
+
+for credentials in [{"token": token}, {"tls_cert": cert, "tls_key": key}]:
+    with kvorum.Client(endpoint, tls_ca=ca, timeout=40, **credentials) as client:
+        client.put_many((str(number), "v") for number in range(30))
+        assert client.get("29") == b"v"
+        with pytest.raises(kvorum.PermissionDeniedError):
+            client.in_keyspace("other").put("k", "v")
+
+for credentials in [{"tls_ca": ca}, {"tls_ca": ca, "token": "wrong"}, {"token": token}]:
+    with pytest.raises(kvorum.UnauthenticatedError):
+        kvorum.Client(endpoint, timeout=40, **credentials).put("k", "v")
+
+# The node's certificate is from no public CA.
+with pytest.raises(kvorum.UnavailableError):
+    kvorum.Client(endpoint, tls=True, token=token, timeout=1).put("k", "v")
