@@ -82,14 +82,6 @@ struct Queue {
     has_backlog: bool,
 }
 
-/// The waiters of a key that one batch of changes wakes.
-#[derive(Default)]
-struct WakeUps {
-    count: usize,
-    /// Whether the key was empty at some point of the batch.
-    was_empty: bool,
-}
-
 /// When a new waiter makes its first attempt.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum FirstAttempt {
@@ -245,8 +237,6 @@ impl Waiters {
         self.blocked.remove(&waiter.connection);
         self.bytes -= waiter.bytes;
         let owes = waiter.is_woken || waiter.was_woken && (!is_served || waiter.keys.len() > 1);
-        let has_popped =
-            is_served && waiter.keys.len() == 1 && matches!(waiter.line, Line::Pops(_));
         for key in waiter.keys {
             let key = (waiter.database, key);
             let Some(queue) = self.queues.get_mut(&key) else { continue };
@@ -264,9 +254,7 @@ impl Waiters {
                 self.wake_next(&key, &waiter.line, 1);
             }
             // The first of a line must have looked at its key, because the others rely on that.
-            // A pop spares it that, because its change wakes the next waiter if elements are left.
-            // After a wake-up during the pop, that change may have passed, or have been missed.
-            if (!has_popped || waiter.is_woken) && !self.all[&first].has_tried {
+            if !self.all[&first].has_tried {
                 self.wake(first);
             }
         }
@@ -324,23 +312,21 @@ impl Waiters {
     }
 
     pub(crate) fn on_changes(&mut self, changes: Vec<Change>) {
-        let mut due = BTreeMap::new();
+        let mut due = BTreeMap::<_, usize>::new();
         for (key, kind) in changes {
             let Some(queue) = self.queues.get_mut(&key) else { continue };
             let was_filled = std::mem::replace(&mut queue.kind, kind).is_some();
             queue.has_backlog = was_filled && kind.is_some();
-            let wakes: &mut WakeUps = due.entry(key).or_default();
-            match kind {
+            let count = due.entry(key).or_default();
+            *count = match kind {
                 // A consumer's read is a change too, which wakes the next one.
-                Some(Kind::Stream) => wakes.count += 1,
-                _ if !was_filled => *wakes = WakeUps { count: 1, was_empty: true },
-                // The pops have kept up, so any further ones would likely find nothing.
-                _ if wakes.was_empty => wakes.count += 1,
+                Some(Kind::Stream) => *count + 1,
                 // The number of pops doubles with each round, so one large push soon serves all.
-                _ => wakes.count += 2,
-            }
+                _ if was_filled => *count + 2,
+                _ => 1,
+            };
         }
-        for (key, WakeUps { count, .. }) in due {
+        for (key, count) in due {
             let Queue { lines, kind, .. } = &self.queues[&key];
             let kind = *kind;
             for line in lines.iter().map(|(line, _)| line.clone()).collect::<Vec<_>>() {

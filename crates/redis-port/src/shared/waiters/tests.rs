@@ -46,52 +46,6 @@ fn a_waiter_that_has_not_tried_does_so_once_it_is_first() {
 }
 
 #[test]
-fn a_pop_wakes_the_next_waiter_only_if_it_leaves_elements() {
-    for left in [None, Some(Kind::List)] {
-        for is_reply_first in [false, true] {
-            let waiters = &mut Waiters::new(0);
-            block(waiters, "BLPOP a 0");
-            waiters.on_changes(change(Some(Kind::List)));
-            assert!(waiters.begin_attempt(1));
-            if is_reply_first {
-                block(waiters, "BLPOP a 0");
-                waiters.leave(1, true);
-                waiters.on_changes(change(left));
-            } else {
-                waiters.on_changes(change(left));
-                block(waiters, "BLPOP a 0");
-                waiters.leave(1, true);
-            }
-            assert_eq!(waiters.turns.contains(&2), left.is_some());
-        }
-    }
-}
-
-#[test]
-fn a_pop_whose_change_may_have_been_missed_wakes_the_next_waiter() {
-    let waiters = &mut Waiters::new(0);
-    block(waiters, "BLPOP a 0");
-    waiters.end_poll(FEED);
-    assert!(waiters.begin_attempt(1));
-    waiters.wake_all(FEED);
-    assert_eq!(block(waiters, "BLPOP a 0"), FirstAttempt::WhenWoken);
-    waiters.leave(1, true);
-    assert_eq!(waiters.turns, [2].into());
-}
-
-#[test]
-fn wake_ups_double_only_while_the_key_stays_filled() {
-    let waiters = &mut Waiters::new(0);
-    for _ in 0..20 {
-        block(waiters, "BLPOP a 0");
-    }
-    for woken in [3, 3 + 6] {
-        waiters.on_changes(vec![change(Some(Kind::List)); 3].concat());
-        assert_eq!(waiters.turns.len(), woken);
-    }
-}
-
-#[test]
 fn an_entry_wakes_one_consumer_of_each_group_and_all_other_readers() {
     let waiters = &mut Waiters::new(0);
     for group in ["g", "g", "h", "h"] {
