@@ -43,11 +43,12 @@ def http_rate(endpoints, workload, seconds, directory):
     return sum(map(float, rates))
 
 
-def native_rate(endpoints, workload, seconds, programs):
-    command = [programs / "kvbench", "run", "-e", ",".join(endpoints), "-ojson", *RECORDS]
+def native_rate(endpoints, workload, seconds, programs, report):
+    command = [programs / "kvbench", "run", "-e", ",".join(endpoints), *RECORDS]
+    command += [f"--report={report}"]
     command += [f"--workload={workload}", f"--duration={seconds}s", "--warm-up=200ms"]
-    report = output(*command, "--distribution=uniform", "--clients=64", "--own-connections")
-    return json.loads(report)["throughput"]
+    output(*command, "--distribution=uniform", "--clients=64", "--own-connections")
+    return json.loads(report.read_text())["throughput"]
 
 
 def measure(arguments, endpoints, directory):
@@ -59,7 +60,8 @@ def measure(arguments, endpoints, directory):
         rounds = []
         for _ in range(arguments.rounds):
             http = http_rate(endpoints, workload, arguments.seconds, directory)
-            native = native_rate(endpoints, workload, arguments.seconds, arguments.programs)
+            report = directory / f"{workload}-{len(rounds)}.json"
+            native = native_rate(endpoints, workload, arguments.seconds, arguments.programs, report)
             rounds.append((http / native, http, native))
         rounds.sort()
         ratio, http, native = rounds[len(rounds) // 2]
