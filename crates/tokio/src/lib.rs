@@ -6,8 +6,6 @@ mod membership;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use coordinator::{Coordinator, NoQuorum, Written};
-pub use kvorum_gossip::{Config as GossipConfig, Event, State};
-pub use kvorum_quorum::{Outcome, Quorums};
 pub use membership::{Member, Membership, MembershipError};
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,6 +1,7 @@
 //! Finds two workers by gossip, and asks them until one has answered.
 
-use kvorum_tokio::{Coordinator, Membership, Quorums};
+use kvorum_quorum::Quorums;
+use kvorum_tokio::{Coordinator, Membership};
 
 async fn ask(worker: String) -> Result<String, &'static str> {
     if worker == "a" { Err("it is busy") } else { Ok(format!("{worker} takes the job")) }
