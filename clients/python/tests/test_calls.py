@@ -153,6 +153,18 @@ def test_threads_lose_no_update(strong):
     assert strong.get_many(["updated", "transacted", "locked"]) == [b"20"] * 3
 
 
+def test_a_function_runs_again_after_a_conflict(strong):
+    def interrupted_once(value):
+        if value is None:
+            strong.put("k", "other")
+        return (value or b"") + b"!"
+
+    assert strong.update("k", interrupted_once) == b"other!"
+    strong.delete("k")
+    strong.transaction(lambda run: run.put("k", interrupted_once(run.get("k"))))
+    assert strong.get("k") == b"other!"
+
+
 def test_an_exception_of_a_transaction_counts_only_if_its_reads_still_hold(strong):
     def body(run):
         seen = run.get("k")
