@@ -105,17 +105,25 @@ fn input_beyond_a_limit_is_refused_before_its_end() {
     let gets = |count| json!({"operations": vec![json!({"get": {"key": "k"}}); count]});
     assert_eq!(http.post("batch/large", &gets(1000))["failed"], 996);
     http.ask("POST batch/large", &[], gets(1001).to_string()).expect(400);
-    // A client that sends all of its body first still gets the error.
-    fs::write(cluster.path("value"), filler).unwrap();
-    let mut curl = user_command("curl", &cluster);
-    curl.args(["-sS", "--http2-prior-knowledge", "-T", "value"]);
-    curl.arg(format!("http://{}/v1/kv/default/k", cluster.nodes[0].client));
-    assert!(succeed(curl).contains("too_large"));
-    http.ask("PUT kv/large/k", &[], vec![0; 8 << 20]).expect(413);
 }
 
 mod acceptance {
     use super::*;
+
+    /// The bodies exceed the windows of HTTP/2 and TCP. A node discards them only briefly.
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn a_client_that_sends_all_of_a_refused_body_gets_the_error() {
+        let cluster = Cluster::start(1, &SMALL);
+        fs::write(cluster.path("value"), vec![0; 3 << 20]).unwrap();
+        let mut curl = user_command("curl", &cluster);
+        curl.args(["-sS", "--http2-prior-knowledge", "-T", "value"]);
+        curl.arg(format!("http://{}/v1/kv/default/k", cluster.nodes[0].client));
+        assert!(succeed(curl).contains("too_large"));
+        Connection::to(cluster.node("n1"))
+            .ask("PUT kv/default/k", &[], vec![0; 8 << 20])
+            .expect(413);
+    }
 
     /// The description cannot say which keyspaces, cursors and ids exist, so a request that fits it
     /// may still be refused.
