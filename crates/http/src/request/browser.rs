@@ -7,7 +7,7 @@ use http::request::Parts;
 
 use crate::error::{ApiError, Code};
 
-/// Nobody can register a name under these top-level domains.
+/// These top-level domains are not in the public DNS.
 const PRIVATE_DOMAINS: [&str; 4] = ["internal", "local", "localhost", "svc"];
 
 #[derive(Clone)]

@@ -67,8 +67,8 @@ pub(super) static SETTINGS: [Setting; 52] = [
         key: "listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "Listen address for gRPC and HTTP clients; port 0 picks a free port; with \
-                  seeds on other machines, defaults to the local address that routes to them \
+        meaning: "Listen address for gRPC, the HTTP API and kvctl; port 0 picks a free port; \
+                  with seeds on other machines, defaults to the local address that routes to them \
                   unless a peer address is set",
         allowed: ADDRESS,
         fallback: Fallback::Value("127.0.0.1:7400"),
