@@ -46,6 +46,6 @@ pub(crate) use list::LISTS;
 pub(crate) use scan::parse_cursor;
 pub(crate) use set::SETS;
 pub(crate) use sort::{SORTING, Sort};
-pub(crate) use sorted_set::SORTED_SETS;
+pub(crate) use sorted_set::{GEO, SORTED_SETS, geo_destination};
 pub(crate) use stored::Stored;
 pub use streams::{StreamId, StreamPart};

@@ -41,6 +41,13 @@ pub fn format_float(number: f64) -> String {
     format_general(number, 17)
 }
 
+/// Formats a [`Reply::Coordinate`](crate::Reply::Coordinate): 17 decimals, less trailing zeros.
+#[doc(hidden)]
+#[must_use]
+pub fn format_coordinate(degrees: f64) -> String {
+    format!("{degrees:.17}").trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
 /// Formats a number as C's `%g` does, with this many significant digits.
 #[must_use]
 pub fn format_general(number: f64, digits: usize) -> String {

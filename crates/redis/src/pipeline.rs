@@ -387,7 +387,12 @@ pub fn reply_bytes(reply: &Reply) -> usize {
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::NestedMap(pairs) => {
             pairs.iter().map(|(first, second)| reply_bytes(first) + reply_bytes(second)).sum()
         }
-        Reply::Integer(_) | Reply::Null | Reply::NullArray | Reply::Double(_) | Reply::Bool(_) => 0,
+        Reply::Integer(_)
+        | Reply::Null
+        | Reply::NullArray
+        | Reply::Double(_)
+        | Reply::Coordinate(_)
+        | Reply::Bool(_) => 0,
     };
     size_of::<Reply>() + content
 }

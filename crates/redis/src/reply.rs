@@ -45,6 +45,8 @@ pub enum Reply {
     Push(Vec<Reply>),
     /// A map that is an array of pairs in RESP2, such as the streams of `XREAD`.
     NestedMap(Vec<(Reply, Reply)>),
+    /// A longitude or a latitude: a [`Reply::Double`] that is written with up to 17 decimals.
+    Coordinate(f64),
 }
 
 impl Reply {

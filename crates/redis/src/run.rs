@@ -195,7 +195,12 @@ pub(crate) fn size_of_reply(reply: &Reply) -> usize {
             let items = pairs.iter().flat_map(|(first, second)| [first, second]);
             items.map(size_of_reply).fold(0, usize::saturating_add)
         }
-        Reply::Integer(_) | Reply::Null | Reply::NullArray | Reply::Double(_) | Reply::Bool(_) => 0,
+        Reply::Integer(_)
+        | Reply::Null
+        | Reply::NullArray
+        | Reply::Double(_)
+        | Reply::Coordinate(_)
+        | Reply::Bool(_) => 0,
     };
     contents.saturating_add(BYTES_PER_ELEMENT)
 }

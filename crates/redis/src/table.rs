@@ -47,6 +47,7 @@ const GROUPS: &[(Group, &[Command])] = &[
     (Group::Server, introspection::COMMANDS),
     (Group::PubSub, front_end::PUB_SUB),
     (Group::Stream, collections::streams::COMMANDS),
+    (Group::Geo, collections::GEO),
     (Group::HyperLogLog, hyperloglog::COMMANDS),
 ];
 

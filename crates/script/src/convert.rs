@@ -1,7 +1,7 @@
 //! Converts between replies and Lua values, by the rules of Redis 7.0.
 
 use bytes::Bytes;
-use kvorum_redis::number::format_float;
+use kvorum_redis::number::{format_coordinate, format_float};
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Error, MAX_REPLY_DEPTH, Reason, Reply};
 use mlua::{IntoLua, Lua, Table, Value};
@@ -40,7 +40,13 @@ pub(crate) fn to_lua(
         Reply::Integer(number) => Value::Number(*number as f64),
         Reply::Status(text) => field(lua, "ok", text.as_ref())?,
         Reply::Error(error) => field(lua, "err", error.as_str())?,
-        Reply::Double(number) if is_resp3 => field(lua, "double", *number)?,
+        Reply::Double(number) | Reply::Coordinate(number) if is_resp3 => {
+            field(lua, "double", *number)?
+        }
+        Reply::Coordinate(degrees) => {
+            meter.charge(NUMBER_STEPS)?;
+            string(format_coordinate(*degrees).as_bytes())?
+        }
         Reply::Double(number) => {
             meter.charge(NUMBER_STEPS)?;
             string(format_float(*number).as_bytes())?

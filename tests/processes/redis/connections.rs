@@ -107,7 +107,7 @@ fn a_transaction_queues_local_commands_and_aborts_after_an_error(address: &str) 
         [Value::status("PONG"), Value::ok(), Value::ok(), Value::NullBulk, Value::bulk("x")];
     assert_eq!(replies[6..], [Value::Array(results.into()), Value::NullBulk]);
 
-    for bad in ["GET", "FROBNICATE", "GEOPOS places", "AUTH token"] {
+    for bad in ["GET", "FROBNICATE", "PFDEBUG places", "AUTH token"] {
         let replies = client.pipeline(&["MULTI", "SET t 2", bad, "SELECT 0", "EXEC", "GET t"]);
         replies[2].assert_error("ERR");
         replies[4].assert_error("EXECABORT");

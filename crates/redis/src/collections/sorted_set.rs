@@ -3,6 +3,7 @@
 mod add;
 mod bounds;
 mod combine;
+mod geo;
 mod range;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 pub(super) use self::add::set_scores;
 use self::add::{zadd, zincrby};
 use self::combine::{zdiff, zdiffstore, zinter, zintercard, zinterstore, zunion, zunionstore};
+pub(crate) use self::geo::{GEO, geo_destination};
 use self::range::{zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore};
 use self::range::{zremrangebylex, zremrangebyrank, zremrangebyscore};
 use self::range::{zrevrange, zrevrangebylex, zrevrangebyscore};

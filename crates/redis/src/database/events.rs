@@ -10,7 +10,7 @@ use super::notifications::Class;
 use crate::collections::is;
 use crate::generic::expiry::TimeForm;
 use crate::table::Action;
-use crate::{Command, Error, Group};
+use crate::{Attribute, Command, Error, Group};
 
 impl Database<'_> {
     /// Publishes the events of a command that has succeeded.
@@ -49,10 +49,10 @@ impl Database<'_> {
         }
     }
 
-    /// Some commands on streams fail only after they have missed their key.
+    /// Some commands fail only after they have missed their key.
     pub(super) fn announce_failure(&mut self, command: &Command, args: &[Bytes], error: &Error) {
         let name = command.base_name();
-        if matches!(name, "xautoclaim" | "xclaim" | "xinfo")
+        if command.has(Attribute::MissesBeforeParsing)
             || (name == "xpending" && error.code() == "NOGROUP")
         {
             self.announce_misses(command, args);
@@ -165,7 +165,7 @@ fn class_of(command: &Command) -> Class {
         (_, Group::String | Group::Bitmap | Group::HyperLogLog) => Class::String,
         (_, Group::Hash) => Class::Hash,
         (_, Group::Set) => Class::Set,
-        (_, Group::SortedSet) => Class::SortedSet,
+        (_, Group::SortedSet | Group::Geo) => Class::SortedSet,
         _ => Class::Generic,
     }
 }
@@ -175,6 +175,8 @@ fn event_of(command: &Command) -> &'static str {
         "incr" | "decr" | "decrby" => "incrby",
         "bitfield" => "setbit",
         "bitop" => "set",
+        "geoadd" => "zadd",
+        "georadius" | "georadiusbymember" => "georadiusstore",
         "hmset" | "hsetnx" => "hset",
         "lpushx" => "lpush",
         "rpushx" => "rpush",

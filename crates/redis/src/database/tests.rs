@@ -165,3 +165,14 @@ fn commands_add_data_unless_they_only_move_it_or_remove_more() {
         assert_eq!(database.into_effects().adds_data, adds_data, "{commands}");
     }
 }
+
+#[test]
+fn geo_commands_have_the_events_of_sorted_sets() {
+    check(
+        Settings { notifications: Notifications::parse(b"Ezgm").unwrap(), ..settings() },
+        "GEOADD a 1 2 x => 1, zadd a
+         GEORADIUS a 1 2 1 km STORE b => 1, georadiusstore b
+         GEOSEARCHSTORE b a FROMMEMBER x BYRADIUS 1 m => 1, geosearchstore b
+         GEORADIUS c 1 2 1 km STORE b => 0, keymiss c, del b",
+    );
+}

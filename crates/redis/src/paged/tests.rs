@@ -1,3 +1,5 @@
+mod geo;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;

@@ -29,6 +29,8 @@ const PAIRS: u8 = 13;
 const PUSH: u8 = 14;
 const ERROR_WITH_REASON: u8 = 15;
 const NESTED_MAP: u8 = 16;
+/// Only geo commands reply with this, and a node that cannot read it does not send those.
+const COORDINATE: u8 = 17;
 
 /// The result of a [`Program`](crate::Program).
 #[derive(Clone, Debug, PartialEq)]
@@ -113,6 +115,7 @@ impl Writer {
             Reply::Null => self.out.push(NULL),
             Reply::NullArray => self.out.push(NULL_ARRAY),
             // Round numbers end in zeros, which the swap moves to where they are omitted.
+            Reply::Coordinate(degrees) => self.number(COORDINATE, degrees.to_bits()),
             Reply::Double(number) => self.number(DOUBLE, number.to_bits().swap_bytes()),
             Reply::Bool(is_true) => self.out.extend([BOOL, u8::from(*is_true)]),
             Reply::Text(bytes) => self.string(TEXT, bytes)?,
@@ -179,6 +182,7 @@ fn read_reply(reader: &mut Reader, depth: usize) -> Result<Reply, DecodeError> {
         BULK => Reply::Bulk(reader.string()?),
         NULL => Reply::Null,
         NULL_ARRAY => Reply::NullArray,
+        COORDINATE => Reply::Coordinate(f64::from_bits(reader.number()?)),
         DOUBLE => Reply::Double(f64::from_bits(reader.number()?.swap_bytes())),
         BOOL => Reply::Bool(reader.flag()?),
         TEXT => Reply::Text(reader.string()?),

@@ -32,6 +32,7 @@ fn every_reply() -> Outcome {
         Reply::Map(pairs.clone()),
         Reply::Pairs(pairs),
         Reply::Double(-0.1),
+        Reply::Coordinate(13.4),
     ])
 }
 

@@ -4,7 +4,7 @@ use bytes::BufMut;
 
 use super::Protocol;
 use crate::Reply;
-use crate::number::format_float;
+use crate::number::{format_coordinate, format_float};
 
 /// Appends a reply to `out`. Line breaks in a status or an error become spaces, so that text from a
 /// client cannot pass for another reply.
@@ -19,6 +19,10 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut impl BufMut) {
         Reply::NullArray => out.put_slice(b"*-1\r\n"),
         Reply::Double(number) if is_resp3 => line(b',', &format_float(*number), out),
         Reply::Double(number) => string(b'$', b"", format_float(*number).as_bytes(), out),
+        Reply::Coordinate(degrees) if is_resp3 => line(b',', &format_coordinate(*degrees), out),
+        Reply::Coordinate(degrees) => {
+            string(b'$', b"", format_coordinate(*degrees).as_bytes(), out);
+        }
         Reply::Bool(is_true) if is_resp3 => line(b'#', if *is_true { "t" } else { "f" }, out),
         Reply::Bool(is_true) => header(b':', u8::from(*is_true), out),
         Reply::Text(text) if is_resp3 => string(b'=', b"txt:", text, out),

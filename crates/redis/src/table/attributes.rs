@@ -69,6 +69,10 @@ pub enum Attribute {
     AddsNoData,
     /// Redis does not let a script call it.
     NeverInScript,
+    /// Its destination is its last key, and not the first.
+    WritesLastKey,
+    /// It looks its key up before it checks its options, so even a failure can be a miss.
+    MissesBeforeParsing,
 }
 
 /// The commands with each attribute. Subcommands have those of their parent too.
@@ -84,6 +88,9 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::OnlyAdds, "append sadd lpush rpush setnx hsetnx"),
     (Attribute::Renames, "rename renamenx"),
     (Attribute::WritesSecondArgument, "copy bitop"),
+    (Attribute::WritesLastKey, "georadius georadiusbymember"),
+    (Attribute::MissesBeforeParsing, "xautoclaim xclaim xinfo"),
+    (Attribute::MissesBeforeParsing, "geosearch georadius_ro georadiusbymember_ro"),
     (Attribute::ReturnsValue, "getdel getex getset"),
     (Attribute::ReturnsEachKey, "mget"),
     (Attribute::ReturnsKeyCount, "exists touch"),

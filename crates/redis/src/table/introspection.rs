@@ -74,7 +74,7 @@ fn info_of(command: &Command) -> Reply {
         ("blocking", matches!(command.action, Action::Blocking(_))),
         ("fast", command.is_fast),
         ("no_auth", command.is_allowed_before_auth()),
-        ("movablekeys", keys.count_at.is_some() || keys.has_store || keys.has_streams),
+        ("movablekeys", keys.is_movable()),
     ];
     let subcommands: Vec<_> = children(command).map(info_of).collect();
     Reply::Array(vec![
@@ -106,7 +106,8 @@ fn categories(command: &Command) -> impl Iterator<Item = &'static str> {
         Group::PubSub => Some("@pubsub"),
         Group::Stream => Some("@stream"),
         Group::HyperLogLog => Some("@hyperloglog"),
-        Group::Server | Group::Geo | Group::Cluster => None,
+        Group::Geo => Some("@geo"),
+        Group::Server | Group::Cluster => None,
     };
     let access = command.is_write().then_some("@write").or(command.is_read().then_some("@read"));
     let speed = if command.is_fast { "@fast" } else { "@slow" };
@@ -131,14 +132,24 @@ fn key_specifications(command: &Command) -> Vec<Reply> {
     let counted = count_at.map(|index| {
         specification(index, search("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]))
     });
-    let streams = command.key_positions.has_streams.then(|| {
-        let start = Reply::Integer(if command.is_write() { 4 } else { 1 });
-        let keyword = map([("keyword", Reply::bulk("STREAMS")), ("startfrom", start)]);
-        let begin = map([("type", Reply::bulk("keyword")), ("spec", keyword)]);
+    let after_keyword = |keyword: &'static str, start: i64, find_keys| {
+        let spec = map([("keyword", Reply::bulk(keyword)), ("startfrom", Reply::Integer(start))]);
+        let begin = map([("type", Reply::bulk("keyword")), ("spec", spec)]);
+        map([("flags", key_flags(command)), ("begin_search", begin), ("find_keys", find_keys)])
+    };
+    let mut specifications: Vec<_> = fixed.into_iter().chain(counted).collect();
+    if command.key_positions.has_streams {
+        let start = if command.is_write() { 4 } else { 1 };
         let half = search("range", &[("lastkey", -1), ("keystep", 1), ("limit", 2)]);
-        map([("flags", key_flags(command)), ("begin_search", begin), ("find_keys", half)])
-    });
-    fixed.into_iter().chain(counted).chain(streams).collect()
+        specifications.push(after_keyword("STREAMS", start, half));
+    }
+    if let Some(start) = command.key_positions.geo_options_at {
+        for keyword in ["STORE", "STOREDIST"] {
+            let next = search("range", &[("lastkey", 0), ("keystep", 1), ("limit", 0)]);
+            specifications.push(after_keyword(keyword, start.into(), next));
+        }
+    }
+    specifications
 }
 
 fn key_flags(command: &Command) -> Reply {

@@ -92,6 +92,8 @@ impl Command {
             ("sort" | "sort_ro", _) => "keep the elements in a sorted set, and use ZRANGE",
             ("xtrim" | "xadd", _) => "trim the stream in parts, with ~ and LIMIT",
             ("xreadgroup", _) => "read the stream in parts, with COUNT",
+            ("geoadd" | "geodist" | "geohash" | "geopos", _) => "work on fewer members at a time",
+            (_, Group::Geo) => "search a smaller area, or use COUNT with ANY",
             (name, _) if name.ends_with("store") => "build it in parts, with SSCAN or ZSCAN",
             (_, Group::Set) if self.is_read() => "read the set in parts, with SSCAN",
             (_, Group::SortedSet) if self.is_read() => "read it in parts, with ZSCAN or LIMIT",

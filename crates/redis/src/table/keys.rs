@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::collections::Sort;
 use crate::collections::streams::Read;
+use crate::collections::{Sort, geo_destination};
 use crate::number::parse_integer;
 
 /// The positions of keys. The command's name is at 0.
@@ -20,6 +20,8 @@ pub(crate) struct Keys {
     pub(crate) has_store: bool,
     /// Whether the keys follow the option `STREAMS`.
     pub(crate) has_streams: bool,
+    /// The position of the options among which `STORE` or `STOREDIST` names one more key.
+    pub(crate) geo_options_at: Option<u8>,
 }
 
 impl Keys {
@@ -37,7 +39,27 @@ impl Keys {
     pub(crate) const SCRIPT: Self = Self { count_at: Some(2), ..Self::NONE };
 
     pub(crate) const fn range(first: u8, last: i8, step: u8) -> Self {
-        Self { first, last, step, count_at: None, has_store: false, has_streams: false }
+        Self {
+            first,
+            last,
+            step,
+            count_at: None,
+            has_store: false,
+            has_streams: false,
+            geo_options_at: None,
+        }
+    }
+
+    pub(crate) const fn with_geo_options_at(position: u8) -> Self {
+        Self { geo_options_at: Some(position), ..Self::ONE }
+    }
+
+    /// Whether the positions depend on the values of arguments.
+    pub(crate) fn is_movable(self) -> bool {
+        self.count_at.is_some()
+            || self.has_store
+            || self.has_streams
+            || self.geo_options_at.is_some()
     }
 
     pub(crate) fn of(self, args: &[Bytes]) -> impl Iterator<Item = &Bytes> {
@@ -62,6 +84,10 @@ impl Keys {
         }
         if self.has_store {
             let destination = Sort::parse(args, true).ok().and_then(|sort| sort.destination);
+            return Some(destination.map_or(&[], std::slice::from_ref));
+        }
+        if let Some(position) = self.geo_options_at {
+            let destination = geo_destination(args.get(position.into()..)?);
             return Some(destination.map_or(&[], std::slice::from_ref));
         }
         let Some(position) = self.count_at else { return Some(&[]) };

@@ -49,7 +49,8 @@ fn heading(group: Group) -> &'static str {
         Group::PubSub => "Channels",
         Group::Stream => "Streams",
         Group::HyperLogLog => "HyperLogLog",
-        Group::Geo | Group::Cluster => {
+        Group::Geo => "Geospatial indexes",
+        Group::Cluster => {
             panic!("{group:?} has no supported command")
         }
     }

@@ -79,7 +79,7 @@ fn keys_are_found_among_the_arguments() {
 #[test]
 fn command_describes_what_is_supported() {
     check(
-        "COMMAND INFO get geoadd => [['get' 2 (readonly fast) 1 1 1 (@read @string @fast) () \
+        "COMMAND INFO get pfdebug => [['get' 2 (readonly fast) 1 1 1 (@read @string @fast) () \
          ({'flags': (RO access), 'begin_search': {'type': 'index', 'spec': {'index': 1}}, \
          'find_keys': {'type': 'range', 'spec': {'lastkey': 0, 'keystep': 1, 'limit': 0}}}) ()] nil]
          COMMAND DOCS get nope => {'get': {'summary': 'Returns a string.', 'group': 'string'}}

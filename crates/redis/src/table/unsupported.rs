@@ -10,12 +10,6 @@ const DATABASES: &str = "each database is a separate keyspace; read the keys and
 
 /// A group, the reason, and the names.
 const UNSUPPORTED: &[(Group, &str, &str)] = &[
-    (
-        Group::Geo,
-        "Kvorum has no geospatial indexes; keep geohashes in a sorted set",
-        "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember \
-         georadiusbymember_ro geosearch geosearchstore",
-    ),
     (Group::HyperLogLog, "it tests the internals of Redis; use PFCOUNT", "pfdebug pfselftest"),
     (Group::Scripting, "Kvorum has no functions; use EVAL", "fcall fcall_ro function"),
     (Group::Scripting, "Kvorum has no script debugger; debug the script on Redis", "script|debug"),

@@ -84,7 +84,7 @@ fn the_dashboard_has_numbers_and_a_lost_quorum_pages_but_a_rolling_restart_does_
     let redis = cluster.node("n3").redis.clone();
     let _load = [load("kvorum", &cluster.node("n1").client), load("redis", &redis)];
     let mut connection = redis::Client::open(format!("redis://{redis}")).unwrap();
-    redis::cmd("GEOPOS").arg("places").exec(&mut connection).unwrap_err();
+    redis::cmd("PFDEBUG").arg("places").exec(&mut connection).unwrap_err();
 
     assert_every_panel_shows_numbers(&prometheus);
 

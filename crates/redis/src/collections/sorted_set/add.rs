@@ -12,12 +12,12 @@ use crate::{Error, Key, Kind, Reply};
 
 /// The options of `ZADD`, named after its keywords.
 #[derive(Clone, Copy, Debug, Default)]
-struct Options {
-    nx: bool,
-    xx: bool,
+pub(super) struct Options {
+    pub(super) nx: bool,
+    pub(super) xx: bool,
     gt: bool,
     lt: bool,
-    ch: bool,
+    pub(super) ch: bool,
     incr: bool,
 }
 
@@ -91,7 +91,11 @@ pub(in crate::collections) fn set_scores(
     add_items(slot, Options::default(), items)
 }
 
-fn add_items(slot: &mut Key<'_>, options: Options, items: Vec<Item<'_>>) -> Result<Reply, Error> {
+pub(super) fn add_items(
+    slot: &mut Key<'_>,
+    options: Options,
+    items: Vec<Item<'_>>,
+) -> Result<Reply, Error> {
     let set = Stored::named(slot, Kind::SortedSet, items.iter().map(|item| item.name))?;
     let found = set.find_all(items.iter().map(|item| item.name));
 

@@ -51,6 +51,12 @@ impl<'a> Bounds<'a> {
         Ok(Self::Values(min, max))
     }
 
+    pub(super) fn of_scores(scores: Range<f64>) -> Self {
+        let min = Bound { value: Value::Score(scores.start), is_exclusive: false };
+        let max = Bound { value: Value::Score(scores.end), is_exclusive: true };
+        Self::Values(min, max)
+    }
+
     /// The ranks of the members in the range. For strings, this is meaningful only if all scores
     /// are equal.
     pub(super) fn ranks(self, slot: &mut Key<'_>, set: &Stored) -> Result<Range<usize>, Error> {
