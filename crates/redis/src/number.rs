@@ -1,9 +1,12 @@
 //! Numbers as Redis reads and writes them.
 
 pub(crate) mod decimal;
+mod double;
 
 use bytes::Bytes;
 
+#[doc(hidden)]
+pub use self::double::format_double;
 use crate::Error;
 
 /// Parses a 64-bit integer in its only decimal form: no plus sign, spaces or leading zeros.

@@ -106,12 +106,8 @@ pub(crate) fn script_command(
     } else if !command.accepts(args.len()) {
         refuse("ERR Wrong number of args calling Redis command from script")
     } else if !command.is_allowed_in_script() {
-        const TEXT: &str = "ERR This Redis command is not allowed from script";
-        // Redis refuses these too, and keeps the script's earlier writes.
-        if matches!(command.action, Action::Blocking(_)) {
-            refuse(TEXT)
-        } else if command.has(Attribute::NeverInScript) {
-            unsupported(TEXT)
+        if command.has(Attribute::NeverInScript) {
+            unsupported("ERR This Redis command is not allowed from script")
         } else {
             let text = format!(
                 "ERR Kvorum cannot run {} in a script, although Redis can; send it as a command \

@@ -1,7 +1,7 @@
-//! Converts between replies and Lua values, by the rules of Redis 7.0.
+//! Converts between replies and Lua values, by the rules of Redis 7.2.
 
 use bytes::Bytes;
-use kvorum_redis::number::{format_coordinate, format_float};
+use kvorum_redis::number::{format_coordinate, format_double};
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Error, MAX_REPLY_DEPTH, Reason, Reply};
 use mlua::{IntoLua, Lua, Table, Value};
@@ -40,16 +40,19 @@ pub(crate) fn to_lua(
         Reply::Integer(number) => Value::Number(*number as f64),
         Reply::Status(text) => field(lua, "ok", text.as_ref())?,
         Reply::Error(error) => field(lua, "err", error.as_str())?,
-        Reply::Double(number) | Reply::Coordinate(number) if is_resp3 => {
-            field(lua, "double", *number)?
+        Reply::Coordinate(degrees) if is_resp3 => {
+            // Near zero, the written form has fewer digits than the number.
+            meter.charge(NUMBER_STEPS)?;
+            field(lua, "double", format_coordinate(*degrees).parse().unwrap_or(*degrees))?
         }
+        Reply::Double(number) if is_resp3 => field(lua, "double", *number)?,
         Reply::Coordinate(degrees) => {
             meter.charge(NUMBER_STEPS)?;
             string(format_coordinate(*degrees).as_bytes())?
         }
         Reply::Double(number) => {
             meter.charge(NUMBER_STEPS)?;
-            string(format_float(*number).as_bytes())?
+            string(format_double(*number).as_bytes())?
         }
         Reply::Bool(is_true) if is_resp3 => Value::Boolean(*is_true),
         Reply::Bool(is_true) => Value::Integer((*is_true).into()),

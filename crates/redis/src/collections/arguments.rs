@@ -110,8 +110,8 @@ pub(crate) fn timeout(argument: &[u8]) -> Result<Option<Duration>, Error> {
     let seconds = parse_float(argument)
         .map_err(|_| Error::fixed("ERR timeout is not a float or out of range"))?;
     match (seconds * 1000.0).ceil() as i64 {
-        // Redis 7.0 takes an overflow for a negative number.
-        ..0 | i64::MAX => Err(Error::fixed("ERR timeout is negative")),
+        i64::MAX => Err(Error::fixed("ERR timeout is out of range")),
+        ..0 => Err(Error::fixed("ERR timeout is negative")),
         0 => Ok(None),
         ms => Ok(Some(Duration::from_millis(ms.unsigned_abs()))),
     }

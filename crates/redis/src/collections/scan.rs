@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::arguments::{is, magnitude};
 use super::stored::Stored;
 use super::trees;
-use crate::number::{format_float, format_integer, parse_integer};
+use crate::number::{format_double, parse_integer};
 use crate::{Error, Key, Kind, Reply, glob};
 
 pub(super) const DIFFERENCE: &str =
@@ -47,7 +47,7 @@ pub(super) fn scan(slot: &mut Key<'_>, args: &[Bytes], kind: Kind) -> Result<Rep
         found.push(stored.bulk(item.name));
         match kind {
             Kind::Hash => found.push(stored.bulk(item.value)),
-            Kind::SortedSet => found.push(format_score(item.score)),
+            Kind::SortedSet => found.push(Reply::bulk(format_double(item.score))),
             _ => {}
         }
     }
@@ -63,12 +63,4 @@ pub(crate) fn parse_cursor(cursor: &[u8]) -> Result<u64, Error> {
     };
     let number = str::from_utf8(digits).ok().and_then(|text| text.parse::<u64>().ok());
     number.ok_or(Error::fixed("ERR invalid cursor"))
-}
-
-/// A score as `ZSCAN` shows it: always a string, and without an exponent for integers up to 2^62.
-fn format_score(score: f64) -> Reply {
-    match score.fract() == 0.0 && score.abs() <= (1u64 << 62) as f64 {
-        true => Reply::Bulk(format_integer(score as i64)),
-        false => Reply::bulk(format_float(score)),
-    }
 }

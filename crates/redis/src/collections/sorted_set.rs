@@ -15,7 +15,7 @@ pub(crate) use self::geo::{GEO, geo_destination};
 use self::range::{zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore};
 use self::range::{zremrangebylex, zremrangebyrank, zremrangebyscore};
 use self::range::{zrevrange, zrevrangebylex, zrevrangebyscore};
-use super::arguments::{End, first_existing, multi_pop, pop_count, timeout};
+use super::arguments::{End, first_existing, is, multi_pop, pop_count, timeout};
 use super::stored::Stored;
 use super::{sample, scan};
 use crate::table::{Command, Keys};
@@ -72,7 +72,7 @@ pub(crate) const SORTED_SETS: &[Command] = &[
     Command::read("zrangebylex", -4, zrangebylex, "Returns the members between two strings."),
     Command::read("zrangebyscore", -4, zrangebyscore, "Returns the members between two scores."),
     Command::gathered_write("zrangestore", -5, Keys::TWO, zrangestore, "Stores a range."),
-    Command::read("zrank", 3, zrank, "Returns a member's rank from the lowest."),
+    Command::read("zrank", -3, zrank, "Returns a member's rank from the lowest."),
     Command::write("zrem", -3, zrem, "Removes members.").frees_space(),
     Command::write("zremrangebylex", 4, zremrangebylex, "Removes a range by string.").frees_space(),
     Command::write("zremrangebyrank", 4, zremrangebyrank, "Removes a range by rank.").frees_space(),
@@ -81,7 +81,7 @@ pub(crate) const SORTED_SETS: &[Command] = &[
     Command::read("zrevrange", -4, zrevrange, "Returns a range by rank, highest first."),
     Command::read("zrevrangebylex", -4, zrevrangebylex, "Returns a range by string, last first."),
     Command::read("zrevrangebyscore", -4, zrevrangebyscore, "Returns a score range, top first."),
-    Command::read("zrevrank", 3, zrevrank, "Returns a member's rank from the highest."),
+    Command::read("zrevrank", -3, zrevrank, "Returns a member's rank from the highest."),
     Command::read("zscan", -3, zscan, "Returns the members that match a pattern.")
         .differs(scan::DIFFERENCE),
     Command::read("zscore", 3, zscore, "Returns the score of a member."),
@@ -141,7 +141,7 @@ fn zrandmember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn zrank(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(read(slot, &args[2..])?.rank(slot, &args[2])?.map_or(Reply::Null, Reply::count))
+    rank(slot, args, End::Head)
 }
 
 fn zrem(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
@@ -149,8 +149,7 @@ fn zrem(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn zrevrank(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let set = read(slot, &args[2..])?;
-    Ok(set.rank(slot, &args[2])?.map_or(Reply::Null, |rank| Reply::count(set.len() - 1 - rank)))
+    rank(slot, args, End::Tail)
 }
 
 fn zscan(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
@@ -165,6 +164,27 @@ fn zscore(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 
 fn read(slot: &mut Key<'_>, names: &[Bytes]) -> Result<Stored, Error> {
     Stored::named(slot, Kind::SortedSet, names)
+}
+
+fn rank(slot: &mut Key<'_>, args: &[Bytes], from: End) -> Result<Reply, Error> {
+    let has_score = match &args[3..] {
+        [] => false,
+        [option] if is(option, "withscore") => true,
+        [_] => return Err(Error::SYNTAX),
+        _ => return Err(Error::arity(&String::from_utf8_lossy(&args[0]).to_lowercase())),
+    };
+    let set = read(slot, &args[2..3])?;
+    let Some(lower) = set.rank(slot, &args[2])? else {
+        return Ok(if has_score { Reply::NullArray } else { Reply::Null });
+    };
+    let rank = Reply::count(match from {
+        End::Head => lower,
+        End::Tail => set.len() - 1 - lower,
+    });
+    if has_score && let Some(member) = set.find(&args[2]) {
+        return Ok(Reply::Array(vec![rank, Reply::Double(member.item.score)]));
+    }
+    Ok(rank)
 }
 
 fn pop(slot: &mut Key<'_>, args: &[Bytes], end: End) -> Result<Reply, Error> {

@@ -40,11 +40,13 @@ pub(crate) const COMMANDS: &[Command] = &[
     manage("xgroup|setid", -5, groups::set_id, "Sets the id after which a group reads on."),
     help("xgroup|help"),
     Command::new("xinfo", -2, Action::FrontEnd, "Inspects streams."),
-    manage("xinfo|consumers", 4, info::consumers, "Describes the consumers of a group.").reads(),
+    manage("xinfo|consumers", 4, info::consumers, "Describes the consumers of a group.")
+        .reads()
+        .differs("`inactive` equals `idle`, which can be up to a second too high."),
     manage("xinfo|groups", 3, info::groups, "Describes the consumer groups.").reads(),
     manage("xinfo|stream", -3, info::stream, "Describes a stream.")
         .reads()
-        .differs("The sizes of the radix tree are estimates."),
+        .differs("The sizes of the radix tree are estimates. `active-time` equals `seen-time`."),
     help("xinfo|help"),
     read("xlen", 2, entries::xlen, "Counts the entries."),
     read("xpending", -3, info::xpending, "Returns the pending entries of a group."),
@@ -55,7 +57,8 @@ pub(crate) const COMMANDS: &[Command] = &[
     Command::blocking_write("xreadgroup", -7, Keys::STREAMS, read::xread, "Reads for a group.")
         .differs(WATCHED),
     read("xrevrange", -4, entries::xrevrange, "Returns the entries between two ids, last first."),
-    write("xsetid", -3, entries::xsetid, "Sets the last id."),
+    write("xsetid", -3, entries::xsetid, "Sets the last id.")
+        .differs("The id may be below that of a deleted entry, as in Redis 7.0."),
     write("xtrim", -4, entries::xtrim, "Removes the oldest entries.")
         .frees_space()
         .differs(APPROXIMATE),

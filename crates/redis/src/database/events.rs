@@ -1,4 +1,4 @@
-//! The keyspace events of a command, in the order of Redis 7.0. They are derived from its slots
+//! The keyspace events of a command, in the order of Redis 7.2. They are derived from its slots
 //! after it has run, and only if notifications are on.
 
 use std::collections::BTreeSet;

@@ -176,3 +176,41 @@ fn geo_commands_have_the_events_of_sorted_sets() {
          GEORADIUS c 1 2 1 km STORE b => 0, keymiss c, del b",
     );
 }
+
+#[test]
+fn a_rank_can_come_with_its_score() {
+    check(
+        Settings::new(0, Context::new(0, 0)),
+        "ZADD z 1 a 2 b => 2
+         ZREVRANK z a WITHSCORE => [1 Double(1.0)]
+         ZRANK z c WITHSCORE => NullArray
+         ZRANK z a WITHSCORES => ERR syntax error",
+    );
+}
+
+#[test]
+fn a_script_can_try_a_blocking_pop() {
+    let mut rows = BTreeMap::new();
+    let mut database = Database::new(&mut rows, settings());
+    let reply = database.call_from_script(&args("BLPOP l 0"), false, &mut { Budget::SHARD });
+    assert_eq!(reply, Ok(Reply::NullArray));
+}
+
+#[test]
+fn a_consumer_that_gets_nothing_is_noted_once_a_second() {
+    for attempt in ["XREADGROUP GROUP g c STREAMS x >", "XCLAIM x g c 0 1", "XAUTOCLAIM x g c 0 -"]
+    {
+        let mut rows = BTreeMap::new();
+        let mut database = Database::new(&mut rows, Settings::new(0, Context::new(0, 0)));
+        let mut run_at = |now_ms, line| {
+            database.settings.context.now_ms = now_ms;
+            render(&database.call_from_script(&args(line), false, &mut { Budget::SHARD }).unwrap())
+        };
+        run_at(0, "XGROUP CREATE x g 0 MKSTREAM");
+        for now_ms in [0, 1000, 1500] {
+            run_at(now_ms, attempt);
+        }
+        let expected = "[{'name': 'c', 'pending': 0, 'idle': 700, 'inactive': 700}]";
+        assert_eq!(run_at(1700, "XINFO CONSUMERS x g"), expected, "{attempt}");
+    }
+}

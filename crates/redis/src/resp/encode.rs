@@ -4,7 +4,7 @@ use bytes::BufMut;
 
 use super::Protocol;
 use crate::Reply;
-use crate::number::{format_coordinate, format_float};
+use crate::number::{format_coordinate, format_double};
 
 /// Appends a reply to `out`. Line breaks in a status or an error become spaces, so that text from a
 /// client cannot pass for another reply.
@@ -17,8 +17,8 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut impl BufMut) {
         Reply::Null | Reply::NullArray if is_resp3 => out.put_slice(b"_\r\n"),
         Reply::Null => out.put_slice(b"$-1\r\n"),
         Reply::NullArray => out.put_slice(b"*-1\r\n"),
-        Reply::Double(number) if is_resp3 => line(b',', &format_float(*number), out),
-        Reply::Double(number) => string(b'$', b"", format_float(*number).as_bytes(), out),
+        Reply::Double(number) if is_resp3 => line(b',', &format_double(*number), out),
+        Reply::Double(number) => string(b'$', b"", format_double(*number).as_bytes(), out),
         Reply::Coordinate(degrees) if is_resp3 => line(b',', &format_coordinate(*degrees), out),
         Reply::Coordinate(degrees) => {
             string(b'$', b"", format_coordinate(*degrees).as_bytes(), out);

@@ -170,14 +170,9 @@ impl Command {
     /// Whether a script may call it, at least in a [`Database`](crate::database::Database).
     #[must_use]
     pub fn is_allowed_in_script(&self) -> bool {
-        match self.action {
-            // As in Redis 7.0, whose other blocking commands are refused.
-            Action::Blocking(_) => {
-                matches!(self.name, "blmpop" | "bzmpop" | "xread" | "xreadgroup")
-            }
-            _ if self.is_data_command() || self.is_database_command() => true,
-            _ => matches!(self.name, "ping" | "echo" | "time"),
-        }
+        self.is_data_command()
+            || self.is_database_command()
+            || matches!(self.name, "ping" | "echo" | "time")
     }
 
     /// Whether a client may send it before it has authenticated.

@@ -14,10 +14,10 @@ pub(super) const COMMANDS: &[Command] = &[
     Command::new("command|docs", -2, Action::Constant(docs), "Returns summaries of commands.")
         .differs("No descriptions of arguments, so `redis-cli` shows no hints for them."),
     Command::new("command|list", -2, Action::Constant(list), "Returns the names of commands."),
-    Command::new("command|getkeys", -4, Action::Constant(keys), "Returns a command's keys."),
+    Command::new("command|getkeys", -3, Action::Constant(keys), "Returns a command's keys."),
     Command::new(
         "command|getkeysandflags",
-        -4,
+        -3,
         Action::Constant(keys_and_flags),
         "Returns a command's keys, and how it accesses them.",
     )

@@ -1,7 +1,7 @@
 //! The library `redis`.
 
 use bytes::Bytes;
-use kvorum_redis::number::{format_float, format_integer};
+use kvorum_redis::number::{format_double, format_integer};
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Budget, Command, Error, Interruption, Reply, call_from_script};
@@ -23,7 +23,7 @@ const CONSTANTS: [(&str, i32); 10] = [
     ("REPL_SLAVE", 2),
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
-    ("REDIS_VERSION_NUM", 0x07_00_0f),
+    ("REDIS_VERSION_NUM", 0x07_02_0b),
 ];
 const WRONG_ARGUMENTS: &str = "ERR wrong number or type of arguments";
 
@@ -31,7 +31,7 @@ pub(super) fn install(module: &Module<'_>) -> mlua::Result<()> {
     for (name, value) in CONSTANTS {
         module.table.raw_set(name, value)?;
     }
-    module.table.raw_set("REDIS_VERSION", "7.0.15")?;
+    module.table.raw_set("REDIS_VERSION", "7.2.11")?;
     module.define("call", |args| match execute(args)? {
         Reply::Error(error) => Err(Fault::Redis(error)),
         reply => to_lua(args, &reply),
@@ -91,13 +91,15 @@ fn words(args: &Arguments<'_>) -> Result<Option<Vec<Bytes>>, Fault> {
                 args.meter().charge_bytes(string.len())?;
                 Bytes::copy_from_slice(&string)
             }
-            // From 10^17 on, `%.17g` uses an exponent.
-            (Value::Integer(number), _) if number.unsigned_abs() < 10_u64.pow(17) => {
+            // Larger numbers may have an exponent.
+            (Value::Integer(number), _) if number.unsigned_abs() <= 1 << 62 => {
                 format_integer(*number)
             }
+            // Negative zero loses its sign.
+            (_, Some(0.0)) => format_integer(0),
             (_, Some(number)) => {
                 args.meter().charge(NUMBER_STEPS)?;
-                format_float(number).into()
+                format_double(number).into()
             }
             (_, None) => return Ok(None),
         });
@@ -163,8 +165,7 @@ fn set_protocol(args: &Arguments<'_>) -> Result<(), Fault> {
 /// Checks the argument, and ignores it: every write is replicated.
 fn set_replication(args: &Arguments<'_>) -> Result<(), Fault> {
     if args.len() != 1 {
-        // This is Redis's text, although the function takes one argument.
-        return Err(Fault::redis("ERR redis.set_repl() requires two arguments."));
+        return Err(Fault::redis("ERR redis.set_repl() requires one argument."));
     }
     match args.try_number(0)?.map_or(0.0, f64::trunc) {
         0.0..=3.0 => Ok(()),

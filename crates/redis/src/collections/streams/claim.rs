@@ -50,6 +50,7 @@ pub(super) fn xclaim(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error>
     for id in ids {
         claim.attempt(&mut stream, id)?;
     }
+    stream.note_attempt(&claim.group, &claim.consumer)?;
     stream.finish(Reply::Array(claim.claimed))
 }
 
@@ -83,6 +84,7 @@ pub(super) fn xautoclaim(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Er
         claim.attempt(&mut stream, id)?;
     }
     let reply = vec![next.reply(), Reply::Array(claim.claimed), Reply::Array(claim.deleted)];
+    stream.note_attempt(&claim.group, &claim.consumer)?;
     stream.finish(Reply::Array(reply))
 }
 

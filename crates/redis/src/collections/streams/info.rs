@@ -22,10 +22,14 @@ pub(super) fn consumers(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Err
     let stream = &mut open(slot)?;
     stream.group(&args[3])?.ok_or_else(|| no_group(args))?;
     describe(&stream.all(CONSUMER, &[&args[3]])?, stream, |stream, consumer: Consumer| {
+        let idle_ms = stream.now_ms().saturating_sub(consumer.seen_at_ms);
         Ok(map([
             ("name", Reply::Bulk(consumer.name.clone())),
             ("pending", integer(stream.all(OWNED, &[&args[3], &consumer.name])?.len())),
-            ("idle", integer(stream.now_ms().saturating_sub(consumer.seen_at_ms))),
+            ("idle", integer(idle_ms)),
+            // A consumer's record has one time, and earlier versions reject a longer record. The
+            // last attempt stands in for the last success, so no busy consumer looks inactive.
+            ("inactive", integer(idle_ms)),
         ]))
     })
 }
@@ -136,6 +140,7 @@ fn full_group(stream: &mut Stream<'_>, group: &Group, count: u64) -> Result<Repl
         Ok(map([
             ("name", Reply::Bulk(consumer.name)),
             ("seen-time", integer(consumer.seen_at_ms)),
+            ("active-time", integer(consumer.seen_at_ms)),
             ("pel-count", integer(owned.len())),
             ("pending", rows),
         ]))

@@ -14,8 +14,6 @@ use crate::{Blocking, Error, KeySet, Kind, Reply};
 
 /// The most entries for a client that has waited, and has given no count.
 const RESUMED_COUNT: u64 = 1000;
-/// How often a read of an empty history notes its consumer. Each write wakes readers.
-const SEEN_INTERVAL_MS: u64 = 1000;
 
 const NEW_WITHOUT_GROUP: Error = Error::fixed(
     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> \
@@ -25,9 +23,6 @@ const LAST_WITH_GROUP: Error = Error::fixed(
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of \
      this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would \
      just return an empty result set.",
-);
-const UNBALANCED: Error = Error::fixed(
-    "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
 );
 const KEY_DELETED: Error = Error::fixed("UNBLOCKED the stream key no longer exists");
 const GROUP_DELETED: Error =
@@ -82,7 +77,12 @@ impl<'a> Read<'a> {
             };
         }
         if args.len().is_multiple_of(2) {
-            return Err(UNBALANCED);
+            let name = if has_group { "xreadgroup" } else { "xread" };
+            let newest = if has_group { '>' } else { '$' };
+            return Err(Error::new(format!(
+                "ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{newest}' \
+                 must be specified."
+            )));
         }
         if has_group && read.member.is_none() {
             return Err(Error::fixed("ERR Missing GROUP option for XREADGROUP"));
@@ -189,9 +189,11 @@ impl<'a> Read<'a> {
             (Some(group), b">") => self.deliver(stream, group, consumer)?,
             _ => self.redeliver(stream, name, consumer, StreamId::parse(id)?)?,
         };
-        // As in Redis 7.0, a consumer that finds no new entry is not noted.
-        if stream.is_changed || *id != ">" {
-            stream.see(name, consumer, if stream.is_changed { 1 } else { SEEN_INTERVAL_MS })?;
+        if stream.is_changed {
+            stream.see(name, consumer, 1)?;
+        } else if !is_resumed {
+            // A reader that was woken in vain writes nothing, or readers would wake each other.
+            stream.note_attempt(name, consumer)?;
         }
         Ok(entries)
     }

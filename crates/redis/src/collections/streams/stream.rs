@@ -16,6 +16,8 @@ use crate::{Error, Key, Kind, Reply};
 /// What a record needs besides its bytes, once it is decoded or changed.
 const MEMORY_PER_RECORD: usize = 256;
 const STEPS_PER_RECORD: u64 = 30;
+/// How often a consumer that gets no entries is noted. Each write is replicated, and wakes readers.
+const SEEN_INTERVAL_MS: u64 = 1000;
 
 /// That of a missing key is empty.
 pub(crate) struct Stream<'a> {
@@ -255,6 +257,15 @@ impl<'a> Stream<'a> {
         }
         let consumer = Consumer { name: name.clone(), seen_at_ms };
         self.set(key(CONSUMER, &[group], name), Some(consumer.encode()))
+    }
+
+    /// Creates or notes a consumer that has asked for entries, even if it got none.
+    pub(super) fn note_attempt(&mut self, group: &[u8], name: &Bytes) -> Result<(), Error> {
+        // A name that is too long to store fails only the commands that deliver an entry.
+        if self.slot.check_element(size_of_names(group, name)).is_err() {
+            return Ok(());
+        }
+        self.see(group, name, SEEN_INTERVAL_MS)
     }
 
     pub(super) fn pending(&mut self, group: &[u8], id: StreamId) -> Result<Option<Pending>, Error> {
