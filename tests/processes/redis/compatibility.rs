@@ -25,12 +25,12 @@ enum Need {
 }
 
 impl Case {
-    /// Reads a case, if it applies to a standalone Redis 7.0.
+    /// Reads a case, if it applies to a standalone Redis 7.2.
     fn parse(case: &Json) -> Option<Self> {
         let text = |json: &Json| json.as_str().unwrap().to_owned();
         let since: Vec<u32> =
             text(&case["since"]).split('.').map(|it| it.parse().unwrap()).collect();
-        if since[..2] > [7, 0][..] || case["tags"] == "cluster" || case["skipped"] == true {
+        if since[..2] > [7, 2][..] || case["tags"] == "cluster" || case["skipped"] == true {
             return None;
         }
         // Only the cases of unsupported commands use escapes.

@@ -1,4 +1,4 @@
-//! Sends the same random commands to Kvorum and to a real Redis 7.0, and compares the replies.
+//! Sends the same random commands to Kvorum and to a real Redis 7.2, and compares the replies.
 //! With a journal, it also compares all messages and keyspace notifications.
 //!
 //! Even seeds use RESP2 and odd ones RESP3. `DIFFERENTIAL_ROUNDS` sets the length of each. To run
@@ -109,8 +109,8 @@ fn run_seeds(placement: Placement, seeds: Range<u64>) {
     // Redis ends a blocking command only at a tick.
     let real = RedisServer::start_with(&[&COMPACT[..], &["--hz", "500"]].concat());
     let version = Raw::connect(&real.address).run("INFO server").text();
-    if !version.contains("redis_version:7.0.") {
-        crate::harness::missing("redis-server 7.0");
+    if !version.contains("redis_version:7.2.") {
+        crate::harness::missing("redis-server 7.2");
     }
     let name = format!("{placement:?}").to_lowercase();
     let cluster = start(1, &["--partitions", "4", "--redis-placement", &name]);

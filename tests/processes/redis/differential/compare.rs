@@ -1,6 +1,7 @@
 //! Compares replies, with their RESP types and whole error texts, except for what is unspecified.
 
 use bytes::Bytes;
+use kvorum_redis::number::format_double;
 
 use super::super::harness::Value;
 use super::{Args, name_of};
@@ -70,11 +71,33 @@ fn agree(freedom: Freedom, ours: &Value, redis: &Value) -> bool {
         (Freedom::StreamDetails, ..) => {
             agree_on_stream(&Value::Null, &ours.masked(), &redis.masked())
         }
-        _ => ours == redis,
+        _ => agree_in_value(ours, redis),
     }
 }
 
-/// Redis 7.0 counts entries as unread forever if they were trimmed before a group has read them.
+/// Equality, except for the last digits of a double, of which Redis does not always find the best.
+fn agree_in_value(ours: &Value, redis: &Value) -> bool {
+    match (ours, redis) {
+        _ if ours == redis => true,
+        (Value::Array(ours), Value::Array(redis)) if ours.len() == redis.len() => {
+            ours.iter().zip(redis).all(|(ours, redis)| agree_in_value(ours, redis))
+        }
+        (Value::Double(ours), Value::Double(redis)) => is_same_double(ours, redis),
+        (Value::Bulk(_), Value::Bulk(_)) => is_same_double(&ours.text(), &redis.text()),
+        _ => false,
+    }
+}
+
+fn is_same_double(ours: &str, redis: &str) -> bool {
+    let Ok(number) = redis.parse::<f64>() else { return false };
+    let mantissa = redis.split('e').next().unwrap_or_default().replace(['-', '.'], "");
+    let has_all_digits = matches!(mantissa.trim_matches('0').len(), 16 | 17);
+    // Replies that are integers in text, such as counters, must agree in every digit.
+    let is_exact_integer = redis.parse::<i64>().is_ok();
+    has_all_digits && !is_exact_integer && ours == format_double(number)
+}
+
+/// Redis 7.2 counts entries as unread forever if they were trimmed before a group has read them.
 fn agree_on_stream(label: &Value, ours: &Value, redis: &Value) -> bool {
     match (ours, redis) {
         (Value::Integer(ours), Value::Integer(redis)) if *label == Value::bulk("lag") => {
@@ -135,6 +158,8 @@ fn only_what_is_unspecified_may_differ() {
         ("ttl k", Value::Integer(-1), Value::Integer(-2), false),
         ("xpending k g", pending(5, 1), pending(6, 1), true),
         ("xpending k g", pending(5, 1), pending(5, 2), false),
+        ("zscore k m", Value::bulk("1e+23"), Value::bulk("99999999999999990000000"), true),
+        ("zscore k m", Value::bulk("0.10000000000000001"), Value::bulk("0.1"), false),
         ("lpop k 1", Value::NullBulk, Value::NullArray, false),
         ("get k", error("ERR one"), error("ERR other"), false),
     ] {

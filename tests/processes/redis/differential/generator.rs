@@ -6,7 +6,8 @@ use bytes::Bytes;
 use kvorum_redis::{Command, Group, Route};
 
 use super::grammar::{
-    HYPERLOGLOG_KEYS, JOURNAL_SETUP, JUNK, KEY_NAMES, RARE, RULES, SETUP, STREAM_KEYS, TAG,
+    GEO_KEYS, HYPERLOGLOG_KEYS, JOURNAL_SETUP, JUNK, KEY_NAMES, RARE, RULES, SETUP, STREAM_KEYS,
+    TAG,
 };
 use super::{Args, Placement, compare, is_keyword, limits, name_of};
 
@@ -220,7 +221,8 @@ impl Generator {
         let mut args = Vec::new();
         for word in alternatives[self.below(alternatives.len())].split_whitespace() {
             let Some(rule) = word.strip_prefix('$') else {
-                let mut keys = KEY_NAMES.split(' ').chain(STREAM_KEYS).chain(HYPERLOGLOG_KEYS);
+                let mut keys =
+                    KEY_NAMES.split(' ').chain(STREAM_KEYS).chain(HYPERLOGLOG_KEYS).chain(GEO_KEYS);
                 let has_tag = self.placement == Placement::Tag && keys.any(|key| key == word);
                 args.push(unescape(&[if has_tag { TAG } else { "" }, word].concat()));
                 continue;

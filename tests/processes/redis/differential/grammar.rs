@@ -4,8 +4,8 @@
 //! as in a regular expression. In other words `%xx` is a byte, and `''` is the empty string.
 
 /// Commands by group. A seed prefers one group, so that its commands see each other's effects.
-pub(super) const GROUPS: [&str; 8] =
-    [STRINGS, BITMAPS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, SCRIPTS];
+pub(super) const GROUPS: [&str; 9] =
+    [STRINGS, BITMAPS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, GEO, SCRIPTS];
 
 /// Further groups, for databases with a journal.
 pub(super) const JOURNAL_GROUPS: &[&str] = &[SEVERAL_KEYS, STREAMS, CONSUMERS, HYPERLOGLOGS];
@@ -17,13 +17,16 @@ pub(super) const KEY_NAMES: &str =
 pub(super) const STREAM_KEYS: [&str; 2] = ["x1", "x2"];
 /// No other commands name these, because the bytes of a HyperLogLog may differ.
 pub(super) const HYPERLOGLOG_KEYS: [&str; 2] = ["p1", "p2"];
+/// These have few members, because Redis reorders ties when it takes a `COUNT` of more than six.
+pub(super) const GEO_KEYS: [&str; 2] = ["g1", "g2"];
 
 /// The commands with which every seed starts.
 pub(super) const SETUP: &str = "
     FLUSHALL | SCRIPT FLUSH
   | SET s1 $value | SET s2 $integer | HSET h1 $fields $fields | HSET h2 $fields
   | RPUSH l1 $member+ $member+ $member+ | RPUSH l2 $member+ | SADD t1 $member+ $member+ $member+
-  | SADD t2 $member+ $member+ | ZADD z1 $scored+ $scored+ $scored+ | ZADD z2 $scored+ $scored+";
+  | SADD t2 $member+ $member+ | ZADD z1 $scored+ $scored+ $scored+ | ZADD z2 $scored+ $scored+
+  | GEOADD g1 $located+ $located+ $located+ | GEOADD g2 $located+";
 pub(super) const JOURNAL_SETUP: &str = "
     XADD x1 1-1 $fields | XADD x1 1-2 $fields | XGROUP CREATE x1 g 0
   | XGROUP CREATE x2 g 0 MKSTREAM";
@@ -87,7 +90,17 @@ const SORTED_SETS: &str = "
   | ZRANDMEMBER $z $index WITHSCORES | ZSCAN $z $cursor $scan_option*
   | ZUNION $weighted $withscores? | ZINTER $weighted $withscores? | ZDIFF $inputs $withscores?
   | ZUNIONSTORE $z $weighted | ZINTERSTORE $z $weighted | ZDIFFSTORE $z $inputs
-  | ZINTERCARD $inputs $limit?";
+  | ZINTERCARD $inputs $limit? | ZRANK $z $member WITHSCORE | ZREVRANK $z $member WITHSCORE";
+
+const GEO: &str = "
+    GEOADD $g $located+ | GEOADD $g $zadd_option* $located+ | GEOPOS $g $place* | GEOHASH $g $place*
+  | GEODIST $g $place $place $length_unit? | GEORADIUS $g $point $radius $geo_option*
+  | GEORADIUS $g $point $radius $geo_order* $geo_store+
+  | GEORADIUS_RO $g $point $radius $geo_option* | GEORADIUSBYMEMBER $g $place $radius $geo_option*
+  | GEORADIUSBYMEMBER $g $place $radius $geo_order* $geo_store
+  | GEORADIUSBYMEMBER_RO $g $place $radius $geo_option* | GEOSEARCH $g $centre $shape $geo_option*
+  | GEOSEARCH $g $shape* $geo_option+ $centre* | GEOSEARCHSTORE g2 $g $centre $shape $geo_option?
+  | GEOSEARCHSTORE $z $g $centre $shape $geo_order* STOREDIST";
 
 /// The generator also wraps other commands in scripts.
 const SCRIPTS: &str = "
@@ -107,8 +120,8 @@ const SEVERAL_KEYS: &str = "
 /// The id `*` depends on the clock, and trimming with `~` on the layout.
 const STREAMS: &str = "
     XADD $x 1-* $fields | XADD $x 1-* $fields | XADD $x $xadd_option+ 1-* $fields
-  | XADD $x $id $fields | XLEN $x | XDEL $x $id+ | XTRIM $x $trim | XSETID $x $id $xsetid_option*
-  | XSETID $x 1-99 | XRANGE $x $from $to $count_option? | XREVRANGE $x $to $from $count_option?
+  | XADD $x $id $fields | XLEN $x | XDEL $x $id+ | XTRIM $x $trim | XSETID $x 1-100 $xsetid_option*
+  | XSETID $x 1-100 | XRANGE $x $from $to $count_option? | XREVRANGE $x $to $from $count_option?
   | XREAD $xread_option* STREAMS $x $after | XREAD $xread_option? STREAMS x1 x2 $after $after
   | XINFO STREAM $x | COPY $x $x REPLACE | DEL $x";
 
@@ -214,6 +227,21 @@ pub(super) const RULES: &[(&str, &str)] = &[
          | 3 $input $input $input $aggregate? WEIGHTS $score $score $score",
     ),
     ("aggregate", "AGGREGATE SUM | AGGREGATE MIN | AGGREGATE MAX"),
+    // Geo indexes.
+    ("g", "g1 | g1 | g1 | g1 | g1 | g2 | g2 | s1"),
+    ("place", "a | b | c | '' | %ff%00"),
+    ("longitude", "0 | 13.4 | -74.01 | 179.999 | -179.999 | 180 | -180"),
+    ("latitude", "0 | 52.5 | -33.9 | 70 | 84.9 | 85.05112878 | -85.05112878"),
+    ("point", "13.4 52.5 | 13.41 52.49 | 11.58 48.14 | $longitude $latitude | $longitude 0.001"),
+    ("located", "$point $place"),
+    ("length", "0 | 1 | 2.5 | 600 | 600 | 5000 | 9000 | 50000 | 1e9"),
+    ("length_unit", "m | km | KM | mi | ft"),
+    ("radius", "$length $length_unit"),
+    ("centre", "FROMMEMBER $place | FROMLONLAT $point"),
+    ("shape", "BYRADIUS $radius | BYBOX $length $length $length_unit"),
+    ("geo_order", "ASC | DESC | COUNT $count | COUNT $count ANY"),
+    ("geo_option", "WITHDIST | WITHHASH | WITHCOORD | $geo_order | $geo_order"),
+    ("geo_store", "STORE g2 | STORE $z | STOREDIST $z"),
     // Several keys.
     ("wait", "0.002"),
     ("sorted", "$l $sort_option* | $l ALPHA $sort_option* | $input $sort_option+"),

@@ -93,7 +93,14 @@ impl Value {
 
     /// A reply of `XINFO` or `XPENDING` without its times and the sizes of the radix tree.
     pub(crate) fn masked(&self) -> Self {
-        const LABELS: [&[u8]; 4] = [b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"];
+        const LABELS: [&[u8]; 6] = [
+            b"idle",
+            b"inactive",
+            b"seen-time",
+            b"active-time",
+            b"radix-tree-keys",
+            b"radix-tree-nodes",
+        ];
         let field = |label: &Self, value: &Self| match label {
             Self::Bulk(label) if LABELS.contains(&&label[..]) => Self::Null,
             _ => value.masked(),
