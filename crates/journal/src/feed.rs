@@ -85,6 +85,9 @@ pub struct Event {
     /// Whether it concerns a page. Those come after the rows of their transaction.
     #[prost(bool, tag = "6")]
     pub is_page: bool,
+    /// Whether the key was deleted to make room.
+    #[prost(bool, tag = "7")]
+    pub is_eviction: bool,
 }
 
 /// Changes as the entries have them.
@@ -136,6 +139,7 @@ impl Collected {
                     }),
                     version: change.row.as_deref().map_or(change.version, |row| row.version),
                     is_expiry: change.is_expiry,
+                    is_eviction: change.is_eviction,
                     cursor,
                 }));
                 if bytes >= limit_bytes && !change.has_more && pages.is_none() {

@@ -7,14 +7,16 @@
 //! head     3                            the `Head`
 //! page     4 | extent (16) | number (4) a `Row` with only a value and a version
 //! unowned  5 | extent (16)              a `Row` that holds an extent until it is freed
+//! segment  6 | number (8)               a `Row` whose value is a `Segment` of the eviction queue
 //! ```
 
 use bytes::Bytes;
 use prost::Message;
 
+use crate::capacity::Ledger;
 use crate::history::Progress;
 use crate::splice::Splice;
-use crate::{Cursor, Extent};
+use crate::{Cursor, Extent, Fill};
 
 /// A register holds something that no journal has written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,10 +31,11 @@ pub(crate) enum Kind {
     Head = 3,
     Page = 4,
     Unowned = 5,
+    Segment = 6,
 }
 
 impl Kind {
-    pub(crate) const COUNT: usize = 6;
+    pub(crate) const COUNT: usize = 7;
 
     pub(crate) fn holds(self, register: &[u8]) -> bool {
         register.first() == Some(&(self as u8))
@@ -86,6 +89,9 @@ pub struct Row {
     /// The pages that it owns.
     #[prost(message, optional, tag = "6")]
     pub extent: Option<Extent>,
+    /// The version at which its key has joined the eviction queue. An overwrite keeps it.
+    #[prost(fixed64, tag = "7")]
+    pub(crate) queued: u64,
 }
 
 impl Row {
@@ -134,6 +140,9 @@ pub(crate) struct Commit {
     pub(crate) state: State,
     #[prost(message, repeated, tag = "4")]
     pub(crate) notices: Vec<Notice>,
+    /// During a census, the first key that is not counted.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub(crate) census_key: Bytes,
 }
 
 impl Commit {
@@ -150,12 +159,15 @@ impl Commit {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Notice {
-    /// A transaction's [message](crate::Transaction::announce), or an expired key.
+    /// A transaction's [message](crate::Transaction::announce), or an expired or evicted key.
     #[prost(bytes = "bytes", tag = "1")]
     pub bytes: Bytes,
-    /// Whether it is the latter.
+    /// Whether it is an expired key.
     #[prost(bool, tag = "2")]
     pub is_expiry: bool,
+    /// Whether it is an evicted key.
+    #[prost(bool, tag = "3")]
+    pub is_eviction: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -179,6 +191,8 @@ pub(crate) struct Change {
     /// Set if the row has only a part of a page.
     #[prost(message, optional, boxed, tag = "7")]
     pub(crate) splice: Option<Box<Splice>>,
+    #[prost(bool, tag = "8")]
+    pub(crate) is_eviction: bool,
 }
 
 impl Change {
@@ -232,6 +246,19 @@ pub(crate) struct State {
     pub(crate) quiet_from: Option<Cursor>,
     #[prost(fixed64, optional, tag = "9")]
     pub(crate) adoption: Option<u64>,
+    /// Set once the journal has had a limit.
+    #[prost(message, optional, tag = "10")]
+    pub(crate) ledger: Option<Ledger>,
+    #[prost(uint64, tag = "11")]
+    pub(crate) expired_keys: u64,
+}
+
+impl State {
+    /// `None` without a limit.
+    pub(crate) fn fill(&self) -> Option<Fill> {
+        let ledger = self.ledger.as_ref()?;
+        ledger.policy.map(|_| ledger.fill)
+    }
 }
 
 /// The end of a commit.
@@ -270,4 +297,7 @@ pub(crate) struct Head {
     /// Where to trim next, in order.
     #[prost(message, repeated, tag = "5")]
     pub(crate) marks: Vec<Mark>,
+    /// That of the last flushed commit.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub(crate) census_key: Bytes,
 }

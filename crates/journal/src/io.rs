@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::history::Progress;
-use crate::{Mutant, Notice, Range, Reply};
+use crate::{Capacity, Mutant, Notice, Range, Reply, Row};
 
-/// The settings of a journal. Only `slots` must be the same for all of its leaders.
+/// The settings of a journal. Only `slots` and `paged_bytes` must be the same for all leaders.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Config {
@@ -33,6 +33,9 @@ pub struct Config {
     pub retention: Duration,
     /// Whether it asks for an [`Io::Link`] before its first write.
     pub adds_link: bool,
+    /// The size of the data in a row's pages, for its [`Capacity`]; by default 0. It must be the
+    /// same function for all leaders.
+    pub paged_bytes: fn(&Row) -> u64,
     #[doc(hidden)]
     pub mutant: Option<Mutant>,
 }
@@ -49,6 +52,7 @@ impl Default for Config {
             lookahead: Duration::from_millis(50),
             retention: Duration::from_secs(300),
             adds_link: false,
+            paged_bytes: |_| 0,
             mutant: None,
         }
     }
@@ -77,9 +81,9 @@ pub struct Conditions {
     pub expired_ms: Option<u64>,
     /// The lowest version that a transaction may get.
     pub min_version: u64,
-    /// Whether each expired key becomes a [`Notice`].
+    /// Whether each expired or evicted key becomes a [`Notice`].
     pub announces_expiry: bool,
-    /// Whether a journal with a [backlog](crate::Journal::has_expiry_backlog) may work on it.
+    /// Whether a journal with a [backlog](crate::Journal::has_backlog) may work on it.
     /// Journals that share a thread should take turns.
     pub may_sweep_backlog: bool,
     /// Whether commits may leave memory before their flush, so that it can wait for more rewrites
@@ -91,14 +95,20 @@ pub struct Conditions {
     /// A flush starts when changed rows take half of the unflushed bytes, or commits a quarter.
     /// Writes wait at the limit.
     pub limits: Usage,
+    /// The limit on its size.
+    pub capacity: Capacity,
 }
 
 impl Conditions {
-    /// A trusted clock, 16 MiB each of unflushed and cached data, and 256 MiB of retained entries.
+    /// A trusted clock, 16 MiB for each use of memory, and 256 MiB of retained entries.
     #[must_use]
     pub fn new(now: Duration, unix_ms: u64) -> Self {
-        let limits =
-            Usage { unflushed_bytes: 16 << 20, cached_bytes: 16 << 20, retained_bytes: 256 << 20 };
+        let limits = Usage {
+            unflushed_bytes: 16 << 20,
+            cached_bytes: 16 << 20,
+            retained_bytes: 256 << 20,
+            sketch_bytes: 16 << 20,
+        };
         Self {
             now,
             unix_ms,
@@ -108,6 +118,7 @@ impl Conditions {
             may_sweep_backlog: true,
             flushes_lazily: false,
             logs_splices: false,
+            capacity: Capacity::default(),
             limits,
         }
     }
@@ -123,6 +134,9 @@ pub struct Usage {
     pub cached_bytes: u64,
     /// The size of the flushed entries that are still stored.
     pub retained_bytes: u64,
+    /// The memory that tells which keys are in use. With less than a byte for each evictable key,
+    /// eviction gets less exact.
+    pub sketch_bytes: u64,
 }
 
 /// The registers that can be read at once. That saves evaluating a transaction again.
@@ -150,6 +164,8 @@ pub enum Wait {
     Flush,
     /// A transaction is being evaluated.
     Evaluation,
+    /// Eviction has to make room for more data.
+    Eviction,
 }
 
 /// Identifies an [`Io`] of one journal.

@@ -2,10 +2,13 @@
 
 mod announce;
 mod batch;
+mod census;
 mod commit;
 mod evaluate;
+mod evict;
 mod flush;
 mod images;
+mod limit;
 mod load;
 mod past;
 mod recovery;
@@ -18,6 +21,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::capacity::Sketch;
 use crate::format::{Head, Kind, Mark, State};
 use crate::history::Progress;
 use crate::log::{Reader, Tail};
@@ -25,14 +29,17 @@ use crate::receipts::Receipts;
 use crate::scan::Scan;
 use crate::table::Table;
 use crate::{
-    Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range, Reply,
-    Request, Row, Ticket, Transaction, Usage, Wait, Watch,
+    Activity, Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range,
+    Reply, Request, Row, Ticket, Transaction, Usage, Wait, Watch,
 };
 use announce::Announcer;
 use batch::Batch;
+use census::Census;
 use commit::Sent;
+use evict::Evictor;
 use flush::Flush;
 use images::Images;
+use limit::Limit;
 use past::Watcher;
 use sweep::Sweep;
 
@@ -70,6 +77,8 @@ pub struct Journal<C> {
     queue: VecDeque<BatchJob<C>>,
     /// Writes that wait for a flush to make room. Reads overtake them.
     deferred: VecDeque<BatchJob<C>>,
+    /// Writes that wait for eviction. Reads and deletes overtake them.
+    throttled: VecDeque<BatchJob<C>>,
     /// Jobs whose range waits for its turn.
     ranges: VecDeque<(BatchJob<C>, Range)>,
     batch: Batch<C>,
@@ -83,6 +92,11 @@ pub struct Journal<C> {
     /// Rises whenever what a waiting job has read may have changed.
     turn: u64,
     sweep: Sweep,
+    census: Census,
+    limit: Limit,
+    evictor: Evictor,
+    sketch: Sketch,
+    activity: Activity,
     watchers: Vec<Watcher<C>>,
     pending: BTreeMap<Ticket, Pending<C>>,
     last_ticket: Ticket,
@@ -125,8 +139,9 @@ enum Pending<C> {
 /// Work for a batch.
 #[derive(Debug)]
 struct BatchJob<C> {
-    /// `None` for a sweep of the expiry index.
+    /// A job has one of these two.
     call: Option<C>,
+    chore: Option<Chore>,
     keys: Vec<Bytes>,
     attempt: Option<Attempt>,
     scan: Option<Box<Scan>>,
@@ -145,6 +160,14 @@ struct BatchJob<C> {
     page_loads: u32,
 }
 
+/// A job of the journal's own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Chore {
+    Sweep,
+    Census,
+    Eviction,
+}
+
 #[derive(Debug, Default)]
 struct Ready {
     batch: u64,
@@ -154,9 +177,14 @@ struct Ready {
 }
 
 impl<C> BatchJob<C> {
+    fn of_chore(chore: Chore) -> Self {
+        Self { chore: Some(chore), ..Self::new(None) }
+    }
+
     fn new(call: Option<C>) -> Self {
         Self {
             call,
+            chore: None,
             keys: Vec::new(),
             attempt: None,
             scan: None,
@@ -213,6 +241,7 @@ impl<C> Journal<C> {
             flushing: Arc::default(),
             queue: VecDeque::new(),
             deferred: VecDeque::new(),
+            throttled: VecDeque::new(),
             ranges: VecDeque::new(),
             batch: Batch::new(0),
             sent: Sent::default(),
@@ -220,6 +249,11 @@ impl<C> Journal<C> {
             images_until: Duration::ZERO,
             flush: Flush::default(),
             sweep: Sweep::default(),
+            census: Census::default(),
+            limit: Limit::default(),
+            evictor: Evictor::default(),
+            sketch: Sketch::default(),
+            activity: Activity::default(),
             announcer: Announcer::default(),
             turn: 0,
             watchers: Vec::new(),
@@ -268,6 +302,7 @@ impl<C> Journal<C> {
         let before = self.outstanding();
         self.queue.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.deferred.retain(|job| !job.call.as_ref().is_some_and(&matches));
+        self.throttled.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.ranges.retain(|(job, _)| !job.call.as_ref().is_some_and(&matches));
         self.pending.retain(|_, pending| !pending.call().is_some_and(&matches));
         self.watchers.retain(|watcher| !matches(&watcher.call));
@@ -341,7 +376,11 @@ impl<C> Journal<C> {
             }
             self.serve_watchers();
             self.start_sweep();
+            self.adopt_capacity();
+            self.release_throttled();
+            self.start_eviction();
             self.fill_batch(&mut evaluate);
+            self.start_census();
             self.start_ranges();
             self.start_flush();
         }
@@ -376,6 +415,7 @@ impl<C> Journal<C> {
             .queue
             .into_iter()
             .chain(self.deferred)
+            .chain(self.throttled)
             .chain(self.ranges.into_iter().map(|(job, _)| job))
             .filter_map(|job| job.call)
             .chain(self.pending.into_values().filter_map(Pending::into_call))
@@ -402,6 +442,7 @@ impl<C> Journal<C> {
             unflushed_bytes: self.unflushed_bytes(),
             cached_bytes: self.tail.released_bytes + self.receipts.bytes(),
             retained_bytes: self.head.flushed.bytes - self.head.trimmed.bytes,
+            sketch_bytes: self.sketch.cells(),
         }
     }
 
@@ -419,6 +460,8 @@ impl<C> Journal<C> {
             Wait::Recovery
         } else if !self.deferred.is_empty() || self.sent.awaits_slots() {
             Wait::Flush
+        } else if !self.throttled.is_empty() {
+            Wait::Eviction
         } else if is_pending(|pending| matches!(pending, Pending::Entry | Pending::Confirm)) {
             Wait::Quorum
         } else if self.batch.is_loading || is_pending(|pending| pending.call().is_some()) {
@@ -434,6 +477,12 @@ impl<C> Journal<C> {
         self.sweep.is_behind && self.state.expiring + self.state.unowned > 0
     }
 
+    /// The same, or whether it has yet to count its rows for a new [`Capacity`](crate::Capacity).
+    #[must_use]
+    pub fn has_backlog(&self) -> bool {
+        self.has_expiry_backlog() || self.needs_census()
+    }
+
     /// The committed [`Transaction::adoption`].
     #[must_use]
     pub fn adoption(&self) -> Option<u64> {
@@ -445,6 +494,8 @@ impl<C> Journal<C> {
     pub fn is_idle(&self) -> bool {
         self.outstanding() == 0
             && self.adoption().is_none()
+            && !self.needs_census()
+            && !self.needs_eviction()
             && self.head.deleted == self.applied.position
             && self.state.expiring + self.state.unowned == 0
     }
@@ -452,6 +503,7 @@ impl<C> Journal<C> {
     fn outstanding(&self) -> usize {
         self.queue.len()
             + self.deferred.len()
+            + self.throttled.len()
             + self.ranges.len()
             + self.pending.len()
             + self.watchers.len()

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod capacity;
 mod extent;
 mod feed;
 mod format;
@@ -20,6 +21,7 @@ mod table;
 mod transaction;
 mod writes;
 
+pub use capacity::{Activity, Capacity, Eviction, Fill, Quota};
 pub use extent::Extent;
 pub use feed::{Changes, Cursor, Event, Watch};
 pub use format::{Corrupt, Notice, Row};

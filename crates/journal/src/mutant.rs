@@ -111,6 +111,18 @@ pub enum Mutant {
     FlushDuringSplices,
     /// A feed has the changed part of a page in place of its image.
     FeedShowsSplices,
+    /// A write adjusts the journal's size although the census has yet to count its row.
+    CountAheadOfCensus,
+    /// A new leader begins the census again, and keeps what is counted.
+    ForgetCensusKey,
+    /// The rows from before a limit never join the eviction queue.
+    CensusQueuesNothing,
+    /// An expiry does not lower the journal's size.
+    UncountedExpiry,
+    /// A key is evicted although its item is from before it lost its expiry.
+    EvictByOldItem,
+    /// A leader with outdated settings brings back their policy.
+    RevertPolicy,
 }
 
 impl Mutant {
@@ -127,6 +139,16 @@ impl Mutant {
         Self::SpliceReplayedPage,
         Self::FlushDuringSplices,
         Self::FeedShowsSplices,
+    ];
+
+    /// Those that need a size limit.
+    pub const OF_CAPACITY: &[Self] = &[
+        Self::CountAheadOfCensus,
+        Self::ForgetCensusKey,
+        Self::CensusQueuesNothing,
+        Self::UncountedExpiry,
+        Self::EvictByOldItem,
+        Self::RevertPolicy,
     ];
 
     /// The mutants that show only after a rollback.

@@ -78,4 +78,7 @@ pub enum Reply {
     NotRun,
     /// The journal was closed during the transaction's commit, which the next leader may finish.
     InDoubt,
+    /// The transaction has not run, because eviction cannot make room for it within the
+    /// [`Capacity`](crate::Capacity).
+    Full,
 }

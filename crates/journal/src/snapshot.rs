@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::capacity::Weighed;
 use crate::extent::page_key;
 use crate::format::Kind;
 use crate::table::{Rows, Table};
@@ -23,6 +24,7 @@ pub struct Snapshot {
     /// Newest first.
     unflushed: [Arc<Table>; 2],
     stored: Option<Arc<dyn Cache>>,
+    paged_bytes: fn(&Row) -> u64,
 }
 
 /// What a commit has to know about the rows that a transaction overwrites or deletes.
@@ -37,11 +39,16 @@ pub struct Replaced {
 pub(crate) struct OldRow {
     pub(crate) due_ms: Option<u64>,
     pub(crate) pages: Option<Box<Extent>>,
+    pub(crate) weighed: Weighed,
 }
 
 impl OldRow {
-    fn of(row: &Row) -> Self {
-        Self { due_ms: row.due_ms, pages: row.pages().map(Box::new) }
+    fn of(key: &[u8], row: &Row, paged_bytes: fn(&Row) -> u64) -> Self {
+        Self {
+            due_ms: row.due_ms,
+            pages: row.pages().map(Box::new),
+            weighed: Weighed::of(key, row, paged_bytes),
+        }
     }
 }
 
@@ -77,7 +84,7 @@ impl Snapshot {
         let mut rows = Vec::with_capacity(keys.size_hint().0);
         for key in keys {
             if let Ok(row) = self.get(key) {
-                rows.push((key.clone(), row.as_ref().map(OldRow::of)));
+                rows.push((key.clone(), row.map(|row| OldRow::of(key, &row, self.paged_bytes))));
             }
         }
         rows.sort_unstable_by(|(left, _), (right, _)| left.cmp(right));
@@ -112,6 +119,7 @@ impl Transaction<'_> {
             of_batch,
             unflushed: self.unflushed.map(Arc::clone),
             stored: self.stored.and_then(Cache::detach),
+            paged_bytes: self.paged_bytes,
         }
     }
 
@@ -130,6 +138,7 @@ impl Transaction<'_> {
         {
             return Ok(rows[index].1.clone());
         }
-        Ok(self.earlier.get(register.clone())?.map(OldRow::of))
+        let row = self.earlier.get(register.clone())?;
+        Ok(row.map(|row| OldRow::of(&register[1..], row, self.paged_bytes)))
     }
 }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use indexmap::map::Entry;
 
+use crate::capacity::Sketch;
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
 use crate::table::{Rows, Table, weight};
 use crate::writes::Writes;
-use crate::{Cache, Cursor, Page, Range, Replaced, Row};
+use crate::{Activity, Cache, Cursor, Fill, Page, Range, Replaced, Row};
 
 /// The commands of a batch read the same pages again and again, and return little of them.
 const PAGE_READ_DIVISOR: usize = 16;
@@ -27,6 +28,8 @@ pub(crate) enum Need {
     Caller,
     /// It writes, and a flush has to make room for that.
     Room,
+    /// It adds data, and eviction has to make room for that.
+    Eviction,
 }
 
 impl Miss {
@@ -57,6 +60,12 @@ pub struct Counts {
     /// Those with an expiry.
     #[prost(uint64, tag = "2")]
     pub expiring: u64,
+    /// The rows that have expired and are deleted.
+    #[prost(uint64, tag = "3")]
+    pub expired: u64,
+    /// `None` without a limit.
+    #[prost(message, optional, tag = "4")]
+    pub fill: Option<Fill>,
 }
 
 /// The rows in memory, newest first: what the open batch and the one in flight have written, what
@@ -87,6 +96,11 @@ pub struct Transaction<'a> {
     pub(crate) adoption: Option<u64>,
     pub(crate) output: Option<Bytes>,
     pub(crate) read_bytes: usize,
+    /// The journal lends these two for one evaluation.
+    pub(crate) sketch: Sketch,
+    pub(crate) activity: Activity,
+    pub(crate) is_exempt: bool,
+    pub(crate) paged_bytes: fn(&Row) -> u64,
 }
 
 impl Transaction<'_> {
@@ -168,7 +182,12 @@ impl Transaction<'_> {
     /// The number of rows before this transaction.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        Counts { keys: self.state.keys, expiring: self.state.expiring }
+        Counts {
+            keys: self.state.keys,
+            expiring: self.state.expiring,
+            expired: self.state.expired_keys,
+            fill: self.state.fill(),
+        }
     }
 
     /// The highest version before this transaction.

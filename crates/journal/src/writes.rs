@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use crate::capacity::Weighed;
 use crate::extent::{id_of_page, unowned_key};
 use crate::format::{Change, Kind};
 use crate::transaction::Need;
@@ -30,7 +31,7 @@ struct Write {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Impact {
     Final {
-        existed: bool,
+        old: Option<Weighed>,
     },
     /// It is only for feeds. A final change of the same row follows.
     Interim,
@@ -89,7 +90,7 @@ pub(crate) fn take_changes(
             // A page is stored only together with a row that owns it. A transaction that extends a
             // value and then deletes it would otherwise leak pages.
             if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
-                changes.push((Impact::Final { existed: false }, change));
+                changes.push((Impact::Final { old: None }, change));
             }
             continue;
         }
@@ -108,7 +109,7 @@ pub(crate) fn take_changes(
         }
         // After an earlier step has written it, even the delete of an absent row is a change.
         if old.is_some() || change.row.is_some() || has_interim {
-            changes.push((Impact::Final { existed: old.is_some() }, change));
+            changes.push((Impact::Final { old: old.map(|old| old.weighed) }, change));
         }
     }
     if !missing.is_empty() {
@@ -129,7 +130,7 @@ pub(crate) fn take_changes(
     // finds it in the expiry index, and frees them.
     if !config.omits(Mutant::LeakPages) {
         for extent in garbage {
-            changes.push((Impact::Final { existed: false }, disown(extent)));
+            changes.push((Impact::Final { old: None }, disown(extent)));
         }
     }
     Ok(changes)

@@ -3,6 +3,7 @@
 
 use super::evaluate::Evaluator;
 use super::{BatchJob, Journal, Ready, Stage};
+use crate::capacity::Item;
 use crate::format::Commit;
 use crate::table::{Rows, Table};
 use crate::transaction::Need;
@@ -24,6 +25,8 @@ pub(super) struct Batch<C> {
     /// Whether `written` lacks the rows of its last transaction.
     pub(super) is_opaque: bool,
     pub(super) commit: Commit,
+    /// The keys that it adds to the eviction queue.
+    pub(super) queued: Vec<Item>,
     /// What its transactions have read and written.
     pub(super) bytes: usize,
     pub(super) replies: Vec<(C, Reply)>,
@@ -42,6 +45,7 @@ impl<C> Batch<C> {
             written: Table::default(),
             is_opaque: false,
             commit: Commit::default(),
+            queued: Vec::new(),
             bytes: 0,
             replies: Vec::new(),
         }
@@ -91,10 +95,14 @@ impl<C> Journal<C> {
                     }
                     Some((job, Need::Rows(_))) => self.load(job),
                     Some((job, Need::Page(range))) => self.load_page(job, *range),
-                    Some((job, Need::Room)) => {
+                    Some((job, need @ (Need::Room | Need::Eviction))) => {
                         self.next_turn();
                         let job = BatchJob { ready: Ready::default(), expired_ms: None, ..job };
-                        self.deferred.push_back(job);
+                        if matches!(need, Need::Room) {
+                            self.deferred.push_back(job);
+                        } else {
+                            self.throttled.push_back(job);
+                        }
                     }
                     Some((job, Need::Caller)) => {
                         // No job overtakes one that is busy elsewhere, because its earlier reads

@@ -91,6 +91,7 @@ impl<C> Journal<C> {
         assert!(self.sent.is_done(), "a batch leaves only once the previous one is committed");
         // A busy journal with splices can begin a flush at no other time.
         self.start_flush();
+        self.append_segments();
         let Batch { written, commit, replies, is_opaque, .. } = self.batch.take();
         self.sent = Sent { written, commit, replies, ..Sent::default() };
         if !is_opaque {
@@ -122,6 +123,7 @@ impl<C> Journal<C> {
             self.state.quiet_from = Some(Cursor::new(self.position + 1, offset));
         }
         commit.state = self.state;
+        commit.census_key = self.census.next_key.clone();
         if commit.changes.iter().any(|change| Kind::Page.holds(&change.key)) {
             drop_overwritten_pages(commit);
             self.splice_pages();
@@ -244,6 +246,7 @@ impl<C> Journal<C> {
         self.applied.position = logged.last;
         self.applied.bytes += logged.bytes;
         self.applied.state = logged.commit.state;
+        self.census.committed_key = Bytes::copy_from_slice(&logged.commit.census_key);
         self.flush.note_commit(self.applied, &self.config);
         self.tail.push(logged);
         Ok(())

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use super::{BatchJob, Journal, Ready};
+use super::limit::Admission;
+use super::{BatchJob, Chore, Journal, Ready};
 use crate::format::{Change, Kind, Receipt};
 use crate::table::{Rows, weight};
 use crate::transaction::{Earlier, Layers, Need, cached, lookup};
@@ -43,12 +44,20 @@ impl<C> Journal<C> {
             };
             return self.answer(job, reply);
         }
-        // Sweeps and attempts usually write. Other jobs are evaluated to find that out.
+        // Chores and attempts usually write. Other jobs are evaluated to find that out.
         if self.lacks_room() && (job.call.is_none() || job.attempt.is_some()) {
             return Some((job, Need::Room));
         }
-        if job.call.is_none() {
-            return self.run_sweep(job).map(|job| (job, Need::Rows(Vec::new())));
+        if let Some(chore) = job.chore {
+            let unfinished = match chore {
+                Chore::Sweep => self.run_sweep(job),
+                Chore::Eviction => self.run_eviction(job),
+                Chore::Census => {
+                    self.run_census(&job);
+                    None
+                }
+            };
+            return unfinished.map(|job| (job, Need::Rows(Vec::new())));
         }
         let mut job = self.admit(job)?;
         // For one transaction, rows expire only up to the time of its first run, so that all of its
@@ -91,6 +100,21 @@ impl<C> Journal<C> {
                 Err(Miss(need)) => return Some((job, need)),
             }
         }
+    }
+
+    /// Makes sure that the open batch is committed, even if a chore changes only the state.
+    pub(super) fn begin_chore(&mut self) {
+        self.state.version = self.next_version();
+        self.batch.bytes += JOB_BYTES;
+    }
+
+    /// Returns whether the batch has a register, or can read it at once.
+    pub(super) fn try_load(&mut self, register: &Bytes) -> bool {
+        if lookup(self.layers(), register).is_none() {
+            let Some(row) = cached(self.usable_cache(), register) else { return false };
+            self.keep_loaded([(register.clone(), row)]);
+        }
+        true
     }
 
     pub(super) fn next_turn(&mut self) {
@@ -165,6 +189,10 @@ impl<C> Journal<C> {
         let version = self.next_version().max(anchor.saturating_add(1));
         let read_bytes = page.rows.iter().map(|found| weight(&found.key, Some(&found.row))).sum();
         let mut transaction = Transaction {
+            sketch: core::mem::take(&mut self.sketch),
+            activity: self.activity,
+            is_exempt: false,
+            paged_bytes: self.scale(),
             earlier: Earlier {
                 layers: self.layers(),
                 cache: self.usable_cache(),
@@ -194,7 +222,7 @@ impl<C> Journal<C> {
             read_bytes,
         };
         let result =
-            evaluate(job.call.as_mut().expect("only a sweep has no call"), &mut transaction);
+            evaluate(job.call.as_mut().expect("only a chore has no call"), &mut transaction);
         let has_written = !transaction.writes.is_empty()
             || !transaction.messages.is_empty()
             || transaction.adoption != self.state.adoption;
@@ -204,9 +232,21 @@ impl<C> Journal<C> {
             Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
             result => (result, take_changes(&mut transaction, &self.config)),
         };
-        let Transaction { output, read_bytes, messages, earlier, adoption, version, .. } =
-            transaction;
+        let Transaction {
+            output,
+            read_bytes,
+            messages,
+            earlier,
+            adoption,
+            version,
+            sketch,
+            activity,
+            is_exempt,
+            ..
+        } = transaction;
         self.keep_loaded(earlier.cached);
+        self.sketch = sketch;
+        self.activity = activity;
         let changes = changes?;
         if has_written && self.lacks_room() {
             return Err(Miss(Need::Room));
@@ -221,13 +261,20 @@ impl<C> Journal<C> {
         if result_bytes + written_bytes > self.limit_bytes(job) {
             return Ok(Reply::TooLarge);
         }
+        if has_written && !is_exempt {
+            match self.admit_growth(&changes) {
+                Admission::Run => {}
+                Admission::Wait => return Err(Miss(Need::Eviction)),
+                Admission::Refuse => return Ok(Reply::Full),
+            }
+        }
         self.batch.bytes += read_bytes + result_bytes;
         // The messages are part of the entry, and are announced only after its commit. Subscribers
         // thus hear of exactly the committed changes.
         self.batch
             .commit
             .notices
-            .extend(messages.into_iter().map(|bytes| Notice { bytes, is_expiry: false }));
+            .extend(messages.into_iter().map(|bytes| Notice { bytes, ..Notice::default() }));
         // A retry is logged even if it changes nothing, because the first attempt may still arrive.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.is_retry)
             && !self.config.omits(Mutant::UnloggedRetry);
@@ -267,7 +314,12 @@ impl<C> Journal<C> {
                 row.due_ms = None;
             }
             match impact {
-                Impact::Final { existed } => self.record(existed, change),
+                Impact::Final { old } => {
+                    if Kind::Row.holds(&change.key) {
+                        self.tally(&change.key, old, change.row.as_deref_mut());
+                    }
+                    self.record(old.is_some(), change);
+                }
                 Impact::Interim => {
                     self.batch.bytes += weight(&change.key, change.row.as_deref());
                     self.batch.commit.changes.push(change);

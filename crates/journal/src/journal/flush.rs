@@ -214,7 +214,8 @@ impl<C> Journal<C> {
         if replayed.position < trimmed.position {
             replayed = trimmed;
         }
-        Head { flushed, replayed, trimmed, deleted: self.flush.deleted, marks }
+        let census_key = self.census.committed_key.clone();
+        Head { flushed, replayed, trimmed, deleted: self.flush.deleted, marks, census_key }
     }
 
     fn head_record(&self) -> Records {
@@ -323,7 +324,8 @@ impl<C> Journal<C> {
             Pending::Page(job) | Pending::Search(job, ..) => Some(job),
             _ => None,
         });
-        let jobs = aside.chain(&mut self.queue).chain(&mut self.deferred);
+        let jobs =
+            aside.chain(&mut self.queue).chain(&mut self.deferred).chain(&mut self.throttled);
         for scan in jobs.filter_map(|job| job.scan.as_mut()) {
             if !self.config.omits(Mutant::EvictDuringScan) {
                 scan.evicted.push(Arc::clone(&table));

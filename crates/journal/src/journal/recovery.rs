@@ -20,6 +20,7 @@ impl<C> Journal<C> {
 
     fn replay_from(&mut self, mark: Mark) {
         self.applied = mark;
+        self.census.committed_key = self.head.census_key.clone();
         self.tail = Tail::default();
         self.tail.after = mark.position;
         self.tail.set_flushed(self.head.flushed);
@@ -68,6 +69,9 @@ impl<C> Journal<C> {
         assert!(self.stage == Stage::Recovering, "a journal is replayed once, before it serves");
         self.position = reader.next - 1;
         self.state = self.applied.state;
+        if !self.config.omits(Mutant::ForgetCensusKey) {
+            self.census.next_key = self.census.committed_key.clone();
+        }
         self.sweep.start = due_item(self.state.swept_ms, &[]);
         self.recovered_version = self.state.version;
         let mut records = Vec::new();

@@ -38,7 +38,8 @@ impl<C> Journal<C> {
             && self.adoption().is_none()
             && !self.sent.awaits_slots()
             && !self.flush.is_running()
-            && !self.has_expiry_backlog()
+            && !self.has_backlog()
+            && !self.needs_eviction()
             && head.flushed.position == self.applied.position
             && head.deleted == head.trimmed.position;
         if !is_at_rest {

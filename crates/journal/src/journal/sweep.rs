@@ -7,14 +7,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::{BatchJob, Journal, Pending};
+use super::{BatchJob, Chore, Journal, Pending};
 use crate::extent::page_key;
 use crate::format::{Change, Kind, due_item, due_time};
 use crate::range::successor;
 use crate::scan::Scan;
 use crate::transaction::lookup;
 use crate::writes::disown;
-use crate::{Extent, Notice, Page, Range, Row};
+use crate::{Extent, Mutant, Notice, Page, Range, Row};
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 /// The most loads that a sweep covers, to keep up with transactions.
@@ -70,7 +70,7 @@ impl<C> Journal<C> {
         sweep.not_before = Duration::MAX;
         let start = sweep.start.clone();
         let range = Range { start, limit: Some(rows as u32), ..Range::default() };
-        self.start_scan(BatchJob::new(None), Scan::new(Kind::Due, range));
+        self.start_scan(BatchJob::of_chore(Chore::Sweep), Scan::new(Kind::Due, range));
     }
 
     /// Follows clocks that were set back. New items would otherwise wait for the wrong time.
@@ -79,10 +79,11 @@ impl<C> Journal<C> {
         self.sweep.start = due_item(now_ms, &[]);
         // A sweep from the old position would skip the items that go before it from now on.
         self.sweep.not_before = Duration::ZERO;
-        self.queue.retain(|job| job.call.is_some());
-        self.deferred.retain(|job| job.call.is_some());
-        self.pending
-            .retain(|_, pending| !matches!(pending, Pending::Page(BatchJob { call: None, .. })));
+        self.queue.retain(|job| job.chore != Some(Chore::Sweep));
+        self.deferred.retain(|job| job.chore != Some(Chore::Sweep));
+        self.pending.retain(|_, pending| {
+            !matches!(pending, Pending::Page(BatchJob { chore: Some(Chore::Sweep), .. }))
+        });
     }
 
     pub(super) fn run_sweep(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
@@ -138,7 +139,12 @@ impl<C> Journal<C> {
             return self.reschedule(key, row.due_ms, rest);
         }
         if self.conditions.announces_expiry {
-            self.batch.commit.notices.push(Notice { bytes: key.slice(1..), is_expiry: true });
+            let notice = Notice { bytes: key.slice(1..), is_expiry: true, is_eviction: false };
+            self.batch.commit.notices.push(notice);
+        }
+        self.state.expired_keys += 1;
+        if !self.config.omits(Mutant::UncountedExpiry) {
+            self.tally(&key, Some(self.weigh(&key, &row)), None);
         }
         self.reschedule(key, row.due_ms, None);
         row.pages().into_iter().for_each(|extent| self.record(false, disown(extent)));

@@ -1,6 +1,7 @@
 //! A journal on a single set of registers, whose I/O the tests count or hold back.
 
 mod background;
+mod eviction;
 mod salvage;
 mod shortcuts;
 
@@ -34,6 +35,14 @@ enum Call {
     Steps,
     /// Creates a value with a page, and deletes it in a second step.
     PagedSteps,
+    /// Writes one key.
+    Set {
+        key: u32,
+        bytes: usize,
+        expires_at_ms: Option<u64>,
+    },
+    /// Uses a key as the client of a cache does, and writes it with 100 bytes if it is missing.
+    Fetch(u32),
 }
 
 struct Stored {
@@ -42,6 +51,8 @@ struct Stored {
     registers: BTreeMap<Bytes, Bytes>,
     /// Whether the writes that wait for the leader's own disk are held back.
     is_disk_hung: bool,
+    /// A run ends after this much I/O, and leaves the rest for the next.
+    max_io: usize,
     waiting: Vec<Effect<Call>>,
     /// The completed I/O of the last run.
     done: Vec<Io>,
@@ -56,6 +67,7 @@ impl Stored {
             conditions: Conditions::new(Duration::ZERO, 0),
             registers: BTreeMap::new(),
             is_disk_hung: false,
+            max_io: usize::MAX,
             waiting: Vec::new(),
             done: Vec::new(),
             keys: 0,
@@ -98,6 +110,7 @@ impl Stored {
             };
             self.journal.advance(self.conditions, evaluate, &mut self.waiting);
             let is_ready = |effect: &Effect<Call>| match effect {
+                Effect::Io(..) if self.done.len() >= self.max_io => false,
                 Effect::Io(_, io) => !(self.is_disk_hung && awaits_own_disk(io)),
                 _ => true,
             };
@@ -174,6 +187,20 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
             row.expires_at_ms = Some(at_ms);
             for key in 0..count {
                 rows.put(key.to_be_bytes(), row.clone());
+            }
+        }
+        Call::Set { key, bytes, expires_at_ms } => {
+            let mut row = Row::new(vec![1; bytes]);
+            row.expires_at_ms = expires_at_ms;
+            rows.put(key.to_be_bytes(), row);
+        }
+        Call::Fetch(key) => {
+            let key = key.to_be_bytes();
+            if rows.get(&key)?.is_some() {
+                rows.touch(&key);
+                rows.count_lookups(1, 0);
+            } else {
+                rows.put(key, Row::new(vec![1; 100]));
             }
         }
         Call::PutPages => {
