@@ -101,6 +101,10 @@ const TABLE: &[(&str, &[&str])] = &[
     // The HTTP API, and the JSON that it shares with `kvctl`.
     ("kvorum-json", &["kvorum-dump", "kvorum-redis"]),
     (
+        "kvorum-memcached",
+        &["kvorum-frontend", "kvorum-journal", "kvorum-node", "kvorum-redis", "kvorum-ring"],
+    ),
+    (
         "kvorum-http",
         &[
             "kvorum-frontend",
@@ -154,6 +158,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-redis-leader",
             "kvorum-redis-port",
             "kvorum-http",
+            "kvorum-memcached",
             "kvorum-stats",
             "kvorum-journal",
         ],

@@ -51,7 +51,7 @@ Examples:
              --peer-listen 0.0.0.0:7401 --peer-advertise db1.example:7401
   kvnode run --redis-listen 127.0.0.1:6379    also serve Redis clients
 
-The node prints one line when it is ready to serve, with any Redis ports added at its end:
+The node prints one line when it is ready to serve, with any further ports added at its end:
   ready name=n1 id=... client=127.0.0.1:7400 peer=127.0.0.1:7401 http=127.0.0.1:7402")]
 pub(crate) struct RunArgs {
     #[command(flatten)]
@@ -99,7 +99,7 @@ impl LayerArgs {
 #[command(after_help = "\
 Node i (counting from 0) is named n{i+1}, stores its data in DIR/n{i+1} and logs to DIR/n{i+1}.log.
 While this command runs it, DIR/n{i+1}.pid holds its process id.
-Its client port is base + 10 i; its peer, HTTP, Redis, Sentinel and Cluster ports are the next five.
+Its client port is base + 10 i; its peer, HTTP, Redis, Sentinel, Cluster and memcached ports follow.
 If one of the last three is taken, the node starts without it. Data is kept across runs in the same
 directory. Ctrl-C stops all nodes. Other `kvnode run` settings apply to every node. Without
 --memory, the nodes share the default memory budget of a single node.

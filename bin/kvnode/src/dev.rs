@@ -45,7 +45,7 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
         format!("TLS and a token are required; to connect as the user admin:\n  {export}\n")
     });
     let is_secure = directory.secrets().is_some();
-    let redis = redis_hint(&nodes, is_secure).unwrap_or_default();
+    let ports = redis_hint(&nodes, is_secure).unwrap_or_default() + &memcached_hint(&nodes);
     let scheme = if is_secure { "https" } else { "http" };
     let console = match settings::has_console(directory) {
         true => format!("\nconsole: {scheme}://{}/", nodes[0].http_address()),
@@ -54,7 +54,7 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     let on_event = |event: Event<'_>| match event {
         Event::Ready => print(format!(
             "{event}\n{connect}try: {kvctl} put hello world; {kvctl} get hello; {kvctl} status    \
-             (Ctrl-C stops all nodes){redis}{console}\nprocess ids: {}",
+             (Ctrl-C stops all nodes){ports}{console}\nprocess ids: {}",
             process_ids(&nodes)
         )),
         Event::StopTimedOut(_) | Event::KillFailed(_) => KVNODE.complain(&event.to_string()),
@@ -66,6 +66,15 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
 fn process_ids(nodes: &[Node]) -> String {
     let with_name = |node: &Node| Some(format!("{} {}", node.name(), node.process_id()?));
     nodes.iter().filter_map(with_name).collect::<Vec<_>>().join(", ")
+}
+
+fn memcached_hint(nodes: &[Node]) -> String {
+    let addresses: Vec<_> = nodes.iter().filter_map(Node::memcached_address).collect();
+    if addresses.is_empty() {
+        String::new()
+    } else {
+        format!("\nmemcached: {}", addresses.join(", "))
+    }
 }
 
 /// Lines that show how to reach the Redis ports. If the cluster is secure, they use the
@@ -100,7 +109,7 @@ async fn add(args: &DevArgs, directory: &Directory) -> Result<()> {
         KVNODE.complain("warning: --add ignores settings; the new node gets those of n1");
     }
     node.ensure_ports_are_free()?;
-    settings::check_redis_port(&mut node);
+    settings::check_optional_ports(&mut node);
     let first = directory.add(&node, &settings::settings_for_added_node(directory, &node)?).await?;
     let kvctl = format!("{} -e {}", shell_command("kvctl"), first.client_address());
     print(format!(

@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvorum_client::{Consistency, Level, ValueType, Version};
+use kvorum_client::{CacheSettings, Consistency, Level, ValueType, Version};
 use kvorum_ring::Placement;
 
 use crate::format::index::digest;
@@ -82,6 +82,8 @@ pub struct KeyspaceInfo {
     pub max_pair_bytes: Option<u32>,
     /// Redis's `notify-keyspace-events`; `None` if the cluster did not report it.
     pub notifications: Option<String>,
+    /// Its size limit and eviction.
+    pub cache: CacheSettings,
     /// In a strong keyspace, the highest version that the backup saw; otherwise 0.
     pub highest_version: u64,
     /// The number of keys.
@@ -243,6 +245,7 @@ impl KeyspaceInfo {
             consistency: if keyspace.is_strict { Consistency::Strict } else { Consistency::Sloppy },
             max_pair_bytes: keyspace.max_pair_bytes,
             notifications: keyspace.notifications.clone(),
+            cache: keyspace.cache(),
             highest_version: keyspace.highest_version,
             keys: totals.keys,
             bytes: totals.bytes,

@@ -7,7 +7,7 @@ pub(crate) mod pack;
 pub(crate) mod seal;
 
 /// The newest format that this crate reads and writes. A backup has the oldest one that holds its
-/// data: 2 adds placements, and 3 keyspace notifications.
+/// data: 2 adds placements, and 3 keyspace notifications, size limits and strings with roots.
 pub const FORMAT: u16 = 3;
 
 /// zstd's default level.

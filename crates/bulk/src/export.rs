@@ -18,9 +18,9 @@ use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_am
 
 use crate::keyspace::{describe, is_transient};
 use crate::retries::{ATTEMPTS, RETRY_DELAY};
-use crate::{StopSignal, Totals, rate_limit};
+use crate::{PageFile, StopSignal, Totals, rate_limit};
 pub use error::ExportError;
-use roots::{Fault, Snapshot, flatten_next, root_of};
+use roots::{Fault, Snapshot, flatten_collections, root_of};
 pub use sink::Destination;
 use sink::Sink;
 pub use writer::DumpWriter;
@@ -54,6 +54,8 @@ pub struct ExportSummary {
     pub expiries_lost: u64,
     /// The number of keys in this run whose older siblings the format dropped.
     pub siblings_lost: u64,
+    /// The same for memcached's flags.
+    pub flags_lost: u64,
 }
 
 /// Converts a scanned string to a dump record. If the keyspace has a default TTL, values without an
@@ -176,12 +178,17 @@ impl Export {
         progress: &mut impl FnMut(Totals),
     ) -> Result<(), ExportError> {
         while !rows.is_empty() {
-            let next = flatten_next(&self.client, &mut rows).await;
+            let next = flatten_collections(&self.client, &mut rows).await;
             let next = next.map_err(|error| self.scan_failed(error))?;
             for typed in next.into_iter().filter(|typed| !typed.row.versions.is_empty()) {
                 match root_of(&typed) {
                     None => self.encode(&self.record(&typed), progress)?,
-                    Some(root) if self.format == OutputFormat::Tsv => {
+                    Some(root) if root.value_type.is_string() && root.count == 0 => {
+                        self.write_pages(&typed, PageFile::default(), progress).await?;
+                    }
+                    Some(root)
+                        if self.format == OutputFormat::Tsv && !root.value_type.is_string() =>
+                    {
                         return Err(self.unrepresentable(typed.row.key, root.value_type));
                     }
                     Some(_) => self.write_large(typed.row.key, start.as_ref(), progress).await?,
@@ -202,26 +209,41 @@ impl Export {
             Some(start) => Cursor { partition: start.partition, after: None },
             None => first_cursor(&self.client).await.map_err(|error| self.scan_failed(error))?,
         };
-        let partial = self.partial();
-        let failed =
-            |source| ExportError::LargeValue { key: key.clone(), source, partial: partial.clone() };
         let Snapshot { typed, pages } = match Snapshot::take(&self.client, &partition, &key).await {
             Ok(Some(snapshot)) => snapshot,
             Ok(None) => return Ok(()),
             Err(Fault::Cluster(error)) => return Err(self.scan_failed(error)),
-            Err(fault) => return Err(failed(io::Error::other(fault))),
+            Err(fault) => return Err(self.value_failed(&key, io::Error::other(fault))),
         };
-        let record = self.record(&typed);
-        let Some(root) = root_of(&typed) else { return self.encode(&record, progress) };
-        for part in
-            pages.into_records(record.key, &root, record.values[0].expiry).map_err(failed)?
-        {
-            self.encode(&part.map_err(failed)?, progress)?;
-            self.flush().await?;
-            // Lets a stop request through.
-            tokio::task::yield_now().await;
-        }
+        self.write_pages(&typed, pages, progress).await?;
+        self.flush().await?;
         self.checkpoint(Some(Cursor { after: Some(key), ..partition }), CHECKPOINT_BYTES)
+    }
+
+    async fn write_pages(
+        &mut self,
+        typed: &TypedRow,
+        pages: PageFile,
+        progress: &mut impl FnMut(Totals),
+    ) -> Result<(), ExportError> {
+        let key = &typed.row.key;
+        let record = self.record(typed);
+        let Some(root) = root_of(typed) else { return self.encode(&record, progress) };
+        let parts = pages.into_records(record.key, &root, record.values[0].expiry);
+        for part in parts.map_err(|source| self.value_failed(key, source))? {
+            let part = part.map_err(|source| self.value_failed(key, source))?;
+            self.encode(&part, progress)?;
+            if root.count > 0 {
+                self.flush().await?;
+                // Lets a stop request through.
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    fn value_failed(&self, key: &Bytes, source: io::Error) -> ExportError {
+        ExportError::LargeValue { key: key.clone(), source, partial: self.partial() }
     }
 
     fn record(&self, typed: &TypedRow) -> Record {
@@ -242,6 +264,7 @@ impl Export {
         }
         self.summary.expiries_lost += u64::from(loss.expiry);
         self.summary.siblings_lost += u64::from(loss.siblings);
+        self.summary.flags_lost += u64::from(loss.flags);
         if value.part.is_none_or(|part| part.is_last) {
             self.summary.totals.count(record.size());
         } else {

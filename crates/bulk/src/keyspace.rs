@@ -2,12 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use kvorum_client::{Client, Error, Keyspace, KeyspaceDescription, NewKeyspace};
+use kvorum_client::{
+    CacheSettings, Client, Error, Keyspace, KeyspaceAlteration, KeyspaceDescription, NewKeyspace,
+};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The number of databases of the Redis port, and the size limit that it gives their keyspaces.
 const DATABASES: u8 = 16;
 const DATABASE_PAIR_BYTES: u32 = 1 << 20;
+const DATABASE_VALUE_BYTES: u32 = 64 << 20;
 
 /// Returns the settings of the client's keyspace, or `None` if it does not exist.
 ///
@@ -24,7 +27,7 @@ pub fn is_database(keyspace: &str) -> bool {
 }
 
 /// Like [`find_keyspace`], with the size limit. A missing [database](is_database) is created as the
-/// Redis port would create it: `strong`, with a limit of 1 MiB and the node's `--redis-placement`.
+/// Redis port would create it: `strong`, with the same limits and the node's `--redis-placement`.
 ///
 /// # Errors
 /// As [`find_keyspace`] and [`Admin::create_keyspace`](kvorum_client::Admin::create_keyspace).
@@ -35,7 +38,18 @@ pub async fn find_or_create_database(
     match describe(client).await? {
         None if is_database(name) => {
             let new = NewKeyspace::new(name).mode("strong").max_pair_bytes(DATABASE_PAIR_BYTES);
-            client.admin().create_keyspace(&new).await.map(Some)
+            let created = client.admin().create_keyspace(&new).await?;
+            if created.cache.max_value_bytes.is_none() {
+                return Ok(Some(created));
+            }
+            // Only the node knows the placement, and whether all members support large strings.
+            let mut cache = CacheSettings::default();
+            cache.max_value_bytes = Some(DATABASE_VALUE_BYTES);
+            match client.admin().alter_keyspace(name, &KeyspaceAlteration::new().cache(cache)).await
+            {
+                Err(Error::Unsupported { .. } | Error::Invalid { .. }) => Ok(Some(created)),
+                altered => altered.map(Some),
+            }
         }
         found => Ok(found),
     }

@@ -5,13 +5,13 @@ use std::iter;
 
 use kvorum_client::{Bytes, Root};
 use kvorum_dump::{Expiry, Record, Value};
-use kvorum_redis::paged::{self, Chunks};
+use kvorum_redis::paged::{self, Chunks, StringRoot};
 use kvorum_redis::{Entry, Extent, Kind};
 use tempfile::SpooledTempFile;
 
 /// The size up to which each file stays in memory.
 const MEMORY_BYTES: usize = 1 << 20;
-/// The largest collection that is a single record.
+/// The largest value that is a single record.
 const WHOLE_BYTES: u64 = 1 << 20;
 const PLACE_BYTES: u64 = 24;
 
@@ -78,6 +78,10 @@ impl PageFile {
         expiry: Expiry,
     ) -> io::Result<impl Iterator<Item = io::Result<Record>> + use<>> {
         let kind = Kind::from_tag(tag).ok_or_else(|| io::Error::other("its type is unknown"))?;
+        let string =
+            StringRoot::decode(root.clone(), extent.count).filter(|_| kind == Kind::String);
+        let flags = string.as_ref().map_or(0, |string| string.metadata.flags);
+        let mut offset = 0;
         let mut entry = Entry::new(kind, root, None);
         entry.extent = Some(extent);
         let is_whole = paged::flat_bytes(&entry) <= WHOLE_BYTES;
@@ -87,6 +91,15 @@ impl PageFile {
             let mut page = |number| self.get(number).ok().flatten();
             if is_whole {
                 return paged::flatten(&entry, &mut page).map(Some).map_err(io::Error::other);
+            }
+            if let Some(string) = &string {
+                let start = offset;
+                offset += WHOLE_BYTES as usize;
+                let part = string.read(start..offset, |number| {
+                    page(number).ok_or_else(|| io::Error::other("a page is missing"))
+                })?;
+                remaining = Some(chunks).filter(|_| offset < string.length());
+                return Ok(Some(part));
             }
             let chunk = chunks.next(&mut page).map_err(io::Error::other)?;
             let encoded =
@@ -99,7 +112,8 @@ impl PageFile {
             let encoded = encodings.next()?;
             let is_last = encodings.peek().is_none();
             Some(encoded.map(|bytes| {
-                let value = Value::typed(tag, bytes, expiry);
+                let mut value = Value::typed(tag, bytes, expiry);
+                value.flags = flags;
                 let value = if is_whole { value } else { value.into_part(number, is_last) };
                 Record::new(key.clone(), vec![value])
             }))

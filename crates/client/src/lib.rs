@@ -26,6 +26,7 @@ pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};
 pub use admin::health::{Health, HealthReport, Hotspot, Problem};
 pub use admin::hints::{HintQueue, Hints};
+pub use admin::keyspace::cache::CacheSettings;
 pub use admin::keyspace::conversion::{Conversion, ConversionStatus};
 pub use admin::keyspace::truncate::Truncation;
 pub use admin::keyspace::{
@@ -69,8 +70,8 @@ pub use kvorum_quorum::Level;
 pub use monitor::diagnostics::{Diagnostics, MemberDiagnostics, NodeDiagnostics, SeenMember};
 pub use monitor::hot_keys::{HotKey, HotKeys};
 pub use monitor::stats::{
-    HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges, RequestRate,
-    Stats, Traffic,
+    CacheStats, HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges,
+    RequestRate, Stats, Traffic,
 };
 pub use monitor::{ClusterEvent, Respondent};
 pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};

@@ -10,7 +10,7 @@ const MAX_NODES: u16 = 100;
 /// The distance between the client ports of consecutive nodes.
 pub(crate) const PORT_STEP: u16 = 10;
 
-/// The client, peer and HTTP port of a node, and those of its three Redis ports that exist.
+/// The client, peer and HTTP port of a node, and those of its Redis and memcached ports that exist.
 type Ports = ([u16; 3], Vec<u16>);
 
 /// The directory with the settings, data and logs of all nodes. Nodes are numbered from 1.
@@ -79,7 +79,7 @@ impl Directory {
         (1..).zip(ports).map(|(number, ports)| self.node(number, ports)).collect()
     }
 
-    pub(crate) fn node(&self, number: u16, (ports, redis): Ports) -> Result<Node, Error> {
+    pub(crate) fn node(&self, number: u16, (ports, optional): Ports) -> Result<Node, Error> {
         let name = format!("n{number}");
         let absolute = self
             .path
@@ -91,10 +91,11 @@ impl Directory {
         let address = |port| format!("127.0.0.1:{port}");
         let [client, peer, http] = ports.map(address);
         let settings_file = self.settings_file(number);
-        let mut addresses = redis.into_iter().map(address);
+        let mut addresses = optional.into_iter().map(address);
         let redis = addresses.next();
-        let discovery = DISCOVERY.into_iter().zip(addresses).collect();
-        Ok(Node { name, data_dir, client, peer, http, redis, discovery, settings_file })
+        let discovery = DISCOVERY.into_iter().zip(&mut addresses).collect();
+        let memcached = addresses.next();
+        Ok(Node { name, data_dir, client, peer, http, redis, discovery, memcached, settings_file })
     }
 }
 
@@ -108,7 +109,7 @@ pub(crate) fn ports(base_port: u16, number: u16) -> Result<Ports, Error> {
             "--base-port {base_port}: {number} nodes need ports up to {last}, beyond 65535"
         ))
     })?;
-    Ok(([last - 2, last - 1, last], (1..=3).filter_map(|step| last.checked_add(step)).collect()))
+    Ok(([last - 2, last - 1, last], (1..=4).filter_map(|step| last.checked_add(step)).collect()))
 }
 
 /// Keeps all listeners open until the end, so that no port is returned twice.
@@ -117,11 +118,11 @@ fn free_ports(nodes: u16) -> Result<Vec<Ports>, Error> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         Ok((listener.local_addr()?.port(), listener))
     };
-    let bound: std::io::Result<Vec<_>> = (0..6 * nodes).map(bind).collect();
+    let bound: std::io::Result<Vec<_>> = (0..7 * nodes).map(bind).collect();
     let bound = bound.map_err(Error::io("no free ports"))?;
     let ports: Vec<u16> = bound.iter().map(|(port, _)| *port).collect();
     Ok(ports
-        .chunks_exact(6)
+        .chunks_exact(7)
         .map(|node| ([node[0], node[1], node[2]], node[3..].to_vec()))
         .collect())
 }

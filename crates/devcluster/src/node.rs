@@ -22,6 +22,7 @@ pub struct Node {
     pub(crate) redis: Option<String>,
     /// The settings of its discovery ports.
     pub(crate) discovery: Vec<(&'static str, String)>,
+    pub(crate) memcached: Option<String>,
     pub(crate) settings_file: PathBuf,
 }
 
@@ -42,6 +43,7 @@ impl Node {
         "redis-advertise",
         "redis-sentinel-advertise",
         "redis-cluster-advertise",
+        "memcached-listen",
     ];
 
     /// `n1`, `n2` and so on.
@@ -67,6 +69,11 @@ impl Node {
     /// The address for Redis clients, if the node has one.
     pub fn redis_address(&self) -> Option<&str> {
         self.redis.as_deref()
+    }
+
+    /// The address for memcached clients, if the node has one.
+    pub fn memcached_address(&self) -> Option<&str> {
+        self.memcached.as_deref()
     }
 
     /// Checks that the client, peer and HTTP ports can be bound now.
@@ -97,6 +104,11 @@ impl Node {
         self.discovery.extract_if(.., |(_, address)| is_taken(address)).collect()
     }
 
+    /// Does the same for the memcached port.
+    pub fn drop_taken_memcached_address(&mut self) -> Option<String> {
+        self.memcached.take_if(|address| is_taken(address))
+    }
+
     /// The file that receives the node's standard error.
     pub(crate) fn log_file(&self) -> PathBuf {
         self.settings_file.with_extension("log")
@@ -124,6 +136,7 @@ impl Node {
         .into_iter()
         .chain(self.redis.iter().map(|address| ("redis-listen", address)))
         .chain(self.discovery.iter().map(|(key, address)| (*key, address)))
+        .chain(self.memcached.iter().map(|address| ("memcached-listen", address)))
         .map(|(key, value)| (key, value.as_str()))
     }
 
@@ -164,6 +177,7 @@ impl Node {
             peer: value("peer-listen")?,
             http: value("http-listen")?,
             redis: value("redis-listen").ok(),
+            memcached: value("memcached-listen").ok(),
             discovery: DISCOVERY
                 .into_iter()
                 .filter_map(|key| Some((key, value(key).ok()?)))

@@ -21,7 +21,7 @@ use document::Documents;
 use text::Text;
 
 /// One line. A single value's fields are next to the key; siblings are in `values`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Object {
     key: String,
@@ -35,6 +35,19 @@ struct Object {
     expires_at: Option<Option<u64>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<Vec<Value>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memcached_flags: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_part: Option<ValuePart>,
+}
+
+/// A part of a large string. It is not in `value`, where an earlier version would take it for all.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ValuePart {
+    number: u64,
+    last: bool,
+    value: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -161,14 +174,22 @@ fn parse(text: &[u8]) -> Result<(Record, Option<String>), BadLine> {
     }
     match strict? {
         // The value is missing or null, and only the loose parser can distinguish the two.
-        Ok(Object { value: None, values: None, .. }) => loose::parse(text, ""),
+        Ok(Object { value: None, values: None, value_part: None, .. }) => loose::parse(text, ""),
         Ok(object) => Ok((pair(object)?, None)),
         Err(error) => loose::parse(text, &error.to_string()),
     }
 }
 
 /// Converts a parsed object to a record.
-fn pair(object: Object) -> Result<Record, BadLine> {
+fn pair(mut object: Object) -> Result<Record, BadLine> {
+    let flags = object.memcached_flags.filter(|_| object.values.is_none()).unwrap_or(0);
+    let mut part = None;
+    if let Some(ValuePart { number, last, value }) = object.value_part
+        && object.value.is_none()
+    {
+        object.value = Some(value);
+        part = Some(crate::Part { number, is_last: last });
+    }
     let key = bytes("key", object.key, object.key_encoding)?;
     let values = match (object.value, object.values) {
         (Some(value), None) => {
@@ -195,7 +216,11 @@ fn pair(object: Object) -> Result<Record, BadLine> {
             Some(None) => Expiry::Never,
             Some(Some(unix_ms)) => expiry::checked(unix_ms)?,
         };
-        Ok(crate::Value::new(bytes("value", value, encoding)?, expiry))
+        Ok(crate::Value {
+            flags,
+            part,
+            ..crate::Value::new(bytes("value", value, encoding)?, expiry)
+        })
     };
     Ok(Record { key, values: values.into_iter().map(value).collect::<Result<_, _>>()? })
 }
@@ -203,13 +228,22 @@ fn pair(object: Object) -> Result<Record, BadLine> {
 /// Writes a record losslessly. Writes nothing for a key without values.
 pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
     let (key, key_encoding) = text(&record.key);
-    let mut object =
-        Object { key, key_encoding, value: None, encoding: None, expires_at: None, values: None };
+    let mut object = Object { key, key_encoding, ..Object::default() };
     match record.values.as_slice() {
         [] => return Loss::default(),
-        [value] => {
-            let value = Value::of(value);
-            object.value = Some(value.value);
+        [only] => {
+            let value = Value::of(only);
+            match only.part {
+                Some(part) => {
+                    object.value_part = Some(ValuePart {
+                        number: part.number,
+                        last: part.is_last,
+                        value: value.value,
+                    });
+                }
+                None => object.value = Some(value.value),
+            }
+            object.memcached_flags = Some(only.flags).filter(|flags| *flags != 0);
             object.encoding = Some(value.encoding).filter(|encoding| !encoding.is_utf8());
             object.expires_at = value.expires_at;
         }

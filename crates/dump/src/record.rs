@@ -24,17 +24,19 @@ pub struct Value {
     pub tag: u8,
     /// When it expires.
     pub expiry: Expiry,
-    /// Set if `bytes` has only some of a collection's elements, and must not be stored alone.
+    /// Set if `bytes` has only a part of a large collection or string, and must not be stored alone.
     pub part: Option<Part>,
+    /// The flags of a string that a memcached client has stored. A string with flags has no siblings.
+    pub flags: u32,
 }
 
-/// The place of a record among the consecutive ones that make up a large collection.
+/// The place of a record among the consecutive ones that make up a large value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Part {
     /// Its number, from 1.
     pub number: u64,
-    /// Whether it completes the collection, and decides its expiry.
+    /// Whether it completes the value, and decides its expiry.
     pub is_last: bool,
 }
 
@@ -74,7 +76,7 @@ impl Value {
     /// A value of the type with this tag.
     #[must_use]
     pub fn typed(tag: u8, bytes: Bytes, expiry: Expiry) -> Value {
-        Value { bytes, tag, expiry, part: None }
+        Value { bytes, tag, expiry, part: None, flags: 0 }
     }
 
     /// Marks the elements as a [`Part`] of their collection.

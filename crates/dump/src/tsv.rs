@@ -97,6 +97,7 @@ pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
         expiry: matches!(newest.expiry, Expiry::At(_)),
         siblings: record.values.len() > 1,
         record: false,
+        flags: newest.flags != 0,
     }
 }
 

@@ -13,8 +13,10 @@ pub struct Loss {
     /// All values but the newest were dropped.
     pub siblings: bool,
     /// Nothing was written, because the value is a collection: TSV holds none, and JSON Lines only
-    /// those that [`Elements`](crate::Elements) can decode.
+    /// those that [`Elements`](crate::Elements) can decode. TSV holds no part of a string either.
     pub record: bool,
+    /// memcached's flags were dropped.
+    pub flags: bool,
 }
 
 impl OutputFormat {
@@ -25,6 +27,9 @@ impl OutputFormat {
             return Loss { record: !is_written, ..Loss::default() };
         }
         match self {
+            OutputFormat::Tsv if record.values.iter().any(|value| value.part.is_some()) => {
+                Loss { record: true, ..Loss::default() }
+            }
             OutputFormat::Tsv => tsv::write(record, out),
             OutputFormat::Jsonl => jsonl::write(record, out),
         }

@@ -17,7 +17,8 @@ pub enum Failure {
     },
     Unauthenticated(String),
     PermissionDenied(String),
-    DiskFull(String),
+    /// A disk is full, or the keyspace.
+    Full(String),
     /// Another attempt would fail too.
     Invalid(String),
     Indeterminate(String),
@@ -59,7 +60,8 @@ impl From<Refusal> for Failure {
 impl From<RequestError> for Failure {
     fn from(RequestError { kind, message: why, cause, .. }: RequestError) -> Self {
         match kind {
-            FailureKind::Rejected if cause == Some(Cause::DiskFull) => Self::DiskFull(why),
+            FailureKind::Rejected if cause == Some(Cause::DiskFull) => Self::Full(why),
+            FailureKind::Overloaded if cause == Some(Cause::KeyspaceFull) => Self::Full(why),
             FailureKind::Rejected | FailureKind::Overloaded | FailureKind::TimedOut => {
                 Self::Unavailable(why)
             }

@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use kvorum_engine::Durability;
 use kvorum_journal::{Changes, Cursor};
+use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     ActorId, Address, ClientOperation, ClientRequest, ClientResponse, KeyspaceId, NodeId, Now,
     Placement, RequestError, View,
@@ -18,6 +19,7 @@ use kvorum_ring::PartitionId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::memory::Allowance;
 use crate::remote::Remote;
 use crate::watch::{Chunks, WatchError, WatchRequest};
 use crate::{
@@ -51,7 +53,7 @@ pub trait Host: Send + Sync {
     /// that a view of that version lacks may be read as empty.
     fn current_catalog(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, Failure>>;
 
-    fn resident_bytes(&self) -> Option<u64>;
+    fn resources(&self) -> Resources;
 
     /// The number of connections that the protocol's ports have rejected.
     fn rejected_connections(&self) -> u64;
@@ -157,10 +159,18 @@ pub trait Principal: Send + Sync {
     fn rights(&self) -> Result<Arc<dyn Rights>, Refusal>;
 
     /// Creates a strong keyspace unless it exists, and waits until it may be written. This and the
-    /// next two need only [`Right::Write`].
+    /// next three need only [`Right::Write`].
     fn create(
         &self,
         target: Target,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<KeyspaceId, Failure>>;
+
+    /// The same for a cache: a keyspace with placement `single` and these settings.
+    fn create_cache(
+        &self,
+        target: Target,
+        settings: CacheSettings,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<KeyspaceId, Failure>>;
 
@@ -178,6 +188,15 @@ pub trait Principal: Send + Sync {
         target: Target,
         others: Vec<Target>,
         bits: u32,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<(), Failure>>;
+
+    /// The same for cache settings, which need the right to alter a keyspace.
+    fn set_cache(
+        &self,
+        target: Target,
+        others: Vec<Target>,
+        settings: CacheSettings,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>>;
 }
@@ -253,7 +272,7 @@ pub struct Submission {
 }
 
 /// What does not change while a node runs.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct NodeFacts {
     pub name: String,
     pub id: NodeId,
@@ -264,8 +283,21 @@ pub struct NodeFacts {
     pub shards: usize,
     /// The setting `--memory`.
     pub memory_budget: u64,
+    /// The part of it that the connections of all protocols share.
+    pub allowance: Arc<Allowance>,
     /// `None` if the engine keeps nothing on disk.
     pub durability: Option<Durability>,
+}
+
+/// What the node's process uses. A figure that the system does not report is 0.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Resources {
+    pub resident_bytes: u64,
+    pub peak_resident_bytes: u64,
+    /// The memory of the machine, or of the container.
+    pub system_bytes: u64,
+    pub user_time: Duration,
+    pub system_time: Duration,
 }
 
 /// The node's place in its cluster.
@@ -284,4 +316,23 @@ pub struct Feed {
     pub keyspace: KeyspaceId,
     pub storage_id: KeyspaceId,
     pub partition: PartitionId,
+}
+
+impl Feed {
+    /// The journals of a keyspace. It has none if it is missing, or has placement `key`.
+    pub fn all_of(view: &View, name: &str) -> Vec<Self> {
+        let catalog = &view.catalog;
+        if let Some(keyspace) = catalog.by_name(name).map(|keyspace| keyspace.id)
+            && let Some(storage_id) =
+                catalog.storage_id(keyspace).filter(|id| catalog.has_journals(*id))
+            && let Some(layout) = &view.layout
+        {
+            let feed = |partition| Self { keyspace, storage_id, partition };
+            return match catalog.placement(keyspace) {
+                Placement::Single(partition) => vec![feed(partition)],
+                _ => layout.partitions().iter().map(feed).collect(),
+            };
+        }
+        Vec::new()
+    }
 }

@@ -3,10 +3,12 @@
 
 mod access;
 pub mod arrival;
+mod counts;
 mod failure;
 mod host;
 mod link;
 pub mod memory;
+pub mod pages;
 mod protocol;
 pub mod remote;
 mod request;
@@ -19,8 +21,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use access::{Bearer, Credentials, Origin, Refusal, RefusalKind, Right, Target};
+pub use counts::count;
 pub use failure::Failure;
-pub use host::{Feed, Host, NodeFacts, Part, Principal, Rights, Session, Standing, Submission};
+pub use host::{
+    Feed, Host, NodeFacts, Part, Principal, Resources, Rights, Session, Standing, Submission,
+};
 pub use kvorum_engine::{Durability, Figure};
 pub use link::{Answer, Dropped, Link};
 pub use protocol::{

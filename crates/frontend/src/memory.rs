@@ -1,4 +1,4 @@
-//! The memory of a protocol: one allowance for all connections of a node.
+//! The memory of the protocols: one allowance for all connections of a node.
 //!
 //! A command's need shows only while it runs, so connections that all grew until the memory was
 //! gone would deadlock. Instead they share a *pool*, and the rest is an *overdraft* that one
@@ -13,6 +13,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
+
+use kvorum_node::strong::CacheSettings;
 
 use crate::lock;
 
@@ -34,6 +36,8 @@ pub struct Limits {
     /// The values, intermediate results and replies of one connection's running commands.
     pub command: usize,
     pub cached_scripts: usize,
+    /// The largest string that the node accepts or returns, since it holds that whole.
+    pub value: usize,
 }
 
 impl Limits {
@@ -44,7 +48,8 @@ impl Limits {
         let command = (allowance / 2).min(256 << 20);
         let cached_scripts = (allowance / 24).min(16 << 20);
         let pool = allowance - buffers - command - cached_scripts;
-        Self { pool, buffers, command, cached_scripts }
+        let value = (budget / 16).min(CacheSettings::MAX_VALUE_BYTES.into()) as usize;
+        Self { pool, buffers, command, cached_scripts, value }
     }
 
     pub fn too_large(self, remedy: &'static str) -> TooLarge {
@@ -75,14 +80,14 @@ pub struct Allowance {
     pub limits: Limits,
     /// The use of the pool by accounts, and by pub/sub.
     used: AtomicUsize,
-    subscribed: Arc<AtomicUsize>,
+    pub subscribed: Arc<AtomicUsize>,
     /// The connections that want the overdraft. The first holds it.
     queue: Mutex<VecDeque<(u64, Waker)>>,
 }
 
 impl Allowance {
-    pub fn new(budget: u64, subscribed: Arc<AtomicUsize>) -> Arc<Self> {
-        Arc::new(Self { limits: Limits::of(budget), subscribed, ..Self::default() })
+    pub fn new(budget: u64) -> Arc<Self> {
+        Arc::new(Self { limits: Limits::of(budget), ..Self::default() })
     }
 
     /// Every account holds one reference.

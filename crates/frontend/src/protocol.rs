@@ -21,7 +21,8 @@ use crate::socket::Socket;
 pub trait Protocol: Send + Sync {
     fn ports(&self) -> PortSettings;
 
-    /// The part of `--memory` that the store must give up.
+    /// The part of `--memory` that the store must give up for the
+    /// [allowance](crate::NodeFacts::allowance). The protocol that asks for most decides.
     fn reserved_memory(&self, _budget: u64) -> u64 {
         0
     }

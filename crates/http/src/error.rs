@@ -50,6 +50,8 @@ impl Code {
     pub(crate) const INDETERMINATE: Code =
         Code::new(504, "indeterminate", "the write may or may not have been applied");
     pub(crate) const DISK_FULL: Code = Code::new(507, "disk_full", "a node lacks disk space");
+    pub(crate) const KEYSPACE_FULL: Code =
+        Code::new(507, "keyspace_full", "the keyspace has reached its max-size");
 
     const fn new(status: u16, name: &'static str, meaning: &'static str) -> Self {
         Self { status, name, meaning }
@@ -136,6 +138,9 @@ impl From<RequestError> for ApiError {
             FailureKind::Precondition => &Code::CONFLICT,
             FailureKind::Rejected if error.cause == Some(Cause::DiskFull) => &Code::DISK_FULL,
             FailureKind::Rejected | FailureKind::TimedOut => &Code::UNAVAILABLE,
+            FailureKind::Overloaded if error.cause == Some(Cause::KeyspaceFull) => {
+                &Code::KEYSPACE_FULL
+            }
             FailureKind::Overloaded => &Code::OVERLOADED,
             FailureKind::Indeterminate => &Code::INDETERMINATE,
             FailureKind::DataLoss => &Code::DATA_LOSS,

@@ -26,7 +26,7 @@ const COMMON_ERRORS: [Code; 9] = [
     Code::UNAVAILABLE,
 ];
 const BODY_ERRORS: [Code; 2] = [Code::INCOMPLETE, Code::TOO_LARGE];
-const WRITE_ERRORS: [Code; 2] = [Code::INDETERMINATE, Code::DISK_FULL];
+const WRITE_ERRORS: [Code; 3] = [Code::INDETERMINATE, Code::DISK_FULL, Code::KEYSPACE_FULL];
 
 pub(crate) fn document() -> Value {
     let mut paths = json!({});

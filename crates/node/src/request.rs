@@ -470,6 +470,8 @@ pub enum Cause {
     NotAnInteger,
     /// The sum of an increment does not fit in 64 bits.
     Overflow,
+    /// The keyspace has reached its size limit, and eviction cannot make room for the write.
+    KeyspaceFull,
 }
 
 /// The kinds of failure that clients handle differently. Each means that the request was not

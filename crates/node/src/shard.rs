@@ -22,6 +22,7 @@ mod store;
 mod tests;
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::strong::StrongMutant;
@@ -226,6 +227,12 @@ impl Shard {
     #[must_use]
     pub fn journals(&self) -> crate::strong::JournalStats {
         self.parts.leader.state().journal_stats()
+    }
+
+    /// Its part in each keyspace with a size limit that it has led.
+    #[must_use]
+    pub fn caches(&self) -> BTreeMap<crate::KeyspaceId, crate::strong::CacheStats> {
+        self.parts.leader.state().cache_stats()
     }
 
     /// Replaces the settings of all journals. Only for simulations.

@@ -18,6 +18,7 @@ pub(crate) mod tests;
 pub(crate) mod transaction;
 pub(crate) mod update;
 
+pub use crate::cluster::catalog::CacheSettings;
 #[expect(deprecated, reason = "a released path")]
 pub use crate::compat::is_update;
 pub use anchor::ANCHOR_PROTOCOL;
@@ -25,7 +26,7 @@ pub use anchor::ANCHOR_PROTOCOL;
 pub use anchor::ClientAnchor;
 pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
 pub use command::{KeyCommand, Outcome, Updated};
-pub use journal::{FeedPosition, JournalStats};
+pub use journal::{CacheStats, FeedPosition, JournalStats};
 pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;

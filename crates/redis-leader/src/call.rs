@@ -1,8 +1,11 @@
 //! What a node sends to a group's leader, and gets back. A journal stores the output for retries.
 
 use bytes::Bytes;
+use kvorum_journal::Row;
 use kvorum_redis::{Outcome, Reply};
 use prost::{Enumeration, Message, Oneof};
+
+use crate::footprint::Footprint;
 
 #[derive(Clone, Message)]
 pub struct GroupCall {
@@ -38,6 +41,20 @@ pub struct GroupCall {
     /// With [`Mode::Combined`], divides the commands into consecutive pipelines.
     #[prost(message, repeated, tag = "12")]
     pub parts: Vec<Part>,
+    /// The root of a string whose pages are staged. The only command stores an empty one in its place.
+    #[prost(message, optional, boxed, tag = "13")]
+    pub staged: Option<Box<Row>>,
+    /// Whether the caller wants [`Verdict::LargeString`].
+    #[prost(bool, tag = "14")]
+    pub reads_pages: bool,
+    /// Whether it wants a [`Footprint`], and also the reads in that.
+    #[prost(bool, tag = "15")]
+    pub wants_footprint: bool,
+    #[prost(bool, tag = "16")]
+    pub wants_reads: bool,
+    /// For `CLIENT NO-TOUCH`.
+    #[prost(bool, tag = "17")]
+    pub is_no_use: bool,
 }
 
 /// The pipeline of one connection within a combined call.
@@ -88,7 +105,7 @@ pub struct Stamp {
 #[derive(Clone, Message)]
 pub struct Output {
     /// Without one, nothing has run, because the replies need more memory.
-    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12")]
+    #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12, 14")]
     pub verdict: Option<Verdict>,
     /// The memory of the replies, including one that did not fit.
     #[prost(uint64, tag = "7")]
@@ -103,6 +120,8 @@ pub struct Output {
     /// For each part, the number of its commands that have run, and have a reply.
     #[prost(uint32, repeated, tag = "13")]
     pub answered: Vec<u32>,
+    #[prost(message, optional, boxed, tag = "15")]
+    pub footprint: Option<Box<Footprint>>,
 }
 
 /// Only the first comes with effects. Replies are encoded as a [`kvorum_redis::Outcome`].
@@ -126,6 +145,9 @@ pub enum Verdict {
     NeedsTime(()),
     #[prost(message, tag = "12")]
     NeedsSpace(()),
+    /// The first command is a `GET` of the string with this root. The caller reads the pages.
+    #[prost(message, tag = "14")]
+    LargeString(Box<Row>),
 }
 
 impl From<Verdict> for Output {

@@ -13,6 +13,7 @@ use kvorum_redis::{Attribute, Budget, Reply};
 use prost::Message;
 
 use crate::call::{GroupCall, Output, Verdict, encode_replies};
+use crate::footprint::Trail;
 use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, scope_of};
 use crate::slow_unit::UnitEnd;
 use crate::tier::weight;
@@ -38,6 +39,7 @@ pub(crate) struct CombinedProcedure {
 struct Progress {
     turn: u64,
     scope: Scope,
+    input: ProcedureInput,
     pipelines: Vec<Pipeline>,
     /// By command.
     replies: Vec<Option<Reply>>,
@@ -90,7 +92,18 @@ impl Procedure for CombinedProcedure {
             return Err(miss);
         }
         rows.charge((progress.used_steps / STEPS_PER_BYTE) as usize);
-        Ok(progress.into_output().encode_to_vec().into())
+        if !progress.done.iter().any(|(_, evaluated)| evaluated.adds_data) {
+            rows.exempt_from_limit();
+        }
+        let mut footprint = None;
+        if self.call.wants_footprint {
+            let mut trail = Trail::default();
+            for (_, evaluated) in &progress.done {
+                trail.add(evaluated);
+            }
+            footprint = Some(trail.footprint(rows, input));
+        }
+        Ok(Output { footprint, ..progress.into_output() }.encode_to_vec().into())
     }
 }
 
@@ -120,6 +133,7 @@ impl CombinedProcedure {
         Progress {
             turn,
             scope: scope_of(&self.call, &self.leader, input),
+            input,
             pipelines,
             replies: vec![None; self.steps.len()],
             done: Vec::with_capacity(self.steps.len()),
@@ -144,7 +158,12 @@ impl CombinedProcedure {
             }
             progress.scope.settings.context.seed =
                 *pipeline.seed.get_or_insert_with(|| self.leader.services.for_units().random());
-            let place = Place { scope: progress.scope, is_first: progress.done.is_empty() };
+            let place = Place {
+                scope: progress.scope,
+                is_first: progress.done.is_empty(),
+                call: &self.call,
+                input: &progress.input,
+            };
             let before = pipeline.budget;
             let end = inline::evaluate(
                 std::slice::from_ref(step),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use kvorum_journal::{Miss, Page, Range, Row, Transaction};
 use kvorum_node::strong::ProcedureInput;
 use kvorum_redis::database::Settings;
-use kvorum_redis::{Budget, Context, Interruption, Notifications};
+use kvorum_redis::{Attribute, Budget, Context, Interruption, Notifications};
 
 /// How often a unit may meet a row that is not loaded.
 pub(crate) const MAX_MISSES: usize = 16;
@@ -20,23 +20,29 @@ pub(crate) const MAX_MISSES: usize = 16;
 const MAX_PAGES: usize = 1024;
 /// The steps that count like one byte of a journal's batch.
 pub(crate) const STEPS_PER_BYTE: u64 = 8;
+/// A command has the memory for this many of the largest strings.
+const STRING_COPIES: usize = 3;
 
 /// Where in its call a unit runs.
 #[derive(Clone, Copy)]
-pub(crate) struct Place {
+pub(crate) struct Place<'a> {
     pub(crate) scope: Scope,
     pub(crate) is_first: bool,
+    pub(crate) call: &'a GroupCall,
+    pub(crate) input: &'a ProcedureInput,
 }
 
 pub(crate) fn scope_of(call: &GroupCall, leader: &Leader, input: ProcedureInput) -> Scope {
     let mut context = Context::new(input.unix_ms, leader.services.for_units().random());
     context.max_value_bytes = input.pair_bytes;
+    context.max_string_bytes = input.max_value_bytes.min(leader.command_bytes / STRING_COPIES);
     context.default_ttl_ms = input.default_ttl_ms;
     let slot = input.placement.token_of(&call.key);
     let mut settings = Settings::new(call.database as u8, context);
     settings.notifications = Notifications::from_bits(input.notifications);
     settings.measures_growth = call.lacks_space;
     settings.is_whole = slot.is_none();
+    settings.notes_reads = call.wants_reads;
     settings.is_resumed = call.mode() == Mode::Resumed;
     Scope { settings, slot }
 }
@@ -44,18 +50,23 @@ pub(crate) fn scope_of(call: &GroupCall, leader: &Leader, input: ProcedureInput)
 /// Ends with [`UnitEnd::NoWorker`] if the unit needs one.
 pub(crate) fn evaluate(
     unit: &[Prepared],
-    Place { scope, is_first }: Place,
+    Place { scope, is_first, call, input }: Place<'_>,
     budget: &mut Budget,
     rows: &mut Transaction<'_>,
     leader: &Leader,
 ) -> Result<UnitEnd, Miss> {
-    let mut source = Inline { rows, is_first, pages: 0, miss: None };
+    let is_use = !call.is_no_use && unit.iter().any(|step| !step.command.has(Attribute::NoUse));
+    let mut source =
+        Inline { rows, input, is_first, is_use, found: 0, absent: 0, pages: 0, miss: None };
     let mut tier = Tier::shard();
     tier.budget = *budget;
     let result = unit::evaluate(unit, &mut source, scope, &mut tier, leader.services.for_units());
     *budget = tier.budget;
     if let Some(miss) = source.miss {
         return Err(miss);
+    }
+    if is_use && unit.iter().all(|step| step.command.is_read()) && result.is_ok() {
+        source.rows.count_lookups(source.found, source.absent);
     }
     let needs_worker = matches!(
         result,
@@ -85,7 +96,13 @@ pub(crate) fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
 /// The rows as the shard thread has them.
 struct Inline<'a, 'b> {
     rows: &'a mut Transaction<'b>,
+    input: &'a ProcedureInput,
     is_first: bool,
+    /// Whether the unit delays the eviction of its keys.
+    is_use: bool,
+    /// The keys that it has looked up.
+    found: u64,
+    absent: u64,
     pages: usize,
     miss: Option<Miss>,
 }
@@ -99,7 +116,20 @@ impl Inline<'_, '_> {
 
 impl Source for Inline<'_, '_> {
     fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
-        self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.on_miss(miss))
+        let row =
+            self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.on_miss(miss))?;
+        if row.is_none() {
+            self.absent += 1;
+        } else if self.is_use {
+            self.found += 1;
+            self.rows.touch(key);
+        }
+        Ok(row)
+    }
+
+    fn idle_seconds(&mut self, key: &Bytes) -> u32 {
+        let Ok(Some(&Row { version, .. })) = self.rows.get(key) else { return 0 };
+        self.input.idle_time(self.rows, key, version).as_secs() as u32
     }
 
     fn scan(&mut self, _: Range) -> Result<Page, Interruption> {

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_node::strong::{Interpreter, Procedure};
 use kvorum_node::{Record, StoredKey};
-use kvorum_redis::{Attribute, Command, Notifications, paged};
+use kvorum_redis::paged::StringRoot;
+use kvorum_redis::{Attribute, Command, Kind, Notifications, paged};
 use prost::Message;
 
 use crate::call::{GroupCall, Mode, Words};
@@ -112,16 +113,35 @@ impl Interpreter for RedisInterpreter {
     }
 
     fn needs_journal(&self, row: &Row) -> bool {
-        unit::kind_of(row) == Some(kvorum_redis::Kind::Stream)
+        match (unit::kind_of(row), row.extent) {
+            // A client could not decode the string without its flags.
+            (Some(Kind::String), Some(extent)) => {
+                StringRoot::decode(row.value.clone(), extent.count)
+                    .is_none_or(|root| root.metadata.flags != 0)
+            }
+            (kind, _) => kind == Some(Kind::Stream),
+        }
     }
 
     fn expired(&self, keyspace: &str, notifications: u32, key: &[u8]) -> Vec<Bytes> {
-        let Some(number) =
-            Database::all().find(|database| database.keyspace() == keyspace).map(Database::number)
-        else {
-            return Vec::new();
-        };
-        let messages = Notifications::from_bits(notifications).expired(number, key);
-        messages.iter().flat_map(|message| messages::encode(number, message)).collect()
+        announce(keyspace, |number| Notifications::from_bits(notifications).expired(number, key))
     }
+
+    fn evicted(&self, keyspace: &str, notifications: u32, key: &[u8]) -> Vec<Bytes> {
+        announce(keyspace, |number| Notifications::from_bits(notifications).evicted(number, key))
+    }
+}
+
+/// For [`ShardOptions::paged_bytes`](kvorum_node::ShardOptions::paged_bytes).
+pub fn paged_bytes(root: &Row) -> u64 {
+    unit::kind_of(root).map_or(0, |kind| paged::stored_bytes(&unit::entry_of(kind, root.clone())))
+}
+
+/// Encodes the messages of an event, if the keyspace is a database.
+fn announce(keyspace: &str, event: impl Fn(u8) -> Vec<kvorum_redis::Message>) -> Vec<Bytes> {
+    let Some(database) = Database::all().find(|database| database.keyspace() == keyspace) else {
+        return Vec::new();
+    };
+    let number = database.number();
+    event(number).iter().flat_map(|message| messages::encode(number, message)).collect()
 }

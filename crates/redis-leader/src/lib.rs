@@ -8,8 +8,10 @@ mod command;
 mod database;
 pub mod envelope;
 pub mod evaluator;
+pub mod footprint;
 mod inline;
 mod interpreter;
+mod large_string;
 pub mod messages;
 mod procedure;
 pub mod script_cache;
@@ -21,5 +23,5 @@ mod watch;
 
 pub use command::{Prepared, Resolved, ScriptSource, check_key, declared_keys, keys_and_arguments};
 pub use database::{DATABASES, Database};
-pub use interpreter::RedisInterpreter;
+pub use interpreter::{RedisInterpreter, paged_bytes};
 pub use services::{Leader, LeaderServices, Mutant, UnitServices};

@@ -13,15 +13,18 @@ use prost::Message;
 
 use crate::call::{GroupCall, Mode, Output, Verdict, encode_replies};
 use crate::command::Prepared;
+use crate::footprint::Trail;
 use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, scope_of};
 use crate::services::{Leader, Mutant};
 use crate::slow_unit::{RunningUnit, UnitEnd};
 use crate::tier::weight;
 use crate::unit::{Evaluated, Scope, Stop};
-use crate::watch;
+use crate::{declared_keys, large_string, watch};
 
 /// What a call may use of the shard thread, with all its repeated work: some 10 ms.
 const INLINE: Budget = Budget::new(1_000_000).with_memory(4 << 20);
+const PAGES_GONE: Error =
+    Error::fixed("TRYAGAIN the database was flushed or stalled while the value was being stored");
 
 #[derive(Debug)]
 pub(crate) struct CallProcedure {
@@ -36,6 +39,8 @@ pub(crate) struct CallProcedure {
 struct Progress {
     turn: u64,
     scope: Scope,
+    input: ProcedureInput,
+    trail: Trail,
     budget: Budget,
     done: Evaluated,
     output: Output,
@@ -64,6 +69,19 @@ impl Procedure for CallProcedure {
         let result = self.advance(&mut progress, rows);
         let progress = self.progress.insert(progress);
         result?;
+        if let Some(staged) = &self.call.staged
+            && matches!(progress.output.verdict, Some(Verdict::Replies(_)))
+            && !large_string::adopt(staged, &progress.done, rows)?
+        {
+            rows.roll_back();
+            return Ok(Output::from(verdict_of(PAGES_GONE.into())).encode_to_vec().into());
+        }
+        if !progress.done.adds_data {
+            rows.exempt_from_limit();
+        }
+        if self.call.wants_footprint {
+            progress.output.footprint = Some(progress.trail.footprint(rows, input));
+        }
         rows.charge(((INLINE.remaining() - progress.budget.remaining()) / STEPS_PER_BYTE) as usize);
         Ok(progress.output.encode_to_vec().into())
     }
@@ -104,6 +122,8 @@ impl CallProcedure {
         Progress {
             turn,
             scope: scope_of(&self.call, &self.leader, input),
+            input,
+            trail: Trail::default(),
             budget: INLINE,
             done: Evaluated::default(),
             output: Output::default(),
@@ -117,6 +137,15 @@ impl CallProcedure {
         while !progress.is_finished {
             let rest = &self.steps[progress.done.replies.len()..];
             let unit = if self.call.mode() == Mode::Transaction { rest } else { &rest[..1] };
+            if self.call.reads_pages
+                && let Some(root) = large_string::root_to_read(&unit[0], rows)?
+            {
+                if progress.done.replies.is_empty() {
+                    self.note_large_read(&unit[0].args[1], progress, rows);
+                }
+                progress.finish(Some(Verdict::LargeString(Box::new(root))));
+                break;
+            }
             let evaluated = match self.evaluate(unit, progress, rows)? {
                 UnitEnd::Evaluated(evaluated) => evaluated,
                 UnitEnd::Stopped(stop) => {
@@ -146,6 +175,9 @@ impl CallProcedure {
                 break;
             }
             apply(&evaluated, rows);
+            if self.call.wants_footprint {
+                progress.trail.add(&evaluated);
+            }
             progress.add(evaluated);
             if unit.len() == rest.len() || progress.worker.is_some() {
                 progress.finish(None);
@@ -154,6 +186,16 @@ impl CallProcedure {
             }
         }
         Ok(())
+    }
+
+    fn note_large_read(&self, key: &Bytes, progress: &mut Progress, rows: &mut Transaction<'_>) {
+        if !self.call.is_no_use {
+            rows.touch(key);
+            rows.count_lookups(1, 0);
+        }
+        if self.call.wants_reads {
+            progress.trail.reads.insert(key.clone());
+        }
     }
 
     fn evaluate(
@@ -168,7 +210,8 @@ impl CallProcedure {
             return worker.poll(rows);
         }
         if progress.misses < MAX_MISSES && !self.call.starts_on_worker {
-            let place = Place { scope: progress.scope, is_first };
+            let place =
+                Place { scope: progress.scope, is_first, call: &self.call, input: &progress.input };
             match inline::evaluate(unit, place, &mut progress.budget, rows, &self.leader) {
                 Ok(UnitEnd::NoWorker) => {}
                 Ok(end) => return Ok(end),
@@ -182,6 +225,11 @@ impl CallProcedure {
         if !is_first || self.call.has_short_timeout {
             return Ok(UnitEnd::NoWorker);
         }
+        if !self.call.is_no_use {
+            for key in declared_keys(unit) {
+                rows.touch(key);
+            }
+        }
         let worker = RunningUnit::start(&self.leader, unit, progress.scope, rows);
         progress.worker.insert(worker).poll(rows)
     }
@@ -189,6 +237,7 @@ impl CallProcedure {
 
 impl Progress {
     fn add(&mut self, evaluated: Evaluated) {
+        self.done.adds_data |= evaluated.adds_data;
         let Evaluated { replies, writes, messages, pages, resolved, replaced, .. } = evaluated;
         self.done.replaced = replaced;
         self.output.resolved = resolved.unwrap_or_default();

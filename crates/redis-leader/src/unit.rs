@@ -1,6 +1,6 @@
 //! Evaluates a *unit*: one command, or all of a transaction. It stores nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kvorum_journal::{Extent, Page, Range, Replaced, Row};
@@ -21,6 +21,9 @@ pub trait Source {
     fn scan(&mut self, range: Range) -> Result<Page, Interruption>;
     fn count(&mut self) -> Result<u64, Interruption>;
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption>;
+    fn idle_seconds(&mut self, _key: &Bytes) -> u32 {
+        0
+    }
 }
 
 /// A database that does not exist.
@@ -62,6 +65,7 @@ pub struct Evaluated {
     /// The arguments for the later attempts of a blocking command.
     pub resolved: Option<Vec<Bytes>>,
     pub adds_data: bool,
+    pub reads: BTreeSet<Bytes>,
     /// What the writes replace, if a worker has looked that up.
     pub replaced: Option<Replaced>,
 }
@@ -123,7 +127,12 @@ pub fn evaluate(
         return Err(Stop::Refused(UNKNOWN_TYPE));
     }
     if effects.writes.is_empty() && effects.messages.is_empty() {
-        return Ok(Evaluated { replies, resolved: effects.resolved, ..Evaluated::default() });
+        return Ok(Evaluated {
+            replies,
+            resolved: effects.resolved,
+            reads: effects.reads,
+            ..Evaluated::default()
+        });
     }
     // Redis would have run a command that one of our limits has stopped. Without it, the other
     // writes could leave a state that the application never sees there, so none is kept.
@@ -135,6 +144,7 @@ pub fn evaluate(
     Ok(Evaluated {
         replies,
         resolved: effects.resolved,
+        reads: effects.reads,
         adds_data: effects.adds_data,
         replaced: None,
         pages: effects.pages.into_iter().map(|(id, number, page)| ((id, number), page)).collect(),
@@ -223,6 +233,10 @@ impl Rows for Group<'_> {
 
     fn is_cursor_after(&self, cursor: u64, key: &[u8]) -> bool {
         self.services.is_cursor_after(self.scope.settings.number, cursor, key)
+    }
+
+    fn idle_seconds(&mut self, key: &Bytes) -> u32 {
+        self.source.idle_seconds(key)
     }
 
     fn new_id(&mut self) -> u128 {

@@ -3,6 +3,7 @@
 
 mod blocking;
 pub(crate) mod combined;
+mod large_string;
 mod request;
 mod split;
 pub(crate) mod transaction;
@@ -34,6 +35,9 @@ pub(crate) async fn prepare(
 pub(crate) async fn run_pipelined(db: Db<'_>, commands: &mut [Resolved]) -> Option<Vec<Reply>> {
     let mut steps = Vec::with_capacity(commands.len());
     for command in &mut *commands {
+        if large_string::position(command.command, &command.args).is_some() {
+            break;
+        }
         let Ok(step) = prepare(db, command).await else { break };
         steps.push(step);
     }

@@ -17,7 +17,6 @@ use crate::shared::client::{Flaw, KeyWatch};
 
 pub(crate) const ONE_WATCHED_KEY: &str = "WATCH supports one key at a time, because transactions \
     are atomic for each key only; keep the values in one key, such as a hash";
-pub(crate) const NO_NOTIFICATIONS: &str = "a database with placement `key` has no notifications";
 
 /// Runs the consecutive commands of a pipeline that touch only `key`, or the first of them. They
 /// are independent, so those that are too much for one program wait for the next.
@@ -78,7 +77,7 @@ pub(crate) async fn watch(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
 pub(crate) fn lacks_journal(error: &Error) -> bool {
     match error.unsupported_command() {
         Some(command) if command.name() == "config|set" => {
-            *error == command.refusal(NO_NOTIFICATIONS)
+            *error != command.refusal(crate::keyless::config::OTHER_SETTING)
         }
         Some(command) => command.unsupported().is_none(),
         None => matches!(

@@ -30,6 +30,8 @@ pub(crate) use subscription::Subscriptions;
 
 /// A subscriber with more unsent output is disconnected, as by default in Redis.
 const MAX_QUEUE_BYTES: usize = 32 << 20;
+/// The same for a receiver of invalidations, while memory is short.
+const SHORT_QUEUE_BYTES: usize = 16 << 10;
 /// For the pattern of `PUBSUB CHANNELS`: some 20 ms.
 const LIST_BUDGET: Budget = Budget::new(10_000_000);
 
@@ -79,8 +81,8 @@ pub(crate) struct Figures {
 }
 
 impl Channels {
-    pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { state: Mutex::default(), used: Arc::default(), limit })
+    pub(crate) fn new(limit: usize, used: Arc<AtomicUsize>) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::default(), used, limit })
     }
 
     /// The number of receivers that a message would have on this node.
@@ -99,6 +101,16 @@ impl Channels {
             .matches(Kind::of(message), &message.channel)
             .take_while(|(_, all)| budget.spend(all.len() as u64).is_ok());
         matches.map(|(_, all)| state.readers(all, database).count()).sum()
+    }
+
+    /// Queues an encoded message for one client, which is disconnected if it is too slow.
+    pub(crate) fn push(&self, queue: &Queue, message: Vec<u8>) {
+        let Some(bytes) = queue.push(&Block::new(message, &self.used)) else { return };
+        let is_short = self.used.load(Ordering::Relaxed) > self.limit;
+        let limit = if is_short { SHORT_QUEUE_BYTES } else { MAX_QUEUE_BYTES };
+        if bytes > limit && queue.close() {
+            lock(&self.state).dropped_slow += 1;
+        }
     }
 
     pub(crate) fn figures(&self) -> Figures {

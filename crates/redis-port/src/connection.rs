@@ -66,6 +66,9 @@ pub(crate) async fn serve(
     }));
     let mut connection = Connection::new(socket, Dispatcher::new(server, remote, port), backlog);
     poll_fn(|cx| {
+        if !is_registered {
+            connection.dispatcher.await_messages(cx.waker());
+        }
         // Once the signal can wake this task, a look at its version is cheaper than a poll.
         let may_have_stopped =
             !std::mem::replace(&mut is_registered, true) || signal.has_changed().unwrap_or(true);
@@ -157,6 +160,7 @@ impl Connection {
         if self.input.is_exhausted() && !self.has_commands() {
             self.dispatcher.unsubscribe_all();
         }
+        self.attach_messages();
         let has_written = self.output.write(&mut self.socket, cx);
         if has_written {
             self.written_at = now;
@@ -248,6 +252,12 @@ impl Connection {
         self.wake_in(cx, TICK);
         ready!(self.output.poll_shutdown(&mut self.socket, cx));
         if self.input.is_at_end() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    fn attach_messages(&mut self) {
+        if self.output.messages.is_none() {
+            self.output.messages = self.dispatcher.messages().cloned();
+        }
     }
 
     fn has_commands(&self) -> bool {

@@ -50,7 +50,7 @@ impl Discovery {
     pub(crate) fn new(me: NodeId, master_names: &BTreeMap<String, u8>) -> Arc<Self> {
         Arc::new(Self {
             directory: Mutex::new(Arc::new(Directory::empty(me, sentinel::names(master_names)))),
-            events: Channels::new(EVENT_BYTES),
+            events: Channels::new(EVENT_BYTES, Arc::default()),
             asked: Notify::new(),
             asked_for: AtomicU16::new(0),
         })

@@ -7,6 +7,7 @@ mod local;
 mod placement;
 mod port;
 mod subscription;
+mod tracking;
 mod transaction;
 
 use std::sync::Arc;
@@ -79,6 +80,16 @@ impl Step {
     }
 }
 
+/// The setting of `CLIENT REPLY`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Replying {
+    On,
+    Off,
+    /// The reply to `CLIENT REPLY SKIP` itself is next, and then the one to skip.
+    SkipTwo,
+    SkipOne,
+}
+
 /// Only local commands and `EXEC` change the state, and they run alone. So it is the same when a
 /// command starts as when it was classified.
 pub(crate) struct Dispatcher {
@@ -101,6 +112,10 @@ pub(crate) struct Dispatcher {
     /// The topics of a subscription that waits for other nodes.
     claim: Option<Arc<Claim>>,
     has_quit: bool,
+    tracked: Option<Box<tracking::Tracked>>,
+    /// `CLIENT NO-TOUCH`.
+    is_no_use: bool,
+    replying: Replying,
     /// The placement of the last data command's database.
     placement: Option<Placement>,
     /// Whether the running command may block.
@@ -133,14 +148,22 @@ impl Dispatcher {
             subscriptions: None,
             claim: None,
             has_quit: false,
+            tracked: None,
+            is_no_use: false,
+            replying: Replying::On,
             placement: None,
             is_blocking: false,
             hang_up: None,
         }
     }
 
-    /// Checks a request in the order that Redis does, and queues it if a transaction is open.
     pub(crate) fn classify(&mut self, request: Request) -> Step {
+        let step = self.check(request);
+        if self.tracked.is_some() { self.apply_exception(step) } else { step }
+    }
+
+    /// Checks a request in the order that Redis does, and queues it if a transaction is open.
+    fn check(&mut self, request: Request) -> Step {
         let mut args = match request {
             Request::Command(args) => args,
             Request::TooLarge(error) => return self.refuse(Some(Operation::Update), error),
@@ -182,7 +205,7 @@ impl Dispatcher {
             _ if is_in_group => Some(self.group_access(command, &args, placement)),
             Route::Key(key) => {
                 let key = Lane::Key { db: self.database, key }.into_key();
-                if self.server.shared.settings.is_ordered {
+                if self.is_ordered() {
                     Some(Access::Barrier(key))
                 } else {
                     Some(Access::of(command, &args, key))
@@ -228,16 +251,21 @@ impl Dispatcher {
     pub(crate) fn run(&mut self, Resolved { command, args }: Resolved) -> Step {
         let since = self.server.host.elapsed();
         let step = match command.name() {
-            "exec" => self.exec(Resolved { command, args }),
+            "exec" => {
+                let step = self.exec(Resolved { command, args });
+                self.apply_exception(step)
+            }
+            "select" | "client|tracking" => {
+                let reply = self.answer(command, &args).into();
+                return self.reply_when_covered(reply);
+            }
             _ if subscription::is_subscription(command) => {
                 self.change_subscriptions(command, args).unwrap_or_else(Step::reply)
             }
-            "info" => {
-                let reply = self.answer(command, &args).into();
-                let later = info::with_counts(&self.server, self.principal(), &args[1..], &reply);
-                let later = later.map(|reply| reply.map(Local::Reply).boxed());
-                return Step::Local(later.map_or(Local::Reply(reply), Local::Later));
-            }
+            "info" => match info::with_counts(&self.client, self.principal(), args) {
+                Ok(reply) => Step::Local(Local::Later(reply.map(Local::Reply).boxed())),
+                Err(error) => Step::reply(error),
+            },
             _ => return Step::reply(self.answer(command, &args)),
         };
         self.count_run(command, since, step.is_error());
@@ -254,6 +282,9 @@ impl Dispatcher {
             (None, Some(transaction)) => transaction.take_job(commands.swap_remove(0)),
             (None, None) => Job::Command { db: self.database, command: commands.swap_remove(0) },
         };
+        if (self.tracked.is_some() || self.is_no_use) && self.update_cache_mode() {
+            self.note_unfollowed(&job);
+        }
         let blocks = |Resolved { command, args }: &Resolved| command.blocking(args).is_some();
         self.is_blocking = matches!(&job, Job::Command { command, .. } if blocks(command));
         self.login.as_mut().expect("a data command follows a login").jobs.start(
@@ -315,6 +346,19 @@ impl Dispatcher {
         if let Some(login) = &self.login {
             login.jobs.end(error);
         }
+    }
+
+    /// Whether the client wants the next reply.
+    pub(crate) fn wants_reply(&self) -> bool {
+        self.replying == Replying::On
+    }
+
+    pub(crate) fn on_replied(&mut self) {
+        self.replying = match self.replying {
+            Replying::SkipTwo => Replying::SkipOne,
+            Replying::SkipOne => Replying::On,
+            lasting => lasting,
+        };
     }
 
     pub(crate) fn protocol(&self) -> Protocol {

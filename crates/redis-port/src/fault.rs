@@ -97,7 +97,7 @@ impl From<Failure> for Fault {
             Failure::RateLimited { wait, why } => Self::Limited { wait, why },
             Failure::Unauthenticated(why) => Self::Refused(Error::new(format!("NOAUTH {why}"))),
             Failure::PermissionDenied(why) => Self::Refused(Error::new(format!("NOPERM {why}"))),
-            Failure::DiskFull(why) => Self::Refused(Error::new(format!("OOM {why}"))),
+            Failure::Full(why) => Self::Refused(Error::new(format!("OOM {why}"))),
             Failure::Invalid(why) => Self::refused(why),
             Failure::Indeterminate(why) => Self::Indeterminate(why, None),
         }

@@ -3,7 +3,7 @@
 
 mod running;
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use slab::Slab;
 use crate::by_group::combined::{self, Ending, Joined, Pipeline};
 use crate::db::{Db, JobResult};
 use crate::keyless::pubsub;
+use crate::shared::caching::Caching;
 use crate::shared::client::{ClientState, Piece};
 use crate::{by_key, route, transaction};
 use running::Running;
@@ -34,6 +35,23 @@ pub(crate) enum Job {
     Command { db: u8, command: Resolved },
     /// The data commands of a transaction, each with its database.
     Exec { exec: Resolved, commands: Vec<(u8, Resolved)> },
+}
+
+impl Job {
+    /// Its commands, each with its database.
+    pub(crate) fn commands(&self) -> Vec<(u8, &Resolved)> {
+        match self {
+            Self::Key { db, commands, .. }
+            | Self::Group { db, commands }
+            | Self::Publish { db, commands } => {
+                commands.iter().map(|command| (*db, command)).collect()
+            }
+            Self::Command { db, command } => vec![(*db, command)],
+            Self::Exec { commands, .. } => {
+                commands.iter().map(|(db, command)| (*db, command)).collect()
+            }
+        }
+    }
 }
 
 /// One connection's access to the data. Dropping it abandons the jobs, so that they make no
@@ -151,6 +169,10 @@ impl Jobs {
             self.client.account.on_replies(weight(result.replies()));
         }
         (id, result)
+    }
+
+    pub(crate) fn caching(&self) -> MutexGuard<'_, Caching> {
+        lock(&self.client.caching)
     }
 
     pub(crate) fn take_piece(&self) -> Option<Piece> {

@@ -28,6 +28,7 @@ mod db;
 mod shared;
 
 mod discovery;
+mod tracking;
 
 mod channels;
 

@@ -70,7 +70,7 @@ impl Protocol for Redis {
 
     fn start(&self, host: Arc<dyn Host>, bound: &[SocketAddr]) -> Arc<dyn Service> {
         let leading = Leading::new(
-            host.facts().memory_budget,
+            &host.facts().allowance,
             self.settings.script_timeout.unwrap_or(SCRIPT_TIMEOUT),
         );
         let mut servers = Vec::new();
@@ -103,6 +103,7 @@ impl Service for RedisService {
     fn equip(&self, options: &mut ShardOptions, shard: Arc<dyn ShardAccess>) {
         options.evaluator = Some(kvorum_redis_leader::evaluator::evaluate);
         options.set_interpreter(InterpreterId::REDIS, Arc::new(self.leading.interpreter(shard)));
+        options.paged_bytes = kvorum_redis_leader::paged_bytes;
         options.audience = Some(Arc::new(self.leading.audience()));
     }
 
@@ -113,14 +114,14 @@ impl Service for RedisService {
             let Some(server) = server else { return };
             let close = || server.close_connections();
             let channels = &server.shared.leading.channels;
-            discovery::follow(
+            let discovery = discovery::follow(
                 &server.discovery,
                 channels,
                 &*server.host,
                 has_discovery_port,
                 close,
-            )
-            .await;
+            );
+            tokio::join!(discovery, server.shared.usage.measure_rate(server.host.stopped()));
         })
     }
 

@@ -8,7 +8,7 @@ use kvorum_ring::Placement;
 use crate::by_key::{program, several};
 use crate::db::{Db, JobResult, sizes};
 use crate::fault::Fault;
-use crate::keyless::{keyspace, pubsub, scan, scripts};
+use crate::keyless::{config, keyspace, pubsub, scan, scripts};
 use crate::settings::has_journals;
 use crate::task::Task;
 use crate::{across, by_group, by_key};
@@ -87,7 +87,7 @@ pub(crate) async fn run_other(
         "randomkey" => keyspace::random_key(db).await,
         "flushdb" => keyspace::flush(db, &args[1..]).await,
         "flushall" => keyspace::flush_all(db, &args[1..]).await,
-        "config|set" => keyspace::set_notifications(db, &args[3]).await,
+        "config|set" => config::set(db, command, args).await,
         "publish" | "spublish" => {
             Ok(pubsub::publish(db, &[Resolved { command, args: args.to_vec() }])
                 .await?

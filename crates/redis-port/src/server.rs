@@ -4,6 +4,7 @@
 mod client;
 mod config;
 pub(crate) mod info;
+pub(crate) mod invalidations;
 mod registry;
 mod replication;
 
@@ -28,7 +29,10 @@ use registry::Registry;
 pub(crate) use registry::Client;
 
 /// The version of Redis whose behaviour is implemented. Libraries choose commands by it.
-const VERSION: &str = "7.0.15";
+const VERSION: &str = "7.2.11";
+/// What `HELLO 3` says instead. redis-py refuses client-side caching with a lower version there,
+/// although it needs nothing that 7.2 lacks. Applications check `INFO`.
+const RESP3_HELLO_VERSION: &str = "7.4.0";
 /// The limit on connections, which is the default of Redis.
 pub(crate) const MAX_CONNECTIONS: usize = 10_000;
 
@@ -109,14 +113,13 @@ fn run_authorized(
         "client|setname" => client.set_name(&args[2]).map(|()| Reply::OK)?,
         "client|setinfo" => client::set_info(client, &args[2], &args[3])?,
         "client|no-evict" => client::no_evict(&args[2])?,
-        // Tracking is never on.
-        "client|getredir" => Reply::Integer(-1),
+        "client|getredir" => Reply::Integer(client.peer().redirect()),
         "client|info" => client::info(client),
         "client|list" => client::list(client, access, &args[2..])?,
         "client|kill" => client::kill(client, access, &args[2..])?,
         "client|unblock" => client::unblock(client, access, &args[2..])?,
         "acl|whoami" => client::who_am_i(client),
-        "info" => info::info(server, client.port, access, &args[1..]),
+        "info" => info::info(client, access, &args[1..]),
         "config|get" => config::get(client, &args[2..])?,
         "time" => {
             let parts = [unix_ms / 1000, unix_ms % 1000 * 1000];
@@ -125,6 +128,7 @@ fn run_authorized(
         // There are no snapshots: a write is saved when it is acknowledged.
         "lastsave" => Reply::Integer((unix_ms / 1000).cast_signed()),
         "wait" => replication::wait(server, &args[1], &args[2])?,
+        "waitaof" => replication::wait_for_disks(server, &args[1..])?,
         "role" if client.port == RedisPort::Sentinel => {
             sentinel::role(&server.discovery.directory())
         }
@@ -146,9 +150,10 @@ fn run_authorized(
 /// The reply to `HELLO`.
 pub(crate) fn hello(client: &Client, protocol: Protocol) -> Reply {
     let is_master = client.server().discovery.directory().upstream(client.port).is_none();
+    let version = if protocol == Protocol::Resp3 { RESP3_HELLO_VERSION } else { VERSION };
     let mut fields = vec![
         ("server", Reply::bulk("redis")),
-        ("version", Reply::bulk(VERSION)),
+        ("version", Reply::bulk(version)),
         ("proto", Reply::Integer(protocol_version(protocol).into())),
         ("id", Reply::Integer(client.id().cast_signed())),
         ("mode", Reply::bulk(client.port.mode())),

@@ -1,5 +1,6 @@
 //! The state that commands work with: that of the node, and that of one client.
 
+pub(crate) mod caching;
 pub(crate) mod client;
 pub(crate) mod combiner;
 pub(crate) mod cursor;
@@ -18,6 +19,7 @@ use kvorum_frontend::memory::Allowance;
 use kvorum_frontend::{Feed, Host};
 use kvorum_journal::Counts;
 use kvorum_node::KeyspaceId;
+use kvorum_node::strong::CacheSettings;
 use kvorum_redis_leader::script_cache::{ScriptCache, Storage};
 use kvorum_redis_leader::{DATABASES, Database};
 use kvorum_ring::Placement;
@@ -26,6 +28,7 @@ use tokio::time::Instant;
 use crate::settings::Settings;
 use crate::shared::leading::Leading;
 use crate::shared::waiters::Waiters;
+use crate::tracking::Tracker;
 use crate::usage::RedisUsage;
 use combiner::Combiner;
 
@@ -37,6 +40,7 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) usage: RedisUsage,
     pub(crate) leading: Arc<Leading>,
+    pub(crate) tracker: Arc<Tracker>,
     pub(crate) waiters: Mutex<Waiters>,
     pub(crate) counts: Mutex<BTreeMap<Database, CachedCounts>>,
     pub(crate) memory: Arc<Allowance>,
@@ -61,10 +65,14 @@ impl Shared {
         address: SocketAddr,
         leading: Arc<Leading>,
     ) -> Arc<Self> {
-        let memory = Allowance::new(host.facts().memory_budget, Arc::clone(&leading.channels.used));
+        let memory = Arc::clone(&host.facts().allowance);
+        let tracker = Tracker::new(Arc::clone(&host));
         Arc::new(Self {
             usage: RedisUsage::new(address, host.facts().shards),
-            combiners: (0..host.facts().shards).map(|_| Combiner::new(Arc::clone(&host))).collect(),
+            combiners: (0..host.facts().shards)
+                .map(|_| Combiner::new(Arc::clone(&host), Arc::clone(&tracker)))
+                .collect(),
+            tracker,
             host,
             settings,
             leading,
@@ -82,6 +90,16 @@ impl Shared {
         self.host.with_view(|view| match view.catalog.by_name(database.keyspace()) {
             Some(keyspace) => view.catalog.placement(keyspace.id),
             None => self.host.new_database_placement(view),
+        })
+    }
+
+    /// The cache settings that a database has, or gets with its first write.
+    pub(crate) fn cache(&self, database: Database) -> CacheSettings {
+        self.host.with_view(|view| match view.catalog.by_name(database.keyspace()) {
+            Some(keyspace) => view.catalog.cache(keyspace.id),
+            None => {
+                view.catalog.default_caches().get(database.keyspace()).copied().unwrap_or_default()
+            }
         })
     }
 

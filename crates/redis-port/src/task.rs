@@ -13,6 +13,8 @@ use crate::fault::Fault;
 use crate::keyless::scripts;
 use crate::shared::Key;
 
+const SAME_OBJECTS: Error = Error::fixed("ERR source and destination objects are the same");
+
 pub(crate) enum Task {
     /// It touches no key, and has run.
     Done(Reply),
@@ -34,6 +36,10 @@ pub(crate) enum Task {
         to: Key,
         replaces: bool,
     },
+    Move {
+        from: Key,
+        to: Key,
+    },
     /// A command on a whole database, on its scripts, or `WATCH`.
     Other(Database, &'static Command, Vec<Bytes>),
 }
@@ -48,24 +54,26 @@ impl Task {
         Ok(match command.route(&args) {
             Route::Key(key) => Self::OnKey((db.database, key), Step::Command(command, args)),
             Route::Split(split) => {
-                sizes::check_sizes(db, command, &args)?;
+                sizes::check_sizes(db, command, &args).await?;
                 Self::Split(db.database, split)
             }
             Route::Gather(gather) => {
                 db.authorize(right_for(command))?;
                 let written = if !command.is_write() {
-                    0..0
+                    Vec::new()
                 } else if command.has(Attribute::Renames) {
-                    1..3
+                    args[1..3].to_vec()
                 } else if command.has(Attribute::WritesSecondArgument) {
-                    2..3
+                    vec![args[2].clone()]
+                } else if command.has(Attribute::WritesLastKey) {
+                    Vec::from_iter(command.keys(&args).last().cloned())
                 } else {
-                    1..2
+                    vec![args[1].clone()]
                 };
                 Self::Gather {
                     database: db.database,
                     gather,
-                    written: args[written].to_vec(),
+                    written,
                     extends_set: command.name() == "sunionstore" && args[2..].contains(&args[1]),
                 }
             }
@@ -74,6 +82,18 @@ impl Task {
             _ if command.has(Attribute::Script) => of_script(db, command, args).await?,
             _ if command.name() == "copy" => match Self::copy(db.database, &args) {
                 Ok((target, copy)) => db.with(target).authorize(Right::Write).map(|()| copy)?,
+                Err(error) => Self::Done(error.into()),
+            },
+            _ if command.name() == "move" => match parse_database(&args[2]).map(Database::new) {
+                Ok(target) if target == db.database => Self::Done(SAME_OBJECTS.into()),
+                Ok(target) => {
+                    db.authorize(Right::Write)?;
+                    db.with(target).authorize(Right::Write)?;
+                    Self::Move {
+                        from: (db.database, args[1].clone()),
+                        to: (target, args[1].clone()),
+                    }
+                }
                 Err(error) => Self::Done(error.into()),
             },
             _ => Self::Other(db.database, command, args),
@@ -97,6 +117,7 @@ impl Task {
                 .map(|key| ((*database, key.clone()), written.contains(key)))
                 .collect(),
             Self::Copy { from, to, .. } => vec![(from.clone(), false), (to.clone(), true)],
+            Self::Move { from, to } => vec![(from.clone(), true), (to.clone(), true)],
         }
     }
 
@@ -107,7 +128,7 @@ impl Task {
             Self::InGroup(_, step) => step.command.is_read() || step.command.has(Attribute::Script),
             Self::OnKey(_, step) => step.is_read_only() || matches!(step, Step::Script(_)),
             Self::Split(_, split) => split.parts().iter().any(|(_, step)| step.is_read_only()),
-            Self::Gather { .. } | Self::Copy { .. } => true,
+            Self::Gather { .. } | Self::Copy { .. } | Self::Move { .. } => true,
         }
     }
 
@@ -132,7 +153,7 @@ impl Task {
             }
         }
         if from == to {
-            return Err(Error::fixed("ERR source and destination objects are the same"));
+            return Err(SAME_OBJECTS);
         }
         Ok((to.0, Self::Copy { from, to, replaces }))
     }

@@ -20,6 +20,10 @@ pub(crate) struct RedisUsage {
     address: SocketAddr,
     open: AtomicU64,
     accepted: AtomicU64,
+    /// Ids start at a random number. Behind a load balancer, the id of a connection to another node
+    /// would otherwise name a stranger. They stay exact in a floating-point number.
+    first_id: u64,
+    commands_per_second: AtomicU64,
     /// Each shard thread has its own, so that counting a command contends with no other thread.
     shards: Vec<RedisCounters>,
 }
@@ -65,6 +69,8 @@ impl RedisUsage {
             address,
             open: AtomicU64::new(0),
             accepted: AtomicU64::new(0),
+            first_id: (kvorum_frontend::random() >> 44 << 32) + 1,
+            commands_per_second: AtomicU64::new(0),
             shards: (0..shards).map(|_| RedisCounters::default()).collect(),
         }
     }
@@ -74,10 +80,10 @@ impl RedisUsage {
         self.address
     }
 
-    /// Counts a new connection, and returns its number, starting at 1.
+    /// Counts a new connection, and returns its id.
     pub(crate) fn on_connect(&self) -> u64 {
         self.open.fetch_add(1, Ordering::Relaxed);
-        self.accepted.fetch_add(1, Ordering::Relaxed) + 1
+        self.accepted.fetch_add(1, Ordering::Relaxed) + self.first_id
     }
 
     pub(crate) fn on_disconnect(&self) {
@@ -94,6 +100,20 @@ impl RedisUsage {
 
     pub(crate) fn accepted_connections(&self) -> u64 {
         self.accepted.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn commands_per_second(&self) -> u64 {
+        self.commands_per_second.load(Ordering::Relaxed)
+    }
+
+    /// Keeps that figure up to date until the node stops.
+    pub(crate) async fn measure_rate(&self, mut stopped: tokio::sync::watch::Receiver<bool>) {
+        let mut before = 0;
+        while tokio::time::timeout(Duration::from_secs(1), stopped.changed()).await.is_err() {
+            let total = self.commands().iter().map(|(_, count)| count).sum();
+            self.commands_per_second.store(total - before, Ordering::Relaxed);
+            before = total;
+        }
     }
 
     /// The commands that were received, the most frequent first.

@@ -10,7 +10,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -74,6 +74,11 @@ pub trait Rows {
         false
     }
 
+    /// About how long ago a key was last used; by default 0, which also stands for unknown.
+    fn idle_seconds(&mut self, _key: &Bytes) -> u32 {
+        0
+    }
+
     /// The number of subscriptions that a message would reach, by default none.
     fn subscribers(&mut self, _message: &Message) -> usize {
         0
@@ -100,6 +105,8 @@ pub struct Settings {
     pub is_resumed: bool,
     /// Whether [`Effects::adds_data`] takes into account what the commands remove.
     pub measures_growth: bool,
+    /// Whether [`Effects::reads`] is filled.
+    pub notes_reads: bool,
 }
 
 impl Settings {
@@ -113,6 +120,7 @@ impl Settings {
             is_whole: true,
             is_resumed: false,
             measures_growth: false,
+            notes_reads: false,
         }
     }
 }
@@ -133,6 +141,8 @@ pub struct Effects {
     /// Whether a command has stored new data, and the database has not shrunk in sum. Moving data,
     /// changing its lifetime and consuming a stream store none.
     pub adds_data: bool,
+    /// The keys of the commands that only read, which a client may cache.
+    pub reads: BTreeSet<Bytes>,
 }
 
 /// A working copy of a database. A command that fails writes nothing.
@@ -140,6 +150,7 @@ pub struct Database<'a> {
     store: Store<'a>,
     settings: Settings,
     writes: BTreeMap<Bytes, Option<Entry>>,
+    reads: BTreeSet<Bytes>,
     messages: Vec<Message>,
     /// The number of keys created, less those deleted.
     added_keys: i64,
@@ -171,6 +182,7 @@ impl<'a> Database<'a> {
             store: Store::new(rows),
             settings,
             writes: BTreeMap::new(),
+            reads: BTreeSet::new(),
             messages: Vec::new(),
             added_keys: 0,
             growth: Growth::default(),
@@ -273,6 +285,7 @@ impl<'a> Database<'a> {
             return Effects {
                 messages: self.messages,
                 resolved: self.slots.resolved,
+                reads: self.reads,
                 ..Effects::default()
             };
         }
@@ -281,6 +294,7 @@ impl<'a> Database<'a> {
             messages: self.messages,
             pages: self.store.into_pages(),
             resolved: self.slots.resolved,
+            reads: self.reads,
             adds_data: self.growth.has_new_data
                 && self.growth.bytes_after >= self.growth.bytes_before,
         }

@@ -1,6 +1,7 @@
 //! Commands on keys of any type.
 
 pub(crate) mod expiry;
+pub(crate) mod object;
 #[cfg(test)]
 mod tests;
 
@@ -8,8 +9,9 @@ use bytes::Bytes;
 
 use crate::number::parse_integer;
 use crate::paged::{Root, flat_bytes};
+use crate::strings::stored;
 use crate::table::{Combine, Command, Keys};
-use crate::{Error, Key, KeySet, Reply};
+use crate::{Error, Key, KeySet, Kind, Reply};
 
 const DATABASES: u8 = 16;
 const EACH_KEY: &str =
@@ -33,10 +35,15 @@ pub(crate) const COMMANDS: &[Command] = &[
         .split(Keys::ALL, Combine::Sum)
         .fast()
         .differs(NO_SNAPSHOT),
-    Command::read("touch", -2, exists, "Counts the given keys that exist, like EXISTS.")
-        .split(Keys::ALL, Combine::Sum)
-        .fast()
-        .differs("Records no access, because nothing is evicted."),
+    Command::read(
+        "touch",
+        -2,
+        exists,
+        "Counts the given keys that exist, and delays their eviction.",
+    )
+    .split(Keys::ALL, Combine::Sum)
+    .fast()
+    .differs(NO_SNAPSHOT),
     Command::read("type", 2, type_of, "Returns the type of a key.").fast(),
     Command::gathered_write("rename", 3, Keys::TWO, rename, "Renames a key.")
         .differs(COPY_THEN_DELETE),
@@ -73,6 +80,7 @@ fn rename(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let entry = slots.get(&args[1]).entry().cloned().ok_or(Error::NO_SUCH_KEY)?;
     if args[1] != args[2] {
         slots.get(&args[2]).set(entry)?;
+        stored::clear_cas(&mut slots.open(&args[2]))?;
         slots.get(&args[1]).delete();
     }
     Ok(Reply::OK)
@@ -138,8 +146,10 @@ fn copy(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
         return Ok(Reply::Integer(0));
     };
     destination.set(entry)?;
-    if destination.entry().is_some() {
-        Root::copy(slots, &args[1], &args[2])?;
+    match destination.entry().filter(|entry| entry.extent.is_some()).map(|entry| entry.kind) {
+        Some(Kind::String) => stored::copy(slots, &args[1], &args[2])?,
+        Some(_) => Root::copy(slots, &args[1], &args[2])?,
+        None => {}
     }
     Ok(Reply::Integer(1))
 }

@@ -6,8 +6,9 @@ mod tests;
 
 use bytes::Bytes;
 
+use crate::strings::stored;
 use crate::table::{Command, Keys};
-use crate::{Error, Key, KeySet, Kind, Reply, Slot, Slots};
+use crate::{Error, Key, KeySet, Kind, Reply, Slot};
 use sketch::{Encoded, Sketch};
 
 pub(crate) const COMMANDS: &[Command] = &[
@@ -26,7 +27,7 @@ const STEPS_PER_PASS: u64 = 1500;
 fn pfadd(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     slot.budget().spend(STEPS_PER_PASS)?;
     let mut sketch = Sketch::new();
-    if let Some(value) = slot.get(Kind::String)? {
+    if let Some(value) = stored::whole(slot)? {
         sketch.merge(&Encoded::parse(&value)?)?;
     }
     let mut is_changed = slot.entry().is_none();
@@ -41,7 +42,7 @@ fn pfadd(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 
 fn pfcount(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if let [_, key] = args
-        && let Some(value) = slots.get(key).get(Kind::String)?
+        && let Some(value) = stored::whole(&mut slots.open(key))?
         && let Some(count) = Encoded::parse(&value)?.cached_count
     {
         return Ok(Reply::Integer(count));
@@ -56,10 +57,10 @@ fn pfmerge(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::OK)
 }
 
-fn union(slots: &mut Slots, keys: &[Bytes]) -> Result<Sketch, Error> {
+fn union(slots: &mut KeySet<'_>, keys: &[Bytes]) -> Result<Sketch, Error> {
     let mut sketch = Sketch::new();
     for key in keys {
-        if let Some(value) = slots.source(key).get(Kind::String)? {
+        if let Some(value) = stored::whole(&mut slots.open_source(key))? {
             // One slot pays for all, so that the work stops as soon as the sum is too large.
             slots.get(&keys[0]).budget().spend(STEPS_PER_PASS)?;
             sketch.merge(&Encoded::parse(&value)?)?;

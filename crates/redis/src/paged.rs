@@ -12,9 +12,12 @@
 //! | set | digest and member | |
 //! | sorted set | score and member | score, by digest and member |
 //! | stream | entries by id | groups, consumers and pending entries |
+//!
+//! A string has no tree; see [`StringRoot`].
 
 mod open;
 mod root;
+mod string;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +25,7 @@ use bytes::Bytes;
 
 pub(crate) use open::{Draft, Extents, Key, KeySet, Open};
 pub(crate) use root::{Changes, MALFORMED, Root};
+pub use string::{Metadata, StringRoot};
 
 use crate::collections::streams::Stream;
 use crate::collections::{Collection, Stored, trees};
@@ -34,17 +38,39 @@ const BYTES_PER_ELEMENT: usize = 32;
 /// About the size of the [flat](flatten) encoding, from the root alone.
 #[must_use]
 pub fn flat_bytes(entry: &Entry) -> u64 {
+    if let Some(root) = string_root(entry) {
+        return root.length() as u64;
+    }
     let root = entry.extent.and_then(|_| Root::decode(entry).ok());
     root.map_or(entry.bytes.len() as u64, |root| trees::flat_bytes(&root))
 }
 
-/// The value in the encoding of [`Collection::encode`]. Check [`flat_bytes`] first.
+/// The size of the data in a value's pages, from the root alone. It never changes for a given root.
+#[must_use]
+pub fn stored_bytes(entry: &Entry) -> u64 {
+    if entry.extent.is_none_or(|extent| extent.count == 0) {
+        return 0;
+    }
+    if let Some(root) = string_root(entry) {
+        return root.length() as u64;
+    }
+    let Ok(Root { trees: [first, second], .. }) = Root::decode(entry) else { return 0 };
+    first.bytes().saturating_add(second.bytes())
+}
+
+fn string_root(entry: &Entry) -> Option<StringRoot> {
+    let extent = entry.extent.filter(|_| entry.kind == Kind::String)?;
+    StringRoot::decode(entry.bytes.clone(), extent.count)
+}
+
+/// A string, or a value in the encoding of [`Collection::encode`]. Check [`flat_bytes`] first.
 ///
 /// # Errors
 /// The root or a page is missing or corrupt.
 pub fn flatten(entry: &Entry, page: &mut dyn FnMut(u32) -> Option<Bytes>) -> Result<Bytes, Error> {
     read(entry, page, |slot| match entry.kind {
         _ if entry.extent.is_none() => Ok(entry.bytes.clone()),
+        Kind::String => crate::strings::stored::part(slot, 0..usize::MAX),
         Kind::Stream => Stream::open(slot)?.flatten(),
         kind => Ok(Stored::whole(slot, kind)?.into_bytes()),
     })

@@ -17,13 +17,16 @@ pub struct Context {
     pub max_value_bytes: usize,
     /// The TTL of a key that is created or replaced without one.
     pub default_ttl_ms: Option<u64>,
+    /// In a [`Database`](crate::database::Database), the maximum size of a string that is
+    /// [paged](crate::paged::StringRoot). With 0, the default, no string becomes paged.
+    pub max_string_bytes: usize,
 }
 
 impl Context {
     /// A context with a size limit of 1 MiB, and no default TTL.
     #[must_use]
     pub fn new(now_ms: u64, seed: u64) -> Self {
-        Self { now_ms, seed, max_value_bytes: 1 << 20, default_ttl_ms: None }
+        Self { now_ms, seed, max_value_bytes: 1 << 20, default_ttl_ms: None, max_string_bytes: 0 }
     }
 
     /// Advances the seed, and returns a pseudo-random number (SplitMix64).
@@ -51,6 +54,8 @@ pub struct Slot {
     /// be several, with spaces between them.
     pub(crate) event: Option<&'static str>,
     pub(crate) draft: Draft,
+    /// For `OBJECT IDLETIME`.
+    pub(crate) idle_seconds: u32,
 }
 
 impl Slot {
@@ -66,6 +71,7 @@ impl Slot {
             is_touched: false,
             event: None,
             draft: Draft::default(),
+            idle_seconds: 0,
         }
     }
 
@@ -124,7 +130,9 @@ impl Slot {
             self.is_touched |= !is_empty;
             return Ok(());
         }
-        if entry.extent.is_none() {
+        if entry.extent.is_none() && entry.kind == Kind::String {
+            self.check_string(entry.bytes.len())?;
+        } else if entry.extent.is_none() {
             self.check_size(entry.bytes.len())?;
         }
         self.entry = Some(entry);
@@ -188,7 +196,24 @@ impl Slot {
         Err(Error::new(format!(
             "ERR the value would have {bytes} bytes, but this key can hold at most {limit} (the \
              database's max-pair, which is 1 MiB at most and includes the key); split the value \
-             across several keys"
+             across several keys, or allow larger strings with `kvctl keyspace alter --max-value`"
+        ))
+        .with_reason(Reason::ValueSize))
+    }
+
+    /// The same for a string, which may be paged.
+    pub(crate) fn check_string(&self, bytes: usize) -> Result<(), Error> {
+        let limit = self.context.max_string_bytes;
+        if limit <= self.context.max_value_bytes.max(self.size()) {
+            return self.check_size(bytes);
+        }
+        if bytes <= limit {
+            return Ok(());
+        }
+        Err(Error::new(format!(
+            "ERR the value would have {bytes} bytes, but this key can hold at most {limit} (the \
+             database's max-value, which is 64 MiB at most, or a sixteenth of the node's \
+             --memory); split the value across several keys"
         ))
         .with_reason(Reason::ValueSize))
     }
@@ -265,6 +290,17 @@ impl Slots {
             misses.push(key.clone());
         }
         self.get(key)
+    }
+
+    /// The keys whose new values exceed their entries.
+    pub(crate) fn oversized(&self) -> Vec<Bytes> {
+        let is_oversized =
+            |slot: &Slot| slot.is_changed && slot.size() > slot.context.max_value_bytes;
+        self.slots
+            .iter()
+            .filter(|(_, slot)| is_oversized(slot))
+            .map(|(key, _)| key.clone())
+            .collect()
     }
 
     pub(crate) fn take_misses(&mut self) -> Vec<Bytes> {

@@ -3,15 +3,17 @@
 pub(crate) mod bitmaps;
 mod lcs;
 mod set;
+pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
 
 use bytes::Bytes;
 
+use self::stored::Patch;
 use crate::number::decimal::Decimal;
 use crate::number::{format_integer, parse_integer};
 use crate::table::{Combine, Command, Keys};
-use crate::{Error, Key, Kind, Reply, Slot};
+use crate::{Error, Key, Reply};
 
 /// Redis refuses longer strings whatever its memory, with an error of its own.
 pub(crate) const REDIS_MAX_BYTES: u64 = 512 << 20;
@@ -70,39 +72,41 @@ pub(crate) const COMMANDS: &[Command] = &[
 ];
 
 fn get(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
-    Ok(slot.get(Kind::String)?.into())
+    Ok(stored::whole(slot)?.into())
 }
 
 fn getdel(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
-    let value = slot.get(Kind::String)?;
+    let value = stored::whole(slot)?;
     slot.delete();
     Ok(value.into())
 }
 
 fn mget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let value = Reply::from(slot.get(Kind::String).unwrap_or(None));
+    let value = Reply::from(stored::if_string(slot)?);
     Ok(Reply::Array(vec![value; args.len() - 1]))
 }
 
 fn append(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let old = slot.get(Kind::String)?.unwrap_or_default();
-    let length = old.len() + args[2].len();
-    slot.check_size(length)?;
-    slot.update(Kind::String, [&old[..], &args[2]].concat().into())?;
+    let offset = stored::length(slot)?.unwrap_or(0);
+    let length = offset + args[2].len();
+    stored::patch(slot, length, &[Patch { offset, bytes: &args[2] }])?;
     Ok(Reply::count(length))
 }
 
 fn strlen(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::count(slot.get(Kind::String)?.map_or(0, |value| value.len())))
+    Ok(Reply::count(stored::length(slot)?.unwrap_or(0)))
 }
 
 fn getrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (start, end) = (parse_integer(&args[2])?, parse_integer(&args[3])?);
-    let value = slot.get(Kind::String)?.unwrap_or_default();
+    let length = stored::length(slot)?.unwrap_or(0);
     let is_reversed = end < start && start < 0;
-    let range = clamp_range(start, end, value.len() as u64).filter(|_| !is_reversed);
-    let part = range.map(|(first, last)| value.slice(first as usize..=last as usize));
-    Ok(Reply::Bulk(part.unwrap_or_default()))
+    match clamp_range(start, end, length as u64).filter(|_| !is_reversed) {
+        Some((first, last)) => {
+            stored::part(slot, first as usize..last as usize + 1).map(Reply::Bulk)
+        }
+        None => Ok(Reply::Bulk(Bytes::new())),
+    }
 }
 
 /// The first and last position of a range whose negative bounds count from the end. As in Redis, a
@@ -116,29 +120,17 @@ pub(crate) fn clamp_range(start: i64, end: i64, length: u64) -> Option<(u64, u64
 fn setrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let offset = u64::try_from(parse_integer(&args[2])?)
         .map_err(|_| Error::fixed("ERR offset is out of range"))?;
-    let (old, part) = (slot.get(Kind::String)?.unwrap_or_default(), &args[3]);
+    let old_length = stored::length(slot)?.unwrap_or(0);
+    let part = &args[3];
     if part.is_empty() {
-        return Ok(Reply::count(old.len()));
+        return Ok(Reply::count(old_length));
     }
     let end = offset + part.len() as u64;
     if end > REDIS_MAX_BYTES {
         return Err(Error::fixed("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
     }
-    let mut value = padded(slot, &old, end as usize)?;
-    value[offset as usize..end as usize].copy_from_slice(part);
-    let length = value.len();
-    slot.update(Kind::String, value.into())?;
-    Ok(Reply::count(length))
-}
-
-/// A copy of a string, with zeros appended up to `length`, if the key can hold that much.
-pub(crate) fn padded(slot: &mut Slot, old: &[u8], length: usize) -> Result<Vec<u8>, Error> {
-    let length = length.max(old.len());
-    slot.check_size(length)?;
-    slot.budget().spend_bytes(length - old.len())?;
-    let mut value = vec![0; length];
-    value[..old.len()].copy_from_slice(old);
-    Ok(value)
+    stored::patch(slot, end as usize, &[Patch { offset: offset as usize, bytes: part }])?;
+    Ok(Reply::count(old_length.max(end as usize)))
 }
 
 fn incr(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
@@ -158,21 +150,21 @@ fn decrby(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     add(slot, negated.ok_or(Error::fixed("ERR decrement would overflow"))?)
 }
 
-fn add(slot: &mut Slot, increment: i64) -> Result<Reply, Error> {
-    let old = slot.get(Kind::String)?.map_or(Ok(0), |value| parse_integer(&value))?;
+fn add(slot: &mut Key<'_>, increment: i64) -> Result<Reply, Error> {
+    let old = stored::whole(slot)?.map_or(Ok(0), |value| parse_integer(&value))?;
     let sum = old.checked_add(increment);
     let sum = sum.ok_or(Error::fixed("ERR increment or decrement would overflow"))?;
-    slot.update(Kind::String, format_integer(sum))?;
+    stored::update(slot, format_integer(sum))?;
     Ok(Reply::Integer(sum))
 }
 
 fn incrbyfloat(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let old = slot.get(Kind::String)?;
+    let old = stored::whole(slot)?;
     slot.budget().spend(old.iter().chain([&args[2]]).map(|text| Decimal::steps(text)).sum())?;
     let old = old.map_or(Some(Decimal::ZERO), |value| Decimal::parse(&value));
     let (old, increment) = old.zip(Decimal::parse(&args[2])).ok_or(Error::NOT_A_FLOAT)?;
     let sum = old.add(&increment);
     let sum = sum.ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
-    slot.update(Kind::String, sum.clone())?;
+    stored::update(slot, sum.clone())?;
     Ok(Reply::Bulk(sum))
 }

@@ -33,6 +33,7 @@ const GROUPS: &[(Group, &[Command])] = &[
     (Group::String, strings::COMMANDS),
     (Group::Bitmap, strings::bitmaps::COMMANDS),
     (Group::Generic, generic::COMMANDS),
+    (Group::Generic, generic::object::COMMANDS),
     (Group::Generic, generic::expiry::COMMANDS),
     (Group::Generic, front_end::KEYSPACE),
     (Group::Generic, collections::SORTING),

@@ -1,10 +1,10 @@
 // The keyspaces, with their settings, size and load.
 
 import { h } from "./dom.js";
-import { bytes, duration, plural, rate } from "./format.js";
+import { bytes, count, duration, percent, plural, rate } from "./format.js";
 import { byName, state, update } from "./model.js";
 import { kvctl } from "./shell.js";
-import { badge, card, command, heading, missingNote, select, table } from "./widgets.js";
+import { badge, card, command, heading, meter, missingNote, select, table } from "./widgets.js";
 
 const COLUMNS = [
   { title: "Keyspace", class: "name", cell: name },
@@ -19,6 +19,16 @@ const COLUMNS = [
   { title: "Writes/s", class: "number", cell: (it) => rate(it.writes) },
 ];
 
+const CACHE_COLUMNS = [
+  { title: "Keyspace", class: "name", cell: name },
+  { title: "Eviction", cell: ({ eviction }) => eviction },
+  { title: "Limit", class: "number", cell: ({ cache }) => bytes(cache.max_bytes) },
+  { title: "Used", class: "number", cell: ({ cache }) => bytes(cache.used_bytes) },
+  { title: "Fill", cell: ({ cache }) => meter(cache.used_bytes / cache.max_bytes) },
+  { title: "Hit ratio", class: "number", cell: ({ cache }) => percent(hitRatio(cache)) },
+  { title: "Evictions", class: "number", cell: ({ cache }) => count(cache.evictions) },
+];
+
 /** The keyspace that the commands are for. */
 let chosen = "default";
 
@@ -31,8 +41,19 @@ function view() {
     heading("Keyspaces", `${plural(all.length, "keyspace")} · sizes include all replicas`),
     missingNote(state.cluster.missing),
     h("section.card", null, table("Keyspaces", COLUMNS, all, (keyspace) => keyspace.name)),
+    caches(all.filter((keyspace) => keyspace.cache)),
     commands(names, names.includes(chosen) ? chosen : names[0] ?? "default"),
   ];
+}
+
+function caches(limited) {
+  if (limited.length === 0) return null;
+  return card("Caches", "one copy of the data · counted since the nodes started",
+    table("Caches", CACHE_COLUMNS, limited, (keyspace) => keyspace.name));
+}
+
+function hitRatio({ hits, misses }) {
+  return hits + misses === 0 ? null : hits / (hits + misses);
 }
 
 function name(keyspace) {

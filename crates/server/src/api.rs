@@ -13,6 +13,7 @@ mod host;
 mod identity;
 mod observer;
 mod principal;
+pub(crate) mod quotas;
 mod refusal;
 mod request;
 mod server_access;

@@ -45,6 +45,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("ClusterState.changes", 1 << 12),
     ("Catalog.keyspaces", 1 << 12),
     ("Catalog.default_notifications", 1 << 12),
+    ("Catalog.default_caches", 1 << 12),
     ("SecurityState.users", 1 << 12),
     ("SecurityState.audited_keyspaces", 1 << 12),
     ("UserState.grants", 1 << 14),

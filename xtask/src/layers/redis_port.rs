@@ -20,7 +20,7 @@ const LAYERS: &[&[&str]] = &[
     &["keyless"],
     &["db"],
     &["shared"],
-    &["discovery"],
+    &["discovery", "tracking"],
     &["channels"],
     &["fault", "settings", "usage"],
 ];

@@ -20,8 +20,14 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
     match command {
         KeyspaceCommand::Create(create) => {
             let name = create.name.clone();
+            let has_limits = create.max_size.max(create.max_value) > Some(0);
             let made = target.client.admin().create_keyspace(&create.into_keyspace()).await;
             let made = made.map_err(|error| failure("create", &name, &error))?;
+            if has_limits && made.cache.max_size_bytes.is_none() {
+                let message = "an older node has created the keyspace without its limits; upgrade \
+                               all nodes, and then run kvctl keyspace alter";
+                return Err(Failure::new(Exit::Other, message));
+            }
             if made.keyspace.mode == "strong"
                 && let Some(warning) = fetch_majority_warning(target).await
             {
@@ -194,6 +200,18 @@ fn lines(description: &KeyspaceDescription) -> String {
         size_text(description.max_pair_bytes),
         description.placement,
     );
+    let cache = &description.cache;
+    let eviction = cache.eviction.as_deref().unwrap_or("none");
+    if cache.max_size_bytes > Some(0) || eviction != "none" {
+        let limit = cache
+            .max_size_bytes
+            .filter(|bytes| *bytes > 0)
+            .map_or("none".into(), crate::output::size);
+        text += &format!("max size     {limit}\neviction     {}\n", one_line(eviction));
+    }
+    if cache.max_value_bytes > Some(0) {
+        text += &format!("max value    {}\n", size_text(cache.max_value_bytes));
+    }
     if let Some(flags) = &description.notifications
         && !flags.is_empty()
     {

@@ -30,6 +30,8 @@ struct Line<T> {
     entry: T,
     version: String,
     cursor: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    evicted: bool,
 }
 
 pub(crate) async fn run(target: &Target, args: WatchArgs) -> Result<(), Failure> {
@@ -85,6 +87,7 @@ fn print_event(target: &Target, event: &WatchEvent, cursor: &WatchCursor) -> Res
             entry: json::with_key(&event.key, fields),
             version: event.version.to_string(),
             cursor: cursor.to_string(),
+            evicted: event.is_eviction,
         });
     }
     let mut line = format!("{kind}\t").into_bytes();

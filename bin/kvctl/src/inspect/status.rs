@@ -1,5 +1,6 @@
 //! `kvctl status`.
 
+mod caches;
 mod scale_down;
 
 use std::cmp::Reverse;
@@ -25,9 +26,13 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
     }
     let width = if wide { usize::MAX } else { WIDTH };
     let impact = fetch_impact(target, &status.status).await;
+    let caches = caches::fetch(&target.client).await;
     if target.wants_json() {
         status.status.warnings.splice(..0, impact);
-        print_json(&status)
+        let Some(caches) = caches else { return print_json(&status) };
+        let mut document = serde_json::json!(status);
+        document["caches"] = serde_json::json!(caches);
+        print_json(&document)
     } else {
         let impact = impact.map(|impact| wrapped(&one_line(&impact), width));
         let mut text = impact.unwrap_or_default() + &text(&status.status, width, supports_colour());
@@ -41,6 +46,9 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
             let age_ms = u64::try_from(backup.age.as_millis()).unwrap_or(u64::MAX);
             let line = format!("last backup: {} ago ({})", age(age_ms), backup.id);
             text += &wrapped(&one_line(&line), width);
+        }
+        for (name, stats) in caches.unwrap_or_default() {
+            text += &wrapped(&one_line(&caches::line(&name, stats)), width);
         }
         for line in status.redis.iter().flat_map(|it| redis(&status.status.answered_by, it)) {
             text += &wrapped(&one_line(&line), width);

@@ -51,7 +51,12 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
     let result = export.run(interrupt::on_signals(), |totals| progress.show(totals)).await;
     progress.clear();
     let done = result.map_err(|error| failure(target, &name, error))?;
-    for (count, what) in [(done.expiries_lost, "expiry"), (done.siblings_lost, "siblings")] {
+    let losses = [
+        (done.expiries_lost, "expiry"),
+        (done.siblings_lost, "siblings"),
+        (done.flags_lost, "memcached flags"),
+    ];
+    for (count, what) in losses {
         if count > 0 {
             let keys = number_of_keys(count);
             progress.complain(&format!(
@@ -130,7 +135,8 @@ fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
                 _ => "which this kvctl cannot decode; use that of the nodes' version",
             };
             let key = quoted(&key);
-            let message = format!("cannot export to {name}: {key} is a {value_type}, {why}");
+            let size = if value_type.is_string() { "large " } else { "" };
+            let message = format!("cannot export to {name}: {key} is a {size}{value_type}, {why}");
             Failure::new(Exit::Refused, message)
         }
         ExportError::LargeValue { key, source, partial, .. } => {

@@ -41,7 +41,7 @@ pub(super) fn plan(args: &DevArgs, directory: &Directory) -> Result<Plan> {
 pub(super) fn write(plan: Plan, directory: &Directory) -> Result<Vec<Node>> {
     let Plan { mut nodes, given, is_secure } = plan;
     let count = nodes.len() as u64;
-    nodes.iter_mut().for_each(check_redis_port);
+    nodes.iter_mut().for_each(check_optional_ports);
     let mut defaults = Settings::default();
     if is_secure {
         directory.create_secrets()?.settings().for_each(|(key, value)| defaults.set(key, value));
@@ -72,10 +72,14 @@ pub(super) fn has_console(directory: &Directory) -> bool {
     settings.is_ok_and(|settings| settings.get("console") != Some("off"))
 }
 
-/// Lets a node start without those of its Redis ports that are taken, with a warning.
-pub(super) fn check_redis_port(node: &mut Node) {
+/// Lets a node start without those of its optional ports that are taken, with a warning.
+pub(super) fn check_optional_ports(node: &mut Node) {
     let redis = node.drop_taken_redis_address().map(|address| ("the Redis protocol", address));
-    for (what, address) in redis.into_iter().chain(node.drop_taken_discovery_addresses()) {
+    let memcached =
+        node.drop_taken_memcached_address().map(|address| ("the memcached port", address));
+    for (what, address) in
+        redis.into_iter().chain(node.drop_taken_discovery_addresses()).chain(memcached)
+    {
         KVNODE.complain(&format!(
             "warning: {} starts without {what}, because {address} is in use; stop the process \
              that listens there, or choose another --base-port",
@@ -89,6 +93,7 @@ fn file(mut settings: Settings, node: &Node) -> String {
     for key in Node::RESERVED_SETTINGS.iter().filter(|key| key.starts_with("redis-")) {
         settings.unset(key);
     }
+    settings.unset("memcached-listen");
     node.settings().for_each(|(key, value)| settings.set(key, value));
     format!("# Written by `kvnode dev` at every start.\n{}", settings.to_toml())
 }

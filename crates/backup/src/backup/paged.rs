@@ -136,13 +136,14 @@ impl PagedValue {
         file.into_records(self.entry.key.clone(), &self.pages.root, expiry).map_err(failed)
     }
 
-    /// The encoding without pages; `None` if it is too large.
+    /// The encoding without pages; `None` if it is too large, or has flags.
     pub(crate) async fn flatten(&self, limit_bytes: usize) -> Result<Option<Bytes>, Error> {
         let first = self.records(Expiry::Unspecified).await?.next().transpose();
         let first = first.map_err(|error| Error::value(&self.entry.key, error))?;
         let value = first.and_then(|mut record| record.values.pop());
-        let fitting =
-            value.filter(|value| value.part.is_none() && value.bytes.len() <= limit_bytes);
+        let fitting = value.filter(|value| {
+            value.part.is_none() && value.flags == 0 && value.bytes.len() <= limit_bytes
+        });
         Ok(fitting.map(|value| value.bytes))
     }
 }

@@ -111,6 +111,9 @@ fn settings(description: KeyspaceDescription) -> Keyspace {
         is_strict: keyspace.consistency == Consistency::Strict,
         max_pair_bytes: description.max_pair_bytes,
         notifications: description.notifications,
+        max_size_bytes: description.cache.max_size_bytes,
+        eviction: description.cache.eviction,
+        max_value_bytes: description.cache.max_value_bytes,
         highest_version: description.version_floor,
         partitions: Default::default(),
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use kvorum_client::CacheSettings;
 use kvorum_ring::Placement;
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +56,13 @@ pub(crate) struct Keyspace {
     /// Redis's `notify-keyspace-events`, if the cluster reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) notifications: Option<String>,
+    /// These three likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) max_size_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) eviction: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) max_value_bytes: Option<u32>,
     /// In a strong keyspace, the highest version that is known to have been issued.
     pub(crate) highest_version: u64,
     /// The partitions that have keys.
@@ -89,6 +97,9 @@ pub(crate) struct Totals {
     /// The number of keys with paged values.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) roots: u64,
+    /// How many of those are strings.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) string_roots: u64,
 }
 
 impl Manifest {
@@ -104,9 +115,21 @@ impl Manifest {
 }
 
 impl Keyspace {
-    /// The oldest format whose readers ignore none of the keyspace's settings.
+    pub(crate) fn cache(&self) -> CacheSettings {
+        let mut settings = CacheSettings::default();
+        settings.max_size_bytes = self.max_size_bytes;
+        settings.eviction.clone_from(&self.eviction);
+        settings.max_value_bytes = self.max_value_bytes;
+        settings
+    }
+
+    /// The oldest format whose readers ignore none of the keyspace's values and settings.
+    /// `max_value_bytes` does not count, since every new Redis database has it.
     fn format(&self) -> u16 {
-        if self.notifications.as_ref().is_some_and(|flags| !flags.is_empty()) {
+        if self.notifications.as_ref().is_some_and(|flags| !flags.is_empty())
+            || self.max_size_bytes > Some(0)
+            || self.partitions.values().any(|partition| partition.live.string_roots > 0)
+        {
             3
         } else if self.placement != Placement::Key {
             2
@@ -146,6 +169,9 @@ impl Partition {
     }
 }
 
+/// The type of a string that is large, or has memcached's flags.
+const STRING_ROOT_TAG: u8 = 0x80;
+
 impl Totals {
     pub(crate) fn count(&mut self, entry: &IndexEntry) {
         self.add(Totals {
@@ -153,6 +179,7 @@ impl Totals {
             bytes: entry.bytes(),
             largest_pair: entry.largest_pair(),
             roots: entry.type_of_values().is_root().into(),
+            string_roots: (entry.type_of_values().tag() == STRING_ROOT_TAG).into(),
         });
     }
 
@@ -161,6 +188,7 @@ impl Totals {
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.largest_pair = self.largest_pair.max(other.largest_pair);
         self.roots = self.roots.saturating_add(other.roots);
+        self.string_roots = self.string_roots.saturating_add(other.string_roots);
     }
 }
 

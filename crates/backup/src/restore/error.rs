@@ -71,8 +71,8 @@ pub enum RestoreError {
     /// 1 MiB. Planning finds this, before anything is written.
     #[error(
         "keyspace `{keyspace}` has placement key, and cannot hold the key `{}`, which is a stream \
-         or exceeds 1 MiB; run `kvctl keyspace convert {keyspace} --placement single` first, or \
-         restore into a new keyspace with --into",
+         or exceeds 1 MiB, or has memcached's flags; run `kvctl keyspace convert {keyspace} \
+         --placement single` first, or restore into a new keyspace with --into",
         key.escape_ascii()
     )]
     #[non_exhaustive]

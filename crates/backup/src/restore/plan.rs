@@ -10,7 +10,7 @@ use super::floor::Floor;
 use super::job::Job;
 use super::rights::Caller;
 use super::select::select;
-use super::settings::{Settings, at_least_quorum, notifications, size_limit};
+use super::settings::{Settings, at_least_quorum, cache, notifications, size_limit};
 use super::survey::Survey;
 use super::walk::{Pass, Walk};
 use super::write::MAX_SIBLINGS;
@@ -131,6 +131,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                 ttl: saved.ttl,
                 max_pair_bytes: saved.max_pair_bytes,
                 notifications: saved.notifications,
+                cache: saved.cache,
                 ..current.clone()
             };
         }
@@ -142,6 +143,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let wanted = Settings {
             max_pair_bytes,
             notifications: notifications(&saved, current.as_ref()),
+            cache: cache(&saved, current.as_ref()),
             ..saved.fitted(&self.outline.replicas)
         };
         let may_alter = job.prefix.is_empty()
@@ -261,9 +263,12 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                 }
                 "max-pair" => "the backup holds larger pairs".to_owned(),
                 "notifications" if saved.notifications.is_none() => continue,
-                "notifications" => "they need a strong keyspace with placement single or tag, on \
-                                    nodes later than 0.2.0"
-                    .to_owned(),
+                "max-size" | "eviction" | "max-value" if saved.cache.eviction.is_none() => continue,
+                "notifications" | "max-size" | "eviction" | "max-value" => {
+                    "they need a strong keyspace with placement single or tag, on nodes later than \
+                     0.2.0"
+                        .to_owned()
+                }
                 _ if replicas == 1 => "the cluster keeps only one replica".to_owned(),
                 _ => format!("the cluster's {replicas} replicas cannot meet that"),
             };

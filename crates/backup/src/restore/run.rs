@@ -184,6 +184,9 @@ impl Step {
                  CONFIG SET notify-keyspace-events {flags} in that database"
             ));
         }
+        if self.settings.cache.max_size_bytes > Some(0) && defined.cache.max_size_bytes.is_none() {
+            warnings.push(format!("the cluster is too old to limit the size of keyspace `{name}`"));
+        }
         let actual = defined.placement;
         // The job's partitions suit only the planned kind, even after a conversion.
         Ok(if actual.name() == planned.name() { actual } else { planned })

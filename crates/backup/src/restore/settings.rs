@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use kvorum_client::{Consistency, KeyspaceAlteration, KeyspaceDescription, Level, NewKeyspace};
+use kvorum_client::{
+    CacheSettings, Consistency, KeyspaceAlteration, KeyspaceDescription, Level, NewKeyspace,
+};
 
 use super::SettingDifference;
 use crate::KeyspaceInfo;
@@ -26,6 +28,8 @@ pub(super) struct Settings {
     pub(super) max_pair_bytes: Option<u32>,
     /// `None` if the keyspace cannot have any, or the cluster is too old to report them.
     pub(super) notifications: Option<String>,
+    /// Likewise.
+    pub(super) cache: CacheSettings,
 }
 
 impl Settings {
@@ -50,6 +54,7 @@ impl Settings {
             consistency,
             max_pair_bytes,
             notifications,
+            cache: source.cache.clone(),
         }
     }
 
@@ -67,6 +72,7 @@ impl Settings {
             consistency,
             max_pair_bytes,
             notifications,
+            cache: target.cache.clone(),
         }
     }
 
@@ -96,8 +102,10 @@ impl Settings {
             .collect()
     }
 
-    fn texts(&self) -> [(&'static str, String); 8] {
+    fn texts(&self) -> [(&'static str, String); 11] {
         let level = |level: Option<Level>| level.map_or("default".into(), |it| it.to_string());
+        let limit =
+            |bytes: Option<u64>| bytes.filter(|bytes| *bytes > 0).map_or("none".into(), size);
         let ttl = |ttl| humantime::format_duration(ttl).to_string();
         [
             ("read", level(self.read)),
@@ -108,6 +116,9 @@ impl Settings {
             ("consistency", self.consistency.to_string()),
             ("max-pair", self.max_pair_bytes.map_or("default".into(), size)),
             ("notifications", self.active_notifications().unwrap_or("none").to_owned()),
+            ("max-size", limit(self.cache.max_size_bytes)),
+            ("eviction", self.cache.eviction.as_deref().unwrap_or("none").to_owned()),
+            ("max-value", limit(self.cache.max_value_bytes.map(u64::from))),
         ]
     }
 
@@ -120,6 +131,7 @@ impl Settings {
             .min_write(self.min_write)
             .ttl(self.ttl)
             .consistency(self.consistency)
+            .cache(self.cache.clone())
             .max_pair_bytes(self.max_pair_bytes);
         match self.active_notifications() {
             Some(flags) => new.notifications(flags),
@@ -144,6 +156,9 @@ impl Settings {
         }
         if self.max_pair_bytes != current.max_pair_bytes {
             change = change.max_pair_bytes(self.max_pair_bytes);
+        }
+        if self.cache != current.cache {
+            change = change.cache(self.cache.clone());
         }
         if self.notifications != current.notifications {
             change = change.notifications(self.active_notifications().unwrap_or_default());
@@ -186,8 +201,19 @@ pub(super) fn notifications(saved: &Settings, current: Option<&Settings>) -> Opt
     }
 }
 
+/// The same for its cache settings.
+pub(super) fn cache(saved: &Settings, current: Option<&Settings>) -> CacheSettings {
+    match current {
+        Some(current) if saved.cache.eviction.is_none() || current.cache.eviction.is_none() => {
+            current.cache.clone()
+        }
+        _ => saved.cache.clone(),
+    }
+}
+
 /// A size as `--max-pair` accepts it.
-fn size(bytes: u32) -> String {
+fn size(bytes: impl Into<u64>) -> String {
+    let bytes = bytes.into();
     match bytes {
         _ if bytes.is_multiple_of(1 << 20) => format!("{}MiB", bytes >> 20),
         _ if bytes.is_multiple_of(1 << 10) => format!("{}KiB", bytes >> 10),

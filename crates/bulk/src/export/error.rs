@@ -32,7 +32,8 @@ pub enum ExportError {
         /// The unfinished file.
         partial: Option<PathBuf>,
     },
-    /// A key holds a collection that the format cannot represent. An unfinished file is removed.
+    /// A key holds a collection or a large string that the format cannot represent. An unfinished
+    /// file is removed.
     #[error("{format} cannot represent a {value_type}")]
     Unrepresentable {
         /// The first such key.

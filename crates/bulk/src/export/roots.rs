@@ -11,6 +11,7 @@ use kvorum_client::{
     Bytes, Client, Cursor, Error, GetOptions, Root, Scan, ScanOptions, TypedPage, TypedRow,
     WatchError, WatchEvent, WatchEventKind, WatchOptions,
 };
+use kvorum_redis::paged::StringRoot;
 
 use crate::retries::{ATTEMPTS, Retries};
 use crate::{InFlight, PageFile};
@@ -28,12 +29,28 @@ pub async fn flatten_next(
     client: &Client,
     rows: &mut VecDeque<TypedRow>,
 ) -> Result<Vec<TypedRow>, Error> {
+    flatten_chosen(client, rows, |_| true).await
+}
+
+/// The same for an export. A get would not return the flags of a string, so those keep their roots.
+pub(super) async fn flatten_collections(
+    client: &Client,
+    rows: &mut VecDeque<TypedRow>,
+) -> Result<Vec<TypedRow>, Error> {
+    flatten_chosen(client, rows, |root| !root.value_type.is_string()).await
+}
+
+async fn flatten_chosen(
+    client: &Client,
+    rows: &mut VecDeque<TypedRow>,
+    is_chosen: fn(&Root) -> bool,
+) -> Result<Vec<TypedRow>, Error> {
     let mut taken = Vec::new();
     let mut gets = InFlight::default();
     while gets.has_capacity(GET_BYTES)
         && let Some(typed) = rows.pop_front()
     {
-        if typed.value_type.is_root() {
+        if root_of(&typed).as_ref().is_some_and(is_chosen) {
             let index = taken.len();
             let flat = flatten(client.clone(), typed.clone());
             gets.start(GET_BYTES, async move { (index, flat.await) });
@@ -47,6 +64,15 @@ pub async fn flatten_next(
 }
 
 async fn flatten(client: Client, mut typed: TypedRow) -> Result<TypedRow, Error> {
+    // This saves a get, which would also delay the key's eviction.
+    if let Some(root) = root_of(&typed).filter(|root| root.value_type.is_string())
+        && let Some(string) = StringRoot::decode(root.bytes, root.count)
+        && let Some(value) = string.value()
+    {
+        typed.value_type = root.value_type;
+        typed.row.versions[0].value = value.clone();
+        return Ok(typed);
+    }
     let mut retries = Retries::default();
     loop {
         match client.get_typed(typed.row.key.clone(), &GetOptions::new()).await {

@@ -1,5 +1,5 @@
-//! Builds the pages of a stream or a large collection from its records, with the code that a node
-//! would use. Nothing reaches the cluster before the value is complete.
+//! Builds the pages of a stream or a large value from its records, with the code that a node would
+//! use. Nothing reaches the cluster before the value is complete.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -7,7 +7,8 @@ use kvorum_client::{Bytes, KeyspaceDescription, Placement};
 use kvorum_dump::{Record, Value};
 use kvorum_redis::collections::Collection;
 use kvorum_redis::database::{Database, Rows, Settings};
-use kvorum_redis::{Budget, Context, Entry, Interruption, Kind};
+use kvorum_redis::paged::{Metadata, StringRoot};
+use kvorum_redis::{Budget, Context, Entry, Extent, Interruption, Kind};
 
 use super::writes::Write;
 use crate::PageFile;
@@ -21,6 +22,8 @@ pub(super) struct Capacity {
     /// The size limit of a key and its value, or with journals, of a key and one element.
     pub(super) pair_bytes: usize,
     pub(super) has_journals: bool,
+    /// The limit on a string above `pair_bytes`.
+    pub(super) string_bytes: usize,
 }
 
 impl Capacity {
@@ -28,6 +31,16 @@ impl Capacity {
         Capacity {
             pair_bytes: described.max_pair_bytes.unwrap_or(MAX_PAIR_BYTES) as usize,
             has_journals: described.keyspace.is_strong() && described.placement != Placement::Key,
+            string_bytes: described.cache.max_value_bytes.unwrap_or(0) as usize,
+        }
+    }
+
+    /// The limit on a value that is read in one piece, together with its key.
+    pub(super) fn whole_bytes(self, kind: Kind, key: &[u8]) -> usize {
+        if kind == Kind::String && self.string_bytes > 0 {
+            self.pair_bytes.max(key.len() + self.string_bytes)
+        } else {
+            self.pair_bytes
         }
     }
 
@@ -36,7 +49,8 @@ impl Capacity {
         record.values.iter().any(|value| {
             value.part.is_some()
                 || value.tag == Kind::Stream.tag()
-                || (is_large && !value.is_string())
+                || value.flags != 0
+                || (is_large && (!value.is_string() || value.bytes.len() <= self.string_bytes))
         })
     }
 }
@@ -45,6 +59,9 @@ pub(super) struct Builder {
     key: Bytes,
     settings: Settings,
     entry: Option<Entry>,
+    /// The parts so far, if the value is a string.
+    string: Vec<u8>,
+    capacity: Capacity,
     pages: PageFile,
     /// The size of the key and the parts so far.
     size: usize,
@@ -59,8 +76,8 @@ impl Builder {
         context.max_value_bytes = capacity.pair_bytes;
         let failure = (!capacity.has_journals).then(|| {
             format!(
-                "`{keyspace}` cannot hold a stream or a large collection; run `kvctl keyspace \
-                 convert {keyspace} --placement single`"
+                "`{keyspace}` cannot hold a stream or a large collection, or a string that is large \
+                 or has flags; run `kvctl keyspace convert {keyspace} --placement single`"
             )
         });
         Builder {
@@ -68,6 +85,8 @@ impl Builder {
             key,
             settings: Settings::new(0, context),
             entry: None,
+            string: Vec::new(),
+            capacity,
             pages: PageFile::default(),
             next_part: 1,
             failure,
@@ -96,9 +115,17 @@ impl Builder {
         value.part.is_none_or(|part| part.is_last)
     }
 
-    pub(super) fn finish(self, last: &Value) -> Result<Write, String> {
+    pub(super) fn finish(mut self, last: &Value) -> Result<Write, String> {
         if let Some(failure) = self.failure {
             return Err(failure);
+        }
+        if last.is_string() && self.entry.is_none() {
+            self.entry = Some(self.build_string(last.flags).map_err(|error| error.to_string())?);
+        }
+        if !self.string.is_empty()
+            || self.entry.as_ref().is_some_and(|entry| entry.kind.tag() != last.tag)
+        {
+            return Err("the parts of the value have different types".to_owned());
         }
         let entry = self.entry.ok_or("the collection is empty")?;
         let value = Value::typed(entry.kind.tag(), entry.bytes, last.expiry);
@@ -106,8 +133,36 @@ impl Builder {
         Ok(Write { record: Record::new(self.key, vec![value]), pages, size: self.size })
     }
 
+    fn build_string(&mut self, flags: u32) -> std::io::Result<Entry> {
+        let value = Bytes::from(std::mem::take(&mut self.string));
+        let mut metadata = Metadata::default();
+        metadata.flags = flags;
+        let mut root = StringRoot::inline(value.clone(), metadata);
+        if self.key.len() + value.len() + StringRoot::OVERHEAD_BYTES > self.capacity.pair_bytes {
+            root = StringRoot::paged(value.len(), metadata);
+            for (number, page) in (0..).zip(StringRoot::split(&value)) {
+                self.pages.put(number, &page)?;
+            }
+        }
+        let mut entry = Entry::new(Kind::String, root.encode(), None);
+        entry.extent = Some(Extent::new(self.new_id(), root.page_count()));
+        Ok(entry)
+    }
+
     fn append(&mut self, value: &Value) -> Result<(), Box<dyn std::error::Error>> {
         let kind = Kind::from_tag(value.tag).ok_or("the type is unknown")?;
+        if kind == Kind::String {
+            let limit = self.capacity.whole_bytes(kind, &self.key).saturating_sub(self.key.len());
+            if self.string.len() + value.bytes.len() > limit {
+                let why = format!(
+                    "the string exceeds the keyspace's limit of {limit} bytes; raise that with \
+                     `kvctl keyspace alter --max-value`"
+                );
+                return Err(why.into());
+            }
+            self.string.extend_from_slice(&value.bytes);
+            return Ok(());
+        }
         let chunk = Collection::decode(kind, &value.bytes)?;
         let key = self.key.clone();
         let settings = self.settings;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kvorum_client::{Bytes, Client, Error, Keyspace};
-use kvorum_dump::{Entry, Expiry, Reader, Record, Value};
+use kvorum_dump::{Entry, Expiry, Reader, Record};
 
 use super::builder::{Builder, Capacity};
 use super::store::unix_ms;
@@ -81,7 +81,7 @@ struct Pipeline<F> {
     next_line: u64,
     /// The first line that could not be stored, with its key and error.
     failed: Option<(u64, Bytes, Error)>,
-    /// Looked up for the first collection.
+    /// Looked up for the first record, in a strong keyspace.
     capacity: Option<Capacity>,
     /// The value whose last part is still to come, with its first line.
     building: Option<(u64, Builder)>,
@@ -119,7 +119,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
             return self.bad_line(line, &reason);
         }
         let client = &self.writes.store.client;
-        if self.capacity.is_none() && !record.values.iter().all(Value::is_string) {
+        if self.capacity.is_none() && self.writes.store.is_strong {
             match describe(client).await {
                 Ok(found) => self.capacity = found.as_ref().map(Capacity::of),
                 Err(error) => return self.fail(line, record.key, error),

@@ -1,5 +1,6 @@
 //! Listing, creating, altering and dropping keyspaces. `change.rs` submits the changes.
 
+pub(crate) mod cache;
 pub(crate) mod conversion;
 pub(crate) mod truncate;
 
@@ -12,6 +13,7 @@ use kvorum_wire::internal::v1::admin_client::AdminClient;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Response, Status};
 
+use self::cache::CacheSettings;
 use crate::admin::{calls, change};
 use crate::convert::millis;
 use crate::data::{consistency, level};
@@ -89,6 +91,8 @@ pub struct KeyspaceDescription {
     /// Redis's `notify-keyspace-events`; empty for none. `None` unless the keyspace is strong with
     /// placement `single` or `tag`, or if the responding node is too old to report it.
     pub notifications: Option<String>,
+    /// Its size limit and eviction.
+    pub cache: CacheSettings,
 }
 
 /// The settings of a keyspace to create. Unset ones get the cluster's defaults.
@@ -185,6 +189,13 @@ impl NewKeyspace {
         self.keyspace.notify_keyspace_events = Some(flags.into());
         self
     }
+
+    /// Sets the size limit and eviction. Nodes up to 0.2.0 ignore them, and then return none in
+    /// [`KeyspaceDescription::cache`].
+    pub fn cache(mut self, settings: CacheSettings) -> NewKeyspace {
+        settings.apply(&mut self.keyspace);
+        self
+    }
 }
 
 /// Changes to a keyspace's settings. Unset ones stay unchanged.
@@ -257,6 +268,12 @@ impl KeyspaceAlteration {
     pub fn notifications(mut self, flags: impl Into<String>) -> KeyspaceAlteration {
         self.keyspace.notify_keyspace_events = Some(flags.into());
         self.field("notify_keyspace_events")
+    }
+
+    /// Changes the size limit and eviction.
+    pub fn cache(mut self, settings: CacheSettings) -> KeyspaceAlteration {
+        self.fields.extend(settings.apply(&mut self.keyspace));
+        self
     }
 
     fn field(mut self, field: &str) -> KeyspaceAlteration {
@@ -389,8 +406,16 @@ impl From<v1::Keyspace> for KeyspaceDescription {
         let single = PartitionId(keyspace.partition as u16);
         let placement = Placement::from_name(&keyspace.placement, single).unwrap_or_default();
         let notifications = keyspace.notify_keyspace_events.clone();
+        let cache = CacheSettings::of(&keyspace);
         let keyspace = keyspace.into();
-        KeyspaceDescription { keyspace, max_pair_bytes, version_floor, placement, notifications }
+        KeyspaceDescription {
+            keyspace,
+            max_pair_bytes,
+            version_floor,
+            placement,
+            notifications,
+            cache,
+        }
     }
 }
 
@@ -403,6 +428,7 @@ impl From<Keyspace> for KeyspaceDescription {
             version_floor: 0,
             placement: Placement::Key,
             notifications: None,
+            cache: CacheSettings::default(),
         }
     }
 }

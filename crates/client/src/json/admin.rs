@@ -180,14 +180,31 @@ impl serde::Serialize for KeyspaceDescription {
             partition: Option<u16>,
             #[serde(skip_serializing_if = "Option::is_none")]
             notifications: &'a Option<String>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            max_size_bytes: Option<u64>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            eviction: &'a Option<String>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            max_value_bytes: Option<u32>,
         }
-        let Self { keyspace, max_pair_bytes, version_floor, placement, notifications } = self;
+        let Self { keyspace, max_pair_bytes, version_floor, placement, notifications, cache } =
+            self;
         let partition = if let Placement::Single(only) = placement { Some(only.0) } else { None };
         let placement = placement.name();
         let version_floor = (*version_floor > 0).then(|| version_floor.to_string());
         let max_pair_bytes = *max_pair_bytes;
-        Shape { keyspace, max_pair_bytes, version_floor, placement, partition, notifications }
-            .serialize(serializer)
+        Shape {
+            keyspace,
+            max_pair_bytes,
+            version_floor,
+            placement,
+            partition,
+            notifications,
+            max_size_bytes: cache.max_size_bytes,
+            eviction: &cache.eviction,
+            max_value_bytes: cache.max_value_bytes,
+        }
+        .serialize(serializer)
     }
 }
 

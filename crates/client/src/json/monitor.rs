@@ -5,8 +5,8 @@ use core::time::Duration;
 use super::admin::millis;
 use super::keys::text;
 use crate::{
-    ClusterEvent, HistoryPoint, HotKey, HotKeys, KeyspaceStats, Latency, MemberStats, NodeActivity,
-    NodeGauges, RequestRate, Respondent, SeenMember, Stats, Traffic,
+    CacheStats, ClusterEvent, HistoryPoint, HotKey, HotKeys, KeyspaceStats, Latency, MemberStats,
+    NodeActivity, NodeGauges, RequestRate, Respondent, SeenMember, Stats, Traffic,
 };
 
 shape!(Stats, |it| {
@@ -85,6 +85,15 @@ shape!(KeyspaceStats, |it| {
     writes_per_second: it.writes,
     errors_per_second: it.errors,
     bytes: it.bytes,
+    cache: it.cache,
+});
+
+shape!(CacheStats, |stats| {
+    max_bytes: stats.max_bytes,
+    used_bytes: stats.used_bytes,
+    hits: stats.hits,
+    misses: stats.misses,
+    evictions: stats.evictions,
 });
 
 shape!(HistoryPoint, |it| {

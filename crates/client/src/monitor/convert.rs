@@ -6,8 +6,8 @@ use kvorum_wire::internal::v1;
 
 use super::convert_all;
 use crate::{
-    HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges, RequestRate,
-    Stats, Traffic,
+    CacheStats, HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges,
+    RequestRate, Stats, Traffic,
 };
 
 impl From<v1::StatsResponse> for Stats {
@@ -101,6 +101,10 @@ impl From<v1::KeyspaceStats> for KeyspaceStats {
             writes: keyspace.writes,
             errors: keyspace.errors,
             bytes: keyspace.bytes,
+            cache: keyspace.cache.map(|cache| {
+                let v1::CacheStats { max_bytes, used_bytes, hits, misses, evictions } = cache;
+                CacheStats { max_bytes, used_bytes, hits, misses, evictions }
+            }),
         }
     }
 }

@@ -152,6 +152,24 @@ pub struct KeyspaceStats {
     pub errors: f64,
     /// The estimated size of all replicas; `None` if no member's engine reports it.
     pub bytes: Option<u64>,
+    /// `None` without a size limit.
+    pub cache: Option<CacheStats>,
+}
+
+/// The statistics of a keyspace with a size limit. Each member counts from its start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CacheStats {
+    /// The limit.
+    pub max_bytes: u64,
+    /// What counts towards it: one copy of the data.
+    pub used_bytes: u64,
+    /// The lookups that have found their key.
+    pub hits: u64,
+    /// Those that have not.
+    pub misses: u64,
+    /// The keys that were deleted to make room.
+    pub evictions: u64,
 }
 
 /// The cluster's totals during one [step](Stats::step).

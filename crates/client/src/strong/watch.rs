@@ -42,10 +42,12 @@ pub struct WatchEvent {
     /// The same for all changes of a transaction, which come in key order.
     pub version: u64,
     /// The new value of a put. Without [`WatchOptions::pages`], it is empty for a collection
-    /// with pages.
+    /// with pages, and a [root](ValueType::is_root) for such a string.
     pub value: Option<Version>,
     /// The type of `value`.
     pub value_type: ValueType,
+    /// Whether a delete has made room in a keyspace with a size limit.
+    pub is_eviction: bool,
 }
 
 /// The kind of a [`WatchEvent`].
@@ -217,6 +219,7 @@ impl Watch {
             },
             key: event.key,
             version: event.version,
+            is_eviction: event.evicted,
             value_type: ValueType::of(event.value.as_slice()),
             value: event.value.map(Version::from),
         })

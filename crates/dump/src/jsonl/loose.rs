@@ -1,9 +1,10 @@
 //! A lenient parser for objects that deviate from the export format: field names in another case,
 //! unknown fields, or other time formats. It also produces readable errors for invalid objects.
 
+use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
-use super::{BadLine, Encoding, Object, Record, Value, expiry, pair};
+use super::{BadLine, Encoding, Object, Record, Value, ValuePart, expiry, pair};
 use crate::Expiry;
 
 const SHAPE: &str = "such as {\"key\":\"a\",\"value\":\"b\"}";
@@ -41,14 +42,7 @@ pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Option<String>)
 }
 
 fn object(fields: Map<String, Json>, ignored: &mut Vec<String>) -> Result<Object, BadLine> {
-    let mut object = Object {
-        key: String::new(),
-        key_encoding: Encoding::Utf8,
-        value: None,
-        encoding: None,
-        expires_at: None,
-        values: None,
-    };
+    let mut object = Object::default();
     let mut has_key = false;
     for (name, field) in fields {
         match name.to_lowercase().as_str() {
@@ -57,6 +51,12 @@ fn object(fields: Map<String, Json>, ignored: &mut Vec<String>) -> Result<Object
             "value" => object.value = Some(text(&name, field)?),
             "encoding" => object.encoding = Some(encoding(&name, &field)?),
             "expires_at" => object.expires_at = Some(end(&field)?),
+            "memcached_flags" if let Ok(flags) = u32::deserialize(&field) => {
+                object.memcached_flags = Some(flags)
+            }
+            "value_part" if let Ok(part) = ValuePart::deserialize(&field) => {
+                object.value_part = Some(part)
+            }
             "values" => object.values = Some(values(field, ignored)?),
             _ => ignored.push(name),
         }

@@ -5,7 +5,7 @@ use super::*;
 const MIB: usize = 1 << 20;
 
 fn accounts<const N: usize>() -> [Account; N] {
-    let allowance = Allowance::new(128 << 20, Arc::default());
+    let allowance = Allowance::new(128 << 20);
     std::array::from_fn(|number| Account::open(&allowance, number as u64))
 }
 

@@ -79,6 +79,9 @@ fn block(event: &Event, cursor: &str, keys_only: bool) -> String {
     let row = if keys_only { None } else { event.row.as_ref() };
     let mut data = journal_row(&event.key, row);
     data["type"] = kind.into();
+    if event.is_eviction {
+        data["evicted"] = true.into();
+    }
     data["version"] = event.version.to_string().into();
     data["cursor"] = cursor.into();
     // JSON escapes line breaks, so no key or value can end the line.

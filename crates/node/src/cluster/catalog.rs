@@ -1,6 +1,7 @@
 //! The catalog: the cluster's keyspaces, users and shared secret, and the rules for changing them.
 //! It is part of the agreed state (`cluster.rs`).
 
+mod cache;
 mod change;
 mod notifications;
 mod placement;
@@ -23,6 +24,7 @@ use kvorum_ring::Placement;
 use crate::{BackupRecord, Consistency, KeyspaceId};
 use storage_ids::StorageIds;
 
+pub use cache::CacheSettings;
 pub use change::KeyspaceChange;
 pub use placement::{Conversion, ConversionPhase, PLACEMENT_PROTOCOL};
 pub use strong::KeyspaceMode;
@@ -131,6 +133,7 @@ pub struct Catalog {
     failed_conversion: Option<KeyspaceId>,
     redis_placement: Placement,
     default_notifications: BTreeMap<Arc<str>, u32>,
+    default_caches: BTreeMap<Arc<str>, CacheSettings>,
     security: Arc<Security>,
     last_backup: Option<BackupRecord>,
 }
@@ -146,6 +149,7 @@ struct Entry {
     expired_ms: u64,
     /// `None` if the default for its name applies.
     notifications: Option<u32>,
+    cache: CacheSettings,
 }
 
 /// A keyspace change requested by an operator.
@@ -282,7 +286,7 @@ pub enum CatalogError {
     /// The consistency settings of a strong keyspace cannot be changed.
     #[error(
         "keyspace `{name}` is strong, so it always uses a majority of the replicas; only its \
-         TTL, size limit and notifications can be changed"
+         TTL, limits, eviction and notifications can be changed"
     )]
     StrongSettings {
         /// The name.
@@ -318,6 +322,20 @@ pub enum CatalogError {
         /// The inconsistency.
         what: &'static str,
     },
+    /// The limit on a keyspace's size is too low.
+    #[error("max-size must be at least 1 KiB, not {bytes} bytes; give it a unit, as in 500MB")]
+    #[non_exhaustive]
+    MaxSize {
+        /// The requested limit.
+        bytes: u64,
+    },
+    /// The limit on a string is out of range.
+    #[error("max-value must be 1 KiB to 64 MiB, not {bytes} bytes")]
+    #[non_exhaustive]
+    MaxValue {
+        /// The requested limit.
+        bytes: u32,
+    },
 }
 
 impl Default for Catalog {
@@ -340,6 +358,7 @@ impl Default for Catalog {
             conversion: None,
             failed_conversion: None,
             default_notifications: BTreeMap::new(),
+            default_caches: BTreeMap::new(),
             redis_placement: Placement::Key,
             security: Arc::default(),
             last_backup: None,

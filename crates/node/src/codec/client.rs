@@ -172,6 +172,7 @@ pub fn error_to_wire(failure: RequestError) -> v1::Error {
         Some(Cause::WrongMode) => v1::Cause::WrongMode,
         Some(Cause::NotAnInteger) => v1::Cause::NotAnInteger,
         Some(Cause::Overflow) => v1::Cause::Overflow,
+        Some(Cause::KeyspaceFull) => v1::Cause::KeyspaceFull,
     };
     let message = error_text::bounded(failure.message);
     v1::Error { kind: kind.into(), message, cause: cause.into(), ..Default::default() }
@@ -195,6 +196,7 @@ pub(super) fn error_from_wire(error: v1::Error) -> RequestError {
         v1::Cause::WrongMode => Some(Cause::WrongMode),
         v1::Cause::NotAnInteger => Some(Cause::NotAnInteger),
         v1::Cause::Overflow => Some(Cause::Overflow),
+        v1::Cause::KeyspaceFull => Some(Cause::KeyspaceFull),
     };
     RequestError { kind, message: error.message, cause }
 }

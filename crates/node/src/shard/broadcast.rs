@@ -82,13 +82,13 @@ impl Sender {
             let mut messages = Vec::new();
             let mut bytes = 0;
             while bytes < FRAME_BYTES
-                && let Some(Notice { bytes: content, is_expiry, .. }) = notices.next()
+                && let Some(notice) = notices.next()
             {
-                bytes += 32 + content.len();
-                if is_expiry {
-                    messages.extend(expired(cx, storage_id, &content).unwrap_or_default());
+                bytes += 32 + notice.bytes.len();
+                if notice.is_expiry || notice.is_eviction {
+                    messages.extend(removed(cx, storage_id, &notice).unwrap_or_default());
                 } else {
-                    messages.push(content);
+                    messages.push(notice.bytes);
                 }
             }
             part.is_last = notices.len() == 0;
@@ -248,10 +248,14 @@ fn has_majority(view: &View) -> bool {
     })
 }
 
-/// The messages about an expired key.
-fn expired(cx: &Context, storage_id: KeyspaceId, key: &[u8]) -> Option<Vec<Bytes>> {
+/// The messages about an expired or evicted key.
+fn removed(cx: &Context, storage_id: KeyspaceId, notice: &Notice) -> Option<Vec<Bytes>> {
     let catalog = &cx.view().catalog;
     let keyspace = catalog.by_storage_id(storage_id)?;
     let interpreter = cx.options().interpreter.as_ref()?;
-    Some(interpreter.expired(&keyspace.name, catalog.notifications(keyspace.id), key))
+    let notifications = catalog.notifications(keyspace.id);
+    if notice.is_eviction {
+        return Some(interpreter.evicted(&keyspace.name, notifications, &notice.bytes));
+    }
+    Some(interpreter.expired(&keyspace.name, notifications, &notice.bytes))
 }

@@ -547,6 +547,11 @@ pub struct ShardOptions {
     /// Keeps the [histories](crate::strong::history) of journals apart, and switches on
     /// [`ShardEffect::HistoryReport`]. Off by default, and must be the same on all nodes.
     pub histories: bool,
+    /// The size of the data in a row's pages, for keyspaces with a size limit; by default 0. All
+    /// nodes must use the same function.
+    pub paged_bytes: fn(&kvorum_journal::Row) -> u64,
+    /// The memory in which all shards of this node together note the keys that are in use: 1 MiB.
+    pub sketch_bytes: u64,
     /// Whether the probes of a busy node get more time. `Shard::new` keeps its released timing.
     pub(crate) adapts_probes: bool,
 }
@@ -572,6 +577,8 @@ impl ShardOptions {
             verify_interval: Duration::from_secs(7 * 24 * 3600),
             resume_bytes: 64 << 20,
             histories: false,
+            paged_bytes: |_| 0,
+            sketch_bytes: 1 << 20,
             adapts_probes: true,
         }
     }

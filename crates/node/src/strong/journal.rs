@@ -3,7 +3,9 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_journal::{Changes, Counts, Cursor, Page, PageRow, Range, Row, Usage, Watch};
+use kvorum_journal::{
+    Activity, Changes, Counts, Cursor, Fill, Page, PageRow, Quota, Range, Row, Usage, Watch,
+};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -58,6 +60,16 @@ pub struct JournalStats {
     pub flushed_records: u64,
 }
 
+/// A shard's part in a keyspace with a size limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CacheStats {
+    /// The size of the journals that it leads.
+    pub bytes: u64,
+    /// What it has done as a leader since the start.
+    pub activity: Activity,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PartitionCommand {
     pub(crate) storage_id: u32,
@@ -97,6 +109,15 @@ pub(crate) enum Action {
     /// Waits for a flush. The codec never sends this tag.
     #[prost(message, tag = "10")]
     Flush(()),
+    /// Since peer protocol 15.
+    #[prost(message, tag = "11")]
+    Fill(FillRequest),
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct FillRequest {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) quota: Option<Quota>,
 }
 
 /// A step in bringing an abandoned copy back. One without pages or rows is the last.
@@ -172,6 +193,14 @@ impl ClientOperation {
         Self::Command(KeyCommand::on_partition(storage_id, partition, Action::Count(())))
     }
 
+    /// Asks how much a journal of a keyspace with a size limit holds, and replaces its quota. The
+    /// leader responds from memory, without confirming its term.
+    #[must_use]
+    pub fn fill(storage_id: KeyspaceId, partition: PartitionId, quota: Option<Quota>) -> Self {
+        let action = Action::Fill(FillRequest { quota });
+        Self::Command(KeyCommand::on_partition(storage_id, partition, action))
+    }
+
     /// Waits until the messages of a journal's commits have reached the live nodes.
     #[must_use]
     pub fn await_messages(storage_id: KeyspaceId, partition: PartitionId) -> Self {
@@ -191,6 +220,14 @@ impl ClientResponse {
     /// # Errors
     /// The request has failed, and can be repeated.
     pub fn into_counts(self) -> Result<Counts, RequestError> {
+        decode_output(self.into_outcome()?.output)
+    }
+
+    /// Interprets the response to [`ClientOperation::fill`].
+    ///
+    /// # Errors
+    /// The request has failed, and can be repeated.
+    pub fn into_fill(self) -> Result<Fill, RequestError> {
         decode_output(self.into_outcome()?.output)
     }
 

@@ -25,6 +25,9 @@ pub struct Staging {
     /// At most 2 MiB.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub pages: Vec<Bytes>,
+    /// A shorter time than that hour.
+    #[prost(uint32, optional, tag = "3")]
+    pub keep_ms: Option<u32>,
 }
 
 impl ClientOperation {

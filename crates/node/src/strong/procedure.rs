@@ -2,15 +2,17 @@
 
 use core::fmt::Debug;
 use core::panic::RefUnwindSafe;
+use core::time::Duration;
+use kvorum_vclock::Timestamp;
 
 use bytes::Bytes;
 use kvorum_journal::{Miss, Row};
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 use prost::Message;
 
 use super::command::{Command, KeyCommand};
 use super::{CallInput, Evaluation, Update};
-use crate::{Attempt, ClientOperation, Record, StoredKey};
+use crate::{Attempt, ClientOperation, KeyspaceId, Record, StoredKey};
 
 /// The first peer protocol with interpreters other than [`InterpreterId::REDIS`].
 pub const INTERPRETER_PROTOCOL: u32 = 15;
@@ -49,6 +51,11 @@ pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     /// The messages for an expired key, given its keyspace's name and notification settings. Only
     /// [`InterpreterId::REDIS`] is asked, which defines those settings.
     fn expired(&self, keyspace: &str, notifications: u32, key: &[u8]) -> Vec<Bytes>;
+
+    /// The same for an evicted key; by default none.
+    fn evicted(&self, _keyspace: &str, _notifications: u32, _key: &[u8]) -> Vec<Bytes> {
+        Vec::new()
+    }
 
     /// A value with pages in one piece; `None` if it is damaged, or larger than `limit_bytes`.
     ///
@@ -116,8 +123,29 @@ pub struct ProcedureInput {
     pub default_ttl_ms: Option<u64>,
     /// Its limit on a key and its value.
     pub pair_bytes: usize,
+    /// Its limit on a string above that; 0 if there may be none.
+    pub max_value_bytes: usize,
     /// Its notification settings, which the node does not interpret.
     pub notifications: u32,
+    /// The storage id of the journal.
+    pub storage_id: KeyspaceId,
+    /// Its partition.
+    pub partition: PartitionId,
+}
+
+impl ProcedureInput {
+    /// About how long ago a key was last used or written; zero in a keyspace that does not evict.
+    #[must_use]
+    pub fn idle_time(
+        &self,
+        rows: &kvorum_journal::Transaction<'_>,
+        key: &[u8],
+        version: u64,
+    ) -> Duration {
+        let written_ms = Timestamp::from_bits(version).millis();
+        let age = Duration::from_millis(self.unix_ms.saturating_sub(written_ms));
+        rows.idle_time(key).unwrap_or_default().min(age)
+    }
 }
 
 /// A request to run a procedure or a call.

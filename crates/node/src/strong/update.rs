@@ -243,6 +243,16 @@ impl Update {
         }
     }
 
+    /// Whether it depends on the bytes of the current value.
+    pub(crate) fn reads_value(&self) -> bool {
+        match self {
+            Self::Set { condition, .. }
+            | Self::SetTyped { condition, .. }
+            | Self::Delete { condition } => matches!(condition, Condition::Value(_)),
+            _ => true,
+        }
+    }
+
     pub(crate) fn is_call(&self) -> bool {
         matches!(self, Self::Call { .. } | Self::InterpreterCall(_))
     }

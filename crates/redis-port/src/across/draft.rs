@@ -67,6 +67,16 @@ impl Draft {
                     Reply::Integer(0)
                 }
             },
+            Task::Move { from, to } => match self.slots[from].entry() {
+                Some(entry) if self.slots[to].entry().is_none() => {
+                    self.step(to, Step::Store(entry.clone()), tier)?;
+                    self.step(from, Step::Delete, tier)?;
+                    self.events.push((from.clone(), Notifications::moved_from));
+                    self.events.push((to.clone(), Notifications::moved_to));
+                    Reply::Integer(1)
+                }
+                _ => Reply::Integer(0),
+            },
             Task::Other(..) | Task::InGroup(..) => unreachable!("these have their own stages"),
         };
         self.replies.push(reply);

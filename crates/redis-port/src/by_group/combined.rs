@@ -85,6 +85,9 @@ fn admit(
         bytes += args.iter().map(Bytes::len).sum::<usize>();
         writes |= command.is_write();
     }
+    if !lock(&client.caching).mode.allows_combining(writes) {
+        return None;
+    }
     let Resolved { command, args } = pipeline.commands.first()?;
     let key = command.keys(args).next().filter(|key| check_key(key).is_ok())?.clone();
     let database = pipeline.database;

@@ -14,17 +14,20 @@ use kvorum_redis::{Attribute, Error, Exhausted, Reason, Reply};
 use kvorum_redis_leader::call::{
     GroupCall, Mode, Output, PROTOCOL, Stamp, Verdict, Words, decode_replies,
 };
+use kvorum_redis_leader::footprint::Footprint;
 use kvorum_redis_leader::tier::Tier;
 use kvorum_redis_leader::unit::{Empty, Scope, Stop};
 use kvorum_redis_leader::{Prepared, declared_keys, unit};
 use kvorum_ring::Placement;
 use prost::Message;
 
+use super::large_string::{self, Unconfirmed};
 use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, VALUE_COPIES, most_keys};
 use crate::fault::{Fault, Retry, malformed};
 use crate::shared::workers;
+use crate::tracking::OwnWrite;
 
 /// Stands for the group of a call that declares no key.
 pub(crate) const ANY_KEY: Bytes = Bytes::from_static(b"-");
@@ -38,6 +41,8 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 const QUICK_KEYS: usize = 4096;
 /// The memory of a key that the leader does not load beforehand.
 const BYTES_PER_UNLOADED_KEY: usize = 128;
+/// How often the pages of a large string are read outside its transaction.
+const MAX_PAGE_READS: u32 = 2;
 
 pub(crate) fn cross_slot() -> Fault {
     Error::fixed(
@@ -69,6 +74,8 @@ pub(crate) async fn run(
         }
         Words { args }
     };
+    let cache_mode = lock(&db.client.caching).mode.clone();
+    let writes = steps.iter().any(|step| step.command.is_write());
     let mut call = GroupCall {
         database: db.database.number().into(),
         mode: mode.into(),
@@ -76,8 +83,21 @@ pub(crate) async fn run(
         watched: watched.clone(),
         has_short_timeout: count <= QUICK_KEYS,
         loads_on_demand,
+        reads_pages: mode == Mode::Pipeline
+            && steps.iter().any(|step| step.command.has(Attribute::OnlyGets)),
+        wants_reads: cache_mode.tracks_reads,
+        is_no_use: cache_mode.is_no_use,
         ..GroupCall::default()
     };
+    if let [Prepared { command, args, .. }] = steps
+        && mode == Mode::Pipeline
+        && let Some(position) = large_string::position(command, args)
+    {
+        call.staged = Some(Box::pin(large_string::stage(db, &args[1], &args[position])).await?);
+        call.commands[0].args[position] = Bytes::new();
+    }
+    let mut unconfirmed: Option<Unconfirmed> = None;
+    let mut page_reads = 0;
     let copies = VALUE_COPIES * call.encoded_len() + key_bytes;
     let mut cost = Cost::Request(copies + steps.len() * size_of::<Reply>());
     let mut retry = db.retry();
@@ -89,12 +109,15 @@ pub(crate) async fn run(
         call.key = key.clone().unwrap_or(ANY_KEY);
         call.lacks_space = may_use_reserve && db.has_full_disk(&call.key);
         call.reply_bytes = (permit.bytes.saturating_sub(copies) + permit.slack) as u64;
+        call.wants_footprint = call.wants_reads || writes && db.shared().tracker.is_active();
+        let own_write = if writes { cache_mode.begin_write() } else { None };
         let result = send(db, steps, &call, charged, needed, &retry).await;
         drop(permit);
         let output = match result {
             Ok(Sent::Ran(output)) => output,
             Ok(Sent::NoDatabase) if watched.iter().any(|stamp| stamp.exists) => return Ok(None),
             Ok(Sent::NoDatabase) => {
+                note_footprint(db, steps, None, None);
                 return Box::pin(run_on_nothing(db, steps, mode)).await.map(Some);
             }
             // Deleting or counting keys does not need their values in memory together.
@@ -121,11 +144,31 @@ pub(crate) async fn run(
                 {
                     lock(&db.client.unannounced).insert(feed);
                 }
+                if call.wants_footprint {
+                    note_footprint(db, steps, output.footprint, own_write);
+                }
                 *watched = output.stamps;
                 if db.is_blocking && !output.resolved.is_empty() {
                     steps[0].args = output.resolved;
                 }
                 return decode(&replies).map(Some);
+            }
+            Some(Verdict::LargeString(root)) => {
+                // Each write of a page also writes the root. Under the same root, the pages that
+                // were read before are those of this instant.
+                if let Some(read) = unconfirmed.take().filter(|read| read.root == root) {
+                    note_footprint(db, &steps[..1], output.footprint, None);
+                    return Ok(Some(vec![Reply::Bulk(read.value)]));
+                }
+                // A string that keeps changing is read in one transaction, which cannot starve.
+                page_reads += 1;
+                call.reads_pages = page_reads <= MAX_PAGE_READS;
+                call.commands.truncate(1);
+                call.is_no_use = true;
+                if call.reads_pages {
+                    unconfirmed = Box::pin(large_string::read(db, &steps[0].args[1], root)).await?;
+                }
+                retry = db.patient().retry();
             }
             Some(Verdict::Refused(error)) if mode != Mode::Transaction => {
                 return decode(&error).map(Some);
@@ -164,6 +207,26 @@ pub(crate) async fn run(
 pub(crate) async fn run_step(db: Db<'_>, step: &mut Prepared, mode: Mode) -> Result<Reply, Fault> {
     let replies = Box::pin(run(db, std::slice::from_mut(step), mode, &mut Vec::new())).await?;
     replies.and_then(|mut replies| replies.pop()).ok_or_else(malformed)
+}
+
+/// There is no footprint from a missing database, or from a leader of an earlier version.
+fn note_footprint(
+    db: Db<'_>,
+    steps: &[Prepared],
+    footprint: Option<Box<Footprint>>,
+    own_write: Option<OwnWrite>,
+) {
+    let caching = &mut *lock(&db.client.caching);
+    if db.is_blocking {
+        caching.forget_reads();
+    }
+    match footprint {
+        Some(footprint) => caching.add(db.database, *footprint, own_write),
+        None if caching.mode.tracks_reads => {
+            caching.unfollowed.extend(declared_keys(steps).cloned())
+        }
+        None => {}
+    }
 }
 
 /// Whether only the leader can tell if the commands need space.

@@ -25,7 +25,7 @@ pub(crate) async fn run(
     Prepared { command, args, .. }: &Prepared,
 ) -> Result<Reply, Fault> {
     db.authorize(right_for(command))?;
-    sizes::check_sizes(db, command, args)?;
+    sizes::check_sizes(db, command, args).await?;
     let mut memory = sizes::reserve(db, args.len() / 8).await?;
     let width = if command.needs_space() { 2 } else { 1 };
     let mut slots = BTreeMap::<_, Vec<_>>::new();

@@ -57,7 +57,7 @@ pub(crate) async fn each(
     args: &[Bytes],
 ) -> Result<Reply, Fault> {
     db.authorize(right_for(command))?;
-    sizes::check_sizes(db, command, args)?;
+    sizes::check_sizes(db, command, args).await?;
     let width = if command.needs_space() { 2 } else { 1 };
     let count = (args.len() - 1) / width;
     let of_key = |index: usize| &args[1 + index * width..][..width];

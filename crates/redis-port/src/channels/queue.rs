@@ -63,7 +63,7 @@ struct State {
 }
 
 impl Queue {
-    pub(super) fn new(remote: Remote) -> Arc<Self> {
+    pub(crate) fn new(remote: Remote) -> Arc<Self> {
         Arc::new(Self { remote, state: Mutex::default() })
     }
 

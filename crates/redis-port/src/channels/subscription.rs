@@ -8,7 +8,6 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use kvorum_frontend::Rights;
-use kvorum_frontend::remote::Remote;
 use kvorum_redis::resp::{Protocol, encode};
 use kvorum_redis::{Error, Reason, Reply};
 use kvorum_redis_leader::messages::{Kind, check_name};
@@ -31,14 +30,13 @@ const MANY_PATTERNS: Error = Error::fixed(
 pub(crate) struct Subscriptions {
     channels: Arc<Channels>,
     id: usize,
-    pub(crate) queue: Arc<Queue>,
+    queue: Arc<Queue>,
     /// By [`Kind`].
     names: [BTreeSet<Bytes>; 3],
 }
 
 impl Subscriptions {
-    pub(crate) fn new(channels: Arc<Channels>, remote: Remote, port: RedisPort) -> Self {
-        let queue = Queue::new(remote);
+    pub(crate) fn new(channels: Arc<Channels>, queue: Arc<Queue>, port: RedisPort) -> Self {
         let id = lock(&channels.state).subscribers.insert(Subscriber {
             queue: Arc::clone(&queue),
             port,

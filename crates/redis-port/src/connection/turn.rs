@@ -41,6 +41,8 @@ impl Connection {
                 self.collect(cx, turn);
             }
             self.reply(turn);
+            let has_replied = self.pipeline.running() == 0 && self.pipeline.reply_bytes() == 0;
+            self.dispatcher.report_to_tracker(has_replied);
             // Without commands or input, another round would find nothing.
             let is_idle =
                 self.input.is_starved() && self.local.is_none() && self.pipeline.is_empty();
@@ -107,7 +109,7 @@ impl Connection {
             (Local::Reply(reply), _) => self.send(reply, turn),
             (Local::Confirmed, _) => {
                 turn.has_replied = true;
-                self.output.messages = self.dispatcher.messages().cloned();
+                self.dispatcher.on_replied();
             }
             (Local::Later(_), _) => unreachable!("a step waits only once"),
             (Local::Command(..), Some(error)) => self.send(error.clone().into(), turn),
@@ -125,6 +127,9 @@ impl Connection {
         while !self.pipeline.is_empty() {
             if !self.usage().may_start(self.pipeline.running()) {
                 turn.is_limited = true;
+                break;
+            }
+            if !self.dispatcher.has_reported() {
                 break;
             }
             let Some(batch) = self.pipeline.start() else { break };
@@ -174,7 +179,10 @@ impl Connection {
         {
             turn.steps += 1;
             turn.has_replied = true;
-            self.output.push_piece(piece, self.dispatcher.protocol());
+            if self.dispatcher.wants_reply() {
+                self.attach_messages();
+                self.output.push_piece(piece, self.dispatcher.protocol());
+            }
         }
         while self.pipeline.reply_bytes() > 0 && turn.allows(self.usage().may_reply()) {
             let Some(reply) = self.pipeline.pop_reply() else { return };
@@ -207,7 +215,11 @@ impl Connection {
             return;
         }
         self.dispatcher.count_refusals(&reply);
-        self.output.push(self.dispatcher.with_remedy(reply), self.dispatcher.protocol());
+        if self.dispatcher.wants_reply() {
+            self.attach_messages();
+            self.output.push(self.dispatcher.with_remedy(reply), self.dispatcher.protocol());
+        }
+        self.dispatcher.on_replied();
         if self.dispatcher.is_closing() {
             self.input.discard();
         }

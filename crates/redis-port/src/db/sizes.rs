@@ -35,10 +35,30 @@ pub(crate) async fn reserve(db: Db<'_>, keys: usize) -> Result<Reservation, Faul
 }
 
 /// Checks the keys and values of an `MSET`, before any is written.
-pub(crate) fn check_sizes(db: Db<'_>, command: &Command, args: &[Bytes]) -> Result<(), Fault> {
-    for [key, value] in args[1..].as_chunks().0.iter().filter(|_| command.needs_space()) {
-        check_key(key)?;
-        Slot::new(None, db.context(key)).set(Entry::new(Kind::String, value.clone(), None))?;
+pub(crate) async fn check_sizes(
+    db: Db<'_>,
+    command: &Command,
+    args: &[Bytes],
+) -> Result<(), Fault> {
+    if command.needs_space() {
+        for [key, value] in args[1..].as_chunks().0 {
+            check_string(db, key, value).await?;
+        }
     }
     Ok(())
+}
+
+pub(crate) async fn check_string(db: Db<'_>, key: &[u8], value: &Bytes) -> Result<(), Fault> {
+    check_key(key)?;
+    let mut context = db.context(key);
+    if value.len() > context.max_value_bytes && db.has_journals() {
+        // A database gets its limit when it is created.
+        let mut retry = db.retry();
+        while let Err(fault) = db.open_for_writing(&retry).await {
+            retry.after(fault).await?;
+        }
+        let allowed = db.shared().cache(db.database).max_value_bytes.unwrap_or(0) as usize;
+        context.max_string_bytes = allowed.min(db.client.account.limits().value);
+    }
+    Ok(Slot::new(None, context).set(Entry::new(Kind::String, value.clone(), None))?)
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_frontend::{Bearer, Principal, Refusal, RefusalKind};
+use kvorum_frontend::{Bearer, Principal, Refusal, RefusalKind, memory};
 use kvorum_redis::Error;
 use kvorum_redis::resp::Limits;
 
@@ -51,9 +51,9 @@ impl Dispatcher {
         if !self.is_logged_in() && !needs_no_token() {
             return Limits::UNAUTHENTICATED;
         }
-        let buffers = self.server.shared.memory.limits.buffers;
+        let memory::Limits { buffers, value, .. } = self.server.shared.memory.limits;
         let mut limits = Limits::DEFAULT;
-        limits.request_bytes = limits.request_bytes.min(buffers);
+        limits.request_bytes = limits.request_bytes.max(value + limits.inline_bytes).min(buffers);
         limits.arguments = limits.arguments.min(buffers / 64);
         limits
     }

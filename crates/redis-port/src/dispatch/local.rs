@@ -5,7 +5,7 @@ use kvorum_redis::number::parse_integer;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Attribute, Command, Error, Reply, Route};
 
-use super::Dispatcher;
+use super::{Dispatcher, Replying};
 use crate::db::parse_database;
 use crate::server;
 
@@ -25,6 +25,7 @@ impl Dispatcher {
         let result = self.evaluate(command, args);
         if command.has(Attribute::LogsIn) {
             self.update_subscriber();
+            self.update_recipient();
         }
         self.count_run(command, since, matches!(result, Err(_) | Ok(Reply::Error(_))));
         result
@@ -41,6 +42,23 @@ impl Dispatcher {
             ("discard", _) => self.discard()?,
             ("watch", _) => return Err(Error::fixed("ERR WATCH inside MULTI is not allowed")),
             ("unwatch", _) => self.unwatch(),
+            ("client|tracking", [_, state, options @ ..]) => {
+                self.set_tracking(parse_switch(state)?, options)?
+            }
+            ("client|caching", [_, choice]) => self.except_next(choice)?,
+            ("client|trackinginfo", _) => return Ok(self.tracking_info()),
+            ("client|no-touch", [_, state]) => {
+                self.is_no_use = parse_switch(state)?;
+                self.update_cache_mode();
+            }
+            ("client|reply", [_, mode]) if mode.eq_ignore_ascii_case(b"skip") => {
+                if self.replying != Replying::Off {
+                    self.replying = Replying::SkipTwo;
+                }
+            }
+            ("client|reply", [_, state]) => {
+                self.replying = if parse_switch(state)? { Replying::On } else { Replying::Off };
+            }
             ("quit", _) => self.has_quit = true,
             ("reset", _) => return Ok(self.reset()),
             ("ping", message @ ([] | [_])) if self.is_subscriber() => {
@@ -101,6 +119,9 @@ impl Dispatcher {
         self.unwatch();
         self.login = None;
         self.has_failed_login = false;
+        self.is_no_use = false;
+        self.replying = Replying::On;
+        self.end_tracking();
         self.unsubscribe_all();
         self.select(0);
         self.set_protocol(Protocol::default());
@@ -116,5 +137,13 @@ impl Dispatcher {
     fn set_protocol(&mut self, protocol: Protocol) {
         self.protocol = protocol;
         self.client.set_protocol(protocol);
+    }
+}
+
+fn parse_switch(state: &[u8]) -> Result<bool, Error> {
+    match &state.to_ascii_lowercase()[..] {
+        b"on" => Ok(true),
+        b"off" => Ok(false),
+        _ => Err(Error::SYNTAX),
     }
 }

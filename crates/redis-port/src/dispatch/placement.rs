@@ -9,6 +9,7 @@ use kvorum_ring::Placement;
 use super::Dispatcher;
 use super::lane::Lane;
 use crate::by_key;
+use crate::keyless::config;
 use crate::settings::has_journals;
 
 impl Dispatcher {
@@ -31,7 +32,7 @@ impl Dispatcher {
             return Access::Alone;
         };
         let key = key_of(Bytes::copy_from_slice(&slot.0.to_be_bytes()));
-        if self.server.shared.settings.is_ordered || command.has(Attribute::Script) {
+        if self.is_ordered() || command.has(Attribute::Script) {
             Access::Barrier(key)
         } else {
             Access::of(command, args, key)
@@ -54,22 +55,24 @@ impl Dispatcher {
     }
 }
 
-/// Why a `CONFIG SET` is not supported.
+/// Why a setting is not supported.
 pub(super) fn setting_refusal(
     command: &Command,
     args: &[Bytes],
     placement: Placement,
 ) -> Option<Error> {
-    match args {
-        _ if command.name() != "config|set" => None,
-        [_, _, name, classes] if name.eq_ignore_ascii_case(b"notify-keyspace-events") => {
-            if has_journals(placement) || classes.is_empty() {
-                return None;
-            }
-            Some(command.refusal(by_key::NO_NOTIFICATIONS))
-        }
-        _ => Some(command.refusal(
-            "only notify-keyspace-events applies; configure the node or the keyspace instead",
-        )),
+    let lacking = match command.name() {
+        "client|tracking" if args[2].eq_ignore_ascii_case(b"on") => "invalidations",
+        "config|set" => match config::Change::parse(command, args) {
+            Err(error) if error.unsupported_command().is_some() => return Some(error),
+            Ok(change) if change.has_notifications() => "notifications",
+            Ok(change) if change.cache.is_active() => "eviction",
+            _ => return None,
+        },
+        _ => return None,
+    };
+    if has_journals(placement) {
+        return None;
     }
+    Some(command.refusal(&format!("a database with placement `key` has no {lacking}")))
 }

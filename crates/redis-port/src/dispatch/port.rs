@@ -70,6 +70,7 @@ impl Dispatcher {
             "select" if parse_database(&args[1]) != Ok(0) => {
                 return Err(Error::fixed("ERR SELECT is not allowed in cluster mode"));
             }
+            "move" => return Err(Error::fixed("ERR MOVE is not allowed in cluster mode")),
             "readonly" => self.reads_anywhere = true,
             "readwrite" | "reset" => self.reads_anywhere = false,
             // A client that does not know of a new owner would silently miss its keys.

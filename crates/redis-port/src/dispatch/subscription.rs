@@ -22,9 +22,14 @@ pub(super) fn is_subscription(command: &Command) -> bool {
 }
 
 impl Dispatcher {
-    /// The connection's messages, once it has used a subscription.
+    /// The connection's messages, once it can get any.
     pub(crate) fn messages(&self) -> Option<&Arc<Queue>> {
-        self.subscriptions.as_ref().map(|subscriptions| &subscriptions.queue)
+        self.client.queue()
+    }
+
+    /// Has a task woken at that moment, which another connection may bring about.
+    pub(crate) fn await_messages(&self, task: &std::task::Waker) {
+        self.client.await_queue(task);
     }
 
     pub(crate) fn unsubscribe_all(&mut self) {
@@ -99,7 +104,7 @@ impl Dispatcher {
             claims.push(claim);
         }
         let subscriptions = self.subscriptions.get_or_insert_with(|| {
-            Box::new(Subscriptions::new(channels, self.remote.clone(), self.client.port))
+            Box::new(Subscriptions::new(channels, self.client.open_queue(), self.client.port))
         });
         subscriptions.set_client(Some(access), self.protocol);
         if adds {

@@ -11,8 +11,9 @@ use super::{Dispatcher, Step, weight};
 use crate::db::parse_database;
 use crate::jobs::Job;
 
-/// The maximum memory of a transaction's commands, unless a connection may buffer less.
-const MAX_BYTES: usize = 64 << 20;
+/// The maximum memory of a transaction's commands, unless a connection may buffer less. It has
+/// room for the largest string.
+const MAX_BYTES: usize = (64 << 20) + (64 << 10);
 /// What a command such as `INFO` counts for. `EXEC` runs these without a pause, and their replies
 /// are large.
 const SERVER_COMMAND_BYTES: usize = 64 << 10;
@@ -61,6 +62,7 @@ impl Dispatcher {
 
     pub(super) fn discard(&mut self) -> Result<(), Error> {
         self.queueing.take().ok_or(Error::fixed("ERR DISCARD without MULTI"))?;
+        self.drop_exception();
         self.unwatch();
         Ok(())
     }
@@ -91,9 +93,13 @@ impl Dispatcher {
         needs_job: bool,
     ) -> Step {
         // They would take effect only after the commands on data that follow them.
-        if command.has(Attribute::LogsIn) || is_subscription(command) {
+        if command.has(Attribute::NeverInTransaction) || is_subscription(command) {
             let error = Error::fixed("ERR Command not allowed inside a transaction");
             return self.reject(error.with_reason(Reason::UnsupportedCommand));
+        }
+        if command.name() == "client|caching" && args[2].eq_ignore_ascii_case(b"yes") {
+            // It has to apply before the transaction reads. Its own reply comes with the others.
+            let _ = self.except_next(&args[2]);
         }
         let transaction = self.queueing.as_mut().expect("a transaction is open");
         let extra =
@@ -157,7 +163,11 @@ impl Dispatcher {
             replies.extend(from_job.by_ref().take(position - taken));
             taken = position;
             replies.push(self.answer(command, &args).into());
+            if command.name() == "select" {
+                self.cover_after_reads();
+            }
         }
+        self.drop_exception();
         replies.extend(from_job);
         Reply::Array(replies)
     }

@@ -6,7 +6,7 @@ use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use kvorum_frontend::{Right, random};
 use kvorum_node::View;
-use kvorum_redis::{Error, Notifications, Reply};
+use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::Database;
 use kvorum_redis_leader::tier::weight;
 use tokio::time::Instant;
@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use crate::db::sizes::CONCURRENT_PARTITIONS;
 use crate::db::{Db, Page, out_of_date, target_of};
 use crate::fault::{Fault, Retry};
-use crate::keyless::counts;
 use crate::keyless::scan::{Pattern, TimeLimit};
 
 const USE_SCAN: &str = "use SCAN";
@@ -37,7 +36,10 @@ pub(crate) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
     if db.has_journals() {
         db.admit(Right::Read)?;
         if let Some(counts) =
-            counts::count(db.shared(), db.database, |partition| db.covers(partition)).await?
+            kvorum_frontend::count(db.host(), db.database.keyspace(), |partition| {
+                db.covers(partition)
+            })
+            .await?
         {
             return Ok(Reply::count(counts.keys as usize));
         }
@@ -126,26 +128,6 @@ pub(crate) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fa
             Err(fault) => retry.after(fault).await?,
         }
     }
-}
-
-/// `CONFIG SET notify-keyspace-events`, for the selected database and as the default for all.
-pub(crate) async fn set_notifications(db: Db<'_>, classes: &[u8]) -> Result<Reply, Fault> {
-    db.authorize(Right::Write)?;
-    let bits = Notifications::parse(classes)?.bits();
-    let mut retry = db.retry();
-    while bits != 0 || db.has_journals() {
-        let attempt = async {
-            db.open_for_writing(&retry).await?;
-            let deadline = Instant::now() + retry.timeout();
-            let all = Database::all().map(target_of).collect();
-            let changed =
-                db.client.principal.set_notifications(target_of(db.database), all, bits, deadline);
-            changed.await.map_err(Fault::from)
-        };
-        let Err(fault) = attempt.await else { break };
-        retry.after(fault.in_preparation()).await?;
-    }
-    Ok(Reply::OK)
 }
 
 /// Whether the options of a flush are valid. Both modes are synchronous.

@@ -11,6 +11,7 @@ use kvorum_frontend::remote::Remote;
 use kvorum_frontend::watch::{Chunks, WatchError, WatchRequest};
 use kvorum_frontend::{Part, Reply, *};
 use kvorum_journal::{Changes, Cursor, Watch};
+use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
     FailureKind, KeyRange, KeyspaceChange, KeyspaceId, Layout, LayoutMember, Limits, NodeId, Now,
@@ -82,6 +83,7 @@ impl OneShard {
             release: "0",
             shards: 1,
             memory_budget: 128 << 20,
+            allowance: kvorum_frontend::memory::Allowance::new(128 << 20),
             durability: None,
         };
         let host =
@@ -233,8 +235,8 @@ impl Host for OneShard {
         Box::pin(async { Ok(with_node(|node| node.shard.view().catalog.version())) })
     }
 
-    fn resident_bytes(&self) -> Option<u64> {
-        None
+    fn resources(&self) -> kvorum_frontend::Resources {
+        Default::default()
     }
 
     fn rejected_connections(&self) -> u64 {
@@ -365,6 +367,25 @@ impl Principal for OneShard {
         let names = targets.iter().map(|target| target.storage().into()).collect();
         change_catalog(KeyspaceChange::Truncate { names });
         Box::pin(async { Ok(()) })
+    }
+
+    fn create_cache(
+        &self,
+        _: Target,
+        _: CacheSettings,
+        _: Instant,
+    ) -> BoxFuture<'_, Result<KeyspaceId, Failure>> {
+        unreachable!("the Redis port creates only databases")
+    }
+
+    fn set_cache(
+        &self,
+        _: Target,
+        _: Vec<Target>,
+        _: CacheSettings,
+        _: Instant,
+    ) -> BoxFuture<'_, Result<(), Failure>> {
+        unreachable!("eviction is tested on real nodes")
     }
 
     fn set_notifications(

@@ -7,6 +7,7 @@ use kvorum_redis::{Budget, Error, Reply, glob};
 use kvorum_redis_leader::DATABASES;
 
 use super::{Client, MAX_CONNECTIONS};
+use crate::keyless::config::policy_name;
 use crate::settings::RedisPort;
 
 pub(super) fn get(client: &Client, patterns: &[Bytes]) -> Result<Reply, Error> {
@@ -37,6 +38,7 @@ fn parameters(client: &Client) -> Vec<(&'static str, String)> {
     let database = client.database();
     let durability = server.host.facts().durability;
     let notifications = server.host.with_view(|view| database.notifications(view)).to_string();
+    let cache = server.shared.cache(database);
     let sync = match durability {
         Some(Durability::Always) => "always",
         Some(Durability::Interval) => "everysec",
@@ -46,9 +48,7 @@ fn parameters(client: &Client) -> Vec<(&'static str, String)> {
         ("appendonly", if durability.is_some() { "yes" } else { "no" }),
         ("appendfsync", sync),
         ("save", ""),
-        // The data is on disk, and nothing is evicted.
-        ("maxmemory", "0"),
-        ("maxmemory-policy", "noeviction"),
+        ("maxmemory-policy", policy_name(cache)),
         ("timeout", "0"),
         ("notify-keyspace-events", &notifications),
         ("cluster-enabled", if client.port == RedisPort::Cluster { "yes" } else { "no" }),
@@ -61,6 +61,7 @@ fn parameters(client: &Client) -> Vec<(&'static str, String)> {
     ];
     let numbers = [
         ("databases", DATABASES.to_string()),
+        ("maxmemory", cache.limit_bytes().unwrap_or(0).to_string()),
         ("maxclients", MAX_CONNECTIONS.to_string()),
         ("port", server.shared.usage.address().port().to_string()),
     ];

@@ -1,16 +1,19 @@
 //! `INFO`. It has the fields that clients need, and figures that this node really measures.
 
+use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvorum_frontend::{Principal, Rights};
-use kvorum_redis::Reply;
+use kvorum_frontend::{Principal, Resources, Rights};
+use kvorum_journal::Counts;
+use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::Database;
 
-use super::{MAX_CONNECTIONS, Server, VERSION};
+use super::{Client, MAX_CONNECTIONS, Server, VERSION};
 use crate::discovery::sentinel;
+use crate::fault::refusal_error;
+use crate::keyless::config::policy_name;
 use crate::keyless::counts;
 use crate::settings::RedisPort;
 use crate::shared::Shared;
@@ -20,74 +23,116 @@ use crate::usage::CommandStats;
 type Fields = fn(&mut Report<'_>);
 
 /// Each section's title, whether it is shown by default, and its fields.
-const SECTIONS: [(&str, bool, Fields); 9] = [
+const SECTIONS: [(&str, bool, Fields); 10] = [
     ("Server", true, server),
     ("Clients", true, clients),
     ("Memory", true, memory),
     ("Persistence", true, persistence),
     ("Stats", true, stats),
     ("Replication", true, replication),
+    ("CPU", true, cpu),
     ("Commandstats", false, command_stats),
     ("Cluster", true, |report| {
         report.field("cluster_enabled", u8::from(report.port == RedisPort::Cluster));
     }),
-    ("Keyspace", true, |_| {}),
+    ("Keyspace", true, keyspace),
 ];
+
+/// The sections with figures that the journals have to be asked for.
+const COUNTED: [&str; 3] = ["Memory", "Stats", "Keyspace"];
 
 struct Report<'a> {
     server: &'a Server,
     port: RedisPort,
+    selected: Database,
+    /// The databases whose counts are included.
+    counted: Vec<Database>,
     /// Whether to include the figures that describe the activity of other clients.
     has_figures: bool,
     text: String,
 }
 
-pub(super) fn info(
-    server: &Server,
-    port: RedisPort,
-    access: &dyn Rights,
-    sections: &[Bytes],
-) -> Reply {
-    let is_named =
-        |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name.as_bytes()));
-    let wants_all = is_named("all") || is_named("everything");
-    let wants_default = sections.is_empty() || is_named("default");
-    let mut report =
-        Report { server, port, has_figures: access.may_monitor(), text: String::new() };
-    for (title, is_default, fields) in SECTIONS {
-        let (title, fields) = match title {
-            "Replication" if port == RedisPort::Sentinel => ("Sentinel", masters as Fields),
-            _ => (title, fields),
-        };
-        if wants_all || wants_default && is_default || is_named(title) {
-            let gap = if report.text.is_empty() { "" } else { "\r\n" };
-            report.line(format_args!("{gap}# {title}"));
-            fields(&mut report);
-        }
-    }
-    Reply::Text(report.text.into())
+/// The reply without the counts of databases, for a transaction, which cannot wait for them.
+pub(super) fn info(client: &Client, access: &dyn Rights, sections: &[Bytes]) -> Reply {
+    Report::new(client.server(), client.port, client.database(), access).write(sections)
 }
 
-/// Fills in the last section of a reply, for the databases that the client may read.
+/// The reply with the counts of the databases that the client may read.
 pub(crate) fn with_counts(
-    server: &Server,
+    client: &Client,
     principal: &dyn Principal,
-    sections: &[Bytes],
-    reply: &Reply,
-) -> Option<BoxFuture<'static, Reply>> {
-    let Reply::Text(text) = reply.clone() else { return None };
-    let access = principal.rights().ok().filter(|_| text.ends_with(b"# Keyspace\r\n"))?;
-    let databases =
-        Database::all().filter(|database| access.may_read(database.keyspace())).collect();
-    let is_named = sections.iter().any(|section| section.eq_ignore_ascii_case(b"keyspace"));
-    let shared = Arc::clone(&server.shared);
-    Some(Box::pin(async move {
-        let lines = counts::lines(&shared, databases, is_named).await;
-        Reply::Text([&text, lines.as_bytes()].concat().into())
+    args: Vec<Bytes>,
+) -> Result<BoxFuture<'static, Reply>, Error> {
+    let access = principal.rights().map_err(|refusal| refusal_error(&refusal))?;
+    let server = client.server().clone();
+    let port = client.port;
+    let selected = client.database();
+    Ok(Box::pin(async move {
+        let sections = &args[1..];
+        let mut report = Report::new(&server, port, selected, &*access);
+        if COUNTED.iter().any(|title| is_wanted(sections, title, true)) {
+            report.counted =
+                Database::all().filter(|database| access.may_read(database.keyspace())).collect();
+            // Health checks ask for the other two often, and must not wait for a lost quorum.
+            let is_cache = server.shared.cache(selected).limit_bytes().is_some();
+            let is_current = is_named(sections, "Keyspace")
+                || is_cache && COUNTED.iter().any(|title| is_named(sections, title));
+            counts::refresh(&server.shared, report.counted.clone(), is_current).await;
+        }
+        report.write(sections)
     }))
 }
 
-impl Report<'_> {
+fn is_named(sections: &[Bytes], name: &str) -> bool {
+    sections.iter().any(|section| section.eq_ignore_ascii_case(name.as_bytes()))
+}
+
+fn is_wanted(sections: &[Bytes], title: &str, is_default: bool) -> bool {
+    ["all", "everything", title].iter().any(|name| is_named(sections, name))
+        || is_default && (sections.is_empty() || is_named(sections, "default"))
+}
+
+impl<'a> Report<'a> {
+    fn new(server: &'a Server, port: RedisPort, selected: Database, access: &dyn Rights) -> Self {
+        let has_figures = access.may_monitor();
+        Self { server, port, selected, counted: Vec::new(), has_figures, text: String::new() }
+    }
+
+    fn write(mut self, sections: &[Bytes]) -> Reply {
+        for (title, is_default, fields) in SECTIONS {
+            let (title, fields) = match title {
+                "Replication" if self.port == RedisPort::Sentinel => {
+                    ("Sentinel", masters as Fields)
+                }
+                _ => (title, fields),
+            };
+            if is_wanted(sections, title, is_default) {
+                let gap = if self.text.is_empty() { "" } else { "\r\n" };
+                self.line(format_args!("{gap}# {title}"));
+                fields(&mut self);
+            }
+        }
+        Reply::Text(self.text.into())
+    }
+
+    fn counts(&self) -> BTreeMap<Database, Counts> {
+        self.counted
+            .iter()
+            .map(|database| (*database, counts::last(&self.server.shared, *database)))
+            .collect()
+    }
+
+    fn size(&mut self, name: &str, bytes: u64) {
+        self.field(name, bytes);
+        let units = [('G', 1 << 30), ('M', 1 << 20), ('K', 1 << 10)];
+        match units.into_iter().find(|(_, unit)| bytes >= *unit) {
+            Some((letter, unit)) => {
+                self.line(format_args!("{name}_human:{:.2}{letter}", bytes as f64 / unit as f64))
+            }
+            None => self.line(format_args!("{name}_human:{bytes}B")),
+        }
+    }
+
     fn line(&mut self, line: impl Display) {
         write!(self.text, "{line}\r\n").expect("writing to a string cannot fail");
     }
@@ -123,6 +168,7 @@ fn clients(report: &mut Report<'_>) {
     if report.has_figures {
         report.field("connected_clients", report.server.shared.usage.open_connections());
         report.field("pubsub_clients", report.server.pubsub().subscribers);
+        report.field("tracking_clients", report.server.shared.tracker.clients());
     }
     report.field("maxclients", MAX_CONNECTIONS);
     let blocked = if report.has_figures { report.server.blocked_clients() } else { 0 };
@@ -130,25 +176,51 @@ fn clients(report: &mut Report<'_>) {
 }
 
 fn memory(report: &mut Report<'_>) {
+    let resources = report.server.host.resources();
+    let settings = report.server.shared.cache(report.selected);
+    // Applications compare `used_memory` with `maxmemory`, so under a limit it is what that counts.
+    let fill = report.counts().get(&report.selected).and_then(|counts| counts.fill);
+    let used = fill.filter(|_| settings.limit_bytes().is_some()).map(|fill| fill.bytes);
+    if report.has_figures || used.is_some() {
+        report.size("used_memory", used.unwrap_or(resources.resident_bytes));
+    }
     if report.has_figures {
-        if let Some(bytes) = report.server.host.resident_bytes() {
-            for name in ["used_memory", "used_memory_rss"] {
-                report.field(name, bytes);
-                let mebibytes = bytes as f64 / f64::from(1 << 20);
-                report.line(format_args!("{name}_human:{mebibytes:.2}M"));
-            }
-        }
+        report.size("used_memory_rss", resources.resident_bytes);
+        report.size("used_memory_peak", resources.peak_resident_bytes.max(used.unwrap_or(0)));
         report.field("number_of_cached_scripts", report.server.shared.cached_scripts());
     }
-    report.field("maxmemory", 0);
-    report.field("maxmemory_human", "0B");
-    report.field("maxmemory_policy", "noeviction");
+    report.size("total_system_memory", resources.system_bytes);
+    report.size("maxmemory", settings.limit_bytes().unwrap_or(0));
+    report.field("maxmemory_policy", policy_name(settings));
+}
+
+fn cpu(report: &mut Report<'_>) {
+    if report.has_figures {
+        let Resources { user_time, system_time, .. } = report.server.host.resources();
+        report.field("used_cpu_sys", format_args!("{:.6}", system_time.as_secs_f64()));
+        report.field("used_cpu_user", format_args!("{:.6}", user_time.as_secs_f64()));
+    }
+}
+
+fn keyspace(report: &mut Report<'_>) {
+    for (database, Counts { keys, expiring, .. }) in report.counts() {
+        if keys > 0 {
+            report.field(
+                database.keyspace(),
+                format_args!("keys={keys},expires={expiring},avg_ttl=0"),
+            );
+        }
+    }
 }
 
 fn persistence(report: &mut Report<'_>) {
     report.field("loading", 0);
     report.field("async_loading", 0);
     report.field("rdb_bgsave_in_progress", 0);
+    // There are no snapshots: a write is saved when it is acknowledged.
+    report.field("rdb_changes_since_last_save", 0);
+    report.field("rdb_last_save_time", report.server.host.now().unix_ms / 1000);
+    report.field("rdb_last_bgsave_status", "ok");
     report.field("aof_enabled", u8::from(report.server.host.facts().durability.is_some()));
     report.field("aof_rewrite_in_progress", 0);
 }
@@ -159,6 +231,7 @@ fn stats(report: &mut Report<'_>) {
         let total = |counts: Vec<(&str, u64)>| counts.iter().map(|(_, count)| count).sum::<u64>();
         report.field("total_connections_received", usage.accepted_connections());
         report.field("total_commands_processed", total(usage.commands()));
+        report.field("instantaneous_ops_per_sec", usage.commands_per_second());
         report.field("kvorum_unsupported_commands", total(usage.unsupported()));
         report.field("rejected_connections", host.rejected_connections());
         let lookups = usage.lookups();
@@ -168,8 +241,12 @@ fn stats(report: &mut Report<'_>) {
         report.field("pubsub_channels", channels);
         report.field("pubsub_patterns", patterns);
         report.field("pubsubshard_channels", shard_channels);
+        report.field("tracking_total_keys", report.server.shared.tracker.keys());
     }
-    report.field("evicted_keys", 0);
+    let counts = report.counts();
+    report.field("expired_keys", counts.values().map(|counts| counts.expired).sum::<u64>());
+    let fills = counts.values().filter_map(|counts| counts.fill);
+    report.field("evicted_keys", fills.map(|fill| fill.evicted_keys).sum::<u64>());
 }
 
 fn replication(report: &mut Report<'_>) {

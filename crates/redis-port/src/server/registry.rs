@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::task::Waker;
 use std::time::Duration;
 
+use futures_util::task::AtomicWaker;
 use kvorum_auth::ANONYMOUS;
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Principal, lock};
@@ -15,6 +17,7 @@ use kvorum_redis::{Command, Error, Reason};
 use kvorum_redis_leader::Database;
 
 use super::{Server, protocol_version};
+use crate::channels::Queue;
 use crate::settings::RedisPort;
 
 /// The limit on a connection's name, and on its library's name and version.
@@ -34,6 +37,9 @@ pub(super) struct Peer {
     active_at: AtomicU64,
     last_command: AtomicUsize,
     state: Mutex<State>,
+    /// Its messages, once it can get any, and the task that has to learn of that.
+    queue: OnceLock<Arc<Queue>>,
+    task: AtomicWaker,
 }
 
 #[derive(Default)]
@@ -44,6 +50,8 @@ pub(super) struct State {
     protocol: Protocol,
     /// The numbers of its channels, patterns and shard channels.
     subscriptions: [usize; 3],
+    /// With tracking: the id of the connection that gets the invalidations, or 0 for this one.
+    redirect: Option<u64>,
     pub(super) name: String,
     pub(super) library: String,
     pub(super) library_version: String,
@@ -78,6 +86,8 @@ impl Client {
             active_at: AtomicU64::new(now),
             last_command: AtomicUsize::new(NO_COMMAND),
             state: Mutex::default(),
+            queue: OnceLock::new(),
+            task: AtomicWaker::new(),
         });
         lock(&server.clients.0).insert(peer.id, Arc::clone(&peer));
         Self { server, peer, port, is_killed: AtomicBool::new(false) }
@@ -91,7 +101,7 @@ impl Client {
         Database::new(self.peer.state().database)
     }
 
-    pub(super) fn peer(&self) -> &Peer {
+    pub(super) fn peer(&self) -> &Arc<Peer> {
         &self.peer
     }
 
@@ -133,6 +143,23 @@ impl Client {
 
     pub(crate) fn set_subscriptions(&self, counts: [usize; 3]) {
         self.peer.state().subscriptions = counts;
+    }
+
+    pub(crate) fn set_redirect(&self, redirect: Option<u64>) {
+        self.peer.state().redirect = redirect;
+    }
+
+    /// Has a task woken when [`Self::queue`] is opened.
+    pub(crate) fn await_queue(&self, task: &Waker) {
+        self.peer.task.register(task);
+    }
+
+    pub(crate) fn queue(&self) -> Option<&Arc<Queue>> {
+        self.peer.queue.get()
+    }
+
+    pub(crate) fn open_queue(&self) -> Arc<Queue> {
+        Arc::clone(self.peer.open_queue())
     }
 
     /// An empty name removes the name.
@@ -179,6 +206,25 @@ impl Peer {
         self.state().user.clone()
     }
 
+    pub(super) fn protocol(&self) -> Protocol {
+        self.state().protocol
+    }
+
+    pub(super) fn is_subscriber(&self) -> bool {
+        self.state().subscriptions != [0; 3]
+    }
+
+    /// As `CLIENT GETREDIR` has it.
+    pub(super) fn redirect(&self) -> i64 {
+        self.state().redirect.map_or(-1, u64::cast_signed)
+    }
+
+    pub(super) fn open_queue(&self) -> &Arc<Queue> {
+        let queue = self.queue.get_or_init(|| Queue::new(self.remote.clone()));
+        self.task.wake();
+        queue
+    }
+
     /// The user as Redis names it: a client without credentials is `default`.
     pub(super) fn shown_user(&self) -> Arc<str> {
         self.user().filter(|user| **user != *ANONYMOUS).unwrap_or_else(|| "default".into())
@@ -186,7 +232,7 @@ impl Peer {
 
     /// Its type, as `CLIENT LIST` and `CLIENT KILL` select it.
     pub(super) fn kind(&self) -> &'static str {
-        if self.state().subscriptions == [0; 3] { "normal" } else { "pubsub" }
+        if self.is_subscriber() { "pubsub" } else { "normal" }
     }
 
     pub(super) fn address(&self) -> String {
@@ -204,19 +250,25 @@ impl Peer {
         let address = self.address();
         let user = self.shown_user();
         let [sub, psub, ssub] = self.state().subscriptions;
-        let flags = match (sub + psub + ssub, lock(&server.shared.waiters).is_blocked(id)) {
-            (0, false) => "N",
-            (0, true) => "b",
-            (_, false) => "P",
-            (_, true) => "Pb",
-        };
+        let redirect = self.redirect();
+        let is_blocked = lock(&server.shared.waiters).is_blocked(id);
+        let mut flags = String::new();
+        for (flag, is_set) in [('P', self.is_subscriber()), ('b', is_blocked), ('t', redirect >= 0)]
+        {
+            if is_set {
+                flags.push(flag);
+            }
+        }
+        if flags.is_empty() {
+            flags.push('N');
+        }
         let State { database, protocol, name, library, library_version, .. } = &*self.state();
         writeln!(
             out,
             "id={id} addr={address} laddr={} fd=-1 name={name} age={age} idle={idle} \
              flags={flags} db={database} sub={sub} psub={psub} ssub={ssub} \
              multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 \
-             obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={user} redir=-1 resp={} \
+             obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={user} redir={redirect} resp={} \
              lib-name={library} lib-ver={library_version}",
             server.shared.usage.address(),
             command.map_or("NULL", Command::name),

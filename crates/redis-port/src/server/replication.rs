@@ -1,5 +1,7 @@
-//! `WAIT` and `ROLE`. Replication is synchronous and hidden from the client.
+//! `WAIT`, `WAITAOF` and `ROLE`. Replication is synchronous and hidden from the client.
 
+use bytes::Bytes;
+use kvorum_frontend::Durability;
 use kvorum_node::View;
 use kvorum_redis::number::parse_integer;
 use kvorum_redis::{Error, Reply};
@@ -16,6 +18,18 @@ pub(super) fn wait(server: &Server, replicas: &[u8], timeout: &[u8]) -> Result<R
         Ok(..0) => Err(Error::fixed("ERR timeout is negative")),
         Ok(_) => Ok(Reply::count(server.host.with_view(further_copies))),
     }
+}
+
+/// `WAITAOF`. Those copies are on their disks if the nodes sync before they acknowledge.
+pub(super) fn wait_for_disks(server: &Server, args: &[Bytes]) -> Result<Reply, Error> {
+    if !(0..=1).contains(&parse_integer(&args[0])?) {
+        return Err(Error::fixed("ERR value is out of range, value must between 0 and 1"));
+    }
+    let replicas = wait(server, &args[1], &args[2])?;
+    Ok(Reply::Array(match server.host.facts().durability {
+        Some(Durability::Always) => vec![Reply::Integer(1), replicas],
+        _ => vec![Reply::Integer(0); 2],
+    }))
 }
 
 pub(super) fn role(directory: &Directory, port: RedisPort) -> Reply {

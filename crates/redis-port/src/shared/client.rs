@@ -11,6 +11,7 @@ use kvorum_redis_leader::Database;
 use kvorum_redis_leader::call::Stamp;
 use tokio::sync::{Notify, oneshot};
 
+use super::caching::Caching;
 use super::combiner::Combiner;
 use crate::discovery::Discovery;
 use crate::shared::Shared;
@@ -27,6 +28,7 @@ pub(crate) struct ClientState {
     pub(crate) slow_program: tokio::sync::Mutex<()>,
     pub(crate) group_watch: Mutex<Option<GroupWatch>>,
     pub(crate) key_watch: Mutex<Option<KeyWatch>>,
+    pub(crate) caching: Mutex<Caching>,
     /// The journals that may not have delivered this connection's messages yet.
     pub(crate) unannounced: Mutex<BTreeSet<Feed>>,
     /// Wakes a blocked command.
@@ -90,6 +92,7 @@ impl ClientState {
             slow_program: tokio::sync::Mutex::default(),
             group_watch: Mutex::default(),
             key_watch: Mutex::default(),
+            caching: Mutex::default(),
             unannounced: Mutex::default(),
             wake: Arc::default(),
             ending: OnceLock::new(),

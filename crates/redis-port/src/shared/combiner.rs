@@ -20,6 +20,8 @@ use kvorum_ring::Token;
 use prost::Message;
 use tokio::sync::oneshot;
 
+use crate::tracking::Tracker;
+
 /// A procedure takes no further pipeline once it has this many arguments, or this much memory.
 const FULL_ARGUMENTS: usize = 1024;
 const FULL_BYTES: usize = 1 << 20;
@@ -29,6 +31,7 @@ const MAX_SHARED_OUTPUT_BYTES: usize = 16 << 10;
 /// One for each shard thread, so its lock is never contended.
 pub(crate) struct Combiner {
     host: Arc<dyn Host>,
+    tracker: Arc<Tracker>,
     open: Mutex<BTreeMap<Group, Combined>>,
 }
 
@@ -70,8 +73,8 @@ struct Combined {
 }
 
 impl Combiner {
-    pub(crate) fn new(host: Arc<dyn Host>) -> Arc<Self> {
-        Arc::new(Self { host, open: Mutex::default() })
+    pub(crate) fn new(host: Arc<dyn Host>, tracker: Arc<Tracker>) -> Arc<Self> {
+        Arc::new(Self { host, tracker, open: Mutex::default() })
     }
 
     pub(crate) fn join(self: &Arc<Self>, pipeline: Admitted) -> oneshot::Receiver<Returned> {
@@ -100,10 +103,16 @@ impl Combiner {
         combined.members.retain(|(_, sender)| !sender.is_closed());
         let Some((earliest, _)) = combined.members.first() else { return };
         let timeout = (earliest.since + DEFAULT_TIMEOUT).saturating_sub(self.host.elapsed());
-        let request = ClientRequest::new(group.keyspace, timeout, combined.operation(group));
+        let operation = combined.operation(group, &self.tracker);
+        let request = ClientRequest::new(group.keyspace, timeout, operation);
         let response = self.host.call_combined(request).await;
         match combined.decode(response) {
-            Ok((output, replies)) => combined.answer(&output, replies),
+            Ok((output, replies)) => {
+                if let Some(footprint) = &output.footprint {
+                    self.tracker.on_write(group.database, footprint, None);
+                }
+                combined.answer(&output, replies);
+            }
             Err(error) => combined.fail(&error),
         }
     }
@@ -114,7 +123,7 @@ impl Combined {
         self.members.iter_mut().flat_map(|(pipeline, _)| &mut pipeline.commands)
     }
 
-    fn operation(&mut self, group: Group) -> ClientOperation {
+    fn operation(&mut self, group: Group, tracker: &Tracker) -> ClientOperation {
         let parts = self.members.iter().map(|(pipeline, _)| Part {
             commands: pipeline.commands.len() as u32,
             reply_bytes: pipeline.reply_bytes as u64,
@@ -124,6 +133,7 @@ impl Combined {
             key: self.members[0].0.key.clone(),
             mode: Mode::Combined.into(),
             parts: parts.collect(),
+            wants_footprint: group.writes && tracker.is_active(),
             commands: self
                 .commands()
                 .map(|command| Words { args: std::mem::take(&mut command.args) })

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_frontend::memory::Limits;
+use kvorum_frontend::memory::{Allowance, Limits};
 use kvorum_frontend::{ShardAccess, random};
 use kvorum_node::{Record, StoredKey};
 use kvorum_redis::database::Database;
@@ -34,10 +34,10 @@ pub(crate) struct Leading {
 }
 
 impl Leading {
-    pub(crate) fn new(memory_budget: u64, script_timeout: Duration) -> Arc<Self> {
-        let limits = Limits::of(memory_budget);
+    pub(crate) fn new(allowance: &Allowance, script_timeout: Duration) -> Arc<Self> {
+        let limits = allowance.limits;
         Arc::new(Self {
-            channels: Channels::new(limits.pool),
+            channels: Channels::new(limits.pool, Arc::clone(&allowance.subscribed)),
             workers: Workers::default(),
             cursors: Cursors::default(),
             running: Arc::default(),

@@ -226,7 +226,7 @@ fn look_up(
     let mut value = None;
     load(&key.into(), budget, &mut |slot| {
         match arrow.map(|arrow| &rest[arrow + 2..]) {
-            None => value = slot.get(Kind::String).unwrap_or(None),
+            None => value = crate::strings::stored::if_string(slot)?,
             Some(name) if slot.get(Kind::Hash).is_ok() => {
                 let hash = Stored::named(slot, Kind::Hash, [name])?;
                 slot.budget().spend_bytes(hash.bytes.len())?;

@@ -5,8 +5,11 @@ use bytes::Bytes;
 use super::{Database, STEPS_PER_KEY};
 use crate::collections::Sort;
 use crate::run::{self, Failure};
+use crate::strings::stored;
 use crate::table::{Action, Combine, Handler};
-use crate::{Budget, Command, Error, Interruption, KeySet, Message, Open, Reason, Reply, Slot};
+use crate::{
+    Attribute, Budget, Command, Error, Interruption, KeySet, Message, Open, Reason, Reply, Slot,
+};
 
 /// A longer or empty key is absent, and cannot be created.
 const MAX_KEY_BYTES: usize = 1 << 10;
@@ -40,6 +43,13 @@ impl Database<'_> {
         };
         for key in self.slots.created() {
             check_key(key)?;
+        }
+        if command.is_write() {
+            for key in self.slots.oversized() {
+                self.call(budget, |slots| {
+                    stored::move_to_pages(&mut slots.open(&key)).map(|()| Reply::OK)
+                })?;
+            }
         }
         Ok(reply)
     }
@@ -107,6 +117,12 @@ impl Database<'_> {
             let mut slot = self.load(key, budget)?;
             if index < sources && slot.get(command.source_kind()).is_err() {
                 slot = Slot::new(None, *slot.context());
+            }
+            if command.has(Attribute::NeedsIdleTime) {
+                slot.idle_seconds = self.store.rows.idle_seconds(key);
+            }
+            if self.settings.notes_reads && command.is_read() && self.reads.insert(key.clone()) {
+                self.memory_bytes += super::MEMORY_PER_EFFECT + key.len();
             }
             budget.spend_bytes(if command.is_fast { 0 } else { slot.size() })?;
             budget.fit::<(Bytes, Slot)>(index)?;

@@ -43,6 +43,7 @@ pub(crate) enum Class {
     Hash = 4,
     SortedSet = 5,
     Expired = 6,
+    Evicted = 7,
     Stream = 8,
     New = 10,
     Miss = 13,
@@ -95,6 +96,26 @@ impl Notifications {
     #[must_use]
     pub fn expired(self, number: u8, key: &[u8]) -> Vec<Message> {
         self.messages(Class::Expired, "expired", number, key).collect()
+    }
+
+    /// The same for an evicted key.
+    #[must_use]
+    pub fn evicted(self, number: u8, key: &[u8]) -> Vec<Message> {
+        self.messages(Class::Evicted, "evicted", number, key).collect()
+    }
+
+    /// The same for the source of a `MOVE`.
+    #[must_use]
+    pub fn moved_from(self, number: u8, key: &[u8]) -> Vec<Message> {
+        self.messages(Class::Generic, "move_from", number, key).collect()
+    }
+
+    /// The same for its destination.
+    #[must_use]
+    pub fn moved_to(self, number: u8, key: &[u8]) -> Vec<Message> {
+        self.messages(Class::New, "new", number, key)
+            .chain(self.messages(Class::Generic, "move_to", number, key))
+            .collect()
     }
 
     /// The same for the destination of a `COPY` from another database.

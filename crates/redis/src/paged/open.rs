@@ -75,6 +75,14 @@ impl KeySet<'_> {
 }
 
 impl Key<'_> {
+    /// The id of the draft's extent, which is new unless a root has been read.
+    pub(crate) fn extent_id(&mut self) -> Option<u128> {
+        if self.draft.id.is_none() {
+            self.draft.id = Some(self.extents.as_mut()?.new_id());
+        }
+        self.draft.id
+    }
+
     fn pay(&mut self, image: &[u8]) -> Result<(), Error> {
         self.budget().settle_bytes(image.len());
         self.budget().spend(STEPS_PER_PAGE).map_err(|_| Error::Unavailable)

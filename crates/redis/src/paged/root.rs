@@ -65,11 +65,7 @@ impl Root {
 
     /// Makes this the slot's value, and keeps the expiry.
     pub(crate) fn save(&self, slot: &mut Key<'_>) -> Result<(), Error> {
-        let id = match slot.draft.id {
-            Some(id) => id,
-            None => slot.extents.as_mut().ok_or(MALFORMED)?.new_id(),
-        };
-        slot.draft.id = Some(id);
+        let id = slot.extent_id().ok_or(MALFORMED)?;
         let mut out = vec![FORMAT];
         put_optional(&mut out, slot.draft.space.first_free.map(u64::from));
         put_string(&mut out, &self.header);

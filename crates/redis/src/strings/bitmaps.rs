@@ -8,15 +8,16 @@ use std::ops::{BitAnd, BitOr, BitXor};
 
 use bytes::Bytes;
 
+use super::stored::{self, Patch};
 use crate::number::parse_integer;
-use crate::strings::{REDIS_MAX_BYTES, clamp_range, padded};
+use crate::strings::{REDIS_MAX_BYTES, clamp_range};
 use crate::table::{Command, Keys};
 use crate::{Entry, Error, Key, KeySet, Kind, Reply};
 
 pub(crate) const COMMANDS: &[Command] = &[
     Command::write("setbit", 4, setbit, "Sets or clears a bit, and returns its old value.")
         .blind()
-        .differs("The limit on a value's size keeps offsets below about 8 million."),
+        .differs("The offset must be within the limit on a string's size."),
     Command::read("getbit", 3, getbit, "Returns a bit.").fast(),
     Command::read("bitcount", -2, bitcount, "Counts the set bits in a range."),
     Command::read("bitpos", -3, bitpos, "Finds the first set or clear bit in a range."),
@@ -33,6 +34,24 @@ pub(crate) const COMMANDS: &[Command] = &[
 ];
 
 const BAD_OFFSET: Error = Error::fixed("ERR bit offset is not an integer or out of range");
+
+/// The bytes of a string that hold a range of bits.
+struct Window {
+    bytes: Bytes,
+    /// The offset of their first bit in the string.
+    start: u64,
+    /// The range, relative to that.
+    first: u64,
+    last: u64,
+}
+
+impl Window {
+    fn read(slot: &mut Key<'_>, first: u64, last: u64) -> Result<Self, Error> {
+        let bytes = stored::part(slot, (first / 8) as usize..(last / 8) as usize + 1)?;
+        let start = first - first % 8;
+        Ok(Self { bytes, start, first: first - start, last: last - start })
+    }
+}
 
 /// Parses an offset that counts in units of this many bits.
 fn parse_offset(text: &[u8], unit: u64) -> Result<u64, Error> {
@@ -56,22 +75,24 @@ fn setbit(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (b"0" | b"1") = &args[3][..] else {
         return Err(Error::fixed("ERR bit is not an integer or out of range"));
     };
-    let old = slot.get(Kind::String)?.unwrap_or_default();
-    let mut value = padded(slot, &old, (offset / 8 + 1) as usize)?;
-    put_bit(&mut value, offset, args[3] == "1");
-    if value != old {
-        slot.update(Kind::String, value.into())?;
+    let index = (offset / 8) as usize;
+    let old = stored::part(slot, index..index + 1)?;
+    let mut byte = [old.first().copied().unwrap_or(0)];
+    put_bit(&mut byte, offset % 8, args[3] == "1");
+    if byte[..] != old {
+        stored::patch(slot, index + 1, &[Patch { offset: index, bytes: &byte }])?;
     }
-    Ok(Reply::Integer(bit_at(&old, offset).into()))
+    Ok(Reply::Integer(bit_at(&old, offset % 8).into()))
 }
 
 fn getbit(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let offset = parse_offset(&args[2], 1)?;
-    Ok(Reply::Integer(bit_at(&slot.get(Kind::String)?.unwrap_or_default(), offset).into()))
+    let window = Window::read(slot, offset, offset)?;
+    Ok(Reply::Integer(bit_at(&window.bytes, window.first).into()))
 }
 
 fn bitcount(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let Some(value) = slot.get(Kind::String)? else { return Ok(Reply::Integer(0)) };
+    let Some(length) = stored::length(slot)? else { return Ok(Reply::Integer(0)) };
     let (start, end) = match &args[2..] {
         [] => (0, -1),
         [start, end] | [start, end, _] => (parse_integer(start)?, parse_integer(end)?),
@@ -80,16 +101,16 @@ fn bitcount(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if end < start && start < 0 {
         return Ok(Reply::Integer(0));
     }
-    let Some((first, last)) = bit_range(&value, start, end, parse_unit(args.get(4))?) else {
+    let Some((first, last)) = bit_range(length, start, end, parse_unit(args.get(4))?) else {
         return Ok(Reply::Integer(0));
     };
-    let bytes = &value[(first / 8) as usize..=(last / 8) as usize];
+    let Window { bytes, first, last, .. } = Window::read(slot, first, last)?;
     let (words, rest) = bytes.as_chunks();
     let words = words.iter().map(|word| u64::from_ne_bytes(*word));
     let words = words.chain(rest.iter().copied().map(u64::from));
     let in_bytes: usize = words.map(|word| word.count_ones() as usize).sum();
     let outside = (first & !7..first).chain(last + 1..=last | 7);
-    Ok(Reply::count(in_bytes - outside.filter(|&offset| bit_at(&value, offset)).count()))
+    Ok(Reply::count(in_bytes - outside.filter(|&offset| bit_at(&bytes, offset)).count()))
 }
 
 fn bitpos(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
@@ -97,7 +118,7 @@ fn bitpos(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
         bit @ (0 | 1) => bit == 1,
         _ => return Err(Error::fixed("ERR The bit argument must be 1 or 0.")),
     };
-    let Some(value) = slot.get(Kind::String)? else {
+    let Some(length) = stored::length(slot)? else {
         return Ok(Reply::Integer(-i64::from(wanted)));
     };
     if args.len() > 6 {
@@ -105,19 +126,20 @@ fn bitpos(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     }
     let bound = |at: usize| args.get(at).map(|bound| parse_integer(bound)).transpose();
     let (start, unit, end) = (bound(3)?, parse_unit(args.get(5))?, bound(4)?);
-    let Some((first, last)) = bit_range(&value, start.unwrap_or(0), end.unwrap_or(-1), unit) else {
+    let Some((first, last)) = bit_range(length, start.unwrap_or(0), end.unwrap_or(-1), unit) else {
         return Ok(Reply::Integer(-1));
     };
+    let Window { bytes, start, first, last } = Window::read(slot, first, last)?;
     // Looks at the bits of the first byte, and then at those of the next byte that has a match.
     let next = (first / 8 + 1) as usize;
     let without_match = if wanted { 0x00 } else { 0xff };
-    let later = &value[next..=(last / 8) as usize];
+    let later = &bytes[next..=(last / 8) as usize];
     let skipped = later.iter().take_while(|&&byte| byte == without_match).count();
     let mut candidates = (first..=last.min(first | 7)).chain((next + skipped) as u64 * 8..=last);
-    let found = candidates.find(|&offset| bit_at(&value, offset) == wanted);
+    let found = candidates.find(|&offset| bit_at(&bytes, offset) == wanted);
     // Without an explicit end, the string goes on with clear bits.
     let found = found.or((!wanted && end.is_none()).then_some(last + 1));
-    Ok(Reply::Integer(found.map_or(-1, u64::cast_signed)))
+    Ok(Reply::Integer(found.map_or(-1, |offset| (start + offset).cast_signed())))
 }
 
 /// The number of bits that a bound of a range counts in.
@@ -130,8 +152,8 @@ fn parse_unit(word: Option<&Bytes>) -> Result<u64, Error> {
 }
 
 /// The first and last bit of a range, unless it is empty.
-fn bit_range(value: &[u8], start: i64, end: i64, unit: u64) -> Option<(u64, u64)> {
-    let (first, last) = clamp_range(start, end, value.len() as u64 * 8 / unit)?;
+fn bit_range(length: usize, start: i64, end: i64, unit: u64) -> Option<(u64, u64)> {
+    let (first, last) = clamp_range(start, end, length as u64 * 8 / unit)?;
     Some((first * unit, (last + 1) * unit - 1))
 }
 
@@ -149,21 +171,28 @@ fn bitop(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
         }
         _ => return Err(Error::SYNTAX),
     };
-    let read = |key: &Bytes| slots.source(key).get(Kind::String).map(Option::unwrap_or_default);
-    let sources = args[3..].iter().map(read).collect::<Result<Vec<_>, _>>()?;
-    let lengths = sources.iter().map(Bytes::len);
-    let (shortest, longest) = (lengths.clone().min().unwrap_or(0), lengths.max().unwrap_or(0));
+    let mut shortest = usize::MAX;
+    let mut longest = 0;
+    for key in &args[3..] {
+        let length = stored::length(slots.source(key))?.unwrap_or(0);
+        shortest = shortest.min(length);
+        longest = longest.max(length);
+    }
     let destination = slots.get(&args[2]);
     if longest == 0 {
         destination.delete();
         return Ok(Reply::Integer(0));
     }
+    if longest > destination.context().max_value_bytes {
+        destination.budget().fit::<u8>(2 * longest)?;
+    }
     // Shorter strings go on with zeros, and so does their AND.
     let mut result = vec![0; longest];
     result[..shortest].fill(initial);
-    for source in &sources {
-        combine(&mut result, source);
+    for key in &args[3..] {
+        combine(&mut result, &stored::part(&mut slots.open(key), 0..longest)?);
     }
+    let destination = slots.get(&args[2]);
     destination.set(Entry::new(Kind::String, result.into(), destination.default_expiry()))?;
     Ok(Reply::count(longest))
 }

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
+use super::stored;
 use crate::number::parse_integer;
-use crate::{Error, KeySet, Kind, Reason, Reply};
+use crate::{Error, KeySet, Reason, Reply};
 
 /// The limit on the product of the lengths: some 50 ms, and a table of 2 MiB.
 const MAX_CELLS: usize = 1 << 24;
@@ -16,9 +17,11 @@ struct Run {
 }
 
 pub(super) fn lcs(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let mut string = |key: &Bytes| {
-        let value = slots.source(key).get(Kind::String).map(Option::unwrap_or_default);
-        value.map_err(|_| Error::fixed("ERR The specified keys must contain string values"))
+    let mut string = |key: &Bytes| match stored::whole(&mut slots.open_source(key)) {
+        Err(error) if error == Error::WRONG_TYPE => {
+            Err(Error::fixed("ERR The specified keys must contain string values"))
+        }
+        value => value.map(Option::unwrap_or_default),
     };
     // Redis looks up both keys before it checks their types.
     let first = string(&args[1]);

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::stored;
 use crate::generic::expiry::{TimeForm, invalid_time, set_expiry};
 use crate::number::parse_integer;
 use crate::{Entry, Error, Key, KeySet, Kind, Reply, Slot};
@@ -66,7 +67,7 @@ pub(super) fn set(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
         (Some(Expiry::Keyword), Some(entry)) => entry.expires_at_ms,
         _ => slot.default_expiry(),
     };
-    let old = options.returns_old.then(|| slot.get(Kind::String)).transpose()?;
+    let old = options.returns_old.then(|| stored::whole(slot)).transpose()?;
     if options.must_exist.is_some_and(|must_exist| must_exist != slot.entry().is_some()) {
         return Ok(old.flatten().into());
     }
@@ -92,7 +93,7 @@ pub(super) fn setnx(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> 
 }
 
 pub(super) fn getset(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let old = slot.get(Kind::String)?;
+    let old = stored::whole(slot)?;
     mset(slot, args).map(|_| old.into())
 }
 
@@ -122,7 +123,7 @@ pub(super) fn getex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> 
     if !options.is_blind() {
         return Err(Error::SYNTAX);
     }
-    let Some(value) = slot.get(Kind::String)? else { return Ok(Reply::Null) };
+    let Some(value) = stored::whole(slot)? else { return Ok(Reply::Null) };
     match options.expiry {
         Some(Expiry::At(form, time)) => {
             let at_ms = deadline(slot, form, time, "getex")?;

@@ -73,10 +73,30 @@ pub enum Attribute {
     WritesLastKey,
     /// It looks its key up before it checks its options, so even a failure can be a miss.
     MissesBeforeParsing,
+    /// It looks at a key without using it, and so does not delay its eviction.
+    NoUse,
+    /// Its handler needs the time since the last use of its key.
+    NeedsIdleTime,
+    /// It stores its second or third argument as the string of its only key.
+    StoresSecond,
+    StoresThird,
+    /// It replies with the string of its only key, and does nothing else.
+    OnlyGets,
+    /// It changes how later commands are answered, which it could not do within a transaction.
+    NeverInTransaction,
+    /// `CLIENT CACHING` applies to the command after it instead.
+    KeepsCaching,
 }
 
 /// The commands with each attribute. Subcommands have those of their parent too.
 const COLUMNS: &[(Attribute, &str)] = &[
+    (Attribute::NoUse, "exists type ttl pttl expiretime pexpiretime object memory"),
+    (Attribute::NeedsIdleTime, "object|idletime"),
+    (Attribute::StoresSecond, "set setnx getset"),
+    (Attribute::StoresThird, "setex psetex"),
+    (Attribute::OnlyGets, "get"),
+    (Attribute::NeverInTransaction, "auth hello client|reply client|tracking"),
+    (Attribute::KeepsCaching, "client multi"),
     (Attribute::Script, "eval evalsha eval_ro evalsha_ro"),
     (Attribute::ByDigest, "evalsha evalsha_ro"),
     (Attribute::ListsKeys, "keys scan dbsize randomkey"),
@@ -116,7 +136,7 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::AddsNoData, "xreadgroup xclaim xautoclaim xgroup|setid"),
     (Attribute::NeverInScript, "auth hello quit reset multi exec discard watch unwatch wait role"),
     (Attribute::NeverInScript, "eval evalsha eval_ro evalsha_ro script client config acl module"),
-    (Attribute::NeverInScript, "subscribe psubscribe ssubscribe latency"),
+    (Attribute::NeverInScript, "subscribe psubscribe ssubscribe latency waitaof"),
     (Attribute::NeverInScript, "unsubscribe punsubscribe sunsubscribe"),
 ];
 

@@ -19,6 +19,12 @@ pub(super) const KEYSPACE: &[Command] = &[
         .differs("The choice is not uniform."),
     command("wait", 3, "Returns the number of replicas that have the connection's writes.")
         .differs("Returns at once: a write is acknowledged only when a majority has stored it."),
+    command("waitaof", 4, "Returns the number of copies of the connection's writes on disks.")
+        .differs("Returns at once. It counts none unless the node has `--durability always`."),
+    command("move", 3, "Moves a key to another database.").on(Keys::ONE).writes().differs(
+        "A copy, and then a delete if the source is unchanged. Up to 1 MiB, without memcached's \
+         flags, and not in scripts.",
+    ),
 ];
 
 pub(super) const TRANSACTIONS: &[Command] = &[
@@ -81,11 +87,18 @@ pub(super) const CONNECTION: &[Command] = &[
     command("client|unblock", -3, "Ends the wait of a blocked connection.").differs(THIS_NODE),
     command("client|getname", 2, "Returns the name of the connection."),
     command("client|setname", 3, "Names the connection."),
-    command("client|setinfo", 4, "Records the name or version of the client library.")
-        .differs("From Redis 7.2."),
+    command("client|setinfo", 4, "Records the name or version of the client library."),
     command("client|no-evict", 3, "Exempts the connection from eviction.")
         .differs("Has no effect."),
-    command("client|getredir", 2, "Returns -1, because tracking is off."),
+    command("client|no-touch", 3, "Keeps the connection's reads from delaying evictions."),
+    command("client|reply", 3, "Turns the connection's replies off or on.").differs("Not in `MULTI`."),
+    command("client|tracking", -3, "Turns invalidations for a client-side cache on or off.").differs(
+        "Not with placement `key`, or in `MULTI`. `REDIRECT` needs the same node and user. `BCAST` \
+         covers the databases that the connection selects.",
+    ),
+    command("client|caching", 3, "Says whether the keys of the next command are tracked."),
+    command("client|trackinginfo", 2, "Returns the connection's tracking options."),
+    command("client|getredir", 2, "Returns the connection that gets the invalidations."),
     help("client|help"),
 ];
 
@@ -113,8 +126,8 @@ pub(super) const SERVER: &[Command] = &[
     command("config|get", -3, "Returns the settings that match patterns.")
         .differs("Only the settings that clients and tools ask for."),
     command("config|set", -4, "Changes settings.").differs(
-        "Only `notify-keyspace-events`, which sets the selected database, and is the default for \
-         the others. With placement `key`, there are no notifications.",
+        "Only `maxmemory`, `maxmemory-policy` and `notify-keyspace-events`. Each sets the selected \
+         database, and is the default for the others. Not with placement `key`.",
     ),
     help("config|help"),
     command("slowlog", -2, "Inspects the log of slow commands."),

@@ -14,23 +14,12 @@ const UNSUPPORTED: &[(Group, &str, &str)] = &[
     (Group::Scripting, "Kvorum has no functions; use EVAL", "fcall fcall_ro function"),
     (Group::Scripting, "Kvorum has no script debugger; debug the script on Redis", "script|debug"),
     (Group::Generic, DUMP, "dump migrate restore restore-asking"),
-    (Group::Generic, DATABASES, "move swapdb"),
-    (
-        Group::Generic,
-        "Kvorum records neither encodings nor accesses; use TYPE or MEMORY USAGE",
-        "object",
-    ),
+    (Group::Generic, DATABASES, "swapdb"),
     (
         Group::Cluster,
         "clients in Cluster mode need the port of --redis-cluster-listen",
         "asking cluster",
     ),
-    (
-        Group::Connection,
-        "Kvorum sends no invalidations; turn client-side caching off",
-        "client|caching client|tracking client|trackinginfo",
-    ),
-    (Group::Connection, "every command gets a reply; use a pipeline instead", "client|reply"),
     (
         Group::Server,
         "Kvorum replicates and fails over by itself; manage the nodes with kvctl",

@@ -243,7 +243,7 @@ impl NodeHandle {
         response.await.map_err(|_| AdminError::stopping())
     }
 
-    fn view(&self) -> Arc<View> {
+    pub(super) fn view(&self) -> Arc<View> {
         Arc::clone(&self.snapshot.borrow().view)
     }
 

@@ -2,7 +2,7 @@
 
 mod client;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -10,7 +10,7 @@ use futures_util::stream::{self, BoxStream};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{
     Bearer, Credentials, Failure, Feed, Host, NodeFacts, Operation, Outcome, Principal, Refusal,
-    Standing,
+    Resources, Standing,
 };
 use kvorum_journal::{Changes, Cursor, Range};
 use kvorum_node::{
@@ -23,7 +23,8 @@ use super::Method;
 use super::admin::{Databases, NodeHandle};
 use super::data::{self, SESSION};
 use super::watch::feed;
-use crate::host::resident::resident_bytes;
+use crate::host::resident::{peak_resident_bytes, resident_bytes};
+use crate::host::{cpu, memory_limit};
 use crate::net::accept::Rejections;
 use crate::runtime::control_loop::ControlEvent;
 use crate::runtime::usage::Port;
@@ -95,8 +96,17 @@ impl Host for ProtocolHost {
         Box::pin(async move { Ok(self.databases.current_version(deadline).await?) })
     }
 
-    fn resident_bytes(&self) -> Option<u64> {
-        resident_bytes()
+    fn resources(&self) -> Resources {
+        static SYSTEM_BYTES: LazyLock<u64> = LazyLock::new(memory_limit::available);
+        let cpu_time = cpu::cpu_time().unwrap_or_default();
+        let system_time = cpu_time.mul_f64(cpu::system_share().unwrap_or(0.0));
+        Resources {
+            resident_bytes: resident_bytes().unwrap_or(0),
+            peak_resident_bytes: peak_resident_bytes().unwrap_or(0),
+            system_bytes: *SYSTEM_BYTES,
+            user_time: cpu_time.saturating_sub(system_time),
+            system_time,
+        }
     }
 
     fn rejected_connections(&self) -> u64 {

@@ -22,6 +22,8 @@ use kvorum_frontend::{ApiRequest, Feed, Right};
 use kvorum_journal::{Cursor, Event, Range};
 use kvorum_node::strong::Outcome;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, RequestError, View};
+use kvorum_redis::Kind;
+use kvorum_redis::paged::StringRoot;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -301,9 +303,20 @@ impl Watch {
 
     fn omit_values(&self, events: &mut [Event]) {
         for row in events.iter_mut().filter_map(|event| event.row.as_mut()) {
-            if self.keys_only || (row.extent.is_some() && self.pages.is_none()) {
+            if self.keys_only {
                 row.value = Bytes::new();
                 row.extent = None;
+            } else if let Some(extent) = row.extent.filter(|_| self.pages.is_none()) {
+                let mut shown = Some(Bytes::new());
+                if row.tag == u32::from(Kind::String.tag()) {
+                    // A string with pages stays a root, because an empty value would be a valid one.
+                    let root = StringRoot::decode(row.value.clone(), extent.count);
+                    shown = root.and_then(|root| root.value().cloned());
+                }
+                if let Some(value) = shown {
+                    row.value = value;
+                    row.extent = None;
+                }
             }
         }
     }

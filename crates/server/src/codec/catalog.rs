@@ -1,6 +1,8 @@
 //! Converts keyspaces, catalogs and catalog changes to and from protobuf. The peer protocol, the
 //! saved state and the `Admin` service share these messages.
 
+use kvorum_journal::Eviction;
+use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     Alteration, Catalog, CatalogChange, CatalogError, Consistency, Conversion, ConversionPhase,
     Keyspace, KeyspaceChange, KeyspaceId, KeyspaceMode, Mode, Secret, Settings,
@@ -32,7 +34,8 @@ pub(crate) enum BadCatalog {
     /// An alteration names a field that cannot be altered.
     #[error(
         "`{0}` cannot be altered; `read`, `write`, `min_read`, `min_write`, `ttl_ms`, \
-         `consistency`, `max_pair_bytes` and `notify_keyspace_events` can"
+         `consistency`, `max_pair_bytes`, `notify_keyspace_events`, `max_size_bytes`, `eviction` \
+         and `max_value_bytes` can"
     )]
     Field(String),
     /// A new strong keyspace has consistency settings of its own.
@@ -47,6 +50,9 @@ pub(crate) enum BadCatalog {
     /// An unknown letter in `notify_keyspace_events`.
     #[error("`{0}` is not a set of notifications; use letters of `Ag$lshzxeKEtmdn`, as in Redis")]
     Notifications(String),
+    /// An unknown eviction policy.
+    #[error("`{0}` is not an eviction policy; use `lru`, `volatile-lru` or `none`")]
+    Eviction(String),
     /// The secret has the wrong length.
     #[error("its secret has {0} bytes, not 32")]
     Secret(usize),
@@ -158,6 +164,7 @@ pub(crate) fn alteration_from_wire(
     let settings = settings_from_wire(&keyspace)?;
     let (mut alteration, mut pair_bytes) = (Alteration::default(), None);
     let mut notifications = None;
+    let mut cache = CacheSettings::default();
     for field in fields {
         match field.as_str() {
             "read" => alteration.read = Some(settings.read),
@@ -170,11 +177,44 @@ pub(crate) fn alteration_from_wire(
             "notify_keyspace_events" => {
                 notifications = Some(keyspace.notify_keyspace_events().to_owned());
             }
+            "max_size_bytes" => cache.max_size_bytes = Some(keyspace.max_size_bytes()),
+            "max_value_bytes" => cache.max_value_bytes = Some(keyspace.max_value_bytes()),
+            "eviction" => {
+                cache.eviction = Some(cache_from_wire(&keyspace)?.eviction.unwrap_or_default())
+            }
             _ => return Err(BadCatalog::Field(field.chars().take(64).collect())),
         }
     }
     let change = CatalogChange::Alter { name: keyspace.name.into(), alteration };
-    with_notifications(KeyspaceChange::Define { change, pair_bytes }, notifications)
+    let change = with_notifications(KeyspaceChange::Define { change, pair_bytes }, notifications)?;
+    Ok(with_cache(change, cache))
+}
+
+pub(crate) fn with_cache(change: KeyspaceChange, settings: CacheSettings) -> KeyspaceChange {
+    if settings == CacheSettings::default() {
+        return change;
+    }
+    KeyspaceChange::WithCache { change: Box::new(change), settings, defaults: Vec::new() }
+}
+
+pub(crate) fn cache_from_wire(keyspace: &v1::Keyspace) -> Result<CacheSettings, BadCatalog> {
+    let mut settings = CacheSettings::default();
+    settings.max_size_bytes = keyspace.max_size_bytes;
+    settings.max_value_bytes = keyspace.max_value_bytes;
+    if let Some(name) = &keyspace.eviction {
+        let unknown = || BadCatalog::Eviction(name.chars().take(64).collect());
+        settings.eviction = Some(Eviction::from_name(name).ok_or_else(unknown)?);
+    }
+    Ok(settings)
+}
+
+pub(crate) fn cache_to_wire(settings: CacheSettings, keyspace: v1::Keyspace) -> v1::Keyspace {
+    v1::Keyspace {
+        max_size_bytes: settings.max_size_bytes,
+        eviction: settings.eviction.map(|eviction| eviction.name().to_owned()),
+        max_value_bytes: settings.max_value_bytes,
+        ..keyspace
+    }
 }
 
 /// Adds a request's `notify_keyspace_events`, if it has any, to a creation or alteration.
@@ -195,8 +235,11 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         expired_ms: catalog.expired_ms(keyspace.id),
         notifications: catalog.own_notifications(keyspace.id).unwrap_or(0),
         context_id: catalog.context_id(keyspace.id).map(|id| id.0),
-        ..keyspace_to_wire(catalog, keyspace)
+        ..cache_to_wire(catalog.own_cache(keyspace.id), keyspace_to_wire(catalog, keyspace))
     };
+    let default_caches = catalog.default_caches().iter().map(|(name, settings)| {
+        cache_to_wire(*settings, v1::Keyspace { name: name.to_string(), ..Default::default() })
+    });
     let defaults = catalog.default_notifications().iter().map(|(name, bits)| {
         let own = catalog.by_name(name).and_then(|keyspace| catalog.own_notifications(keyspace.id));
         v1::DefaultNotifications {
@@ -207,6 +250,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
     });
     v1::Catalog {
         default_notifications: defaults.collect(),
+        default_caches: default_caches.collect(),
         version: catalog.version(),
         charter: None,
         secret: catalog.secret().map(|secret| secret.0.to_vec().into()).unwrap_or_default(),
@@ -263,7 +307,12 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     decoded = decoded.with_default_notifications(
         defaults.iter().map(|default| (default.name.as_str().into(), default.bits)),
     );
+    for default in &catalog.default_caches {
+        decoded =
+            decoded.with_default_cache(default.name.as_str().into(), cache_from_wire(default)?);
+    }
     for keyspace in &catalog.keyspaces {
+        decoded = decoded.with_cache(&keyspace.name, cache_from_wire(keyspace)?)?;
         let default = defaults.iter().find(|default| default.name == keyspace.name);
         if default.is_none_or(|default| default.is_overridden) {
             decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;

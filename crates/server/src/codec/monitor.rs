@@ -5,23 +5,24 @@ pub(crate) mod peer;
 use kvorum_wire::internal::v1;
 
 use crate::report::{
-    ClusterEvent, Diagnostics, HistoryPoint, HotKey, HotKeys, KeyspaceStats, LatencyQuantiles,
-    MemberStats, NodeActivity, NodeDiagnostics, NodeGauges, RequestRate, RequestTraffic,
-    Respondent, SeenMember, Stats,
+    CacheStats, ClusterEvent, Diagnostics, HistoryPoint, HotKey, HotKeys, KeyspaceStats,
+    LatencyQuantiles, MemberStats, NodeActivity, NodeDiagnostics, NodeGauges, RequestRate,
+    RequestTraffic, Respondent, SeenMember, Stats,
 };
 
-/// Converts in both directions between two structs of the same name and fields.
+/// Converts in both directions between two structs of the same name and fields. A field after the
+/// braces is an optional struct of that kind.
 macro_rules! same_fields {
-    ($name:ident { $($field:ident),* $(,)? }) => {
+    ($name:ident { $($field:ident),* $(,)? } $($nested:ident)?) => {
         impl From<$name> for v1::$name {
             fn from(it: $name) -> Self {
-                Self { $($field: it.$field),* }
+                Self { $($field: it.$field,)* $($nested: it.$nested.map(Into::into))? }
             }
         }
 
         impl From<v1::$name> for $name {
             fn from(it: v1::$name) -> Self {
-                Self { $($field: it.$field),* }
+                Self { $($field: it.$field,)* $($nested: it.$nested.map(Into::into))? }
             }
         }
     };
@@ -30,7 +31,8 @@ macro_rules! same_fields {
 same_fields!(LatencyQuantiles { p50_us, p99_us });
 same_fields!(RequestRate { operation, outcome, per_second });
 same_fields!(NodeActivity { cpu_cores, repair_keys, repair_bytes });
-same_fields!(KeyspaceStats { name, reads, writes, errors, bytes });
+same_fields!(CacheStats { max_bytes, used_bytes, hits, misses, evictions });
+same_fields!(KeyspaceStats { name, reads, writes, errors, bytes } cache);
 same_fields!(SeenMember { name, id, peer, state, heartbeat_age_ms });
 same_fields!(NodeGauges {
     uptime_seconds,

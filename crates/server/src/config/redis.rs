@@ -158,7 +158,7 @@ pub(super) fn advertised(settings: &Settings) -> Result<BTreeMap<RedisPort, Stri
 }
 
 /// Whether the two addresses certainly cannot both be bound.
-fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
+pub(super) fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
     let has_wildcard = a.ip().is_unspecified() || b.ip().is_unspecified();
     let same_host = a.ip() == b.ip() || has_wildcard && a.is_ipv4() == b.is_ipv4();
     a.port() != 0 && a.port() == b.port() && same_host

@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 52] = [
+pub(super) static SETTINGS: [Setting; 54] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -205,6 +205,23 @@ pub(super) static SETTINGS: [Setting; 52] = [
         fallback: Fallback::Value("false"),
     },
     Setting {
+        key: "memcached-listen",
+        kind: Kind::Text,
+        placeholder: "HOST:PORT",
+        meaning: "Listen address for memcached clients, with the text and meta commands",
+        allowed: "HOST:PORT, such as 127.0.0.1:11211",
+        fallback: Fallback::Open("off"),
+    },
+    Setting {
+        key: "memcached-keyspace",
+        kind: Kind::Text,
+        placeholder: "NAME",
+        meaning: "Keyspace of the memcached port; the first write creates it with --max-size 1GiB \
+                  and --eviction lru, unless it is a Redis database",
+        allowed: "the name of a strong keyspace, such as cache or db0",
+        fallback: Fallback::Value(kvorum_memcached::DEFAULT_KEYSPACE),
+    },
+    Setting {
         key: "advertise",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
@@ -242,7 +259,7 @@ pub(super) static SETTINGS: [Setting; 52] = [
         key: "tls-dir",
         kind: Kind::Text,
         placeholder: "DIR",
-        meaning: "Directory with the certificate for the client, HTTP and Redis ports: tls.crt \
+        meaning: "Directory with the certificate for all ports for clients: tls.crt \
                   and tls.key, or fullchain.pem and privkey.pem",
         allowed: "the path of a directory",
         fallback: Fallback::Open("none: clients cannot use TLS"),
@@ -251,7 +268,7 @@ pub(super) static SETTINGS: [Setting; 52] = [
         key: "tls-cert",
         kind: Kind::Text,
         placeholder: "FILE",
-        meaning: "Certificate chain for the client, HTTP and Redis ports, instead of --tls-dir",
+        meaning: "Certificate chain for all ports for clients, instead of --tls-dir",
         allowed: PEM_FILE,
         fallback: Fallback::Open("none"),
     },

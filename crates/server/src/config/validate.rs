@@ -19,6 +19,7 @@ use super::address::{self, Advice};
 use super::console::{self, ConsoleSettings};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Source, Value, parse_switch};
+use super::memcached::{self, MemcachedSettings};
 use super::redis::{self, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
@@ -54,6 +55,8 @@ pub struct Validated {
     pub security: SecuritySettings,
     /// The settings of the Redis protocol.
     pub redis: RedisSettings,
+    /// The settings of the memcached port.
+    pub memcached: MemcachedSettings,
     /// The settings of the web console.
     pub console: ConsoleSettings,
     /// Client requests that take at least this long are logged; `None` logs none.
@@ -80,6 +83,7 @@ impl From<Config> for Validated {
             verify: VerifySettings::default(),
             security: SecuritySettings::default(),
             redis: RedisSettings::default(),
+            memcached: MemcachedSettings::default(),
             redis_advertise: BTreeMap::new(),
             redis_master_names: BTreeMap::new(),
             console: ConsoleSettings::default(),
@@ -108,6 +112,7 @@ impl Settings {
             redacted: self.to_redacted_toml(),
             is_listen_detected: value(self, "listen")?.source == Source::Seeds,
             redis: redis::parse(self, &config)?,
+            memcached: memcached::parse(self, &config)?,
             redis_advertise: redis::advertised(self)?,
             redis_master_names: redis::master_names(self)?,
             console: console::parse(self)?,

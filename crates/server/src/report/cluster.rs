@@ -124,6 +124,29 @@ pub(crate) struct KeyspaceStats {
     pub(crate) writes: f64,
     pub(crate) errors: f64,
     pub(crate) bytes: Option<u64>,
+    pub(crate) cache: Option<CacheStats>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+pub(crate) struct CacheStats {
+    pub(crate) max_bytes: u64,
+    pub(crate) used_bytes: u64,
+    pub(crate) hits: u64,
+    pub(crate) misses: u64,
+    pub(crate) evictions: u64,
+}
+
+impl CacheStats {
+    /// Adds the part of another shard or member.
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self {
+            max_bytes: self.max_bytes.max(other.max_bytes),
+            used_bytes: self.used_bytes.saturating_add(other.used_bytes),
+            hits: self.hits.saturating_add(other.hits),
+            misses: self.misses.saturating_add(other.misses),
+            evictions: self.evictions.saturating_add(other.evictions),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]

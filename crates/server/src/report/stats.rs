@@ -7,8 +7,8 @@ use std::time::Duration;
 use kvorum_stats::Distribution;
 
 use super::{
-    HISTORY_SECONDS, HistoryPoint, KeyspaceStats, LatencyQuantiles, MAX_STEPS, MemberStats,
-    NodeActivity, RequestRate, RequestTraffic, Respondent, Sample, Stats, StatsReport,
+    CacheStats, HISTORY_SECONDS, HistoryPoint, KeyspaceStats, LatencyQuantiles, MAX_STEPS,
+    MemberStats, NodeActivity, RequestRate, RequestTraffic, Respondent, Sample, Stats, StatsReport,
 };
 
 /// The steps of a history, in seconds. There are few, so that callers can share results.
@@ -59,6 +59,7 @@ fn keyspaces(reports: &[&StatsReport]) -> Vec<KeyspaceStats> {
         sum.reads += one.reads;
         sum.writes += one.writes;
         sum.errors += one.errors;
+        sum.cache = sum.cache.into_iter().chain(one.cache).reduce(CacheStats::plus);
         sum.bytes = sum.bytes.into_iter().chain(one.bytes).reduce(u64::saturating_add);
     }
     sums.into_values().collect()

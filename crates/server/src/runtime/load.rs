@@ -1,15 +1,19 @@
 //! Measures this node's load, for autoscaling. Every few seconds each shard is sent a probe through
 //! its mailbox, and the probe's delay gives the shard's queueing time.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use kvorum_node::Phases;
+use kvorum_frontend::lock;
+use kvorum_journal::Activity;
 use kvorum_node::control::Load;
 use kvorum_node::strong::JournalStats;
+use kvorum_node::{KeyspaceId, Phases, View, strong};
 
 use crate::host::resident::resident_bytes;
+use crate::report::CacheStats;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::DiskSpace;
 
@@ -23,6 +27,7 @@ pub(crate) struct ShardStats {
     /// Latencies of the request phases on this shard.
     phases: Mutex<Phases>,
     journals: Mutex<JournalStats>,
+    caches: Mutex<BTreeMap<KeyspaceId, strong::CacheStats>>,
 }
 
 impl ShardStats {
@@ -43,6 +48,10 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
+    pub(crate) fn set_caches(&self, caches: BTreeMap<KeyspaceId, strong::CacheStats>) {
+        *lock(&self.stats.caches) = caches;
+    }
+
     /// Records the shard's statistics when it processes the probe.
     pub(crate) fn answer(self, served: u64, journals: JournalStats, phases: &Phases) {
         *self.stats.phases() = *phases;
@@ -55,6 +64,22 @@ impl Probe {
 
 /// The statistics of all shards.
 pub(crate) type Shards = Arc<[Arc<ShardStats>]>;
+
+/// This node's part in each keyspace with a size limit, by name.
+pub(crate) fn caches(shards: &Shards, view: &View) -> BTreeMap<String, CacheStats> {
+    let mut caches = BTreeMap::new();
+    for keyspace in view.catalog.keyspaces() {
+        let Some(max_bytes) = view.catalog.cache(keyspace.id).limit_bytes() else { continue };
+        let parts = shards.iter().map(|shard| {
+            let part = lock(&shard.caches).get(&keyspace.id).copied().unwrap_or_default();
+            let Activity { hits, misses, evictions, .. } = part.activity;
+            CacheStats { max_bytes, used_bytes: part.bytes, hits, misses, evictions }
+        });
+        caches
+            .insert(keyspace.name.to_string(), parts.reduce(CacheStats::plus).unwrap_or_default());
+    }
+    caches
+}
 
 pub(crate) struct LoadMeter {
     disk_space: Arc<DiskSpace>,

@@ -239,6 +239,7 @@ impl ShardLoop {
                 Mail::Reply(to, response) => self.reply(to, response),
                 Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
                 Mail::Probe(probe) => {
+                    probe.set_caches(self.shard.caches());
                     probe.answer(self.shard.served(), self.shard.journals(), self.shard.phases());
                 }
                 Mail::BusyPartitions(reply) => {

@@ -15,7 +15,11 @@ use crate::frontend::http::console::Hosts;
 pub(super) fn protocols(settings: &Validated) -> Vec<Arc<dyn Protocol>> {
     let hosts = Hosts::of(&settings.config, &settings.console);
     let http = HttpProtocol::new(move |name| hosts.contains(name));
-    vec![Arc::new(settings.redis_protocol()), Arc::new(http)]
+    vec![
+        Arc::new(settings.redis_protocol()),
+        Arc::new(http),
+        Arc::new(settings.memcached_protocol()),
+    ]
 }
 
 /// [`Ready`] with the addresses of optional ports. `Display` formats it as `kvnode run` prints it.

@@ -105,7 +105,7 @@ impl<'a> Parts<'a> {
             lasting.protocols.iter().map(|protocol| protocol.reserved_memory(config.memory));
         let for_journals =
             u64::from(shards::journal_bytes(config, &lasting.protocols)) * config.shards as u64;
-        let budget = config.memory.saturating_sub(reserved.sum::<u64>() + for_journals);
+        let budget = config.memory.saturating_sub(reserved.max().unwrap_or(0) + for_journals);
         let corrupt_tables = Arc::clone(&lasting.corrupt_tables);
         let store =
             Store::open(config, budget, data_dir, clock, &mailboxes, corrupt_tables, damaged)?;

@@ -11,6 +11,7 @@ use tokio::sync::{Barrier, mpsc};
 
 use super::server::ServerError;
 use crate::api::admin::NodeHandle;
+use crate::api::quotas;
 use crate::frontend::grpc;
 use crate::frontend::peer::{self, PeerService};
 use crate::frontend::protocol::{self, RunningProtocol};
@@ -120,6 +121,9 @@ async fn run_services(index: ShardIndex, services: Services, connections: Connec
     let stalls = StallWatch::start();
     let mut stopped = node.stopped.clone();
     let process = peer_service.process;
+    if index == ShardIndex(0) {
+        tokio::spawn(quotas::keep_within_limits(Arc::clone(&node)));
+    }
     let guests = protocols.iter().filter_map(|running| running.service.http2_guest()).collect();
     let grpc = grpc::serve(connections.clients, Arc::clone(&stalls), node, process, guests);
     let mut client_tasks = vec![tokio::spawn(grpc)];

@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::{Args, Subcommand, ValueEnum};
 use kvorum_cli::duration;
-use kvorum_client::{KeyspaceAlteration, Level, NewKeyspace};
+use kvorum_client::{CacheSettings, KeyspaceAlteration, Level, NewKeyspace};
 
 use crate::args::QuorumArgs;
 
 const PLACEMENTS: [&str; 3] = ["key", "tag", "single"];
+const EVICTIONS: [&str; 3] = ["lru", "volatile-lru", "none"];
+/// These need journals, and so change the defaults of a new keyspace.
+const CACHE_FLAGS: [&str; 3] = ["max_size", "eviction", "max_value"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyspaceCommand {
@@ -17,6 +21,7 @@ pub(crate) enum KeyspaceCommand {
   kvctl keyspace create sessions --ttl 30m
   kvctl keyspace create carts --mode causal -w all
   kvctl keyspace create bank --mode strong
+  kvctl keyspace create cache --max-size 2GB --eviction lru
   kvctl keyspace create posts --placement tag    for kvctl range
   kvctl keyspace create ledger --min-r 2 --min-w 2
   kvctl keyspace create pages --max-pair 1MiB
@@ -33,7 +38,8 @@ and is rejected otherwise.
 Keys that share a partition can be read in order, with kvctl range. Placement
 key spreads all keys by their hash. tag keeps keys with the same {tag} together.
 single keeps all keys in one partition, so on one replica set. A strong keyspace
-with tag or single also has kvctl txn and kvctl watch.
+with tag or single also has kvctl txn and kvctl watch. It can be a cache:
+--max-size, --eviction and --max-value make strong and single the defaults.
 
 --sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
 fallback nodes are used instead. Writes stay available during failures, but
@@ -72,8 +78,9 @@ Exits with 1 if the keyspace does not exist.")]
   kvctl keyspace alter ledger --strict           never use fallback nodes
   kvctl keyspace alter ledger --sloppy           use fallback nodes if necessary
   kvctl keyspace alter db0 --notifications Ex    publish expired keys
+  kvctl keyspace alter db1 --max-size 500MB --eviction lru
 
-A new TTL or size limit applies only to values written afterwards. For --strict
+A new TTL or --max-pair applies only to values written afterwards. For --strict
 and --sloppy, see kvctl keyspace create --help.")]
     Alter(AlterArgs),
     /// Change the placement of a keyspace, which rejects writes meanwhile
@@ -120,9 +127,11 @@ pub(crate) struct CreateArgs {
     pub(crate) name: String,
     /// How concurrent writes are resolved
     #[arg(long, value_enum, ignore_case = true, default_value_t = ModeArg::Lww)]
+    #[arg(default_value_ifs = CACHE_FLAGS.map(|flag| (flag, ArgPredicate::IsPresent, "strong")))]
     pub(crate) mode: ModeArg,
     /// Which keys share a partition
     #[arg(long, value_parser = PLACEMENTS, default_value = "key")]
+    #[arg(default_value_ifs = CACHE_FLAGS.map(|flag| (flag, ArgPredicate::IsPresent, "single")))]
     pub(crate) placement: String,
     /// Replication factor per data centre; must match the cluster's, which `kvctl layout replicate`
     /// sets
@@ -146,6 +155,16 @@ pub(crate) struct CreateArgs {
     /// Size limit of a key and its value together, 1KiB to 1MiB [default: the cluster's limit]
     #[arg(long, value_name = "SIZE", value_parser = size_or_default)]
     pub(crate) max_pair: Option<SizeOrDefault>,
+    /// Size limit of all keys and values together, such as 500MB
+    #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
+    pub(crate) max_size: Option<u64>,
+    /// Which keys are deleted at that limit: the least recently used, those of them with a TTL, or
+    /// none, so that writes fail
+    #[arg(long, value_name = "POLICY", value_parser = EVICTIONS)]
+    pub(crate) eviction: Option<String>,
+    /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB
+    #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
+    pub(crate) max_value: Option<u64>,
     #[command(flatten)]
     pub(crate) quorum: QuorumArgs,
 }
@@ -199,6 +218,16 @@ pub(crate) struct AlterSettings {
     /// cluster's limit
     #[arg(long, value_name = "SIZE|default", value_parser = size_or_default)]
     pub(crate) max_pair: Option<SizeOrDefault>,
+    /// Size limit of all keys and values together, such as 500MB
+    #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
+    pub(crate) max_size: Option<u64>,
+    /// Which keys are deleted at that limit: the least recently used, those of them with a TTL, or
+    /// none, so that writes fail
+    #[arg(long, value_name = "POLICY", value_parser = EVICTIONS)]
+    pub(crate) eviction: Option<String>,
+    /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB
+    #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
+    pub(crate) max_value: Option<u64>,
     /// Redis keyspace notifications, as in notify-keyspace-events; '' switches them off
     #[arg(long, value_name = "FLAGS")]
     pub(crate) notifications: Option<String>,
@@ -273,6 +302,24 @@ fn size_or_default(text: &str) -> Result<SizeOrDefault, String> {
     }
 }
 
+/// Returns 0 for no limit.
+fn size_or_none(text: &str) -> Result<u64, String> {
+    if text.eq_ignore_ascii_case("none") {
+        return Ok(0);
+    }
+    let size = text.parse::<bytesize::ByteSize>();
+    size.map(|size| size.as_u64())
+        .map_err(|_| "expected a size such as 64MiB, or `none`".to_owned())
+}
+
+fn cache(max_size: Option<u64>, eviction: Option<String>, max_value: Option<u64>) -> CacheSettings {
+    let mut settings = CacheSettings::default();
+    settings.max_size_bytes = max_size;
+    settings.eviction = eviction;
+    settings.max_value_bytes = max_value.map(|bytes| bytes.try_into().unwrap_or(u32::MAX));
+    settings
+}
+
 impl CreateArgs {
     pub(crate) fn into_keyspace(self) -> NewKeyspace {
         let mode = match self.mode {
@@ -285,13 +332,15 @@ impl CreateArgs {
         let new = new.min_read(self.min_read.unwrap_or(0)).min_write(self.min_write.unwrap_or(0));
         let new = new.consistency(self.quorum.consistency()).placement(self.placement);
         let new = new.max_pair_bytes(self.max_pair.and_then(|size| size.0));
+        let new = new.cache(cache(self.max_size, self.eviction, self.max_value));
         if let Some(replication) = self.replication { new.replication(replication) } else { new }
     }
 }
 
 impl AlterSettings {
     pub(crate) fn into_alteration(self) -> KeyspaceAlteration {
-        let mut alteration = KeyspaceAlteration::new();
+        let mut alteration =
+            KeyspaceAlteration::new().cache(cache(self.max_size, self.eviction, self.max_value));
         if let Some(LevelOrDefault(read)) = self.read {
             alteration = alteration.read(read);
         }

@@ -29,6 +29,7 @@ class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CAUSE_WRONG_MODE: _ClassVar[Cause]
     CAUSE_NOT_AN_INTEGER: _ClassVar[Cause]
     CAUSE_OVERFLOW: _ClassVar[Cause]
+    CAUSE_KEYSPACE_FULL: _ClassVar[Cause]
 CONSISTENCY_UNSPECIFIED: Consistency
 SLOPPY: Consistency
 STRICT: Consistency
@@ -44,6 +45,7 @@ CAUSE_DISK_FULL: Cause
 CAUSE_WRONG_MODE: Cause
 CAUSE_NOT_AN_INTEGER: Cause
 CAUSE_OVERFLOW: Cause
+CAUSE_KEYSPACE_FULL: Cause
 
 class Level(_message.Message):
     __slots__ = ("name", "number")
@@ -656,7 +658,7 @@ class WatchResponse(_message.Message):
     def __init__(self, events: _Optional[_Iterable[_Union[WatchEvent, _Mapping]]] = ..., cursor: _Optional[_Union[WatchCursor, _Mapping]] = ...) -> None: ...
 
 class WatchEvent(_message.Message):
-    __slots__ = ("type", "key", "version", "value", "position", "ends_transaction")
+    __slots__ = ("type", "key", "version", "value", "position", "ends_transaction", "evicted")
     class Type(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         TYPE_UNSPECIFIED: _ClassVar[WatchEvent.Type]
@@ -675,10 +677,12 @@ class WatchEvent(_message.Message):
     VALUE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ENDS_TRANSACTION_FIELD_NUMBER: _ClassVar[int]
+    EVICTED_FIELD_NUMBER: _ClassVar[int]
     type: WatchEvent.Type
     key: bytes
     version: int
     value: Version
     position: WatchPosition
     ends_transaction: bool
-    def __init__(self, type: _Optional[_Union[WatchEvent.Type, str]] = ..., key: _Optional[bytes] = ..., version: _Optional[int] = ..., value: _Optional[_Union[Version, _Mapping]] = ..., position: _Optional[_Union[WatchPosition, _Mapping]] = ..., ends_transaction: bool = ...) -> None: ...
+    evicted: bool
+    def __init__(self, type: _Optional[_Union[WatchEvent.Type, str]] = ..., key: _Optional[bytes] = ..., version: _Optional[int] = ..., value: _Optional[_Union[Version, _Mapping]] = ..., position: _Optional[_Union[WatchPosition, _Mapping]] = ..., ends_transaction: bool = ..., evicted: bool = ...) -> None: ...

@@ -248,7 +248,8 @@ async fn read_value(
     else {
         return Err(RedisError::Protocol);
     };
-    let reply = replies.next(output.capacity.pair_bytes * access.expansion).await?;
+    let reply =
+        replies.next(output.capacity.whole_bytes(access.kind, key) * access.expansion).await?;
     // Before Redis 7, a key can also expire between the commands of a transaction.
     let is_gone = reply == Reply::Nil || reply == Reply::Strings(Vec::new());
     if name == "none" || is_gone {
@@ -306,13 +307,16 @@ impl Output {
         if self.capacity.has_journals && kind != Kind::String {
             self.large.push((key, kind));
         } else {
-            self.skip(key, SkipReason::TooLarge(self.capacity.pair_bytes)).await;
+            self.skip(key, SkipReason::TooLarge(self.capacity.whole_bytes(kind, &[]))).await;
         }
     }
 
     /// Returns the candidate, unless it is certainly too large for one reply.
     async fn admit(&mut self, candidate: Candidate) -> Option<Candidate> {
-        let room = self.capacity.pair_bytes.saturating_sub(candidate.key.len());
+        let room = self
+            .capacity
+            .whole_bytes(candidate.access.kind, &candidate.key)
+            .saturating_sub(candidate.key.len());
         if candidate.access.may_fit(candidate.length, candidate.memory, room) {
             return Some(candidate);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kvorum_ring::Placement;
 
-use super::{Catalog, CatalogChange, CatalogError, Keyspace, PLACEMENT_PROTOCOL};
+use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace, PLACEMENT_PROTOCOL};
 use crate::strong::{INTERPRETER_PROTOCOL, STRONG_PROTOCOL};
 use crate::{BACKUP_PROTOCOL, GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
 
@@ -86,6 +86,15 @@ pub enum KeyspaceChange {
         /// The bits, which must be 0 unless the keyspace has journals.
         bits: u32,
     },
+    /// Creates or alters a keyspace, and changes its [`CacheSettings`] in the same version.
+    WithCache {
+        /// The creation or alteration.
+        change: Box<Self>,
+        /// The settings to change.
+        settings: CacheSettings,
+        /// The names that get them as their [default](Catalog::default_caches).
+        defaults: Vec<Arc<str>>,
+    },
 }
 
 impl From<CatalogChange> for KeyspaceChange {
@@ -106,6 +115,9 @@ impl KeyspaceChange {
             Self::RaiseVersionFloor { .. } => Some(("a version floor", BACKUP_PROTOCOL)),
             Self::Place { create, placement: Placement::Key } => create.new_feature(),
             Self::WithNotifications { change, .. } => change.new_feature(),
+            Self::WithCache { .. } => {
+                Some(("max-size, eviction or max-value", CacheSettings::PROTOCOL))
+            }
             // The journals that it needs imply the protocol.
             Self::SetNotifications { .. } => None,
             Self::SetDefaultNotifications { .. } => {
@@ -122,7 +134,9 @@ impl KeyspaceChange {
     pub(crate) fn renews_replica_sets(&self) -> bool {
         match self {
             Self::RaiseVersionFloor { .. } | Self::Convert { .. } => true,
-            Self::WithNotifications { change, .. } => change.renews_replica_sets(),
+            Self::WithNotifications { change, .. } | Self::WithCache { change, .. } => {
+                change.renews_replica_sets()
+            }
             _ => false,
         }
     }
@@ -152,6 +166,9 @@ impl Catalog {
             }
             KeyspaceChange::WithNotifications { change, bits } => {
                 self.apply_with_notifications(change, *bits)
+            }
+            KeyspaceChange::WithCache { change, settings, defaults } => {
+                self.apply_with_cache(change, *settings, defaults)
             }
             KeyspaceChange::RaiseVersionFloor { name, version } => {
                 self.raise_version_floor(name, *version)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
+use super::{Catalog, CatalogError, Keyspace, KeyspaceChange};
 use crate::KeyspaceId;
 
 impl Catalog {
@@ -79,10 +79,8 @@ impl Catalog {
         if next.has_notifications(&keyspace, bits) {
             return Ok((next, keyspace));
         }
-        let is_alteration =
-            matches!(change, KeyspaceChange::Define { change: CatalogChange::Alter { .. }, .. });
         // Creating a keyspace again must not change its settings.
-        if !is_alteration && self.by_id(keyspace.id).is_some() {
+        if !change.is_alteration() && self.by_id(keyspace.id).is_some() {
             if next.notifications(keyspace.id) == bits {
                 return Ok((next, keyspace));
             }

@@ -3,7 +3,7 @@
 
 use kvorum_ring::Placement;
 
-use super::{Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
+use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
 use crate::{KeyspaceId, Layout, RowVersion};
 
 /// The first peer protocol with placements and range reads.
@@ -209,8 +209,9 @@ impl Catalog {
         let name = &self.by_id(self.failed_conversion.filter(|id| *id == keyspace)?)?.name;
         Some(format!(
             "keyspace `{name}` was not converted, and takes writes as before: it has a stream or a \
-             collection above `--max-pair`, which placement `key` cannot hold, or a corrupt \
-             collection; delete those (see `redis-cli --bigkeys`) and convert it again, or \
+             collection above `--max-pair`, a string that large or with memcached's flags, which \
+             placement `key` cannot hold, or a corrupt collection; delete those (see `redis-cli \
+             --bigkeys`) and convert it again, or \
              dismiss this with `kvctl keyspace convert {name} --abort`"
         ))
     }
@@ -299,6 +300,13 @@ impl Catalog {
             return Ok((self.clone(), keyspace));
         }
 
+        if placement == Placement::Key && self.cache(keyspace.id).limit_bytes().is_some() {
+            let why = format!(
+                "placement `key` cannot limit the size of a keyspace; run `kvctl keyspace alter \
+                 {name} --max-size none` first"
+            );
+            return Err(refusal(name, &why));
+        }
         if let Some(other) = self.conversion().and_then(|running| self.by_id(running.keyspace)) {
             let why = format!(
                 "`{0}` is being converted; wait for that, or run `kvctl keyspace convert {0} \
@@ -341,6 +349,7 @@ impl Catalog {
                 entry.placement = running.placement;
                 if running.placement == Placement::Key {
                     entry.notifications = None;
+                    entry.cache = CacheSettings::default();
                 }
                 entry.context_id = entry.context_id.or(self.storage_id(running.keyspace));
                 next.storage.switch(running.keyspace, running.storage_id);

@@ -25,6 +25,7 @@ pub(crate) fn config(cx: &Context, name @ (_, storage_id): Name) -> Config {
     // A conversion also opens the empty journals in the other partitions of a `single` keyspace.
     // No pull takes their chains, so a floor would pass their links.
     config.adds_link = is_stamped(cx, name);
+    config.paged_bytes = cx.options().paged_bytes;
     config
 }
 

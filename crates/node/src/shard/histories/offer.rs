@@ -80,7 +80,10 @@ impl Offer {
                 // The copy is torn. An export can merge it with others.
                 _ if salvage.position() < self.committed => self.withdraw(),
                 Some(Salvaged::Pages(staged, pages)) => {
-                    return Some(Adoption { staging: Some(Staging { staged, pages }), ..last });
+                    return Some(Adoption {
+                        staging: Some(Staging { staged, pages, keep_ms: None }),
+                        ..last
+                    });
                 }
                 Some(Salvaged::Rows(rows)) => return Some(Adoption { rows, ..last }),
                 Some(_) => self.is_whole = false,

@@ -7,8 +7,8 @@ use crate::strong::command::Command;
 use crate::strong::journal::{Action, PageRequest, range_after};
 use crate::strong::paged::take_extent;
 use crate::strong::{
-    INTERPRETER_PROTOCOL, InterpreterId, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, ROOT_TAG,
-    Transaction, Update,
+    CacheSettings, INTERPRETER_PROTOCOL, InterpreterId, MAX_TRANSACTION_BYTES,
+    MAX_TRANSACTION_KEYS, ROOT_TAG, Transaction, Update,
 };
 use crate::{Cause, ClientOperation, ClientRequest, FailureKind, KeyspaceId, RequestError};
 
@@ -50,6 +50,13 @@ pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), Request
 
 /// Keeps other interpreters' input from older leaders, which would run it as Redis commands.
 pub(super) fn admit_interpreter(cx: &Context, command: &Command) -> Result<(), RequestError> {
+    // They would also return the root of a string as its value.
+    if matches!(command.update(), Some(Update::SetTyped { tag: ROOT_TAG, .. }))
+        && cx.view().protocol() < CacheSettings::PROTOCOL
+    {
+        let why = "a large string, or one with flags, needs peer protocol 15: upgrade all nodes";
+        return Err(RequestError::new(FailureKind::Precondition, why));
+    }
     let invocation = match command.update() {
         Some(Update::InterpreterCall(invocation)) => Some(invocation),
         _ => command.procedure(),

@@ -4,6 +4,7 @@
 mod announce;
 mod cache;
 mod call;
+mod capacity;
 mod evaluate;
 mod limits;
 mod link;
@@ -12,9 +13,12 @@ mod timeouts;
 mod upkeep;
 
 use core::time::Duration;
+use prost::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kvorum_journal::{Conditions, Effect, Found, Io, Journal, Mutant, Reply, Sleep, Ticket, Usage};
+use kvorum_journal::{
+    Activity, Conditions, Effect, Found, Io, Journal, Mutant, Reply, Sleep, Ticket, Usage,
+};
 use kvorum_register::Term;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Timestamp;
@@ -26,8 +30,9 @@ use crate::shard::context::Context;
 use crate::shard::context::journals::{Name, config, mutant};
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
-use crate::strong::JournalStats;
-use crate::strong::journal::SPLICE_PROTOCOL;
+use crate::strong::journal::{Action, SPLICE_PROTOCOL};
+use crate::strong::update::Status;
+use crate::strong::{CacheStats, JournalStats};
 use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey};
 use announce::Announce;
 use call::JournalCall;
@@ -52,12 +57,15 @@ pub(super) struct Journals {
     unfinished: BTreeSet<Name>,
     /// Until when the commit of a slow procedure may hold up this shard.
     pub(super) busy_until: Duration,
-    /// Those with a backlog of expired rows. The first one works on it, until the next tick.
+    /// Those with rows to expire or to count. The first one works on that, until the next tick.
     sweepers: VecDeque<Name>,
     /// The id of the last link that this process has added to each journal.
     links: BTreeMap<Name, u64>,
     openings: u64,
     stats: JournalStats,
+    /// For the keyspaces with a size limit.
+    activity: BTreeMap<KeyspaceId, Activity>,
+    sketch_bytes: u64,
     next_tick: Option<Duration>,
     next_survey: Duration,
     /// The partition at which the last survey reached its limit. The next starts after it.
@@ -122,6 +130,10 @@ impl Leader {
         open.find(|led| led.journal.adoption() == Some(copy_id)).map(|led| led.handle.name)
     }
 
+    pub(crate) fn cache_stats(&self) -> BTreeMap<KeyspaceId, CacheStats> {
+        capacity::stats(&self.journals)
+    }
+
     pub(crate) fn journal_stats(&self) -> JournalStats {
         JournalStats { open: self.journals.open.len() as u64, ..self.journals.stats }
     }
@@ -141,7 +153,14 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Leade
     };
     let led = open(env, name, term);
     led.used_at = now;
-    call::submit(&mut led.journal, key.key(), job, now, interpreter.as_deref());
+    if let Some(Action::Fill(request)) = job.command.action() {
+        led.journal.set_quota(request.quota, now);
+        let output = led.journal.fill().unwrap_or_default().encode_to_vec();
+        let outcome = call::Receipt::new(Status::Applied, output).into_outcome(0);
+        env.notify(job.op, ChildResult::Job(JobResult::Done(Ok(outcome))));
+    } else {
+        call::submit(&mut led.journal, key.key(), job, now, interpreter.as_deref());
+    }
     schedule(env, name);
 }
 
@@ -296,7 +315,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.flushes_lazily = conditions.logs_splices;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
-    let Journals { open, stats, unfinished, sweepers, busy_until, .. } = &mut env.state.journals;
+    conditions.capacity = capacity::capacity(env.cx, storage_id);
+    let Journals { open, stats, unfinished, sweepers, busy_until, activity, .. } =
+        &mut env.state.journals;
     let Some(led) = open.get_mut(&name) else { return };
     let has_caught_up =
         env.store.register(partition).is_some_and(|register| register.is_up_to_date(None));
@@ -326,7 +347,11 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         },
         &mut effects,
     );
-    if !led.journal.has_expiry_backlog() {
+    let recent = led.journal.take_activity();
+    if let Some((keyspace, _)) = led.owner.filter(|_| conditions.capacity.max_bytes.is_some()) {
+        capacity::add_activity(activity.entry(keyspace).or_default(), recent);
+    }
+    if !led.journal.has_backlog() {
         sweepers.retain(|other| *other != name);
     } else if !sweepers.contains(&name) {
         sweepers.push_back(name);

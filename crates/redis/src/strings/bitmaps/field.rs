@@ -1,14 +1,18 @@
 //! `BITFIELD`: integers of any width, at any offset of a string.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::{bit_at, parse_offset, put_bit};
 use crate::number::parse_integer;
-use crate::strings::padded;
-use crate::{Error, Key, Kind, Reply, Slot};
+use crate::strings::stored::{self, Patch};
+use crate::{Error, Key, Reply};
 
 /// An operation handles up to 64 bits one by one, and may do so twice.
 const STEPS_PER_OPERATION: u64 = 16;
+/// 64 bits that start within a byte.
+const MAX_FIELD_BYTES: usize = 9;
 
 #[derive(Clone, Copy)]
 struct Field {
@@ -85,38 +89,40 @@ fn end_of_writes(operations: &[(Field, Operation)]) -> Option<usize> {
     writes.map(|(field, _)| (field.offset + field.width).div_ceil(8) as usize).max()
 }
 
-fn run(slot: &mut Slot, operations: &[(Field, Operation)]) -> Result<Reply, Error> {
-    let old = slot.get(Kind::String)?.unwrap_or_default();
+fn run(slot: &mut Key<'_>, operations: &[(Field, Operation)]) -> Result<Reply, Error> {
+    let old_length = stored::length(slot)?.unwrap_or(0);
     slot.budget().spend(operations.len() as u64 * STEPS_PER_OPERATION)?;
-    let Some(length) = end_of_writes(operations) else {
-        let numbers = operations.iter().map(|(field, _)| Reply::Integer(field.read(&old)));
-        return Ok(Reply::Array(numbers.collect()));
-    };
-    let mut value = padded(slot, &old, length)?;
+    let length = end_of_writes(operations).unwrap_or(0).max(old_length);
+    // The changed bytes by their index, so that the string is written only once.
+    let mut changed = BTreeMap::new();
     let mut is_touched = false;
-    let mut apply = |&(field, operation): &(Field, Operation)| {
-        let before = field.read(&value);
-        let result = match operation {
-            Operation::Get => return Some(before),
-            Operation::Set(number, overflow) => {
-                // For an unsigned field, Redis takes a negative number as a very large one.
-                let wide = if field.is_signed { number.into() } else { (number as u64).into() };
-                field.write(&mut value, wide, overflow).map(|_| before)
-            }
-            Operation::Add(increment, overflow) => {
-                field.write(&mut value, i128::from(before) + i128::from(increment), overflow)
-            }
-        };
-        is_touched |= result.is_some() && (length > old.len() || field.read(&value) != before);
-        result
-    };
-    let replies = operations.iter().map(|it| apply(it).map_or(Reply::Null, Reply::Integer));
-    let reply = Reply::Array(replies.collect());
-    if value != old {
-        slot.update(Kind::String, value.into())?;
+    let mut replies = Vec::with_capacity(operations.len());
+    for &(field, operation) in operations {
+        let start = (field.offset / 8) as usize;
+        let range = start..(field.offset + field.width).div_ceil(8) as usize;
+        let mut bytes = [0; MAX_FIELD_BYTES];
+        let old = stored::part(slot, range.clone())?;
+        bytes[..old.len()].copy_from_slice(&old);
+        for (index, byte) in changed.range(range.clone()) {
+            bytes[index - start] = *byte;
+        }
+        let before = bytes;
+        let result = Field { offset: field.offset % 8, ..field }.apply(operation, &mut bytes);
+        if bytes != before {
+            changed.extend(range.zip(bytes));
+        }
+        let has_written = result.is_some() && !matches!(operation, Operation::Get);
+        is_touched |= has_written && (length > old_length || bytes != before);
+        replies.push(result.map_or(Reply::Null, Reply::Integer));
+    }
+    if length > old_length || !changed.is_empty() {
+        let patches = changed
+            .iter()
+            .map(|(index, byte)| Patch { offset: *index, bytes: std::slice::from_ref(byte) });
+        stored::patch(slot, length, &Vec::from_iter(patches))?;
     }
     slot.is_touched = is_touched;
-    Ok(reply)
+    Ok(Reply::Array(replies))
 }
 
 impl Field {
@@ -137,6 +143,22 @@ impl Field {
             bits => parse_offset(bits, 1)?,
         };
         Ok(Self { is_signed, width, offset })
+    }
+
+    /// Returns the operation's result, or nothing if its number was refused.
+    fn apply(self, operation: Operation, value: &mut [u8]) -> Option<i64> {
+        let before = self.read(value);
+        match operation {
+            Operation::Get => Some(before),
+            Operation::Set(number, overflow) => {
+                // For an unsigned field, Redis takes a negative number as a very large one.
+                let wide = if self.is_signed { number.into() } else { (number as u64).into() };
+                self.write(value, wide, overflow).map(|_| before)
+            }
+            Operation::Add(increment, overflow) => {
+                self.write(value, i128::from(before) + i128::from(increment), overflow)
+            }
+        }
     }
 
     fn read(self, value: &[u8]) -> i64 {

@@ -47,7 +47,8 @@ impl Admin {
     ) -> Result<Changed, AdminError> {
         let mut innermost = &change;
         while let KeyspaceChange::Place { create: inner, .. }
-        | KeyspaceChange::WithNotifications { change: inner, .. } = innermost
+        | KeyspaceChange::WithNotifications { change: inner, .. }
+        | KeyspaceChange::WithCache { change: inner, .. } = innermost
         {
             innermost = inner;
         }
@@ -85,6 +86,9 @@ impl Admin {
     /// What must follow an alteration that turns a database's notifications off. The catalog keeps
     /// "off" only beside a default, so a later `CONFIG SET` would otherwise turn them on again.
     fn opt_out_of_notifications(&self, change: &KeyspaceChange) -> Option<KeyspaceChange> {
+        if let KeyspaceChange::WithCache { change, .. } = change {
+            return self.opt_out_of_notifications(change);
+        }
         let view = self.view();
         if let KeyspaceChange::WithNotifications { change, bits: 0 } = change
             && let KeyspaceChange::Define { change: CatalogChange::Alter { name, .. }, .. } =

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use kvorum_frontend::{Right, Target};
 use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
+use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
     PLACEMENT_PROTOCOL, Placement, View,
@@ -48,6 +49,7 @@ impl Databases {
         &self,
         principal: Principal,
         database: Target,
+        cache: Option<CacheSettings>,
         deadline: Instant,
     ) -> Result<KeyspaceId, AdminError> {
         let admin = Admin::new(Arc::clone(&self.node), principal);
@@ -61,11 +63,7 @@ impl Databases {
         let (keyspace, version) = if let Some(keyspace) = view.catalog.by_name(name) {
             (Some(keyspace.clone()), view.catalog.version())
         } else {
-            let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
-            let create =
-                KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
-            let placement = admin.default_strong_placement(name, left(deadline)).await?;
-            let change = KeyspaceChange::Place { create: Box::new(create), placement };
+            let change = self.creation(&admin, name, cache, deadline).await?;
             let proposal = proposal(change, admin.requester(&[action]));
             let decided = admin
                 .administer(action, async |node| node.decide(proposal, left(deadline)).await)
@@ -97,6 +95,35 @@ impl Databases {
             *writable = Some(id);
         }
         Ok(id)
+    }
+
+    async fn creation(
+        &self,
+        admin: &Admin,
+        name: &str,
+        cache: Option<CacheSettings>,
+        deadline: Instant,
+    ) -> Result<KeyspaceChange, AdminError> {
+        // Whether a Redis database evicts must not depend on which protocol writes to it first.
+        let mut cache = cache.filter(|_| Database::all().all(|other| other.keyspace() != name));
+        let placement = match cache {
+            Some(_) => Placement::Single(admin.view().least_used_partition(name)),
+            None => admin.default_strong_placement(name, left(deadline)).await?,
+        };
+        if placement != Placement::Key && admin.view().protocol() >= CacheSettings::PROTOCOL {
+            cache.get_or_insert_default().max_value_bytes = Some(CacheSettings::MAX_VALUE_BYTES);
+        }
+        let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
+        let create = KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
+        let change = KeyspaceChange::Place { create: Box::new(create), placement };
+        Ok(match cache {
+            Some(settings) => KeyspaceChange::WithCache {
+                change: Box::new(change),
+                settings,
+                defaults: Vec::new(),
+            },
+            None => change,
+        })
     }
 
     /// A catalog version that has every database to which a write has completed.
@@ -139,6 +166,34 @@ impl Databases {
         };
         let admin = Admin::new(Arc::clone(&self.node), principal);
         let proposal = proposal(change, admin.requester(&actions));
+        admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
+        Ok(())
+    }
+
+    /// The same for its cache settings, which can delete data and so need the right to manage it.
+    pub(crate) async fn set_cache(
+        &self,
+        principal: Principal,
+        database: Target,
+        others: &[Target],
+        settings: CacheSettings,
+        deadline: Instant,
+    ) -> Result<(), AdminError> {
+        let alter = |target: Target| {
+            Action::new("keyspace.alter", Right::Manage).on_target(target).on("maxmemory")
+        };
+        let action = alter(database);
+        let allowed = others.iter().copied().filter(|other| principal.may(alter(*other)));
+        let actions: Vec<_> = allowed.clone().map(alter).chain([action]).collect();
+        let defaults = allowed.map(|other| other.storage().into()).collect();
+        let unchanged = CatalogChange::Alter {
+            name: database.storage().into(),
+            alteration: Alteration::default(),
+        };
+        let change =
+            KeyspaceChange::WithCache { change: Box::new(unchanged.into()), settings, defaults };
+        let admin = Admin::new(Arc::clone(&self.node), principal);
+        let proposal = Proposal::new(ClusterChange::Keyspace(change), admin.requester(&actions));
         admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
         Ok(())
     }

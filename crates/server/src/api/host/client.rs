@@ -10,6 +10,7 @@ use kvorum_frontend::{
     ApiRequest, Failure, Operation, Outcome, Part, Refusal, Reply, ReplySink, RequestKind, Right,
     Rights, Submission, Target, lock,
 };
+use kvorum_node::strong::CacheSettings;
 use kvorum_node::{ClientOperation, FailureKind, KeyspaceId, RequestError, strong};
 use tokio::time::Instant;
 
@@ -111,9 +112,35 @@ impl kvorum_frontend::Principal for ProtocolClient {
         target: Target,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<KeyspaceId, Failure>> {
-        Box::pin(
-            async move { Ok(self.databases.create(self.principal(), target, deadline).await?) },
-        )
+        Box::pin(async move {
+            Ok(self.databases.create(self.principal(), target, None, deadline).await?)
+        })
+    }
+
+    fn create_cache(
+        &self,
+        target: Target,
+        settings: CacheSettings,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<KeyspaceId, Failure>> {
+        Box::pin(async move {
+            Ok(self.databases.create(self.principal(), target, Some(settings), deadline).await?)
+        })
+    }
+
+    fn set_cache(
+        &self,
+        target: Target,
+        others: Vec<Target>,
+        settings: CacheSettings,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            Ok(self
+                .databases
+                .set_cache(self.principal(), target, &others, settings, deadline)
+                .await?)
+        })
     }
 
     fn truncate(

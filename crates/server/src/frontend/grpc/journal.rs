@@ -178,6 +178,7 @@ fn event_to_wire((partition, event): (PartitionId, Event)) -> v1::WatchEvent {
         r#type: kind.into(),
         ends_transaction: false,
         key: event.key,
+        evicted: event.is_eviction,
         version: event.version,
         value: event.row.map(row_to_wire),
         position: Some(position_to_wire(partition, event.cursor)),

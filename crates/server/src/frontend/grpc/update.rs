@@ -5,6 +5,7 @@ use kvorum_frontend::ApiRequest;
 use kvorum_journal::Extent;
 use kvorum_node::strong::{Condition, Expiry, MAX_TRANSACTION_BYTES, ROOT_TAG, Staging, Update};
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, PAIR_BYTES_RANGE, RequestError};
+use kvorum_redis::paged::StringRoot;
 use kvorum_redis::{Kind, collections};
 use kvorum_wire::internal::v1;
 use v1::compare_and_set_request::{Change, Condition as WireCondition};
@@ -50,7 +51,9 @@ pub(super) fn comparison_from_wire(
     let update = match request.change {
         Some(Change::Set(value)) => Update::Set { condition, value, expiry },
         Some(Change::SetTyped(typed)) => match checked_kind(&typed)? {
-            Kind::String => Update::Set { condition, value: typed.value, expiry },
+            Kind::String if typed.value_type < ROOT_TAG.into() => {
+                Update::Set { condition, value: typed.value, expiry }
+            }
             _ => {
                 let tag = typed.value_type as u8;
                 Update::SetTyped { condition, value: typed.value, tag, expiry }
@@ -103,7 +106,7 @@ fn checked_kind(typed: &v1::TypedValue) -> Result<Kind, RequestError> {
         invalid(format!("this node does not know the value type {value_type}; upgrade all nodes"))
     })?;
     if matches!(tag, Some(ROOT_TAG..)) {
-        if kind == Kind::String || value.len() <= EXTENT_BYTES {
+        if value.len() <= EXTENT_BYTES || kind == Kind::String && !is_string_root(value) {
             return Err(invalid("the value is not a root; pass one that a scan returned".into()));
         }
         return Ok(kind);
@@ -118,6 +121,11 @@ fn checked_kind(typed: &v1::TypedValue) -> Result<Kind, RequestError> {
         ))
     })?;
     Ok(kind)
+}
+
+fn is_string_root(value: &Bytes) -> bool {
+    let pages = value[..EXTENT_BYTES].last_chunk().map_or(0, |count| u32::from_be_bytes(*count));
+    StringRoot::decode(value.slice(EXTENT_BYTES..), pages).is_some()
 }
 
 fn condition_from_wire(condition: Option<WireCondition>) -> Result<Condition, RequestError> {

@@ -208,6 +208,7 @@ impl Sources {
         figures.extend(verify::figures(&snapshot, self.verify_interval, self.clock.now().unix_ms));
         figures.extend(process::figures());
         figures.extend(journals::figures(&self.shards));
+        figures.extend(journals::cache_figures(&self.shards, &snapshot.view));
         figures.push(Figure::gauge(
             "kvorum_watches",
             "Number of open watches",

@@ -23,6 +23,7 @@ use crate::report::{
     PartitionSummary, SAMPLE_ONE_IN, SUMMARY_KEYS, SeenMember, StatsReport, Topic,
 };
 use crate::runtime::control_loop::{ControlEvent, RepairChange, Snapshot};
+use crate::runtime::load::{self, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
@@ -41,6 +42,7 @@ pub(crate) struct Sources {
     pub(crate) settings: String,
     pub(crate) metrics_text: Box<dyn Fn() -> String + Send + Sync>,
     pub(crate) memory_budget: u64,
+    pub(crate) shards: Shards,
     pub(crate) clock: Clock,
     pub(crate) usage: Arc<Usage>,
     pub(crate) disk_space: Arc<DiskSpace>,
@@ -90,7 +92,12 @@ impl Local {
         let content = match topic {
             Topic::Stats { step } => {
                 let gauges = self.gauges().await?;
-                Content::Stats(Box::new(StatsReport { gauges, ..lock(&self.sampler).report(step) }))
+                let mut report = StatsReport { gauges, ..lock(&self.sampler).report(step) };
+                let mut caches = load::caches(&self.sources.shards, &self.view());
+                for keyspace in &mut report.keyspaces {
+                    keyspace.cache = caches.remove(&keyspace.name);
+                }
+                Content::Stats(Box::new(report))
             }
             Topic::HotKeys => Content::HotKeys(self.hot_keys().await?),
             Topic::Diagnostics => Content::Diagnostics(self.diagnostics().await?),

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use kvorum_frontend::NodeFacts;
+use kvorum_frontend::memory::Allowance;
 use kvorum_tls::Protocol;
 use tokio::sync::Barrier;
 
@@ -96,6 +97,7 @@ fn start_protocols(parts: &Parts<'_>, node: &Arc<NodeHandle>) -> Vec<RunningProt
         release: kvorum_wire::RELEASE,
         shards: config.shards,
         memory_budget: config.memory,
+        allowance: Allowance::new(config.memory),
         durability: if config.engine == EngineKind::Memory {
             None
         } else {
@@ -161,6 +163,7 @@ pub(crate) fn start_monitor(
         settings: parts.settings.redacted.clone(),
         metrics_text: Box::new(move || metrics.text(Format::Prometheus)),
         memory_budget: config.memory,
+        shards: Arc::clone(&parts.shard_stats),
         usage: Arc::clone(&parts.usage),
         clock: parts.process.clock,
         disk_space: Arc::clone(&parts.disk_space),

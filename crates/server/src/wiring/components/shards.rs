@@ -24,6 +24,8 @@ const MAX_WINDOW_BYTES: usize = 4 << 20;
 /// Journals get a sixth of the `--memory` above this, and on each shard no more than they can fill.
 const LEAN_BUDGET_BYTES: u64 = 128 << 20;
 const JOURNAL_DIVISOR: u64 = 6;
+/// Caches may use this part of the memory to note which keys are in use.
+const SKETCH_DIVISOR: u64 = 64;
 const MAX_JOURNAL_BYTES: u64 = 96 << 20;
 
 pub(crate) fn start(
@@ -117,6 +119,7 @@ fn shard_options(
         let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
         options.batches = true;
         options.histories = true;
+        options.sketch_bytes = config.memory / SKETCH_DIVISOR;
         options.version_cache_bytes = version_bytes / config.shards;
         options.openings.clone_from(&store.openings);
         if let Some(saved) = saved.next() {

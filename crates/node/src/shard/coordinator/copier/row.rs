@@ -40,8 +40,8 @@ impl RowCopy {
         row: Row,
     ) -> Self {
         let staged = Extent::new(row.extent.map_or(0, Extent::id), 0);
-        let staging = Staging { staged, pages: Vec::new() };
-        let unread = row.extent.map(|_| Bytes::new());
+        let staging = Staging { staged, ..Staging::default() };
+        let unread = row.extent.filter(|extent| extent.count > 0).map(|_| Bytes::new());
         Self {
             op: Op::UNNAMED,
             parent,
@@ -111,7 +111,7 @@ impl InFlight<Coordinator> for RowCopy {
         else {
             return self.retry_after(env.cx, RETRY_DELAY);
         };
-        let Staging { staged, pages } = &mut self.staging;
+        let Staging { staged, pages, .. } = &mut self.staging;
         if !pages.is_empty() {
             staged.count += pages.len() as u32;
             env.state.converted.bytes += pages.drain(..).map(|page| page.len() as u64).sum::<u64>();

@@ -109,7 +109,7 @@ pub(super) fn submit(
         }
         Some(Action::Flush(())) => return journal.flush(request.call),
         Some(Action::AwaitMessages(())) => return journal.await_announcements(request.call),
-        Some(Action::Count(()) | Action::Stage(_)) => {}
+        Some(Action::Count(()) | Action::Stage(_) | Action::Fill(_)) => {}
         Some(Action::Adopt(step)) => {
             request.keys.extend(step.rows.iter().map(|found| found.key.clone()));
         }
@@ -195,6 +195,7 @@ impl JournalCall {
                 FailureKind::Invalid,
                 "the stored values of the transaction's keys exceed 16 MiB; split it",
             )),
+            (Reply::Full, _) => Err(super::capacity::full(cx, storage_id)),
             (Reply::Changes(changes), _) => {
                 Ok(Receipt::new(Status::Applied, changes.encode_to_vec()).into_outcome(0))
             }

@@ -19,7 +19,7 @@ use crate::shard::store::Store;
 use crate::strong::command::Command;
 use crate::strong::journal::{Action, Adoption, PageOutput, PageRequest, entry_of, row_of};
 use crate::strong::transaction::Results;
-use crate::strong::update::{Decision, Environment, Status, Unapplied};
+use crate::strong::update::{Decision, Environment, PLAIN, Status, Unapplied};
 use crate::strong::{MAX_TRANSACTION_BYTES, ProcedureInput, Staging, Transaction, Update};
 use crate::{Cause, DISK_LOW, FailureKind, RequestError};
 
@@ -79,7 +79,10 @@ impl<'a> Evaluator<'a> {
                 default_ttl_ms,
                 placement: catalog.placement_of_storage(storage_id),
                 pair_bytes: cx.pair_bytes(keyspace),
+                max_value_bytes: catalog.cache(keyspace).max_value_bytes.unwrap_or(0) as usize,
                 notifications: catalog.notifications(keyspace),
+                storage_id,
+                partition,
             },
             is_clock_confirmed,
             expired_ms: expired_ms(cx, storage_id).filter(|_| is_clock_confirmed),
@@ -142,6 +145,9 @@ impl<'a> Evaluator<'a> {
                 .with_cause(Cause::DiskFull)
                 .into());
         }
+        if !job.command.needs_space() {
+            rows.exempt_from_limit();
+        }
         if let Some(Action::Adopt(step)) = job.command.action() {
             return self.adopt(step, rows);
         }
@@ -182,7 +188,11 @@ impl<'a> Evaluator<'a> {
             _ if matches!(job.command, Command::Resolve { .. }) => {
                 Err(indeterminate("the keyspace was converted meanwhile").into())
             }
-            _ => Ok(Receipt { found: self.get(key, rows)?, ..Receipt::default() }),
+            _ => {
+                let found = self.get(key, rows)?;
+                rows.count_lookups(found.is_some().into(), found.is_none().into());
+                Ok(Receipt { found, ..Receipt::default() })
+            }
         }
     }
 
@@ -215,15 +225,33 @@ impl<'a> Evaluator<'a> {
 
     fn get(&self, key: &[u8], rows: &mut journal::Transaction<'_>) -> Result<Option<Row>, Stop> {
         let Some(mut row) = rows.get(key)?.cloned() else { return Ok(None) };
+        rows.touch(key);
         if self.flatten(&mut row, rows)? { Ok(Some(row)) } else { Err(too_large(key).into()) }
+    }
+
+    /// A row whose value is compared. A string that has a root counts as its bytes.
+    fn comparable(
+        &self,
+        key: &[u8],
+        rows: &mut journal::Transaction<'_>,
+    ) -> Result<Option<Row>, Miss> {
+        let Some(row) = rows.get(key)?.cloned() else { return Ok(None) };
+        if row.tag == u32::from(PLAIN) && row.extent.is_some() {
+            let mut flat = row.clone();
+            if self.flatten(&mut flat, rows)? {
+                return Ok(Some(flat));
+            }
+        }
+        Ok(Some(row))
     }
 
     fn stage(
         &self,
-        Staging { staged, pages }: &Staging,
+        Staging { staged, pages, keep_ms }: &Staging,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
-        require_pages(rows.stage(*staged, pages, self.given.unix_ms + STAGED_MS)?)?;
+        let keep_ms = keep_ms.map_or(STAGED_MS, u64::from).min(STAGED_MS);
+        require_pages(rows.stage(*staged, pages, self.given.unix_ms + keep_ms)?)?;
         Ok(Receipt::default())
     }
 
@@ -256,7 +284,13 @@ impl<'a> Evaluator<'a> {
         update: &Update,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
-        let found = if update.is_call() { self.get(key, rows)? } else { rows.get(key)?.cloned() };
+        let found = if update.is_call() {
+            self.get(key, rows)?
+        } else if update.reads_value() {
+            self.comparable(key, rows)?
+        } else {
+            rows.get(key)?.cloned()
+        };
         let entry = found.as_ref().map(entry_of);
         let current = entry.as_ref().zip(found.as_ref().map(|row| row.version));
         let (decision, steps) =
@@ -298,7 +332,7 @@ impl<'a> Evaluator<'a> {
             cursor: rows.cursor(),
         };
         for check in &transaction.conditions {
-            let found = rows.get(&check.key)?.cloned().map(|row| (entry_of(&row), row.version));
+            let found = self.comparable(&check.key, rows)?.map(|row| (entry_of(&row), row.version));
             results.succeeded &=
                 check.holds(found.as_ref().map(|(entry, version)| (entry, *version)));
         }
@@ -370,7 +404,7 @@ impl<'a> Evaluator<'a> {
 
 fn too_large(key: &[u8]) -> RequestError {
     let why = format!(
-        "the collection `{}` cannot be read as one value of at most 1 MiB; read it in parts, \
+        "the key `{}` cannot be read as one value of at most 1 MiB; read it in parts, \
          or with `kvctl export`",
         key.escape_ascii()
     );

@@ -18,6 +18,7 @@ pub(super) fn account(total: &mut Usage, before: Usage, now: Usage) {
     total.unflushed_bytes = total.unflushed_bytes + now.unflushed_bytes - before.unflushed_bytes;
     total.cached_bytes = total.cached_bytes + now.cached_bytes - before.cached_bytes;
     total.retained_bytes = total.retained_bytes + now.retained_bytes - before.retained_bytes;
+    total.sketch_bytes = total.sketch_bytes + now.sketch_bytes - before.sketch_bytes;
 }
 
 pub(super) fn memory_bytes(cx: &Context) -> u64 {
@@ -40,6 +41,8 @@ pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: boo
         limits.cached_bytes = limits.cached_bytes.min(4 * config.transaction_bytes as u64);
     }
     limits.retained_bytes = share(retained, total.retained_bytes - own.retained_bytes);
+    limits.sketch_bytes =
+        share(env.state.journals.sketch_bytes, total.sketch_bytes - own.sketch_bytes);
     limits
 }
 

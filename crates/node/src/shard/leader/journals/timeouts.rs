@@ -19,6 +19,7 @@ pub(in crate::shard::leader) fn timed_out(env: &Env<'_>, key: &StoredKey) -> Req
         Some(Wait::Flush) => {
             format!("while {name} was flushing earlier writes; check the replicas' disks")
         }
+        Some(Wait::Eviction) => format!("while {name} was evicting keys to make room for writes"),
         Some(_) => format!("while {name} was running this or an earlier slow command"),
     };
     RequestError::new(FailureKind::Rejected, format!("timed out {waited_for}. Try again"))

@@ -8,7 +8,8 @@ use kvorum_merkle::Tree;
 use kvorum_ring::Placement;
 
 use super::limits::{RETAINED_BYTES, memory_bytes, spare_bytes};
-use super::{Env, Journals, TICK, advance, close, omits, open};
+use super::{Env, Journals, TICK, advance, capacity, close, omits, open};
+use crate::KeyspaceId;
 use crate::gc::millis;
 use crate::shard::context::Context;
 use crate::shard::leader::election::{
@@ -34,7 +35,14 @@ fn lasts(cx: &Context, sleep: Sleep) -> bool {
 
 /// Applies a new view, which may end any journal or lower its limits.
 pub(crate) fn adopt_view(env: &mut Env<'_>) {
-    wake_all(&mut env.state.journals);
+    let catalog = &env.cx.view().catalog;
+    let has_limit = |id: KeyspaceId| catalog.cache(id).limit_bytes().is_some();
+    let journals = &mut env.state.journals;
+    journals.sketch_bytes = capacity::sketch_bytes(env.cx);
+    journals.activity.retain(|keyspace, _| has_limit(*keyspace));
+    // A closed journal has to count its rows for a new limit.
+    journals.asleep.retain(|(_, storage_id), _| !has_limit(*storage_id));
+    wake_all(journals);
     tick(env);
 }
 
@@ -100,6 +108,8 @@ fn close_unused(env: &mut Env<'_>) {
         .values()
         .filter(|led| excess > 0 || is_unused(led.used_at))
         .filter(|led| led.usage.retained_bytes <= MAX_CLOSED_BYTES)
+        // A cache would forget which keys are in use, and be missing from the statistics.
+        .filter(|led| led.journal.fill().is_none())
         .filter_map(|led| Some((led.used_at, led.handle.name, led.sleep?)))
         .collect();
     sleeping.sort_by_key(|(used_at, ..)| *used_at);

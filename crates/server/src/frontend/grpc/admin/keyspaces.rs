@@ -1,5 +1,6 @@
 //! Keyspace requests and responses in protobuf.
 
+use kvorum_node::strong::CacheSettings;
 use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout};
 use kvorum_redis::Notifications;
 use kvorum_ring::{Placement, Replication};
@@ -10,8 +11,8 @@ use super::status::conversion_to_wire;
 use super::{AdminService, timeout};
 use crate::api::admin::{Admin, AdminError};
 use crate::codec::catalog::{
-    BadCatalog, alteration_from_wire, creation_from_wire, keyspace_to_wire, placement_from_wire,
-    with_notifications,
+    BadCatalog, alteration_from_wire, cache_from_wire, cache_to_wire, creation_from_wire,
+    keyspace_to_wire, placement_from_wire, with_cache, with_notifications,
 };
 
 #[tonic::async_trait]
@@ -59,11 +60,17 @@ pub(super) async fn create(
         new_placement(admin, &keyspace.name, &keyspace.placement)?
     };
     let notifications = keyspace.notify_keyspace_events.clone();
+    let mut cache = cache_from_wire(&keyspace)?;
+    // A listed keyspace states that it has no limits. Creating one like it needs no new protocol.
+    if !cache.is_active() && admin.view().protocol() < CacheSettings::PROTOCOL {
+        cache = CacheSettings::default();
+    }
     let mut change = creation_from_wire(keyspace)?;
     if placement != Placement::Key {
         change = KeyspaceChange::Place { create: Box::new(change), placement };
     }
-    apply(admin, with_notifications(change, notifications)?, request.timeout_ms).await
+    apply(admin, with_cache(with_notifications(change, notifications)?, cache), request.timeout_ms)
+        .await
 }
 
 async fn convert(
@@ -133,7 +140,7 @@ fn to_wire(layout: Option<&Layout>, catalog: &Catalog, keyspace: &Keyspace) -> v
         max_pair_bytes,
         effective_max_pair_bytes,
         placement: catalog.placement(keyspace.id).to_string(),
-        ..keyspace_to_wire(catalog, keyspace)
+        ..cache_to_wire(catalog.cache(keyspace.id), keyspace_to_wire(catalog, keyspace))
     }
 }
 

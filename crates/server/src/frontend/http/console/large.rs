@@ -1,4 +1,4 @@
-//! The start of a collection that is too large for a get. Redis commands run on a local copy, which
+//! The start of a value that is too large for a get. Redis commands run on a local copy, which
 //! loads the pages that they miss.
 
 use bytes::Bytes;
@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
 use super::STORE_TIMEOUT;
-use super::value::{MAX_ITEMS, elements};
+use super::encode::blob;
+use super::value::{MAX_ITEMS, MAX_VALUE_BYTES, elements};
 use crate::api::admin::{PagedValue, Reader};
 
 /// No further page is loaded once the copy has this size.
@@ -23,6 +24,33 @@ pub(super) async fn preview(reader: &Reader, key: Bytes) -> Option<Value> {
         Partial { value: PagedValue::open(reader, key, STORE_TIMEOUT).await?, miss: None };
     let entry = copy.entry()?;
     let kind = entry.kind;
+    let mut start = json!({ "text": null, "hex": "" });
+    let mut collection = Value::Null;
+    if kind == Kind::String {
+        let Reply::Bulk(bytes) =
+            copy.run(&format!("getrange k 0 {MAX_VALUE_BYTES}"), deadline).await?
+        else {
+            return None;
+        };
+        start = blob(&bytes, MAX_VALUE_BYTES);
+    } else {
+        collection = first_elements(&mut copy, kind, deadline).await?;
+    }
+    start["bytes"] = paged::flat_bytes(&entry).into();
+    start["cut"] = true.into();
+    let now_ms = reader.admin().unix_ms();
+    let value = json!({
+        "type": kind.name(),
+        "value": start,
+        "expires_at_ms": entry.expires_at_ms,
+        "ttl_ms": entry.expires_at_ms.map(|at_ms| at_ms.saturating_sub(now_ms)),
+        "collection": collection,
+        "too_large": true,
+    });
+    Some(json!({ "error": null, "found": true, "sibling_count": 1, "values": [value] }))
+}
+
+async fn first_elements(copy: &mut Partial, kind: Kind, deadline: Instant) -> Option<Value> {
     let [length, _] = commands(kind, 1);
     let Reply::Integer(count) = copy.run(&length, deadline).await? else { return None };
     let mut collection = json!({ "items": [] });
@@ -35,16 +63,7 @@ pub(super) async fn preview(reader: &Reader, key: Bytes) -> Option<Value> {
     let shown = collection["items"].as_array().map_or(0, Vec::len);
     collection["count"] = count.into();
     collection["cut"] = (count > shown as i64).into();
-    let now_ms = reader.admin().unix_ms();
-    let value = json!({
-        "type": kind.name(),
-        "value": { "bytes": paged::flat_bytes(&entry), "cut": true, "text": null, "hex": "" },
-        "expires_at_ms": entry.expires_at_ms,
-        "ttl_ms": entry.expires_at_ms.map(|at_ms| at_ms.saturating_sub(now_ms)),
-        "collection": collection,
-        "too_large": true,
-    });
-    Some(json!({ "error": null, "found": true, "sibling_count": 1, "values": [value] }))
+    Some(collection)
 }
 
 /// The commands for the number of elements, and for the first ones.

@@ -21,7 +21,7 @@ use crate::frontend::http::lease::Lease;
 
 /// How much of a key's content is shown.
 const MAX_SIBLINGS: usize = 16;
-const MAX_VALUE_BYTES: usize = 4 << 10;
+pub(super) const MAX_VALUE_BYTES: usize = 4 << 10;
 pub(super) const MAX_ITEMS: usize = 100;
 const MAX_ITEM_BYTES: usize = 256;
 /// Enough for the largest value at 10 KiB/s.

@@ -1,9 +1,11 @@
 //! The metrics of the journals that this node leads. They lag by up to a few seconds.
 
+use kvorum_node::View;
 use kvorum_node::strong::JournalStats;
 
 use crate::engine::{Figure, Unit};
-use crate::runtime::load::Shards;
+use crate::report::CacheStats;
+use crate::runtime::load::{Shards, caches};
 
 pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
     let all: Vec<_> = shards.iter().map(|shard| *shard.journals()).collect();
@@ -48,5 +50,32 @@ pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
             "Records that the flushes of this node's journals have written",
             sum(|stats| stats.flushed_records),
         ),
+    ]
+}
+
+/// The metrics of the keyspaces with a size limit. All but the limit add up over the nodes.
+pub(super) fn cache_figures(shards: &Shards, view: &View) -> Vec<Figure> {
+    let caches = caches(shards, view);
+    if caches.is_empty() {
+        return Vec::new();
+    }
+    let by_keyspace = |figure: Figure, of: fn(&CacheStats) -> u64| {
+        figure.with_label("keyspace", caches.iter().map(|(name, stats)| (name.clone(), of(stats))))
+    };
+    let size =
+        |name, help, of| by_keyspace(Figure::gauge(name, help, 0).with_unit(Unit::Bytes), of);
+    let count = |name, help, of| by_keyspace(Figure::counter(name, help, 0), of);
+    vec![
+        size("kvorum_cache_max", "The max-size of a keyspace", |stats| stats.max_bytes),
+        size(
+            "kvorum_cache_used",
+            "What counts towards max-size, in the journals that this node leads",
+            |stats| stats.used_bytes,
+        ),
+        count("kvorum_cache_hits", "Lookups that have found their key", |stats| stats.hits),
+        count("kvorum_cache_misses", "Lookups that have not found their key", |stats| stats.misses),
+        count("kvorum_cache_evictions", "Keys that were deleted to make room", |stats| {
+            stats.evictions
+        }),
     ]
 }

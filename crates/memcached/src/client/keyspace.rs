@@ -1,0 +1,166 @@
+//! The port's keyspace. It is read as empty until the first write creates it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use kvorum_frontend::{Failure, Host, Retry, Right, Target, count};
+use kvorum_journal::Eviction;
+use kvorum_node::KeyspaceId;
+use kvorum_node::strong::CacheSettings;
+use kvorum_ring::{PartitionId, Placement};
+use tokio::time::Instant;
+
+use super::Client;
+use crate::combiner::Combiner;
+use crate::stats::{Counters, MAX_CONNECTIONS, Report};
+
+/// The limit of a keyspace that the port creates.
+const DEFAULT_SIZE_BYTES: u64 = 1 << 30;
+
+/// What the connections of a node share.
+pub(crate) struct Port {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) target: Target,
+    /// These two are by shard.
+    pub(crate) counters: Vec<Counters>,
+    pub(super) combiners: Vec<Arc<Combiner>>,
+    /// The id of the keyspace whose creation this node has waited for.
+    writable: AtomicU64,
+}
+
+impl Port {
+    pub(crate) fn new(host: Arc<dyn Host>, keyspace: &'static str) -> Self {
+        let shards = 0..host.facts().shards;
+        Self {
+            target: Target { keyspace, stored_in: None },
+            counters: shards.clone().map(|_| Counters::default()).collect(),
+            combiners: shards.map(|_| Combiner::new(Arc::clone(&host))).collect(),
+            writable: AtomicU64::new(u64::MAX),
+            host,
+        }
+    }
+
+    fn id(&self) -> Option<KeyspaceId> {
+        self.host.with_view(|view| Some(view.catalog.by_name(self.target.keyspace)?.id))
+    }
+
+    pub(super) fn placement(&self) -> Placement {
+        self.host.with_view(|view| match view.catalog.by_name(self.target.keyspace) {
+            Some(keyspace) => view.catalog.placement(keyspace.id),
+            None => Placement::Single(PartitionId(0)),
+        })
+    }
+
+    /// The settings that the keyspace has, or gets with its first write.
+    fn settings(&self) -> CacheSettings {
+        if let Some(id) = self.id() {
+            return self.host.with_view(|view| view.catalog.cache(id));
+        }
+        let mut settings = CacheSettings::default();
+        settings.max_size_bytes = Some(DEFAULT_SIZE_BYTES);
+        settings.eviction = Some(Eviction::Lru);
+        settings.max_value_bytes = Some(CacheSettings::MAX_VALUE_BYTES);
+        settings
+    }
+}
+
+impl Client {
+    /// The keyspace, which is created for a writer. `None` if no node has it.
+    pub(super) async fn open(
+        &self,
+        right: Right,
+        timeout: Duration,
+    ) -> Result<Option<KeyspaceId>, Failure> {
+        let port = &self.port;
+        match port.id() {
+            Some(id)
+                if right == Right::Read
+                    || port.writable.load(Ordering::Relaxed) == u64::from(id.0) =>
+            {
+                Ok(Some(id))
+            }
+            // Whatever becomes of a creation, no command has run.
+            _ => match Box::pin(self.ask_voters(right, Instant::now() + timeout)).await {
+                Err(Failure::Indeterminate(why)) => Err(Failure::Unavailable(why)),
+                result => result,
+            },
+        }
+    }
+
+    async fn ask_voters(
+        &self,
+        right: Right,
+        deadline: Instant,
+    ) -> Result<Option<KeyspaceId>, Failure> {
+        let port = &self.port;
+        self.principal.authorize(port.target, right)?;
+        if right == Right::Write {
+            let id = self.principal.create_cache(port.target, port.settings(), deadline).await?;
+            port.writable.store(id.0.into(), Ordering::Relaxed);
+        } else {
+            let current = port.host.current_catalog(deadline).await?;
+            if port.host.with_view(|view| view.catalog.version()) >= current {
+                return Ok(port.id());
+            }
+        }
+        let outdated =
+            || Failure::Unavailable("this node's list of keyspaces is out of date".into());
+        port.id().map(Some).ok_or_else(outdated)
+    }
+
+    pub(crate) async fn flush(&self) -> Result<(), Failure> {
+        self.counters().flushes.fetch_add(1, Ordering::Relaxed);
+        let mut retry = Retry::new(self.host(), false);
+        loop {
+            let attempt = async {
+                self.open(Right::Write, retry.timeout()).await?;
+                let deadline = Instant::now() + retry.timeout();
+                self.principal.truncate(vec![self.port.target], deadline).await
+            };
+            let Err(failure) = attempt.await else { return Ok(()) };
+            retry.after(failure).await?;
+        }
+    }
+
+    /// Writes the reply to `stats`, and returns its last line.
+    pub(crate) async fn stats(
+        &self,
+        topic: Option<&[u8]>,
+        out: &mut Vec<u8>,
+    ) -> Result<&'static str, Failure> {
+        let Port { host, target, counters, .. } = &*self.port;
+        self.principal.admit(*target, Right::Read)?;
+        let may_monitor = self.principal.rights()?.may_monitor();
+        let settings = self.port.settings();
+        let max_bytes = settings.limit_bytes().unwrap_or(0);
+        let mut report = Report { host: &**host, out };
+        match topic {
+            None => {
+                let counts = count(&**host, target.keyspace, |_| true).await?;
+                report.general(counts.unwrap_or_default(), max_bytes);
+                if may_monitor {
+                    report.activity(counters);
+                }
+            }
+            Some(b"settings") => {
+                let evicts = settings.eviction.unwrap_or_default() != Eviction::None;
+                let paged_bytes =
+                    self.account.limits().value.min(settings.max_value_bytes.unwrap_or(0) as usize);
+                report.field("maxbytes", max_bytes);
+                report.field("maxconns", MAX_CONNECTIONS);
+                report.field("evictions", if evicts { "on" } else { "off" });
+                report.field("cas_enabled", "yes");
+                report.field("binding_protocol", "ascii");
+                report.field(
+                    "item_size_max",
+                    paged_bytes.max(self.principal.max_pair_bytes(target.keyspace)),
+                );
+            }
+            // There are no slabs.
+            Some(b"items" | b"slabs" | b"sizes") => {}
+            Some(_) => return Ok("ERROR"),
+        }
+        Ok("END")
+    }
+}

@@ -1,0 +1,273 @@
+//! One client connection: it takes the requests that have arrived, runs them in order, and replies.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use kvorum_frontend::memory::Account;
+use kvorum_frontend::remote::Remote;
+use kvorum_frontend::{Accepted, Bearer, Failure, random};
+
+use crate::client::{Client, Port, Results};
+use crate::command::{Command, Verb};
+use crate::parser::{Parser, Request};
+use crate::reply::{self, Style, line};
+use crate::stats::VERSION;
+use crate::stream::Stream;
+
+/// The most commands in one call.
+const MAX_COMMANDS: usize = 256;
+/// The limit on a line and on a value, until the client has logged in.
+const MAX_UNAUTHENTICATED_BYTES: usize = 4 << 10;
+/// After a shorter call, it does not matter whether other requests have waited.
+const NOTABLE_DELAY: Duration = Duration::from_millis(100);
+/// Every token starts with this.
+const TOKEN_PREFIX: &str = "kvt_";
+
+struct Connection {
+    port: Arc<Port>,
+    shard: usize,
+    remote: Remote,
+    account: Account,
+    stream: Stream,
+    parser: Parser,
+    login: Login,
+    /// Whether the rest of a `get` is left out, because an error has ended its reply.
+    is_skipping: bool,
+    /// How long the last call has taken, if more requests were waiting behind it.
+    waited: Duration,
+}
+
+enum Login {
+    NotYet,
+    /// The client has sent a wrong token, so it does not count as anonymous.
+    Failed,
+    Done(Client),
+}
+
+pub(crate) async fn serve(port: Arc<Port>, accepted: Accepted) {
+    let Accepted { socket, remote, backlog, shard, .. } = accepted;
+    // The ids of Redis connections, which use the same allowance, lack this bit.
+    let account = Account::open(&port.host.facts().allowance, random() | 1 << 63);
+    port.counters[shard].accepted.fetch_add(1, Ordering::Relaxed);
+    let mut connection = Connection {
+        port,
+        shard,
+        remote,
+        account: account.clone(),
+        stream: Stream::new(socket, backlog, account.clone()),
+        parser: Parser::default(),
+        login: Login::NotYet,
+        is_skipping: false,
+        waited: Duration::ZERO,
+    };
+    let mut work = pin!(async {
+        let _ = connection.run().await;
+        connection.stream.close().await;
+    });
+    poll_fn(|cx| {
+        account.grant();
+        account.prepare(0, 1, None);
+        let poll = work.as_mut().poll(cx);
+        account.settle(0, false, cx.waker());
+        poll
+    })
+    .await;
+}
+
+impl Connection {
+    async fn run(&mut self) -> io::Result<()> {
+        let mut has_answered = false;
+        loop {
+            let mut commands = Vec::new();
+            let mut styles = Vec::new();
+            let other = self.take_requests(&mut commands, &mut styles);
+            if commands.is_empty() && other.is_none() {
+                if std::mem::take(&mut has_answered) {
+                    self.stream.release();
+                    self.stream.flush().await?;
+                }
+                self.stream
+                    .read(self.parser.awaited_bytes().unwrap_or(self.stream.input.len()))
+                    .await?;
+                continue;
+            }
+            has_answered = true;
+            self.run_commands(&commands, &styles).await?;
+            if let Some(request) = other {
+                Box::pin(self.answer(request)).await?;
+            }
+        }
+    }
+
+    /// Takes consecutive commands on items, and returns the other request that follows them.
+    fn take_requests(
+        &mut self,
+        commands: &mut Vec<Command>,
+        styles: &mut Vec<Style>,
+    ) -> Option<Request> {
+        let is_logged_in = matches!(self.login, Login::Done(_));
+        let mut max_bytes = self.port.host.facts().allowance.limits.value;
+        if !is_logged_in && !self.port.host.accepts_without_token(&self.remote) {
+            max_bytes = MAX_UNAUTHENTICATED_BYTES;
+        }
+        // The first command may be a login, which changes the limit for the next.
+        while commands.len() < if is_logged_in { MAX_COMMANDS } else { 1 } {
+            match self.parser.next(&mut self.stream.input, max_bytes)? {
+                Request::Item(command, style) => {
+                    commands.push(*command);
+                    styles.push(style);
+                }
+                other => return Some(other),
+            }
+        }
+        None
+    }
+
+    async fn run_commands(
+        &mut self,
+        mut commands: &[Command],
+        mut styles: &[Style],
+    ) -> io::Result<()> {
+        if let [command] = commands
+            && !matches!(self.login, Login::Done(_))
+            && let Some(reply) = self.log_in_with(command)
+        {
+            if !styles[0].hides_errors() {
+                line(&mut self.stream.output, reply);
+            }
+            return Ok(());
+        }
+        while let Some(style) = styles.first() {
+            let mut count = 1;
+            if self.is_skipping {
+                self.is_skipping = style.has_more();
+            } else {
+                self.stream.check_abandoned(self.waited).await?;
+                let since = Instant::now();
+                let results = match self.client() {
+                    Ok(client) => client.run(commands).await,
+                    Err(failure) => Results::repeat(Err(failure), 1),
+                };
+                count = results.all.len();
+                self.waited = since.elapsed();
+                if self.waited >= NOTABLE_DELAY
+                    && count == commands.len()
+                    && !self.stream.has_input()
+                {
+                    self.waited = Duration::ZERO;
+                }
+                self.reply(commands, styles, &results).await?;
+            }
+            commands = &commands[count..];
+            styles = &styles[count..];
+        }
+        Ok(())
+    }
+
+    async fn reply(
+        &mut self,
+        commands: &[Command],
+        styles: &[Style],
+        results: &Results,
+    ) -> io::Result<()> {
+        for ((command, style), result) in commands.iter().zip(styles).zip(&results.all) {
+            match result {
+                _ if self.is_skipping => self.is_skipping = style.has_more(),
+                Ok(outcome) => {
+                    if let Some(value) = style.begin(command, outcome, &mut self.stream.output) {
+                        self.stream.push(value).await?;
+                        line(&mut self.stream.output, "");
+                    }
+                    style.end(&mut self.stream.output);
+                }
+                Err(_) if style.hides_errors() => {}
+                Err(failure) => {
+                    reply::failure(failure, &mut self.stream.output);
+                    self.is_skipping = style.has_more();
+                }
+            }
+        }
+        match &self.login {
+            Login::Done(client) if client.revocation().is_some() => {
+                Err(io::ErrorKind::PermissionDenied.into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn answer(&mut self, request: Request) -> io::Result<()> {
+        let mut out = Vec::new();
+        let result = match request {
+            Request::Item(..) | Request::Nothing => return Ok(()),
+            Request::Close(last) => {
+                self.stream.push(last).await?;
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+            Request::Reply(text) => Ok(text),
+            Request::Version => {
+                out.extend_from_slice(b"VERSION ");
+                Ok(VERSION)
+            }
+            Request::Stats(topic) => {
+                async { self.client()?.stats(topic.as_deref(), &mut out).await }.await
+            }
+            Request::FlushAll { is_quiet } => {
+                self.stream.check_abandoned(self.waited).await?;
+                let result = async { self.client()?.flush().await }.await;
+                if is_quiet {
+                    return Ok(());
+                }
+                result.map(|()| "OK")
+            }
+        };
+        match result {
+            Ok(text) => line(&mut out, text),
+            Err(failure) => reply::failure(&failure, &mut out),
+        }
+        self.stream.push(&out).await
+    }
+
+    /// The client, who is `anonymous` or has a certificate unless it has sent a token.
+    fn client(&mut self) -> Result<&Client, Failure> {
+        if matches!(self.login, Login::NotYet) {
+            self.log_in(Bearer::Absent, None)?;
+        }
+        match &self.login {
+            Login::Done(client) => Ok(client),
+            _ => Err(Failure::Unauthenticated("the user or the token is wrong".into())),
+        }
+    }
+
+    /// Returns the reply if the command is a login: a `set` whose value is a user and a token. Even
+    /// a wrong token is a secret, and is not stored.
+    fn log_in_with(&mut self, command: &Command) -> Option<&'static str> {
+        let (user, token) = str::from_utf8(&command.value).ok()?.split_once(' ')?;
+        if command.verb() != Verb::Set || !token.starts_with(TOKEN_PREFIX) {
+            return None;
+        }
+        self.login = Login::Failed;
+        Some(match self.log_in(Bearer::Text(token), Some(user.as_bytes())) {
+            Ok(()) => "STORED",
+            Err(Failure::Unavailable(_)) => "SERVER_ERROR the node is not ready",
+            Err(_) => "CLIENT_ERROR authentication failure",
+        })
+    }
+
+    fn log_in(&mut self, token: Bearer<'_>, user: Option<&[u8]>) -> Result<(), Failure> {
+        let principal = self.port.host.authenticate(&self.remote, token, user)?;
+        let client =
+            Client::new(Arc::clone(&self.port), self.shard, principal, self.account.clone());
+        self.login = Login::Done(client);
+        Ok(())
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.port.counters[self.shard].closed.fetch_add(1, Ordering::Relaxed);
+    }
+}

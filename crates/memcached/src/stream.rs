@@ -1,0 +1,163 @@
+//! The bytes of a connection. An idle one has no buffers, and a large request waits for memory.
+
+use std::future::poll_fn;
+use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::task::{Poll, ready};
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+use kvorum_frontend::arrival::{Backlog, StallGuard, Verdict};
+use kvorum_frontend::memory::{Account, Cost, Reservation};
+use kvorum_frontend::socket::Socket;
+use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
+use tokio::time::timeout;
+
+use crate::client::acquire;
+
+/// The size of one read, and the replies that are collected for one write.
+const CHUNK_BYTES: usize = 16 << 10;
+/// A client that neither sends nor reads for this long loses its connection, if others wait for
+/// the memory that it holds.
+const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
+/// How much input is read after a stall, to see whether it ends with a close.
+const CATCH_UP_BYTES: usize = 1 << 20;
+const CATCH_UP_TICK: Duration = Duration::from_millis(2);
+
+pub(crate) struct Stream {
+    socket: Socket,
+    guard: StallGuard,
+    account: Account,
+    pub(crate) input: BytesMut,
+    /// For the input, and for the commands that share its memory.
+    memory: Option<Reservation>,
+    is_at_end: bool,
+    pub(crate) output: Vec<u8>,
+    /// Commands still run then, since a client may send them and close.
+    has_lost_reader: bool,
+}
+
+impl Stream {
+    pub(crate) fn new(socket: Socket, backlog: Backlog, account: Account) -> Self {
+        Self {
+            socket,
+            guard: StallGuard::new(backlog),
+            account,
+            input: BytesMut::new(),
+            memory: None,
+            is_at_end: false,
+            output: Vec::new(),
+            has_lost_reader: false,
+        }
+    }
+
+    pub(crate) fn has_input(&self) -> bool {
+        !self.input.is_empty() || self.socket.has_unread_bytes()
+    }
+
+    /// Frees the memory of the requests that have been answered.
+    pub(crate) fn release(&mut self) {
+        self.input = BytesMut::from(&self.input[..]);
+        self.memory = None;
+        self.account.on_replies(0);
+    }
+
+    /// Reads more of a request that has at least this size. Fails at the end of the input.
+    pub(crate) async fn read(&mut self, request_bytes: usize) -> io::Result<()> {
+        if self.is_at_end {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let held = self.memory.as_ref().map_or(0, Reservation::bytes);
+        if request_bytes > held {
+            let permit = acquire(&self.account, Cost::Known(request_bytes - held)).await;
+            let permit = permit.map_err(|_| io::ErrorKind::OutOfMemory)?;
+            self.memory.get_or_insert_with(|| self.account.hold(0)).add(permit.bytes);
+            self.input.reserve(request_bytes.saturating_sub(self.input.len()));
+        }
+        if request_bytes == 0 {
+            self.read_chunk(CHUNK_BYTES).await;
+            return Ok(());
+        }
+        // Reading beyond a large value would move all of it into a larger buffer.
+        let missing = request_bytes.saturating_sub(self.input.len());
+        let most = if request_bytes > CHUNK_BYTES && missing > 0 { missing } else { CHUNK_BYTES };
+        while timeout(STUCK_TIMEOUT, self.read_chunk(most)).await.is_err() {
+            self.yield_if_contended()?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the commands that have arrived must not start, because their client has given up
+    /// and may have written newer values elsewhere. The last ones have taken `waited`.
+    pub(crate) async fn check_abandoned(&mut self, waited: Duration) -> io::Result<()> {
+        self.guard.record_read(0, &self.socket, self.is_at_end);
+        loop {
+            let can_read = !self.is_at_end && self.input.len() < CATCH_UP_BYTES;
+            match self.guard.judge(&self.socket, Instant::now(), waited, can_read) {
+                Verdict::Proceed => return Ok(()),
+                Verdict::Wait => drop(timeout(CATCH_UP_TICK, self.read_chunk(CHUNK_BYTES)).await),
+                Verdict::Abandon { .. } => return Err(io::ErrorKind::ConnectionAborted.into()),
+            }
+        }
+    }
+
+    /// Adds bytes to the output, and writes that once it is large.
+    pub(crate) async fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if self.output.len() + bytes.len() > 4 * CHUNK_BYTES {
+            self.flush().await?;
+            return self.write(bytes).await;
+        }
+        self.output.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    pub(crate) async fn flush(&mut self) -> io::Result<()> {
+        let output = std::mem::take(&mut self.output);
+        self.write(&output).await
+    }
+
+    pub(crate) async fn close(&mut self) {
+        let closing = async {
+            let _ = self.flush().await;
+            let _ = self.socket.shutdown().await;
+        };
+        let _ = timeout(STUCK_TIMEOUT, closing).await;
+    }
+
+    async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() && !self.has_lost_reader {
+            match timeout(STUCK_TIMEOUT, self.socket.write(bytes)).await {
+                Ok(Ok(count @ 1..)) => bytes = &bytes[count..],
+                Ok(_) => self.has_lost_reader = true,
+                Err(_) => self.yield_if_contended()?,
+            }
+        }
+        while !self.has_lost_reader && timeout(STUCK_TIMEOUT, self.socket.flush()).await.is_err() {
+            self.yield_if_contended()?;
+        }
+        Ok(())
+    }
+
+    fn yield_if_contended(&mut self) -> io::Result<()> {
+        if self.account.is_contended() {
+            self.has_lost_reader = true;
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        Ok(())
+    }
+
+    async fn read_chunk(&mut self, most: usize) {
+        poll_fn(|cx| {
+            let mut chunk = [MaybeUninit::uninit(); CHUNK_BYTES];
+            let mut chunk = ReadBuf::uninit(&mut chunk[..most.min(CHUNK_BYTES)]);
+            let poll = Pin::new(&mut self.socket).poll_read(cx, &mut chunk);
+            self.is_at_end |= poll.is_ready() && chunk.filled().is_empty();
+            self.guard.record_read(chunk.filled().len(), &self.socket, self.is_at_end);
+            let _ = ready!(poll);
+            self.input.extend_from_slice(chunk.filled());
+            Poll::Ready(())
+        })
+        .await;
+    }
+}

@@ -1,0 +1,161 @@
+//! The settings that make a keyspace with journals a cache: its size, what it evicts, and how large
+//! its strings may be.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kvorum_journal::Eviction;
+
+use super::{Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
+use crate::KeyspaceId;
+
+/// A smaller limit is more likely a number without its unit than a cache.
+const MIN_BYTES: u64 = 1 << 10;
+
+/// A field that is `None` is not set: it keeps its value in a change, and otherwise has its default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CacheSettings {
+    /// The limit on all keys and values together; 0 for none.
+    pub max_size_bytes: Option<u64>,
+    /// What happens at that limit.
+    pub eviction: Option<Eviction>,
+    /// The limit on a string that exceeds the keyspace's [entry size](Catalog::pair_bytes); 0 if
+    /// none may.
+    pub max_value_bytes: Option<u32>,
+}
+
+impl CacheSettings {
+    /// The first peer protocol with these settings.
+    pub const PROTOCOL: u32 = 15;
+    /// The highest `max_value_bytes`.
+    pub const MAX_VALUE_BYTES: u32 = 64 << 20;
+
+    /// `max_size_bytes`, if that is a limit.
+    #[must_use]
+    pub fn limit_bytes(self) -> Option<u64> {
+        self.max_size_bytes.filter(|bytes| *bytes > 0)
+    }
+
+    /// Whether any of them differs from a keyspace without settings.
+    #[must_use]
+    pub fn is_active(self) -> bool {
+        self.or(Self::OFF) != Self::OFF
+    }
+
+    const OFF: Self =
+        Self { max_size_bytes: Some(0), eviction: Some(Eviction::None), max_value_bytes: Some(0) };
+
+    fn or(self, other: Self) -> Self {
+        Self {
+            max_size_bytes: self.max_size_bytes.or(other.max_size_bytes),
+            eviction: self.eviction.or(other.eviction),
+            max_value_bytes: self.max_value_bytes.or(other.max_value_bytes),
+        }
+    }
+
+    fn check(self) -> Result<(), CatalogError> {
+        if let Some(bytes) = self.limit_bytes().filter(|bytes| *bytes < MIN_BYTES) {
+            return Err(CatalogError::MaxSize { bytes });
+        }
+        let allowed = MIN_BYTES as u32..=Self::MAX_VALUE_BYTES;
+        match self.max_value_bytes {
+            Some(bytes) if bytes > 0 && !allowed.contains(&bytes) => {
+                Err(CatalogError::MaxValue { bytes })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Catalog {
+    /// The settings that apply to the keyspace with this id or storage id. All of them are set if
+    /// it has journals, and none otherwise.
+    #[must_use]
+    pub fn cache(&self, id: KeyspaceId) -> CacheSettings {
+        match self.by_id(self.storage.owner(id).unwrap_or(id)) {
+            Some(keyspace) if self.has_journals(keyspace.id) => {
+                let default = self.default_caches.get(&keyspace.name).copied().unwrap_or_default();
+                self.own_cache(id).or(default).or(CacheSettings::OFF)
+            }
+            _ => CacheSettings::default(),
+        }
+    }
+
+    /// Those of them that were set for this very keyspace.
+    #[must_use]
+    pub fn own_cache(&self, id: KeyspaceId) -> CacheSettings {
+        self.entry(id).map(|entry| entry.cache).unwrap_or_default()
+    }
+
+    /// By name, the defaults of keyspaces, which need not exist yet.
+    #[must_use]
+    pub fn default_caches(&self) -> &BTreeMap<Arc<str>, CacheSettings> {
+        &self.default_caches
+    }
+
+    /// Adds a received or stored default.
+    #[must_use]
+    pub fn with_default_cache(mut self, name: Arc<str>, settings: CacheSettings) -> Self {
+        let default = self.default_caches.entry(name).or_default();
+        *default = settings.or(*default);
+        self
+    }
+
+    /// Adds received or stored settings to a catalog from [`Self::with_placements`].
+    ///
+    /// # Errors
+    /// Fails if a limit is out of range, or if the keyspace is missing or has no journals.
+    pub fn with_cache(mut self, name: &str, settings: CacheSettings) -> Result<Self, CatalogError> {
+        settings.check()?;
+        let index = self.index_of(name)?;
+        let id = self.keyspaces[index].id;
+        if self.has_journals(id) {
+            self.entries[index].cache = settings.or(self.entries[index].cache);
+        } else if settings.is_active() {
+            let why = format!(
+                "max-size, eviction and max-value need a strong keyspace with placement `single` \
+                 or `tag`; create one with `--mode strong --placement single`, or convert an \
+                 existing strong one with `kvctl keyspace convert {name} --placement single`"
+            );
+            return Err(CatalogError::Placement { name: name.to_owned(), why });
+        }
+        Ok(self)
+    }
+
+    pub(super) fn apply_with_cache(
+        &self,
+        change: &KeyspaceChange,
+        settings: CacheSettings,
+        defaults: &[Arc<str>],
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let (changed, keyspace) = self.apply(change)?;
+        let mut next = changed.with_cache(&keyspace.name, settings)?;
+        for name in defaults {
+            next = next.with_default_cache(Arc::clone(name), settings);
+        }
+        // Creating a keyspace again must not change its settings.
+        if !change.is_alteration() && self.by_id(keyspace.id).is_some() {
+            if next.cache(keyspace.id) != self.cache(keyspace.id) {
+                return Err(CatalogError::Exists { name: keyspace.name.to_string() });
+            }
+            return Ok((self.clone(), keyspace));
+        }
+        if next != *self {
+            next.version = self.version + 1;
+        }
+        Ok((next, keyspace))
+    }
+}
+
+impl KeyspaceChange {
+    pub(super) fn is_alteration(&self) -> bool {
+        match self {
+            Self::Define { change, .. } => matches!(change, CatalogChange::Alter { .. }),
+            Self::WithNotifications { change, .. } | Self::WithCache { change, .. } => {
+                change.is_alteration()
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Applies a keyspace's size limit to its journals, and counts their hits and evictions.
+
+use std::collections::BTreeMap;
+
+use kvorum_journal::{Activity, Capacity};
+use kvorum_ring::Placement;
+
+use super::Journals;
+use crate::shard::context::Context;
+use crate::strong::CacheStats;
+use crate::{Cause, FailureKind, KeyspaceId, RequestError};
+
+/// With placement `tag`, hundreds of journals may evict at once.
+const TAG_STEP_BYTES: usize = 64 << 10;
+
+pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
+    let catalog = &cx.view().catalog;
+    let settings = catalog.cache(storage_id);
+    let mut capacity = Capacity::default();
+    capacity.version = catalog.version();
+    capacity.max_bytes = settings.limit_bytes();
+    capacity.eviction = settings.eviction.unwrap_or_default();
+    if capacity.max_bytes.is_none() {
+        return capacity;
+    }
+    // The source of a conversion must not change, and its target must take every row.
+    if catalog.conversion_of(storage_id).is_some() {
+        capacity.max_bytes = Some(u64::MAX);
+    }
+    if catalog.placement_of_storage(storage_id) == Placement::Tag {
+        capacity.step_bytes = TAG_STEP_BYTES;
+    }
+    capacity
+}
+
+/// This shard's part of the node's memory for sketches. Only the shards that may lead a cache
+/// divide it, so that a lone keyspace with placement `single` gets all of it.
+pub(super) fn sketch_bytes(cx: &Context) -> u64 {
+    let catalog = &cx.view().catalog;
+    let shards = cx.options().config.shards as u64;
+    let mut journals = 0;
+    for keyspace in catalog.keyspaces() {
+        if catalog.cache(keyspace.id).limit_bytes().is_some() {
+            journals += if catalog.placement(keyspace.id) == Placement::Tag { shards } else { 1 };
+        }
+    }
+    cx.options().sketch_bytes / journals.min(shards).max(1)
+}
+
+pub(super) fn add_activity(total: &mut Activity, more: Activity) {
+    total.hits += more.hits;
+    total.misses += more.misses;
+    total.evictions += more.evictions;
+}
+
+pub(super) fn stats(journals: &Journals) -> BTreeMap<KeyspaceId, CacheStats> {
+    let mut caches = BTreeMap::new();
+    for (keyspace, activity) in &journals.activity {
+        caches.insert(*keyspace, CacheStats { bytes: 0, activity: *activity });
+    }
+    for led in journals.open.values() {
+        if let Some((keyspace, _)) = led.owner
+            && let Some(fill) = led.journal.fill()
+        {
+            caches.entry(keyspace).or_default().bytes += fill.bytes;
+        }
+    }
+    caches
+}
+
+/// The error for a write that does not fit.
+pub(super) fn full(cx: &Context, storage_id: KeyspaceId) -> RequestError {
+    let catalog = &cx.view().catalog;
+    let name = catalog.by_storage_id(storage_id).map_or("NAME", |keyspace| &keyspace.name);
+    let limit = catalog.cache(storage_id).limit_bytes().unwrap_or_default();
+    let why = format!(
+        "the write does not fit in keyspace `{name}`, whose max-size is {limit} bytes, and \
+         eviction cannot make room; delete keys, or change --max-size or --eviction with `kvctl \
+         keyspace alter {name}`"
+    );
+    RequestError::new(FailureKind::Overloaded, why).with_cause(Cause::KeyspaceFull)
+}

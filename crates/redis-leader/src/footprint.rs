@@ -1,0 +1,81 @@
+//! The keys that a call has read and written, for the client-side caches of its node.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use kvorum_journal::{Cursor, Transaction};
+use kvorum_node::strong::ProcedureInput;
+use prost::Message;
+
+use crate::unit::Evaluated;
+
+/// A node learns of more writes than this only from the journal's feed.
+const MAX_WRITES: usize = 1024;
+
+#[derive(Clone, Message)]
+pub struct Footprint {
+    #[prost(uint32, tag = "1")]
+    pub storage_id: u32,
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+    /// A feed from here has this call's changes, and all later ones.
+    #[prost(message, required, tag = "3")]
+    pub cursor: Cursor,
+    /// The journal's version before and after the call.
+    #[prost(fixed64, tag = "4")]
+    pub version_before: u64,
+    #[prost(fixed64, tag = "5")]
+    pub version_after: u64,
+    /// The keys that it has read, and has not changed afterwards.
+    #[prost(bytes = "bytes", repeated, tag = "6")]
+    pub reads: Vec<Bytes>,
+    /// Those that it has read, and may have changed afterwards.
+    #[prost(bytes = "bytes", repeated, tag = "7")]
+    pub outdated: Vec<Bytes>,
+    /// All written keys, or none if they are too many.
+    #[prost(bytes = "bytes", repeated, tag = "8")]
+    pub writes: Vec<Bytes>,
+}
+
+/// Collects a footprint, unit by unit.
+#[derive(Debug, Default)]
+pub(crate) struct Trail {
+    pub(crate) reads: BTreeSet<Bytes>,
+    outdated: Vec<Bytes>,
+    writes: BTreeSet<Bytes>,
+}
+
+impl Trail {
+    pub(crate) fn add(&mut self, unit: &Evaluated) {
+        self.reads.extend(unit.reads.iter().cloned());
+        for (key, _) in &unit.writes {
+            self.outdated.extend(self.reads.take(key));
+            if self.writes.len() <= MAX_WRITES {
+                self.writes.insert(key.clone());
+            }
+        }
+    }
+
+    pub(crate) fn footprint(
+        &self,
+        rows: &Transaction<'_>,
+        input: ProcedureInput,
+    ) -> Box<Footprint> {
+        let listed = if self.writes.len() <= MAX_WRITES { MAX_WRITES } else { 0 };
+        Box::new(Footprint {
+            storage_id: input.storage_id.0,
+            partition: input.partition.0.into(),
+            cursor: rows.cursor(),
+            version_before: rows.last_version(),
+            // Without a write, the next transaction may get the version that this one has left.
+            version_after: if self.writes.is_empty() {
+                rows.last_version()
+            } else {
+                rows.version()
+            },
+            reads: self.reads.iter().cloned().collect(),
+            outdated: self.outdated.clone(),
+            writes: self.writes.iter().take(listed).cloned().collect(),
+        })
+    }
+}
