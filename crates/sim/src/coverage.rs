@@ -91,6 +91,8 @@ pub struct Coverage {
     pub expired_feeds: u64,
     /// Snapshots that were assembled from pages and the feed.
     pub backups: u64,
+    /// Keys that a cache has evicted before the faults ended.
+    pub evictions: u64,
     /// Switches of a strong keyspace to another placement.
     pub strong_conversions: u64,
     /// Retries that clients sent with an anchor.

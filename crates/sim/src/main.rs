@@ -492,6 +492,7 @@ fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
         Mutant::ALL,
         Mutant::OF_HISTORIES,
         Mutant::OF_SHORTCUTS,
+        Mutant::OF_CAPACITY,
         &[Mutant::StepsAwaitOwnDisk, Mutant::SnapshotLacksCommits],
     ]
     .concat()

@@ -8,7 +8,7 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
-use kvorum_node::strong::{CALL_PROTOCOL, STRONG_PROTOCOL};
+use kvorum_node::strong::{CALL_PROTOCOL, CacheSettings, STRONG_PROTOCOL};
 use kvorum_node::{
     BACKUP_PROTOCOL, CURSOR_PROTOCOL, DEFAULT_KEYSPACE, GC_PROTOCOL, KeyspaceId,
     PLACEMENT_PROTOCOL, PlacementMutant,
@@ -233,6 +233,7 @@ impl Simulation {
     /// The newest peer protocol that nodes support at the start.
     pub(crate) fn first_protocol(&self) -> u32 {
         let needed = match self.strong {
+            Some(strong) if strong.habits(self.config.seed).uses_cache => CacheSettings::PROTOCOL,
             Some(strong) if strong.has_journals => PLACEMENT_PROTOCOL,
             Some(strong) if strong.raises_floors() => BACKUP_PROTOCOL,
             Some(strong) if strong.habits(self.config.seed).has_calls => CALL_PROTOCOL,

@@ -4,6 +4,7 @@
 //! `world::strong` has the operator and the healing phase.
 
 pub(crate) mod bank;
+mod cache;
 mod calls;
 pub(crate) mod clients;
 pub(crate) mod history;
@@ -100,6 +101,9 @@ pub enum StrongScenario {
     /// Clients send Redis transactions, watches and scripts, some of them slow. The seed chooses
     /// between frequent elections, growth and ordinary faults. `any` does not choose this.
     Redis,
+    /// The keyspace evicts keys with an expiry, while operators change its limit and its policy.
+    /// The faults are those of `redis`. `any` does not choose this.
+    Cache,
 }
 
 /// How the clients of a run behave.
@@ -112,6 +116,7 @@ pub(crate) struct Habits {
     /// update with a late deadline can explain away one that ran twice.
     pub(crate) is_patient: bool,
     pub(crate) uses_redis: bool,
+    pub(crate) uses_cache: bool,
 }
 
 impl StrongConfig {
@@ -120,7 +125,8 @@ impl StrongConfig {
         let has_calls = random.permille(300) && self.script.is_none();
         let is_patient = random.permille(200);
         let uses_redis = self.scenario == Some(StrongScenario::Redis);
-        let drawn = Habits { has_calls, is_patient, uses_redis };
+        let uses_cache = self.scenario == Some(StrongScenario::Cache);
+        let drawn = Habits { has_calls, is_patient, uses_redis, uses_cache };
         match self.scenario {
             Some(StrongScenario::Calls) => Habits { has_calls: true, ..drawn },
             Some(StrongScenario::Delays | StrongScenario::WideArea) => {
@@ -186,6 +192,7 @@ impl Simulation {
         match scenario {
             StrongScenario::Conversions
             | StrongScenario::Redis
+            | StrongScenario::Cache
             | StrongScenario::Rollbacks
             | StrongScenario::SlowLeaderDisk => simulation.with_journal(),
             _ => simulation,
@@ -315,6 +322,11 @@ impl StrongScenario {
                     _ => Self::Elections.configure(drawn),
                 };
                 SimConfig { limits: Limits::default(), clients: 6, ..config }
+            }
+            Self::Cache => {
+                // The checked keys have no expiry, so they must stay linearizable.
+                let config = Self::Redis.configure(drawn);
+                SimConfig { mix: Mix { expiring_put: 0, ..config.mix }, ..config }
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),

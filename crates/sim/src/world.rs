@@ -1,6 +1,7 @@
 //! The event loop over hosts, clients and faults, and the phases of a run: faults, healing, final
 //! reads, and checking.
 
+mod cache;
 mod cursors;
 mod gc;
 mod gray;
@@ -487,6 +488,7 @@ impl World {
             Event::GcBegins(trouble) => self.begin_gc_fault(trouble),
             Event::GcEnds(id) => self.end_gc_fault(id),
             Event::Released(event) => self.handle(*event),
+            Event::ChangeLimit => self.change_limit(),
             Event::RaiseFloor => self.submit_floor_raise(),
             Event::RaisingFloor { host, ticket } => self.poll_floor_raise(host, ticket),
             Event::MoveLeaders => self.move_leaders(),

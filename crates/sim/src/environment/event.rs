@@ -89,6 +89,8 @@ pub(crate) enum Event {
     Truncating { host: HostIndex, ticket: u64 },
     /// An operator raises the version floor of the strong keyspace.
     RaiseFloor,
+    /// An operator changes the size limit or the eviction policy.
+    ChangeLimit,
     /// The node that was asked checks whether the raise with this ticket is complete.
     RaisingFloor { host: HostIndex, ticket: u64 },
 }
@@ -169,6 +171,7 @@ impl Event {
             Self::Truncate
             | Self::MoveLeaders
             | Self::RaiseFloor
+            | Self::ChangeLimit
             | Self::GrayBegins(_)
             | Self::Upgrade { .. } => None,
             Self::Convert | Self::AbortConversion => None,

@@ -166,7 +166,7 @@ impl Bank {
                     lease::check_step(&last, event, env.now + self.max_offset)?;
                     env.coverage.expiries_watched += u64::from(event.is_expiry);
                 }
-                if event.is_expiry && events.len() == 1 {
+                if (event.is_expiry || event.is_eviction) && events.len() == 1 {
                     continue;
                 }
             }

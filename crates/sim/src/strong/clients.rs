@@ -16,6 +16,7 @@ use kvorum_node::{
 use kvorum_ring::{PartitionId, Partitions};
 
 use super::bank::{self, Bank};
+use super::cache::{Shares, Visit};
 use super::history::History;
 use super::messages::Post;
 use super::pages::Edit;
@@ -48,6 +49,9 @@ const PROCEDURES: u16 = 150;
 const EDITS: u16 = 200;
 /// Per-mille share of Redis calls among the requests of the other clients, if they use Redis.
 const REDIS_CALLS: u16 = 800;
+/// The same for visits to a cache, and for the quotas of its journals.
+const VISITS: u16 = 700;
+const QUOTAS: u16 = 50;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -56,6 +60,7 @@ pub(crate) struct StrongClients {
     pub(crate) placement: Placement,
     /// Its clients are the last of those that loop.
     pub(crate) bank: Option<Bank>,
+    pub(crate) shares: Shares,
     redis: RedisClients,
     workload: Workload,
     random: Random,
@@ -85,6 +90,7 @@ pub(crate) enum Final {
     Write(KeyIndex),
     Scan(PartitionId),
     RedisLog,
+    Fill(PartitionId),
 }
 
 #[derive(Default)]
@@ -136,6 +142,8 @@ enum Query {
     Publish(u64),
     Edit(Edit),
     Redis(RedisRequest),
+    Visit(Visit),
+    Fill(PartitionId),
 }
 
 impl Query {
@@ -145,7 +153,10 @@ impl Query {
         }
         matches!(
             self,
-            Self::Publish(_) | Self::Edit(_) | Self::Bank(bank::Request { transfer: Some(_), .. })
+            Self::Publish(_)
+                | Self::Edit(_)
+                | Self::Visit(_)
+                | Self::Bank(bank::Request { transfer: Some(_), .. })
         )
     }
 }
@@ -164,6 +175,7 @@ impl StrongClients {
             keyspace: config.keyspace(),
             placement: Placement::Key,
             bank,
+            shares: Shares::default(),
             redis: RedisClients::new(config.seed),
             workload: Workload::new(config, is_churn, habits),
             random: Random::stream(config.seed, Purpose::Client),
@@ -218,6 +230,7 @@ impl StrongClients {
         let query = match what {
             Final::Read(key) => Query::One(Workload::get(key)),
             Final::Write(key) => Query::One(self.workload.overwrite(key)),
+            Final::Fill(partition) => Query::Fill(partition),
             Final::RedisLog => Query::Redis(self.redis.read_all()),
             Final::Scan(partition) => Query::Page(scan(partition, 4096), self.scanned_placement()),
         };
@@ -343,6 +356,14 @@ impl StrongClients {
         if self.habits.uses_redis && self.random.permille(REDIS_CALLS) {
             return Some(Query::Redis(self.redis.draw()));
         }
+        if self.habits.uses_cache && self.random.permille(VISITS) {
+            let visit = Visit { seed: self.random.next() };
+            if self.placement == Placement::Tag && self.random.permille(QUOTAS) {
+                self.shares.divide(visit.seed);
+                return Some(Query::Fill(self.partition_of(&visit.list())));
+            }
+            return Some(Query::Visit(visit));
+        }
         let key = self.workload.key(now);
         if let Some(task) = self.workload.draw(key, now) {
             return Some(Query::One(task));
@@ -421,6 +442,8 @@ impl StrongClients {
             Query::Bank(request) => request.operation.clone(),
             Query::Publish(id) => publish(*id),
             Query::Edit(edit) => edit.operation(),
+            Query::Visit(visit) => visit.operation(),
+            Query::Fill(partition) => self.shares.operation(self.keyspace, *partition),
             Query::Redis(request) => request.operation(),
         };
         if let Some(Some(attempt)) = attempt_of(&mut operation) {
@@ -515,7 +538,12 @@ impl StrongClients {
                 }
                 return self.finish(session, true, env);
             }
-            (Some(response), Query::Edit(_)) => {
+            (Some(response), Query::Fill(partition)) => {
+                let fill = response.into_fill().expect("it has not failed");
+                self.shares.fills.insert(*partition, fill);
+                return self.finish(session, fill.is_complete, env);
+            }
+            (Some(response), Query::Edit(_) | Query::Visit(_)) => {
                 let output = response.into_updated().expect("it has not failed").output;
                 if !output.is_empty() {
                     let account = format!("at {:?}, {}", env.now, String::from_utf8_lossy(&output));

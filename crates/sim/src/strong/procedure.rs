@@ -11,6 +11,7 @@ use kvorum_lsm::{Db, TryGet};
 use kvorum_node::strong::{Interpreter, Invocation, Procedure, ProcedureInput};
 use kvorum_node::{Attempt, ClientOperation, Record, StoredKey};
 
+use super::cache::Visit;
 use super::messages::Post;
 use super::pages::{self, Edit};
 
@@ -69,6 +70,9 @@ impl Interpreter for Probe {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
         if let Some(edit) = Edit::decode(input) {
             return Some((Box::new(edit), Vec::new()));
+        }
+        if let Some(visit) = Visit::decode(input) {
+            return Some((Box::new(visit), Vec::new()));
         }
         let id = input.clone().get_u64();
         let publish =

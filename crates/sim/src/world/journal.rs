@@ -22,7 +22,7 @@ const EXPIRY_HORIZON: Duration = Duration::from_secs(90);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The first bytes of the registers that hold a [`Row`].
-const ROW: u8 = 0;
+pub(super) const ROW: u8 = 0;
 const PAGE: u8 = 4;
 const UNOWNED: u8 = 5;
 
@@ -126,7 +126,7 @@ impl World {
 }
 
 /// Each page must belong to exactly one row or unowned extent.
-fn check_pages(rows: &Rows) -> Result<(), String> {
+pub(super) fn check_pages(rows: &Rows) -> Result<(), String> {
     let mut unclaimed: BTreeSet<_> = rows.keys().filter(|key| key[0] == PAGE).cloned().collect();
     for extent in rows.values().filter_map(|row| row.extent) {
         for number in 0..extent.count {

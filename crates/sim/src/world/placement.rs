@@ -118,7 +118,7 @@ impl World {
         self.submit_anywhere(KeyspaceChange::AbortConversion { name: self.keyspace_name().into() });
     }
 
-    fn submit_anywhere(&mut self, change: KeyspaceChange) {
+    pub(super) fn submit_anywhere(&mut self, change: KeyspaceChange) {
         let ticket = self.placement.random.next();
         let host = self.placement.random.index(self.hosts.len());
         if let Host { disk, process: Some(process), .. } = &mut self.hosts[host] {

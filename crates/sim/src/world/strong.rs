@@ -102,9 +102,11 @@ impl World {
         }
         self.schedule
             .retain(|it| !matches!(it.fault, Fault::RestoredDisk(_)) || it.lasts >= DETECTABLE_AGE);
+        let has_own_workload =
+            self.is_in(StrongScenario::Redis) || self.is_in(StrongScenario::Cache);
         if self.is_in(StrongScenario::Elections)
             || self.is_in(StrongScenario::Delays)
-            || self.is_in(StrongScenario::Redis) && self.config.seed % 3 == 2
+            || has_own_workload && self.config.seed % 3 == 2
             || self.is_in(StrongScenario::VersionFloors) && self.config.seed.is_multiple_of(2)
         {
             let brief = self.schedule.iter_mut();
@@ -115,12 +117,15 @@ impl World {
         if self.is_in(StrongScenario::Conversions) {
             self.env.after(Duration::from_secs(2), Event::Convert);
         } else if self.is_in(StrongScenario::Truncations)
-            || self.simulation.has_truncations(5) && !self.is_in(StrongScenario::Redis)
+            || self.simulation.has_truncations(5) && !has_own_workload
         {
             self.schedule_truncation();
         }
         if self.is_in(StrongScenario::VersionFloors) {
             self.schedule_floor_raise();
+        }
+        if self.is_in(StrongScenario::Cache) {
+            self.env.after(Duration::from_secs(1), Event::ChangeLimit);
         }
         if self.is_in(StrongScenario::Centres) {
             self.env.after(Duration::from_secs(1), Event::MoveLeaders);
@@ -221,6 +226,9 @@ impl World {
     pub(super) fn heal_strong(&mut self) {
         self.run_to(self.env.now + TRUNCATE_TIMEOUT);
         self.follow_truncations();
+        if self.is_in(StrongScenario::Cache) {
+            self.raise_limit();
+        }
         self.expect_rows_expired();
         self.await_purge();
         if self.config.repairs {
@@ -248,6 +256,9 @@ impl World {
             self.expect_success(vec![(0, Final::RedisLog)]);
         }
         self.expect_rows_current();
+        if self.is_in(StrongScenario::Cache) {
+            self.expect_eviction();
+        }
         // Nothing is owed to a node that has left.
         if !self.grows() {
             (0..hosts).for_each(|host| self.env.messages.expect_settled(host));
@@ -255,7 +266,7 @@ impl World {
     }
 
     /// Repeats requests until they succeed, and reports those that do not in time.
-    fn expect_success(&mut self, mut missing: Vec<(HostIndex, Final)>) {
+    pub(super) fn expect_success(&mut self, mut missing: Vec<(HostIndex, Final)>) {
         let Limits { operations, undurable_bytes, .. } = self.config.limits;
         let at_once = (operations / 4).min(undurable_bytes / self.config.max_entry_bytes()).max(1);
         let until = self.env.now + RETRY_TIMEOUT;
@@ -277,7 +288,9 @@ impl World {
             Final::Read(key) => Violation::Unreadable { node, key },
             Final::RedisLog => Violation::Unreadable { node, key: 0 },
             Final::Write(key) => Violation::Unwritable { node, key },
-            Final::Scan(PartitionId(partition)) => Violation::Unscannable { node, partition },
+            Final::Scan(PartitionId(partition)) | Final::Fill(PartitionId(partition)) => {
+                Violation::Unscannable { node, partition }
+            }
         }));
     }
 

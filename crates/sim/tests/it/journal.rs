@@ -107,6 +107,19 @@ fn a_random_search_finds_messages_that_an_outdated_filter_has_left_out() {
     }
 }
 
+#[test]
+fn a_cache_keeps_its_count_and_its_permanent_keys_through_failovers() {
+    let cache = |seed| standard(seed).with_strong_scenario(StrongScenario::Cache);
+    assert!((0..3).map(|seed| clean_outcome(cache(seed)).coverage.evictions).sum::<u64>() > 100);
+    for mutant in [Mutant::UncountedExpiry, Mutant::EvictByOldItem, Mutant::CensusQueuesNothing] {
+        let exposes = |seed| {
+            let outcome = cache(seed).with_journal_sabotage(mutant).run(None);
+            outcome.violation_kinds().any(|kind| kind == "rows")
+        };
+        assert!((0..3).any(exposes), "no seed exposes {mutant:?}");
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Bug {
     Journal(Mutant),

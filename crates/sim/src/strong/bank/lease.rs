@@ -17,6 +17,7 @@ pub(super) fn check_step(last: &Event, next: &Event, latest: Duration) -> Result
     let expiry = before.and_then(|row| row.expires_at_ms);
     let follows = match &next.row {
         Some(row) => !next.is_expiry && number(row) == before.map_or(0, number) + 1,
+        None if next.is_eviction => expiry.is_some(),
         None => next.is_expiry && expiry.is_some_and(|at_ms| at_ms <= exact_unix_ms(latest)),
     };
     if !follows || next.version <= last.version {

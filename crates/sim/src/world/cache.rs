@@ -1,0 +1,117 @@
+//! An operator who changes the limit of a cache, and the checks of its size after the faults.
+
+use core::time::Duration;
+
+use kvorum_journal::Eviction;
+use kvorum_node::strong::CacheSettings;
+use kvorum_node::{Alteration, CatalogChange, KeyspaceChange, Placement};
+
+use super::World;
+use super::journal::{ROW, check_pages};
+use super::strong::KEYSPACE;
+use crate::environment::event::Event;
+use crate::strong::clients::Final;
+use crate::strong::violation::StrongViolationKind;
+
+const MIN_BYTES: u64 = 1 << 10;
+/// What a row or a page counts besides its data. The data of pages is not weighed here.
+const OVERHEAD_BYTES: u64 = 64;
+/// The seconds that a change of the settings, or the eviction after it, may take.
+const PATIENCE: u64 = 30;
+
+impl World {
+    /// Submits random settings, and schedules the next.
+    pub(super) fn change_limit(&mut self) {
+        if self.env.faults_ended {
+            return;
+        }
+        let random = &mut self.strong_run().random;
+        let max_bytes = if random.permille(150) { 0 } else { 4000 + random.below(6000) };
+        let eviction = if random.permille(200) { Eviction::None } else { Eviction::VolatileLru };
+        let pause = random.millis(200, 3000);
+        self.submit_limit(max_bytes, Some(eviction));
+        self.env.after(pause, Event::ChangeLimit);
+    }
+
+    /// Makes room for the final writes. The policy stays, since a new one would count again.
+    pub(super) fn raise_limit(&mut self) {
+        self.set_limit(1 << 30, None);
+    }
+
+    /// Checks the sizes that have come through the faults, and then that all keys can be evicted.
+    pub(super) fn expect_eviction(&mut self) {
+        self.expect_exact_sizes();
+        let fills = self.strong_run().clients.shares.fills.values();
+        self.env.coverage.evictions = fills.map(|fill| fill.evicted_keys).sum();
+
+        self.set_limit(MIN_BYTES, Some(Eviction::Lru));
+        // A journal owes no part of a row.
+        let allowed = MIN_BYTES + self.config.max_entry_bytes() as u64 + 4 * OVERHEAD_BYTES;
+        for round in 0..PATIENCE {
+            if self.collect_fills() <= allowed {
+                self.run_to(self.env.now + Duration::from_secs(5));
+                return self.expect_exact_sizes();
+            }
+            self.strong_run().clients.shares.divide(round);
+            self.run_to(self.env.now + Duration::from_secs(1));
+        }
+        let clients = &mut self.strong_run().clients;
+        let account = format!("the cache stays above its limit: {:?}", clients.shares.fills);
+        clients.history.report(StrongViolationKind::WrongRows, 0, account);
+    }
+
+    fn expect_exact_sizes(&mut self) {
+        self.collect_fills();
+        self.await_rows(|world, partition, rows| {
+            let mut stored = 0;
+            for (register, row) in rows.iter().filter(|(register, _)| register[0] == ROW) {
+                let pages = row.extent.map_or(0, |extent| u64::from(extent.count));
+                stored += (register.len() - 1 + row.value.len()) as u64;
+                stored += (1 + pages) * OVERHEAD_BYTES;
+            }
+            let fill = world.strong_run().clients.shares.fills.get(&partition);
+            let counted = fill.map_or(0, |fill| fill.bytes);
+            if counted != stored {
+                return Err(format!(
+                    "journal {partition} counts {counted} bytes, and has {stored}"
+                ));
+            }
+            check_pages(rows)
+        });
+    }
+
+    /// Sends each journal its quota, and returns their total size.
+    fn collect_fills(&mut self) -> u64 {
+        let partitions = match self.strong_run().clients.placement {
+            Placement::Single(partition) => vec![partition],
+            _ => self.partitions().collect(),
+        };
+        self.expect_success(partitions.into_iter().map(|id| (0, Final::Fill(id))).collect());
+        self.strong_run().clients.shares.fills.values().map(|fill| fill.bytes).sum()
+    }
+
+    fn set_limit(&mut self, max_bytes: u64, eviction: Option<Eviction>) {
+        let all_know = |world: &mut Self| {
+            let id = world.storage_id;
+            let mut settings = world.processes().map(|process| process.view().catalog.cache(id));
+            settings.all(|settings| settings.limit_bytes() == Some(max_bytes))
+        };
+        for _ in 0..PATIENCE {
+            self.submit_limit(max_bytes, eviction);
+            if self.run_until(Duration::from_secs(1), all_know) {
+                return;
+            }
+        }
+    }
+
+    fn submit_limit(&mut self, max_bytes: u64, eviction: Option<Eviction>) {
+        self.strong_run().clients.shares.max_bytes = max_bytes;
+        let mut settings = CacheSettings::default();
+        settings.max_size_bytes = Some(max_bytes);
+        settings.eviction = eviction;
+        let alter =
+            CatalogChange::Alter { name: KEYSPACE.into(), alteration: Alteration::default() };
+        let change = Box::new(alter.into());
+        self.submit_anywhere(KeyspaceChange::WithCache { change, settings, defaults: Vec::new() });
+    }
+}
