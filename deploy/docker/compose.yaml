@@ -8,6 +8,8 @@
 # A node has the same ports in its container and on the host, and advertises 127.0.0.1, so that
 # clients on the host and the console's links reach every node. For clients in other containers of
 # this network, advertise n1:7400, n2:7410 and n3:7420 instead.
+#
+# For the memcached port, uncomment its two lines in each node.
 name: kvorum
 
 x-node: &node
@@ -52,6 +54,7 @@ services:
       KVORUM_REDIS_LISTEN: 0.0.0.0:7403
       KVORUM_REDIS_SENTINEL_LISTEN: 0.0.0.0:7404
       KVORUM_REDIS_CLUSTER_LISTEN: 0.0.0.0:7405
+      # KVORUM_MEMCACHED_LISTEN: 0.0.0.0:7406
       KVORUM_ENDPOINT: 127.0.0.1:7400 # for kvctl in the container
     ports:
       - 127.0.0.1:7400:7400 # gRPC
@@ -59,6 +62,7 @@ services:
       - 127.0.0.1:7403:7403 # Redis
       - 127.0.0.1:7404:7404 # Redis Sentinel
       - 127.0.0.1:7405:7405 # Redis Cluster
+      # - 127.0.0.1:7406:7406 # memcached
     volumes:
       - n1:/var/lib/kvorum
 
@@ -76,6 +80,7 @@ services:
       KVORUM_REDIS_LISTEN: 0.0.0.0:7413
       KVORUM_REDIS_SENTINEL_LISTEN: 0.0.0.0:7414
       KVORUM_REDIS_CLUSTER_LISTEN: 0.0.0.0:7415
+      # KVORUM_MEMCACHED_LISTEN: 0.0.0.0:7416
       KVORUM_ENDPOINT: 127.0.0.1:7410
     ports:
       - 127.0.0.1:7410:7410
@@ -83,6 +88,7 @@ services:
       - 127.0.0.1:7413:7413
       - 127.0.0.1:7414:7414
       - 127.0.0.1:7415:7415
+      # - 127.0.0.1:7416:7416 # memcached
     volumes:
       - n2:/var/lib/kvorum
 
@@ -100,6 +106,7 @@ services:
       KVORUM_REDIS_LISTEN: 0.0.0.0:7423
       KVORUM_REDIS_SENTINEL_LISTEN: 0.0.0.0:7424
       KVORUM_REDIS_CLUSTER_LISTEN: 0.0.0.0:7425
+      # KVORUM_MEMCACHED_LISTEN: 0.0.0.0:7426
       KVORUM_ENDPOINT: 127.0.0.1:7420
     ports:
       - 127.0.0.1:7420:7420
@@ -107,6 +114,7 @@ services:
       - 127.0.0.1:7423:7423
       - 127.0.0.1:7424:7424
       - 127.0.0.1:7425:7425
+      # - 127.0.0.1:7426:7426 # memcached
     volumes:
       - n3:/var/lib/kvorum
 

@@ -8,6 +8,7 @@
 
 mod backup;
 mod bench;
+mod cache;
 mod cli;
 mod clients;
 mod cluster;

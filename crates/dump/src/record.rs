@@ -24,9 +24,9 @@ pub struct Value {
     pub tag: u8,
     /// When it expires.
     pub expiry: Expiry,
-    /// Set if `bytes` has only a part of a large collection or string, and must not be stored alone.
+    /// Set if `bytes` has only a part of a large value, and must not be stored alone.
     pub part: Option<Part>,
-    /// The flags of a string that a memcached client has stored. A string with flags has no siblings.
+    /// The flags of a string that a memcached client has stored. It then has no siblings.
     pub flags: u32,
 }
 

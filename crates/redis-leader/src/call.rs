@@ -41,7 +41,7 @@ pub struct GroupCall {
     /// With [`Mode::Combined`], divides the commands into consecutive pipelines.
     #[prost(message, repeated, tag = "12")]
     pub parts: Vec<Part>,
-    /// The root of a string whose pages are staged. The only command stores an empty one in its place.
+    /// The root of a string whose pages are staged. The only command has an empty one instead.
     #[prost(message, optional, boxed, tag = "13")]
     pub staged: Option<Box<Row>>,
     /// Whether the caller wants [`Verdict::LargeString`].

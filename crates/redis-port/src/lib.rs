@@ -28,7 +28,6 @@ mod db;
 mod shared;
 
 mod discovery;
-mod tracking;
 
 mod channels;
 

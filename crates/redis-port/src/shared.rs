@@ -6,6 +6,7 @@ pub(crate) mod combiner;
 pub(crate) mod cursor;
 pub(crate) mod kill;
 pub(crate) mod leading;
+pub(crate) mod tracking;
 pub(crate) mod waiters;
 pub(crate) mod workers;
 
@@ -28,9 +29,9 @@ use tokio::time::Instant;
 use crate::settings::Settings;
 use crate::shared::leading::Leading;
 use crate::shared::waiters::Waiters;
-use crate::tracking::Tracker;
 use crate::usage::RedisUsage;
 use combiner::Combiner;
+use tracking::Tracker;
 
 pub(crate) type Key = (Database, Bytes);
 

@@ -1,4 +1,4 @@
-//! The table of all commands of Redis 7.0, supported or not, and lookup by name.
+//! The table of all commands of Redis 7.2, supported or not, and lookup by name.
 
 mod attributes;
 mod builder;
@@ -93,7 +93,7 @@ impl Command {
             return Ok(command);
         };
         TABLE.find(command.name.as_bytes().iter().chain(b"|").chain(name)).ok_or_else(|| {
-            // Client libraries try this on each connection, and Redis 7.0 refuses it too.
+            // Client libraries try this on each connection, and Redis 7.2 refuses it too.
             let is_probe =
                 command.name == "client" && name.eq_ignore_ascii_case(b"maint_notifications");
             let (name, parent) = (quoted(name, MAX_QUOTED_BYTES), command.name.to_uppercase());

@@ -59,6 +59,12 @@ redis:
   serviceType: ClusterIP
   serviceAnnotations: {}
 
+# The memcached port (11211), with a Service of its own.
+memcached:
+  enabled: false
+  serviceType: ClusterIP
+  serviceAnnotations: {}
+
 console:
   # Further host names under which browsers reach the console, such as that of an Ingress.
   hosts: []

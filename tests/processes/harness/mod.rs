@@ -31,7 +31,7 @@ pub(crate) use client::{
 };
 pub(crate) use cluster::Cluster;
 pub(crate) use network::Network;
-pub(crate) use node::{DISCOVERY, Node, REDIS, base_port, free_port};
+pub(crate) use node::{DISCOVERY, MEMCACHED, Node, REDIS, base_port, free_port};
 pub(crate) use process::{Process, memory, raise_file_limit, send_signal};
 pub(crate) use s3::{Bucket, Rclone, S3Proxy};
 pub(crate) use secrets::Secrets;

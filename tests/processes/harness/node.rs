@@ -20,6 +20,8 @@ const ACCEPT_ANY: &str = "Accept: */*";
 /// The flags of a node that serves the Redis protocol. Each node gets a free port of its own.
 pub(crate) const REDIS: [&str; 2] = ["--redis-listen", "127.0.0.1:0"];
 
+/// The same for memcached's protocol.
+pub(crate) const MEMCACHED: [&str; 2] = ["--memcached-listen", "127.0.0.1:0"];
 /// The further flags for both discovery ports.
 pub(crate) const DISCOVERY: [&str; 4] =
     ["--redis-sentinel-listen", "127.0.0.1:0", "--redis-cluster-listen", "127.0.0.1:0"];
@@ -149,6 +151,9 @@ impl Node {
             redis = format!("127.0.0.1:{}", free_port());
             flags[at + 1].clone_from(&redis);
         }
+        if let Some(at) = flags.windows(2).position(|pair| pair == MEMCACHED) {
+            flags[at + 1] = format!("127.0.0.1:{}", free_port());
+        }
         if let Some(at) = flags.windows(4).position(|four| four == DISCOVERY) {
             for offset in [1, 3] {
                 flags[at + offset] = format!("127.0.0.1:{}", free_port());
@@ -223,6 +228,10 @@ impl Node {
         if !self.redis.is_empty() {
             assert_eq!(field("redis"), self.redis);
         }
+    }
+
+    pub(crate) fn memcached(&self) -> &str {
+        self.flag(MEMCACHED[0])
     }
 
     pub(crate) fn sentinel(&self) -> &str {

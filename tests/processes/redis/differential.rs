@@ -13,6 +13,8 @@ mod generator;
 mod grammar;
 mod limits;
 #[cfg(feature = "slow")]
+mod strings;
+#[cfg(feature = "slow")]
 mod trees;
 
 use std::collections::BTreeSet;

@@ -57,7 +57,7 @@ fn a_node_describes_itself_and_its_connections() {
     let info = fields(&raw.run("INFO"), ':');
     let port = node.redis.rsplit(':').next().unwrap();
     for (name, value) in [
-        ("redis_version", "7.0.15"),
+        ("redis_version", "7.2.11"),
         ("loading", "0"),
         ("role", "master"),
         ("maxmemory_policy", "noeviction"),

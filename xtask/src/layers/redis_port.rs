@@ -20,7 +20,7 @@ const LAYERS: &[&[&str]] = &[
     &["keyless"],
     &["db"],
     &["shared"],
-    &["discovery", "tracking"],
+    &["discovery"],
     &["channels"],
     &["fault", "settings", "usage"],
 ];

@@ -76,8 +76,8 @@ impl Builder {
         context.max_value_bytes = capacity.pair_bytes;
         let failure = (!capacity.has_journals).then(|| {
             format!(
-                "`{keyspace}` cannot hold a stream or a large collection, or a string that is large \
-                 or has flags; run `kvctl keyspace convert {keyspace} --placement single`"
+                "`{keyspace}` cannot hold a stream or a large collection, or a string that is \
+                 large or has flags; run `kvctl keyspace convert {keyspace} --placement single`"
             )
         });
         Builder {

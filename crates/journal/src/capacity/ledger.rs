@@ -1,7 +1,7 @@
 //! The committed part of eviction: the size of the rows, and the *queue* of the evictable keys.
 //!
-//! The queue is a series of *segments*, which are registers with rising numbers. A key joins it when
-//! it becomes evictable. An overwrite or a delete does not touch the queue.
+//! The queue is a series of *segments*, which are registers with rising numbers. A key joins it
+//! when it becomes evictable. An overwrite or a delete does not touch the queue.
 
 use bytes::Bytes;
 use prost::Message;

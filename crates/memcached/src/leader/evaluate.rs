@@ -82,7 +82,7 @@ impl<'a, 'b> Evaluator<'a, 'b> {
         outcome.has_lost = metadata.has_winner;
         outcome.has_won =
             command.may_win && !metadata.has_winner && (metadata.is_stale || expires_soon);
-        // A call without an id may run twice, and two readers would then be told to wait for no one.
+        // A call without an id may run twice, and two readers would be told to wait for no one.
         if outcome.has_won && !self.may_write {
             return Err(Stop::NeedsWrite);
         }
@@ -199,6 +199,7 @@ impl<'a, 'b> Evaluator<'a, 'b> {
 
     fn add(&mut self, command: &Command, found: Option<Item>) -> Result<Outcome, Stop> {
         let mut item = match (found, command.vivify) {
+            (Some(old), _) if old.root.length() == 0 => return Err(Status::NotANumber.into()),
             (Some(old), _) => {
                 let old = expect_cas(command, old)?;
                 let digits = old.root.value().ok_or(Status::NotANumber)?.trim_ascii();

@@ -26,8 +26,8 @@ use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, VALUE_COPIES, most_keys};
 use crate::fault::{Fault, Retry, malformed};
+use crate::shared::tracking::OwnWrite;
 use crate::shared::workers;
-use crate::tracking::OwnWrite;
 
 /// Stands for the group of a call that declares no key.
 pub(crate) const ANY_KEY: Bytes = Bytes::from_static(b"-");

@@ -12,7 +12,7 @@ use crate::jobs::Job;
 use crate::server::invalidations::Destination;
 use crate::settings::has_journals;
 use crate::shared::caching::CacheMode;
-use crate::tracking::Tracking;
+use crate::shared::tracking::Tracking;
 
 /// The keys that a connection hears about.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

@@ -111,6 +111,7 @@ fn parse_size(text: &[u8]) -> Option<u64> {
 
 fn failed(name: &str, expected: &str) -> Error {
     Error::new(format!(
-        "ERR CONFIG SET failed (possibly related to argument '{name}') - argument must be {expected}"
+        "ERR CONFIG SET failed (possibly related to argument '{name}') - argument must be \
+         {expected}"
     ))
 }

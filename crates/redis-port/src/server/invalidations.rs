@@ -9,7 +9,7 @@ use kvorum_redis_leader::Database;
 
 use super::registry::{Client, Peer};
 use crate::channels::Channels;
-use crate::tracking::{Invalidation, Recipient};
+use crate::shared::tracking::{Invalidation, Recipient};
 
 /// Where a connection in RESP2 gets them, once it has subscribed.
 const CHANNEL: &str = "__redis__:invalidate";

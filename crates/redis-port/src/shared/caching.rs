@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kvorum_redis_leader::Database;
 use kvorum_redis_leader::footprint::Footprint;
 
-use crate::tracking::{OwnWrite, Tracker, Tracking};
+use crate::shared::tracking::{OwnWrite, Tracker, Tracking};
 
 /// The connection's settings for its running jobs.
 #[derive(Clone, Default)]

@@ -20,7 +20,7 @@ use kvorum_ring::Token;
 use prost::Message;
 use tokio::sync::oneshot;
 
-use crate::tracking::Tracker;
+use crate::shared::tracking::Tracker;
 
 /// A procedure takes no further pipeline once it has this many arguments, or this much memory.
 const FULL_ARGUMENTS: usize = 1024;

@@ -63,7 +63,7 @@ pub(crate) fn update(slot: &mut Key<'_>, value: Bytes) -> Result<(), Error> {
     }
 }
 
-/// Extends the string with zeros up to `min_length`, which must cover the patches, and applies them.
+/// Extends the string with zeros to `min_length`, which must cover the patches, and applies them.
 pub(crate) fn patch(
     slot: &mut Key<'_>,
     min_length: usize,

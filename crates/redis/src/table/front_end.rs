@@ -91,8 +91,9 @@ pub(super) const CONNECTION: &[Command] = &[
     command("client|no-evict", 3, "Exempts the connection from eviction.")
         .differs("Has no effect."),
     command("client|no-touch", 3, "Keeps the connection's reads from delaying evictions."),
-    command("client|reply", 3, "Turns the connection's replies off or on.").differs("Not in `MULTI`."),
-    command("client|tracking", -3, "Turns invalidations for a client-side cache on or off.").differs(
+    command("client|reply", 3, "Turns the connection's replies off or on.")
+        .differs("Not in `MULTI`."),
+    command("client|tracking", -3, "Turns client-side caching on or off.").differs(
         "Not with placement `key`, or in `MULTI`. `REDIRECT` needs the same node and user. `BCAST` \
          covers the databases that the connection selects.",
     ),

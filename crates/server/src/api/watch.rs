@@ -309,7 +309,7 @@ impl Watch {
             } else if let Some(extent) = row.extent.filter(|_| self.pages.is_none()) {
                 let mut shown = Some(Bytes::new());
                 if row.tag == u32::from(Kind::String.tag()) {
-                    // A string with pages stays a root, because an empty value would be a valid one.
+                    // A string with pages stays a root, because an empty value would be valid.
                     let root = StringRoot::decode(row.value.clone(), extent.count);
                     shown = root.and_then(|root| root.value().cloned());
                 }

@@ -50,8 +50,8 @@ pub(super) fn parse(settings: &Settings, config: &Config) -> Result<MemcachedSet
     let mut taken = optional.chain([config.listen, config.peer_listen, config.http_listen]);
     if taken.any(|other| overlap(address, other)) {
         return Err(invalid!(
-            "{origin}: this node uses the port of `{address}` already; give memcached a port of its \
-             own, such as {USUAL_PORT}"
+            "{origin}: this node uses the port of `{address}` already; give memcached a port of \
+             its own, such as {USUAL_PORT}"
         ));
     }
     Ok(MemcachedSettings { listen: Some(address), keyspace })

@@ -21,5 +21,9 @@ spec:
 ---
 {{ include "kvorum.service" (dict "root" . "suffix" "-redis" "ports" $ports "values" .Values.redis) }}
 {{- end }}
+{{- if (.Values.memcached).enabled }}
+---
+{{ include "kvorum.service" (dict "root" . "suffix" "-memcached" "ports" (dict "memcached" 11211) "values" .Values.memcached) }}
+{{- end }}
 ---
 {{ include "kvorum.service" (dict "root" . "suffix" "-console" "ports" (dict "http" 7402) "values" (dict "serviceType" "ClusterIP")) }}

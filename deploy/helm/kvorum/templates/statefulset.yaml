@@ -115,6 +115,10 @@ spec:
             - name: KVORUM_REDIS_CLUSTER_LISTEN
               value: "{{ $listen }}:7000"
             {{- end }}
+            {{- if (.Values.memcached).enabled }}
+            - name: KVORUM_MEMCACHED_LISTEN
+              value: "{{ $listen }}:11211"
+            {{- end }}
             - name: KVORUM_ADVERTISE
               value: $(POD_NAME).{{ include "kvorum.peers" . }}:7400
             - name: KVORUM_PEER_ADVERTISE
@@ -158,6 +162,10 @@ spec:
               containerPort: 26379
             - name: redis-cluster
               containerPort: 7000
+            {{- end }}
+            {{- if (.Values.memcached).enabled }}
+            - name: memcached
+              containerPort: 11211
             {{- end }}
           # Half an hour to open the store. Not /readyz: a node that waits for others must live.
           startupProbe:

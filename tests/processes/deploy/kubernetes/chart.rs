@@ -116,13 +116,14 @@ fn the_chart_passes_helm_lint_and_the_kubernetes_schemas() {
         resources.cpu=500m,listenAddress=[::],settings.redis-ordered=true,\
         backup.enabled=true,backup.location=/backups,backup.claim=backups,\
         backup.credentialsSecret=a,backup.keySecret=b,backup.s3CaSecret=c,\
-        backup.serviceAccount=d,backup.env.AWS_REGION=e";
+        backup.serviceAccount=d,backup.env.AWS_REGION=e,memcached.enabled=true";
     let mut rendered = String::new();
     for values in ["replicas=3", everything] {
         let lint = helm(&["lint", "--strict", CHART, "--set", values]);
         assert_success(&lint, String::from_utf8_lossy(&lint.stdout));
         rendered += &render(&["--set", values]);
     }
+    assert_eq!(rendered.matches("KVORUM_MEMCACHED_LISTEN").count(), 1, "it is off by default");
     let validate = |yaml: &str| with_file("kubernetes-validate", &["--strict"], yaml);
     let output = validate(&rendered);
     assert_success(&output, String::from_utf8_lossy(&output.stdout));

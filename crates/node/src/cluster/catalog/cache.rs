@@ -12,7 +12,7 @@ use crate::KeyspaceId;
 /// A smaller limit is more likely a number without its unit than a cache.
 const MIN_BYTES: u64 = 1 << 10;
 
-/// A field that is `None` is not set: it keeps its value in a change, and otherwise has its default.
+/// A field that is `None` keeps its value in a change, and otherwise has its default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CacheSettings {
