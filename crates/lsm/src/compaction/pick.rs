@@ -15,6 +15,8 @@
 //! - When no other compaction is due, tables with entries in a dropped range are rewritten in
 //!   place, and tables whose entries are much smaller than those below are pushed down, since they
 //!   may overwrite large values. If that reclaims little, it is not retried for a while.
+//! - Below L0, such tables even go first, unless L0 is close to stalling writes. Their overlap
+//!   ratio is the worst, so a database that is never idle would otherwise keep deleted values.
 
 use std::sync::Arc;
 
@@ -27,6 +29,8 @@ use crate::version::{File, Version, hides};
 pub(crate) struct Limits {
     /// Number of L0 tables that triggers a compaction.
     pub(crate) flushed_tables: usize,
+    /// Number of L0 tables from which reclaiming space has to wait.
+    pub(crate) crowded_tables: usize,
     /// Target size of each level.
     pub(crate) targets: LevelTargets,
     /// The level that L0 is compacted into. All levels between the two are empty.
@@ -52,6 +56,7 @@ impl Limits {
         let base = targets.base.min(used);
         Self {
             flushed_tables,
+            crowded_tables: options.l0_slow.midpoint(options.l0_stop),
             targets,
             base,
             table_bytes,
@@ -150,6 +155,14 @@ pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pi
         (0..LEVELS - 1).map(|level| (score(version, limits, level), level)).collect();
     levels.retain(|(score, _)| *score >= 1.0);
     levels.sort_by(|a, b| b.0.total_cmp(&a.0));
+    if limits.shrinks && !levels.is_empty() && version.levels[0].len() < limits.crowded_tables {
+        let is_worthwhile = |pick: &Pick| {
+            size(&pick.next) > limits.table_bytes[pick.output] && pick.scratch() <= limits.room
+        };
+        if let Some(pick) = shrinking_tables(version, limits, busy).find(is_worthwhile) {
+            return Some(Pick { reclaims_space: true, ..pick });
+        }
+    }
     let chosen = levels.iter().find_map(|(_, level)| match level {
         0 => pick_tiny(version, limits, busy).or_else(|| pick_flushed(version, limits, busy)),
         level => pick_cheapest(version, limits, busy, *level),
@@ -327,15 +340,16 @@ pub(crate) fn hidden(version: &Version, busy: &Busy) -> impl Iterator<Item = Pic
 fn pick_shrinking(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let flushed = || shrinks(version, 0, &version.levels[0]);
     let flushed = flushed().then(|| pick_flushed(version, limits, busy)).flatten();
-    let mut others = (1..LAST_LEVEL).flat_map(|level| {
+    flushed.or_else(|| shrinking_tables(version, limits, busy).next())
+}
+
+/// Yields such a compaction for each table below L0 that qualifies.
+fn shrinking_tables(version: &Version, limits: &Limits, busy: &Busy) -> impl Iterator<Item = Pick> {
+    let tables = (1..LAST_LEVEL).flat_map(|level| {
         version.levels[level].iter().map(move |file| (level, std::slice::from_ref(file)))
     });
-    flushed.or_else(|| {
-        others.find_map(|(level, files)| {
-            let shrinks = shrinks(version, level, files);
-            let pick = || downward(version, limits, busy, level, level + 1, files.to_vec());
-            shrinks.then(pick).flatten()
-        })
+    tables.filter(|(level, files)| shrinks(version, *level, files)).filter_map(|(level, files)| {
+        downward(version, limits, busy, level, level + 1, files.to_vec())
     })
 }
 

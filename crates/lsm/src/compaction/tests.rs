@@ -85,6 +85,21 @@ fn tombstones_are_pushed_down_automatically() {
 }
 
 #[test]
+fn tombstones_go_first_in_a_busy_database_unless_writes_would_stall() {
+    let deletions = FileMeta { entries: 2000, ..meta(2, 0, 9, 900) };
+    let mut files =
+        vec![(LAST_LEVEL, meta(1, 0, 9, 200_000)), (5, deletions), (5, meta(3, 10, 19, 50_000))];
+    let first_input = |files: &[(usize, FileMeta)]| {
+        let version = version(files);
+        let limits = Limits::new(&options(), &version);
+        numbers(&pick(&version, &limits, &Busy::default()).unwrap().inputs)[0]
+    };
+    assert_eq!(first_input(&files), 2);
+    files.extend((1..options().l0_stop as u64).map(|number| (0, meta(3 + number, 20, 29, 5000))));
+    assert_eq!(first_input(&files), 4);
+}
+
+#[test]
 fn l0_is_compacted_into_the_base_level() {
     let flushed = (1..=4).map(|number| (0, meta(number, number, number + 2, 100)));
     let all: Vec<_> = flushed

@@ -11,7 +11,7 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated from the command table: UPDATE_DOCS=1 cargo test -p kvorum-redis reference -->
 
-Every command of Redis 7.0 is listed here. A supported command takes the same options and gives the
+Every command of Redis 7.2 is listed here. A supported command takes the same options and gives the
 same replies as in Redis 7.2, except for the difference beside it. [Redis](../applications/redis.md)
 describes what applies to all commands: the limits on keys and values, the order within a pipeline,
 and failures.

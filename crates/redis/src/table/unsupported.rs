@@ -1,4 +1,4 @@
-//! The commands of Redis 7.0 that are refused, and why.
+//! The commands of Redis 7.2 that are refused, and why.
 
 use super::{Action, Command, Group};
 
