@@ -276,7 +276,7 @@ mod tests {
     fn dropped_expiries_and_siblings_are_reported() {
         let mut line = Vec::new();
         let loss = write(&row(b"k", &[(b"new", Some(1)), (b"old", None)]), &mut line);
-        assert_eq!(loss, Loss { expiry: true, siblings: true, record: false });
+        assert_eq!(loss, Loss { expiry: true, siblings: true, record: false, flags: false });
         assert_eq!(line, b"k\tnew\n");
         line.clear();
         write(&row(b"k", &[]), &mut line);

@@ -141,7 +141,7 @@ impl Client {
                 Ok(answers) if answers.reply_bytes > 0 => needs.reply_bytes = answers.reply_bytes,
                 // The leader could not run them together.
                 Ok(_) if is_first || commands.len() > 1 => {
-                    commands = &commands[..commands.len().div_ceil(4)]
+                    commands = &commands[..commands.len().div_ceil(4)];
                 }
                 Ok(_) => return Results::repeat(Ok(Status::TooLarge.into()), 1),
                 // A refused write must not fail the commands around it, or those of other clients.

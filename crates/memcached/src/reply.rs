@@ -74,7 +74,7 @@ impl Style {
             (Form::Value { .. }, _) => {}
             (Form::TooLarge, _) | (_, Status::TooLarge) => line(out, TOO_LARGE),
             (_, Status::Lost) => {
-                line(out, "SERVER_ERROR the cache was flushed or stalled meanwhile")
+                line(out, "SERVER_ERROR the cache was flushed or stalled meanwhile");
             }
             (_, Status::NotANumber) => {
                 line(out, "CLIENT_ERROR cannot increment or decrement non-numeric value");

@@ -208,7 +208,7 @@ mod tests {
 
     use super::*;
 
-    const JOURNALLED: Capacity = Capacity { pair_bytes: 4096, has_journals: true };
+    const JOURNALLED: Capacity = Capacity { pair_bytes: 4096, string_bytes: 0, has_journals: true };
 
     fn list(numbers: std::ops::Range<u32>) -> Value {
         let elements = numbers.map(|number| Bytes::from(format!("{number:500}"))).collect();

@@ -52,10 +52,10 @@ fn object(fields: Map<String, Json>, ignored: &mut Vec<String>) -> Result<Object
             "encoding" => object.encoding = Some(encoding(&name, &field)?),
             "expires_at" => object.expires_at = Some(end(&field)?),
             "memcached_flags" if let Ok(flags) = u32::deserialize(&field) => {
-                object.memcached_flags = Some(flags)
+                object.memcached_flags = Some(flags);
             }
             "value_part" if let Ok(part) = ValuePart::deserialize(&field) => {
-                object.value_part = Some(part)
+                object.value_part = Some(part);
             }
             "values" => object.values = Some(values(field, ignored)?),
             _ => ignored.push(name),

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::{BatchJob, Chore, Journal};
-use crate::capacity::{Item, Segment, Sketch, Weighed};
+use crate::capacity::{Item, Ledger, Segment, Sketch, Weighed};
 use crate::format::{Change, Kind, encode};
 use crate::range::successor;
 use crate::scan::Scan;
@@ -116,7 +116,7 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn needs_census(&self) -> bool {
-        self.state.ledger.as_ref().is_some_and(|ledger| ledger.needs_census())
+        self.state.ledger.as_ref().is_some_and(Ledger::needs_census)
     }
 
     pub(super) fn start_census(&mut self) {

@@ -223,7 +223,7 @@ fn note_footprint(
     match footprint {
         Some(footprint) => caching.add(db.database, *footprint, own_write),
         None if caching.mode.tracks_reads => {
-            caching.unfollowed.extend(declared_keys(steps).cloned())
+            caching.unfollowed.extend(declared_keys(steps).cloned());
         }
         None => {}
     }

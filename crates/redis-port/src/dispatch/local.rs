@@ -43,7 +43,7 @@ impl Dispatcher {
             ("watch", _) => return Err(Error::fixed("ERR WATCH inside MULTI is not allowed")),
             ("unwatch", _) => self.unwatch(),
             ("client|tracking", [_, state, options @ ..]) => {
-                self.set_tracking(parse_switch(state)?, options)?
+                self.set_tracking(parse_switch(state)?, options)?;
             }
             ("client|caching", [_, choice]) => self.except_next(choice)?,
             ("client|trackinginfo", _) => return Ok(self.tracking_info()),

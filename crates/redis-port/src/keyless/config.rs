@@ -34,7 +34,7 @@ impl Change {
             let [name, value] = pair else { return Err(Error::SYNTAX) };
             match &name.to_ascii_lowercase()[..] {
                 b"notify-keyspace-events" => {
-                    change.notifications = Some(Notifications::parse(value)?)
+                    change.notifications = Some(Notifications::parse(value)?);
                 }
                 b"maxmemory" => {
                     let invalid = || failed("maxmemory", "a memory value");

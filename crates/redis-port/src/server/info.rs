@@ -127,7 +127,7 @@ impl<'a> Report<'a> {
         let units = [('G', 1 << 30), ('M', 1 << 20), ('K', 1 << 10)];
         match units.into_iter().find(|(_, unit)| bytes >= *unit) {
             Some((letter, unit)) => {
-                self.line(format_args!("{name}_human:{:.2}{letter}", bytes as f64 / unit as f64))
+                self.line(format_args!("{name}_human:{:.2}{letter}", bytes as f64 / unit as f64));
             }
             None => self.line(format_args!("{name}_human:{bytes}B")),
         }

@@ -180,7 +180,7 @@ pub(crate) fn alteration_from_wire(
             "max_size_bytes" => cache.max_size_bytes = Some(keyspace.max_size_bytes()),
             "max_value_bytes" => cache.max_value_bytes = Some(keyspace.max_value_bytes()),
             "eviction" => {
-                cache.eviction = Some(cache_from_wire(&keyspace)?.eviction.unwrap_or_default())
+                cache.eviction = Some(cache_from_wire(&keyspace)?.eviction.unwrap_or_default());
             }
             _ => return Err(BadCatalog::Field(field.chars().take(64).collect())),
         }

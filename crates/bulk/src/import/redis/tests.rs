@@ -10,7 +10,7 @@ use super::connection::Connection;
 use super::*;
 
 const LIMIT: usize = 32;
-const FLAT: Capacity = Capacity { pair_bytes: LIMIT, has_journals: false };
+const FLAT: Capacity = Capacity { pair_bytes: LIMIT, string_bytes: 0, has_journals: false };
 /// The replies to `MULTI` and the three commands in it, and the start of that to `EXEC`.
 const EXEC: &str = "+OK|+QUEUED|+QUEUED|+QUEUED|*3";
 const ONE_KEY: &str = "*2|$1|0|*1|$1|k";

@@ -235,7 +235,7 @@ fn keyspace(
         "max_pair_bytes": view.catalog.pair_bytes(keyspace.id).unwrap_or(cluster_limit),
         "readable": viewer.may_read(&keyspace.name),
         "bytes": stats.and_then(|it| it.bytes),
-        "eviction": view.catalog.cache(keyspace.id).eviction.map(|policy| policy.name()),
+        "eviction": view.catalog.cache(keyspace.id).eviction.map(kvorum_journal::Eviction::name),
         "cache": stats.and_then(|stats| stats.cache),
         "reads": stats.map(|it| it.reads),
         "writes": stats.map(|it| it.writes),
