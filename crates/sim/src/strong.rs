@@ -102,7 +102,7 @@ pub enum StrongScenario {
     /// between frequent elections, growth and ordinary faults. `any` does not choose this.
     Redis,
     /// The keyspace evicts keys with an expiry, while operators change its limit and its policy.
-    /// The faults are those of `redis`. `any` does not choose this.
+    /// The kinds of faults are those of `redis`. `any` does not choose this.
     Cache,
 }
 
@@ -326,7 +326,10 @@ impl StrongScenario {
             Self::Cache => {
                 // The checked keys have no expiry, so they must stay linearizable.
                 let config = Self::Redis.configure(drawn);
-                SimConfig { mix: Mix { expiring_put: 0, ..config.mix }, ..config }
+                let mix = Mix { expiring_put: 0, ..config.mix };
+                // The cache needs time to fill between the faults.
+                let faults = FaultRates { mean_gap: Duration::from_secs(2), ..config.faults };
+                SimConfig { mix, faults, ticks: 15_000, slow_disks: false, ..config }
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),

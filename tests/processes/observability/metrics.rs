@@ -204,8 +204,11 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     let named: BTreeSet<String> = words.filter(is_name).map(full).collect();
 
     let cluster = Cluster::start(1, &crate::harness::REDIS);
+    cluster.run("n1", &["keyspace", "create", "cache", "--max-size", "1MB"]);
     let text = wait_for("the keyspaces are measured", || {
-        Some(cluster.node("n1").http("/metrics")).filter(|it| it.contains("kvorum_keyspace_bytes"))
+        Some(cluster.node("n1").http("/metrics")).filter(|text| {
+            text.contains("kvorum_keyspace_bytes") && text.contains("\nkvorum_cache_used_bytes")
+        })
     });
     let lines = text.lines().filter(|line| is_full(line));
     let exported: BTreeSet<String> =

@@ -122,8 +122,8 @@ fn a_transaction_queues_local_commands_and_aborts_after_an_error(address: &str) 
 
     client.run("MULTI");
     let value = vec![b'v'; 1 << 20];
-    let replies: Vec<_> = (0..64).map(|_| client.call(&[&b"SET"[..], b"t", &value])).collect();
-    replies[63].assert_error("the transaction exceeds the limit");
+    let replies: Vec<_> = (0..65).map(|_| client.call(&[&b"SET"[..], b"t", &value])).collect();
+    replies[64].assert_error("the transaction exceeds the limit");
     client.run("EXEC").assert_error("EXECABORT");
 
     let replies = client.pipeline(&["SELECT 0", "WATCH t", "AUTH old", "MULTI", "DEL t", "EXEC"]);

@@ -40,6 +40,7 @@ const MOVES: &[(&str, &str)] = &[
     (ZADD, "ZINTERSTORE dst 1 src; ZREMRANGEBYRANK src 0 -1"),
     (ZADD, "ZDIFFSTORE dst 2 src none; DEL src"),
     (ZADD, "ZRANGESTORE dst src 0 -1; DEL src"),
+    ("GEOADD src 1 2 #", "=GEOSEARCHSTORE near src FROMLONLAT 1 2 BYRADIUS 1 km; DEL src"),
     (ZADD, "=ZUNION 2 src none; ZINTER 2 src none; ZINTERCARD 2 src none; DEL src"),
     (ZADD, "=ZDIFF 2 src none; DEL src"),
     (PFADD, "=PFCOUNT src none; DEL src"),

@@ -130,6 +130,9 @@ fn check_limits(placement: &str) {
     assert_eq!(client.call(&["SETEX", "page", "600", &page]), Value::ok());
     assert_eq!(client.run("GET page"), Value::bulk(&page));
     assert_eq!(client.call(&["RPUSH", "list", &large, &page]), Value::Integer(2));
+    if placement == "single" {
+        cluster.run("n1", &["keyspace", "alter", "db0", "--max-value", "none"]);
+    }
     // The second is too large even to be sent to the key's leader.
     let element = if placement == "key" { &page } else { &large.repeat(2) };
     for command in [["RPUSH", "list", element], ["SET", "list", &large.repeat(3)]] {

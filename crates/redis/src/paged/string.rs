@@ -81,7 +81,7 @@ impl StringRoot {
         let is_valid = marks & !(HAS_CAS | IS_STALE | HAS_WINNER) == 0
             && length <= MAX_LENGTH
             && root.page_count() == pages
-            && (pages == 0 || root.inline.is_empty());
+            && (root.value().is_some() || root.inline.is_empty());
         if is_valid { Some(root) } else { None }
     }
 

@@ -15,8 +15,8 @@ fn every_command_is_found_in_any_case_and_only_once() {
 }
 
 #[test]
-fn the_table_has_as_many_commands_as_redis_7_0() {
-    assert_eq!(Command::all().iter().filter(|command| !command.is_subcommand).count(), 240);
+fn the_table_has_as_many_commands_as_redis_7_2() {
+    assert_eq!(Command::all().iter().filter(|command| !command.is_subcommand).count(), 241);
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn lookup_fails_with_the_errors_of_redis() {
 fn unsupported_commands_say_why() {
     check(
         "BLPOP k 0 => ERR BLPOP is not supported: it needs a journal
-         CLIENT TRACKING ON => ERR CLIENT TRACKING is not supported: Kvorum sends no invalidations
+         CLIENT PAUSE 1 => ERR CLIENT PAUSE is not supported:
          CLUSTER NODES => ERR This instance has cluster support disabled",
     );
 }
