@@ -120,8 +120,8 @@ fn copy_and_export(placement: &str) {
         json!({"empty_key": 1, "key_too_long": 1, "too_large": 3, "unsupported_type": 1});
     if placement == "single" {
         // It can hold these.
-        source.run("DEL events wide");
-        skipped = json!({"empty_key": 1, "key_too_long": 1, "too_large": 2});
+        source.run("DEL events wide page");
+        skipped = json!({"empty_key": 1, "key_too_long": 1, "too_large": 1});
     }
     source.run("CONFIG RESETSTAT");
 
