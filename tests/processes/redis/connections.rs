@@ -163,7 +163,7 @@ fn malformed_input_ends_the_connection_after_the_earlier_replies(address: &str) 
     }
     // A request that is only too large leaves the connection usable.
     let mut client = Raw::connect(address);
-    client.call(&[&b"SET"[..], b"inline", &vec![0; 17 << 20]]).assert_error("too large");
+    client.call(&[&b"SET"[..], b"inline", &vec![0; 66 << 20]]).assert_error("too large");
     assert_eq!(client.run("GET inline"), Value::bulk("a b"));
 }
 
