@@ -225,6 +225,8 @@ fn data_commands(placement: Placement) -> impl Iterator<Item = &'static str> {
         groups.split(' ').any(|word| word.eq_ignore_ascii_case(parent))
     };
     let names = Command::all().iter().filter(is_covered).map(Command::name);
+    // The module `strings` compares these. Redis's encodings depend on a value's past.
+    let names = names.filter(move |name| !has("OBJECT MOVE", name));
     names.filter(move |name| has(&groups, name) || !has(&JOURNAL_GROUPS.concat(), name))
 }
 
