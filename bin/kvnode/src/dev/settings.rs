@@ -41,7 +41,9 @@ pub(super) fn plan(args: &DevArgs, directory: &Directory) -> Result<Plan> {
 pub(super) fn write(plan: Plan, directory: &Directory) -> Result<Vec<Node>> {
     let Plan { mut nodes, given, is_secure } = plan;
     let count = nodes.len() as u64;
-    nodes.iter_mut().for_each(check_optional_ports);
+    for node in &mut nodes {
+        check_optional_ports(node);
+    }
     let mut defaults = Settings::default();
     if is_secure {
         directory.create_secrets()?.settings().for_each(|(key, value)| defaults.set(key, value));

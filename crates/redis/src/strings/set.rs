@@ -67,7 +67,7 @@ pub(super) fn set(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
         (Some(Expiry::Keyword), Some(entry)) => entry.expires_at_ms,
         _ => slot.default_expiry(),
     };
-    let old = options.returns_old.then(|| stored::whole(slot)).transpose()?;
+    let old = if options.returns_old { Some(stored::whole(slot)?) } else { None };
     if options.must_exist.is_some_and(|must_exist| must_exist != slot.entry().is_some()) {
         return Ok(old.flatten().into());
     }
