@@ -52,6 +52,7 @@ pub(crate) struct Environment {
     pub(crate) io_sabotage: Option<IoSabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
+    pub(crate) uses_redis: bool,
     pub(crate) journal: Option<kvorum_journal::Config>,
     pub(crate) placement_sabotage: Option<PlacementMutant>,
     /// How much later each shard gets a view than the shard before it.
@@ -129,6 +130,7 @@ impl Environment {
             io_sabotage: simulation.io_sabotage,
             gc,
             strong,
+            uses_redis: simulation.uses_redis(),
             journal: simulation.journal_config(),
             placement_sabotage: simulation.placement_sabotage,
             view_stagger: Duration::from_millis(if simulation.may_convert() { 2 } else { 0 }),

@@ -188,7 +188,7 @@ struct Options {
         requires = "journal"
     )]
     broadcast_sabotage: Option<BroadcastMutant>,
-    /// Omit a rule of the Redis leader, in the strong scenario `redis`
+    /// Omit a rule of the Redis leader, in the strong scenarios `redis` and `cache`
     #[arg(
         long,
         value_name = "BUG",

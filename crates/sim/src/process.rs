@@ -655,7 +655,7 @@ fn new_shard(
     let mut options = ShardOptions::new(config);
     options.evaluator = Some(kvorum_redis_leader::evaluator::evaluate);
     options.interpreter = match env.strong {
-        Some(strong) if strong.scenario == Some(StrongScenario::Redis) => {
+        Some(strong) if env.uses_redis => {
             let seed = options.config.seed;
             Some(Arc::new(services::interpreter(Arc::clone(probe), seed, strong.redis_sabotage)))
         }

@@ -102,7 +102,8 @@ pub enum StrongScenario {
     /// between frequent elections, growth and ordinary faults. `any` does not choose this.
     Redis,
     /// The keyspace evicts keys with an expiry, while operators change its limit and its policy.
-    /// The kinds of faults are those of `redis`. `any` does not choose this.
+    /// The kinds of faults are those of `redis`, and so are the clients of every fifth seed. `any`
+    /// does not choose this.
     Cache,
 }
 
@@ -124,8 +125,9 @@ impl StrongConfig {
         let mut random = Random::stream(seed, Purpose::StrongHabits);
         let has_calls = random.permille(300) && self.script.is_none();
         let is_patient = random.permille(200);
-        let uses_redis = self.scenario == Some(StrongScenario::Redis);
         let uses_cache = self.scenario == Some(StrongScenario::Cache);
+        let uses_redis =
+            self.scenario == Some(StrongScenario::Redis) || uses_cache && seed % 5 == 4;
         let drawn = Habits { has_calls, is_patient, uses_redis, uses_cache };
         match self.scenario {
             Some(StrongScenario::Calls) => Habits { has_calls: true, ..drawn },

@@ -39,7 +39,7 @@ impl Simulation {
         simulation
     }
 
-    /// Omits a rule of the Redis leader, which only scenario `redis` runs.
+    /// Omits a rule of the Redis leader, which only scenarios `redis` and `cache` run.
     #[doc(hidden)]
     #[must_use]
     pub fn with_redis_sabotage(mut self, mutant: kvorum_redis_leader::Mutant) -> Self {
@@ -49,6 +49,10 @@ impl Simulation {
 
     pub(crate) fn has_journals(&self) -> bool {
         self.strong.is_some_and(|strong| strong.has_journals)
+    }
+
+    pub(crate) fn uses_redis(&self) -> bool {
+        self.strong.is_some_and(|strong| strong.habits(self.config.seed).uses_redis)
     }
 
     /// The placement with which the strong keyspace is created.
@@ -80,7 +84,7 @@ impl Simulation {
             config.entry_bytes = 8 << 10;
             return Some(config);
         }
-        if strong.scenario == Some(StrongScenario::Redis) {
+        if self.uses_redis() {
             // Writers often wait for slots, and then overtake a unit that has begun.
             config.entry_bytes = 4 << 10;
             config.transaction_bytes = 32 << 10;

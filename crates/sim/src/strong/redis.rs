@@ -15,6 +15,7 @@ use kvorum_redis_leader::call::{
 };
 use prost::Message;
 
+use super::Habits;
 use super::procedure::attempt;
 use crate::coverage::Coverage;
 use crate::random::{Purpose, Random};
@@ -32,6 +33,9 @@ const APPEND: &str = "
     local length = redis.call('RPUSH', 'log{bank}', ARGV[2])
     redis.call('SET', 'count{bank}', count)
     return {count, length}";
+/// Fills a cache so fast that writers wait for eviction, and are overtaken meanwhile.
+const FILL: &str = "
+    redis.call('SET', ARGV[2] .. '{bank}', string.rep('x', 1500), 'EX', 10000000)";
 const APPEND_REPLY_BYTES: u64 = 3 * size_of::<Reply>() as u64;
 const READ: &str = "
     local count = redis.call('GET', 'count{bank}') or 0
@@ -42,6 +46,7 @@ pub(crate) struct RedisClients {
     random: Random,
     order: Order,
     last_id: u64,
+    append_script: Bytes,
 }
 
 /// One call to the leader.
@@ -79,8 +84,14 @@ impl RedisRequest {
 }
 
 impl RedisClients {
-    pub(crate) fn new(seed: u64) -> Self {
-        Self { random: Random::stream(seed, Purpose::Redis), order: Order::default(), last_id: 0 }
+    pub(crate) fn new(seed: u64, habits: Habits) -> Self {
+        let prelude = if habits.uses_cache { FILL } else { "" };
+        Self {
+            random: Random::stream(seed, Purpose::Redis),
+            order: Order::default(),
+            last_id: 0,
+            append_script: format!("{prelude}{APPEND}").into(),
+        }
     }
 
     pub(super) fn draw(&mut self) -> RedisRequest {
@@ -102,12 +113,11 @@ impl RedisClients {
             }
             3..5 => {
                 let ids: Vec<_> = (0..=self.random.below(3)).map(|_| self.next_id()).collect();
-                let append = |id| format!("EVALSHA {} {id:0ID_BYTES$}", self.script(APPEND));
-                let commands: Vec<_> = ids.iter().map(append).collect();
+                let commands = self.append_commands(&ids);
                 self.request(Stage::Append(ids), call(Mode::Pipeline, &commands))
             }
             _ => {
-                let command = format!("EVALSHA_RO {}", self.script(READ));
+                let command = format!("EVALSHA_RO {}", self.script(READ.as_bytes()));
                 self.request(Stage::Read, call(Mode::Pipeline, &[command]))
             }
         }
@@ -122,10 +132,12 @@ impl RedisClients {
             ids.extend((0..commands).map(|_| self.next_id()));
             parts.push(Part { commands, reply_bytes: self.random.below(4) * APPEND_REPLY_BYTES });
         }
-        let append = |id| format!("EVALSHA {} {id:0ID_BYTES$}", self.script(APPEND));
-        let commands: Vec<_> = ids.iter().map(append).collect();
-        let call =
-            GroupCall { parts, sources: vec![APPEND.into()], ..call(Mode::Combined, &commands) };
+        let commands = self.append_commands(&ids);
+        let call = GroupCall {
+            parts,
+            sources: vec![self.append_script.clone()],
+            ..call(Mode::Combined, &commands)
+        };
         self.request(Stage::Append(ids), call)
     }
 
@@ -147,7 +159,7 @@ impl RedisClients {
         let replies = match output.verdict {
             Some(Verdict::Replies(replies)) => decode_replies(&replies).unwrap_or_default(),
             Some(Verdict::UnknownScript(())) if request.call.sources.is_empty() => {
-                let sources = vec![APPEND.into(), READ.into()];
+                let sources = vec![self.append_script.clone(), READ.into()];
                 let call = GroupCall { sources, ..request.call.clone() };
                 return Ok(Some(self.request(request.stage.clone(), call)));
             }
@@ -240,10 +252,15 @@ impl RedisClients {
         RedisRequest { call, stage, attempt: self.random.next(), known_length: self.order.length() }
     }
 
+    fn append_commands(&mut self, ids: &[u64]) -> Vec<String> {
+        let source = self.append_script.clone();
+        ids.iter().map(|id| format!("EVALSHA {} {id:0ID_BYTES$}", self.script(&source))).collect()
+    }
+
     /// The first arguments for `EVALSHA`.
-    fn script(&mut self, source: &str) -> String {
+    fn script(&mut self, source: &[u8]) -> String {
         let pace = if self.random.permille(400) { SLOW } else { "quick" };
-        format!("{} 0 {pace}", kvorum_script::sha1_hex(source.as_bytes()))
+        format!("{} 0 {pace}", kvorum_script::sha1_hex(source))
     }
 
     fn next_id(&mut self) -> u64 {

@@ -25,8 +25,10 @@ impl World {
         if self.env.faults_ended {
             return;
         }
+        // The log of the Redis clients has no expiry.
+        let min_bytes = if self.simulation.uses_redis() { 12_000 } else { 4000 };
         let random = &mut self.strong_run().random;
-        let max_bytes = if random.permille(150) { 0 } else { 4000 + random.below(6000) };
+        let max_bytes = if random.permille(150) { 0 } else { min_bytes + random.below(6000) };
         let eviction = if random.permille(200) { Eviction::None } else { Eviction::VolatileLru };
         let pause = random.millis(200, 3000);
         self.submit_limit(max_bytes, Some(eviction));

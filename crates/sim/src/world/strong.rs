@@ -252,7 +252,7 @@ impl World {
             self.expect_cleared();
         }
         self.expect_success(reads);
-        if self.is_in(StrongScenario::Redis) {
+        if self.simulation.uses_redis() {
             self.expect_success(vec![(0, Final::RedisLog)]);
         }
         self.expect_rows_current();

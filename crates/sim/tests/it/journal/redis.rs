@@ -9,6 +9,18 @@ fn redis(seed: u64) -> Simulation {
     Simulation::standard(SimConfig::from_seed(seed)).with_strong_scenario(StrongScenario::Redis)
 }
 
+/// The runs of scenario `cache` that have Redis clients.
+fn evicting_redis(index: u64) -> Simulation {
+    let config = SimConfig::from_seed(5 * index + 4);
+    Simulation::standard(config).with_strong_scenario(StrongScenario::Cache)
+}
+
+#[test]
+fn redis_writes_keep_their_order_while_they_wait_for_eviction() {
+    let runs: Vec<_> = (0..4).map(|index| clean_outcome(evicting_redis(index)).coverage).collect();
+    assert!(runs.iter().any(|run| run.redis_writes > 100 && run.evictions > 50));
+}
+
 #[test]
 fn redis_writes_have_one_order_through_elections_and_retries() {
     let runs: Vec<_> = (0..6).map(|seed| clean_outcome(redis(seed)).coverage).collect();
@@ -27,9 +39,8 @@ fn each_broken_rule_of_the_leader_is_detected() {
     use Mutant::*;
 
     for mutant in [SkipWatchCheck, KeepProgress, SkipStoppedCommand, KeepStoppedWrites] {
-        // About one seed in a hundred exposes this one.
-        let seeds = if mutant == KeepProgress { 91..500 } else { 0..60 };
-        let exposing = seeds.map(redis).find(|run| {
+        let scenario = if mutant == KeepProgress { evicting_redis } else { redis };
+        let exposing = (0..60).map(scenario).find(|run| {
             let outcome = run.clone().with_redis_sabotage(mutant).run(None);
             outcome.violation_kinds().any(|kind| kind == "transactions")
         });
