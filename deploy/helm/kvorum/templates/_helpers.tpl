@@ -62,7 +62,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .values.serviceType }}
+  type: {{ .values.serviceType | default "ClusterIP" }}
   selector:
     {{- include "kvorum.labels" .root | nindent 4 }}
   ports:

@@ -124,6 +124,10 @@ fn the_chart_passes_helm_lint_and_the_kubernetes_schemas() {
         rendered += &render(&["--set", values]);
     }
     assert_eq!(rendered.matches("KVORUM_MEMCACHED_LISTEN").count(), 1, "it is off by default");
+    // `--reuse-values` keeps the defaults of an older chart, which lack these.
+    let reused = "memcached.enabled=true,memcached.serviceType=null,\
+        memcached.serviceAnnotations=null";
+    rendered += &render(&["--set", reused]);
     let validate = |yaml: &str| with_file("kubernetes-validate", &["--strict"], yaml);
     let output = validate(&rendered);
     assert_success(&output, String::from_utf8_lossy(&output.stdout));
