@@ -101,14 +101,10 @@ impl<'a> Parts<'a> {
         let mailboxes: Arc<[Arc<Mailbox>]> = (0..config.shards).map(|_| Arc::default()).collect();
         let shard_stats: Shards = (0..config.shards).map(|_| Arc::default()).collect();
         let damaged = &process.identity.damaged;
-        let reserved =
-            lasting.protocols.iter().map(|protocol| protocol.reserved_memory(config.memory));
-        let for_journals =
-            u64::from(shards::journal_bytes(config, &lasting.protocols)) * config.shards as u64;
-        let budget = config.memory.saturating_sub(reserved.max().unwrap_or(0) + for_journals);
+        let memory = shards::store_memory(config, &lasting.protocols);
         let corrupt_tables = Arc::clone(&lasting.corrupt_tables);
         let store =
-            Store::open(config, budget, data_dir, clock, &mailboxes, corrupt_tables, damaged)?;
+            Store::open(config, memory, data_dir, clock, &mailboxes, corrupt_tables, damaged)?;
         if !damaged.is_empty() {
             data_dir.change_identity(|identity| identity.damaged.clear())?;
             store.corrupt_tables.on_set_aside(damaged);

@@ -61,7 +61,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn open(
         config: &Config,
-        memory_budget: u64,
+        memory: Shares,
         data_dir: &Arc<DataDir>,
         clock: Clock,
         mailboxes: &Arc<[Arc<Mailbox>]>,
@@ -73,7 +73,7 @@ impl Store {
         let disk = Reading::of(data_dir.path()).ok();
         let disk = disk.filter(|disk| disk.total > 0 && config.engine != EngineKind::Memory);
         let disk_bytes = disk.map_or(u64::MAX, |disk| disk.total);
-        let memory = disk_space::fit_to_disk(Shares::of(memory_budget), disk_bytes);
+        let memory = disk_space::fit_to_disk(memory, disk_bytes);
         let verified_clock = Arc::new(VerifiedClock::new(clock));
         let expiring = Arc::clone(&verified_clock);
         let completions = Arc::new(PostCompletions {

@@ -11,6 +11,7 @@ use kvorum_node::{
 use super::Parts;
 use crate::config::{Config, Tuning, Validated, VerifySettings, default_hints};
 use crate::engine::{Engine, TryGet};
+use crate::memory::Shares;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::shard_loop::Shared;
 use crate::storage::disk_space::{self};
@@ -24,9 +25,12 @@ const MAX_WINDOW_BYTES: usize = 4 << 20;
 /// Journals get a sixth of the `--memory` above this, and on each shard no more than they can fill.
 const LEAN_BUDGET_BYTES: u64 = 128 << 20;
 const JOURNAL_DIVISOR: u64 = 6;
+const MAX_JOURNAL_BYTES: u64 = 96 << 20;
 /// Caches may use this part of the memory to note which keys are in use.
 const SKETCH_DIVISOR: u64 = 64;
-const MAX_JOURNAL_BYTES: u64 = 96 << 20;
+/// A busy journal's entries are large records. A scan or a compaction holds one of each table that
+/// it merges, and a store that falls behind has dozens of those.
+const MERGED_ENTRIES_BYTES: u64 = 16 << 20;
 
 pub(crate) fn start(
     parts: &mut Parts<'_>,
@@ -85,6 +89,18 @@ impl ShardAccess for Access {
     }
 }
 
+/// Divides the memory that the protocols and their journals leave.
+pub(super) fn store_memory(config: &Config, protocols: &[Arc<dyn Protocol>]) -> Shares {
+    let reserved = protocols.iter().map(|protocol| protocol.reserved_memory(config.memory));
+    let for_journals = u64::from(journal_bytes(config, protocols)) * config.shards as u64;
+    let budget = config.memory.saturating_sub(reserved.max().unwrap_or(0) + for_journals);
+    let mut shares = Shares::of(budget);
+    if protocols.iter().any(|protocol| protocol.uses_journals()) {
+        shares.blocks -= MERGED_ENTRIES_BYTES.min(shares.blocks / 2);
+    }
+    shares
+}
+
 /// What each shard gets for the changed rows of its journals, on top of its limits.
 pub(super) fn journal_bytes(config: &Config, protocols: &[Arc<dyn Protocol>]) -> u32 {
     if !protocols.iter().any(|protocol| protocol.uses_journals()) {
@@ -113,7 +129,7 @@ fn shard_options(
     verify: VerifySettings,
     store: &mut Store,
 ) -> Result<Vec<ShardOptions>, ServerError> {
-    let version_bytes = crate::memory::Shares::of(config.memory).version_bytes() as usize;
+    let version_bytes = Shares::of(config.memory).version_bytes() as usize;
     let mut saved = std::mem::take(&mut store.saved).into_iter();
     let options = |index: ShardIndex| {
         let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
