@@ -34,6 +34,8 @@ pub(super) struct Offer {
     committed: u64,
     /// Whether no value was left out.
     is_whole: bool,
+    /// Whether the leader has taken a step.
+    has_begun: bool,
     /// What the leader has yet to confirm.
     step: Option<Adoption>,
     retry_at: Duration,
@@ -58,6 +60,7 @@ impl Offer {
             salvage: None,
             committed: 0,
             is_whole: false,
+            has_begun: false,
             step: None,
             retry_at: Duration::MAX,
         }
@@ -152,11 +155,17 @@ impl InFlight<Keeper> for Offer {
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
         let Body::ForwardReply { response, .. } = response else { return };
         match response.into_outcome() {
-            Ok(outcome) if outcome.status != Status::Applied => self.end(env, Phase::Kept),
-            Ok(_) if self.step.take().is_some_and(|step| step.is_last()) => {
-                self.end(env, if self.is_whole { Phase::Adopted } else { Phase::Kept });
+            // The last step has no values. It is refused if it is repeated after a lost reply.
+            Ok(_) if self.step.as_ref().is_some_and(Adoption::is_last) => {
+                let is_adopted = self.has_begun && self.is_whole;
+                self.end(env, if is_adopted { Phase::Adopted } else { Phase::Kept });
             }
-            Ok(_) => env.cx.restart(),
+            Ok(outcome) if outcome.status != Status::Applied => self.end(env, Phase::Kept),
+            Ok(_) => {
+                self.step = None;
+                self.has_begun = true;
+                env.cx.restart();
+            }
             // Its staged pages have been freed, so it starts again later.
             Err(failure) if failure.kind == FailureKind::Precondition => {
                 env.state.offered.remove(&self.id);
