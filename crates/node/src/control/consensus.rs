@@ -85,6 +85,10 @@ impl Consensus {
         &mut self.changes
     }
 
+    pub(super) fn why_no_cluster(&self, topo: Topology<'_>) -> String {
+        self.bootstrap.why_no_cluster(topo, &self.proposer.unresponsive())
+    }
+
     /// Why the first layout could not be computed.
     pub(super) fn layout_error(&self) -> Option<&str> {
         self.maintenance.layout_error()

@@ -237,9 +237,7 @@ impl Inspector<'_> {
                      restart the node"
                 )
             }
-            None if self.cx.cluster().is_none() => {
-                self.consensus.bootstrap().why_no_cluster(self.topo)
-            }
+            None if self.cx.cluster().is_none() => self.consensus.why_no_cluster(self.topo),
             None if self.topo.layout().is_none()
                 && let Some((why, remedy)) = self
                     .topo

@@ -311,12 +311,17 @@ impl Bootstrap {
         }
     }
 
-    /// Why this node has no cluster yet.
-    pub(in crate::control) fn why_no_cluster(&self, topo: Topology<'_>) -> String {
+    /// Why this node has no cluster yet. Its proposal, if any, waits for the `silent` voters.
+    pub(super) fn why_no_cluster(&self, topo: Topology<'_>, silent: &[NodeId]) -> String {
         const NO_CLUSTER: &str = "this node has not yet learned of a cluster from its seeds";
-        let missing: Vec<&str> = self.missing().map(|seed| &**seed).collect();
+        let mut missing: BTreeSet<&str> = self.missing().map(|seed| &**seed).collect();
+        for SeedResponse { founder, address, .. } in self.responses.values() {
+            if silent.contains(&founder.member.id) {
+                missing.insert(address);
+            }
+        }
         if !missing.is_empty() {
-            let missing = missing.join(", ");
+            let missing = Vec::from_iter(missing).join(", ");
             return format!(
                 "{NO_CLUSTER}; to bootstrap one, all seeds must respond, and {missing} did not"
             );

@@ -551,6 +551,16 @@ fn a_seed_that_was_mistyped_is_forgotten_when_it_is_corrected() {
 }
 
 #[test]
+fn a_seed_that_greets_but_does_not_vote_is_named() {
+    let mut bench = Bench::default();
+    bench.start(one_of(1, &[1, 2], 2));
+    bench.start_with(one_of(2, &[1, 2], 2), true);
+    bench.run(seconds(10));
+    let why = bench.at(1).control.not_ready_because().unwrap();
+    assert!(why.contains("host2:1 did not"), "{why}");
+}
+
+#[test]
 fn an_impossible_first_layout_is_explained_and_retried_with_new_nodes() {
     let mut bench = Bench::default();
     let elsewhere = BTreeMap::from([("far".to_owned(), 1)]);
