@@ -17,6 +17,10 @@ use crate::key;
 /// The initial and maximum readahead size in bytes.
 const MIN_READAHEAD: usize = 16 << 10;
 const MAX_READAHEAD: usize = 256 << 10;
+/// A merge has a buffer for each table, and a small memory budget makes dozens of small tables. So
+/// a buffer beyond this size takes at most this part of its table.
+const SMALL_READAHEAD: u64 = 64 << 10;
+const READAHEAD_DIVISOR: u64 = 64;
 /// Number of sequential block reads after which readahead starts.
 const SCAN: u32 = 2;
 
@@ -339,7 +343,9 @@ impl Readahead {
         }
         if !self.holds(&wanted) {
             let left = (layout.data_end - handle.offset).min(usize::MAX as u64) as usize;
-            let len = trim(self.window).max(handle.frame_bytes()).min(left);
+            let affordable = (layout.data_end / READAHEAD_DIVISOR).max(SMALL_READAHEAD);
+            let window = affordable.min(self.window as u64) as usize;
+            let len = trim(window).max(handle.frame_bytes()).min(left);
             self.bytes = layout.source.read(handle.offset, len)?;
             self.offset = handle.offset;
             self.window = (self.window * 2).min(MAX_READAHEAD);
