@@ -17,6 +17,8 @@ pub(crate) fn fit_into(budget: u64) {
         // A thread would keep its full pages, so that no other could reuse what is freed in them.
         // Disk threads allocate the cached blocks, and the shards free those.
         mimalloc::option_set(sys::mi_option_page_full_retain, 0);
+        // A thread that allocates few, large buffers would rarely release its emptied pages.
+        mimalloc::option_set(sys::mi_option_generic_collect, 200);
         // Only a kernel without huge pages rejects this.
         #[cfg(target_os = "linux")]
         let _ = rustix::thread::disable_transparent_huge_pages(true);

@@ -31,6 +31,8 @@ const SKETCH_DIVISOR: u64 = 64;
 /// A busy journal's entries are large records. A scan or a compaction holds one of each table that
 /// it merges, and a store that falls behind has dozens of those.
 const MERGED_ENTRIES_BYTES: u64 = 16 << 20;
+/// With journals, writes that are not durable yet are kept to about this part of the memory.
+const UNDURABLE_DIVISOR: u64 = 24;
 
 pub(crate) fn start(
     parts: &mut Parts<'_>,
@@ -49,7 +51,8 @@ pub(crate) fn start(
         credentials: parts.credentials(),
         protocols: parts.settings.tuning.peer_protocols.clone(),
     };
-    let limits = limits(config, tuning, &parts.store);
+    let uses_journals = parts.lasting.protocols.iter().any(|protocol| protocol.uses_journals());
+    let limits = limits(config, tuning, &parts.store, uses_journals);
     let all = shard_options(config, &parts.process, limits, *verify, &mut parts.store)?;
     let first_view = Arc::clone(&parts.snapshots.borrow().view);
     let mut threads = Vec::new();
@@ -111,12 +114,18 @@ pub(super) fn journal_bytes(config: &Config, protocols: &[Arc<dyn Protocol>]) ->
 }
 
 /// The limits of each shard.
-fn limits(config: &Config, tuning: &Tuning, store: &Store) -> Limits {
+fn limits(config: &Config, tuning: &Tuning, store: &Store, uses_journals: bool) -> Limits {
     let part = |rate: u64| (rate / config.shards.max(1) as u64).max(1);
     let (repair_rate, transfer_rate) =
         (tuning.repair_rate.map(part), tuning.transfer_rate.map(part));
     let limits = store.memory.limits(config.shards);
-    let in_flight = part(disk_space::max_in_flight_bytes(store.disk_bytes));
+    let mut in_flight = part(disk_space::max_in_flight_bytes(store.disk_bytes));
+    if uses_journals {
+        // A leader goes on with its quorum, so the slowest replica is often at this limit. It holds
+        // each write twice, for the log and for reads, which only a large budget has room for.
+        let affordable = part(config.memory / UNDURABLE_DIVISOR);
+        in_flight = in_flight.min(affordable.max(limits.undurable_bytes as u64 / 2));
+    }
     let undurable_bytes = limits.undurable_bytes.min(in_flight.try_into().unwrap_or(usize::MAX));
     Limits { hints: hints(config), repair_rate, transfer_rate, undurable_bytes, ..limits }
 }
