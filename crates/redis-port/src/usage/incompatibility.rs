@@ -86,7 +86,8 @@ pub(super) const ALL: &[Incompatibility] = &[
         kind: "value_size",
         description: "writes refused for too large a value or collection",
         remedy: "compress the value, or split it over several keys; a key and its value must fit \
-                 the database's `--max-pair`, which is at most 1 MiB",
+                 the database's `--max-pair`, which is at most 1 MiB, unless `--max-value` allows \
+                 a larger string",
         reason: Some(Reason::ValueSize),
     },
     Incompatibility {
