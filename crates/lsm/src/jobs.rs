@@ -63,6 +63,8 @@ pub(crate) struct State {
     pub(crate) flushing: bool,
     /// Whether a [`Job::Survey`] is running.
     pub(crate) surveying: bool,
+    /// Whether a regular compaction has started since reclamation last had a turn.
+    pub(crate) has_compacted: bool,
     finished: u64,
 }
 

@@ -50,6 +50,14 @@ impl Engine {
         if is_urgent && let Some(job) = self.next_reclaim_job(state, &view.version) {
             return Some(job);
         }
+        // A backlog lasts as long as writers are faster than the disk, and never reaches tombstones
+        // whose values are far larger. So reclamation gets every second turn.
+        if std::mem::take(&mut state.has_compacted)
+            && self.has_backlog(&view.version)
+            && let Some(job) = self.next_reclaim_job(state, &view.version)
+        {
+            return Some(job);
+        }
         let picked = pick(&view.version, &limits, &state.busy);
         if picked.is_some() || state.busy.is_empty() {
             let is_due = |level| score(&view.version, &limits, level) >= 1.0;
@@ -59,6 +67,7 @@ impl Engine {
             }
         }
         if let Some(pick) = picked {
+            state.has_compacted = true;
             let reservation = state.busy.reserve(&pick);
             return Some(Job::Compact(Box::new(pick), reservation));
         }

@@ -12,7 +12,7 @@ use self::saved::SavedProfiles;
 use super::commit::Log;
 use super::engine::{Engine, lock};
 use crate::compaction::busy::Busy;
-use crate::compaction::pick::{Pick, hidden, rewrite};
+use crate::compaction::pick::{Pick, debt, hidden, rewrite};
 use crate::compaction::reclaim::neighbors::Neighbors;
 use crate::compaction::reclaim::policy::{Inspected, Observed, Policy};
 use crate::compaction::reclaim::profile::{Profile, hint};
@@ -27,6 +27,8 @@ use crate::version::{File, Version};
 /// most tables, and its markers shadow nothing.
 const SAMPLED_BLOCKS: u64 = 256;
 const SAMPLED_BLOCKS_LAST_LEVEL: u64 = 32;
+/// A compaction debt of more memtables than this is a backlog.
+const BACKLOG_MEMTABLES: u64 = 16;
 
 /// The shared state of space reclamation.
 #[derive(Default)]
@@ -126,6 +128,11 @@ impl Engine {
         }
     }
 
+    pub(crate) fn has_backlog(&self, version: &Version) -> bool {
+        debt(version, &self.limits(version)) / BACKLOG_MEMTABLES
+            > self.options.memtable_bytes as u64
+    }
+
     /// Claims the next job that reclaims space or finds out where to.
     pub(crate) fn next_reclaim_job(&self, state: &mut State, version: &Version) -> Option<Job> {
         let (reclaimer, now) = (&self.reclaimer, self.elapsed());
@@ -150,7 +157,12 @@ impl Engine {
         if !reclaimer.is_active.load(Ordering::Relaxed) {
             return None;
         }
-        let job = self.next_survey(state, version).or_else(|| self.next_rewrite(state, version));
+        let job = if self.has_backlog(version) {
+            // New tables come faster than their surveys.
+            self.next_rewrite(state, version).or_else(|| self.next_survey(state, version))
+        } else {
+            self.next_survey(state, version).or_else(|| self.next_rewrite(state, version))
+        };
         // A running job may lead to more.
         let is_active = job.is_some() || state.surveying || !state.busy.is_empty();
         reclaimer.is_active.store(is_active, Ordering::Relaxed);
@@ -162,10 +174,16 @@ impl Engine {
             return None;
         }
         let (live, policy) = (numbers(version), lock(&self.reclaimer.policy));
-        let (level, file) = version.files().find(|(_, file)| {
+        let mut unknown = version.files().filter(|(_, file)| {
             let profile = policy.profiles.get(&file.meta.number);
             profile.is_none_or(|profile| profile.needs_probe(|number| live.contains(&number)))
-        })?;
+        });
+        let (level, file) = if self.has_backlog(version) {
+            // Most tables are soon compacted again. The tombstones of the oldest are stuck.
+            unknown.min_by_key(|(level, file)| (*level == LAST_LEVEL, file.meta.number))?
+        } else {
+            unknown.next()?
+        };
         state.surveying = true;
         Some(Job::Survey(level, file.clone()))
     }

@@ -1,6 +1,7 @@
 //! Tests that space is reclaimed without further writes, at a cost that follows the garbage, and on
 //! a nearly full disk.
 
+mod backlog;
 mod profiles;
 
 use std::path::Path;
