@@ -29,12 +29,15 @@ pub struct Footprint {
     /// The keys that it has read, and has not changed afterwards.
     #[prost(bytes = "bytes", repeated, tag = "6")]
     pub reads: Vec<Bytes>,
-    /// Those that it has read, and may have changed afterwards.
+    /// Those that a script or a transaction has both read and changed, in whichever order.
     #[prost(bytes = "bytes", repeated, tag = "7")]
     pub outdated: Vec<Bytes>,
     /// All written keys, or none if they are too many.
     #[prost(bytes = "bytes", repeated, tag = "8")]
     pub writes: Vec<Bytes>,
+    /// Those that one unit has read, and a later one has changed.
+    #[prost(bytes = "bytes", repeated, tag = "9")]
+    pub overwritten: Vec<Bytes>,
 }
 
 /// Collects a footprint, unit by unit.
@@ -42,6 +45,7 @@ pub struct Footprint {
 pub(crate) struct Trail {
     pub(crate) reads: BTreeSet<Bytes>,
     outdated: Vec<Bytes>,
+    overwritten: Vec<Bytes>,
     writes: BTreeSet<Bytes>,
 }
 
@@ -49,7 +53,11 @@ impl Trail {
     pub(crate) fn add(&mut self, unit: &Evaluated) {
         self.reads.extend(unit.reads.iter().cloned());
         for (key, _) in &unit.writes {
-            self.outdated.extend(self.reads.take(key));
+            if unit.reads.contains(key) {
+                self.outdated.extend(self.reads.take(key));
+            } else {
+                self.overwritten.extend(self.reads.take(key));
+            }
             if self.writes.len() <= MAX_WRITES {
                 self.writes.insert(key.clone());
             }
@@ -75,6 +83,7 @@ impl Trail {
             },
             reads: self.reads.iter().cloned().collect(),
             outdated: self.outdated.clone(),
+            overwritten: self.overwritten.clone(),
             writes: self.writes.iter().take(listed).cloned().collect(),
         })
     }

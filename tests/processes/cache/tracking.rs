@@ -35,6 +35,9 @@ fn a_read_key_is_invalidated_once_whatever_changes_it() {
     cluster.run("n2", &["put", "b", "1", "-k", "db1"]);
     assert_eq!(reader.read(), invalidation("b"));
 
+    reader.send_bytes(b"GET a\r\nSET a own\r\n");
+    assert!([reader.read(), reader.read(), reader.read()][1..].contains(&invalidation("a")));
+
     reader.run("GET a");
     writer.run("FLUSHDB");
     assert_eq!(reader.read(), invalidation_of_all());
@@ -44,13 +47,16 @@ fn a_read_key_is_invalidated_once_whatever_changes_it() {
 fn options_choose_the_keys() {
     let cluster = SHARED.get();
     let cases = [
-        ("OPTIN", &["CLIENT CACHING YES", "GET b", "GET a"][..]),
+        // First, because a feed that is followed already may still show the preparations.
+        ("BCAST PREFIX b PREFIX c NOLOOP", &["SET c own"][..]),
+        ("OPTIN", &["CLIENT CACHING YES", "GET b", "GET a"]),
         ("OPTOUT", &["CLIENT CACHING NO", "GET a", "GET b"]),
         ("NOLOOP", &["GET a", "SET a own", "GET b"]),
-        ("BCAST PREFIX b PREFIX c NOLOOP", &["SET c own"]),
+        ("NOLOOP", &["GET a", "PING", "SET a own", "GET b"]),
+        ("NOLOOP", &["MULTI", "GET c", "SET c own", "SET b own", "GET b", "EXEC"]),
     ];
-    for (database, (options, reads)) in (4..).zip(cases) {
-        let [mut reader, mut writer] = pair(&cluster, database, options);
+    for (options, reads) in cases {
+        let [mut reader, mut writer] = pair(&cluster, 4, options);
         reader.pipeline(reads);
         writer.pipeline(&["SET a 1", "SET b 1"]);
         assert_eq!(reader.read(), invalidation("b"), "{options}");

@@ -47,9 +47,19 @@ impl CacheMode {
 }
 
 impl Caching {
-    pub(crate) fn add(&mut self, database: Database, footprint: Footprint, own: Option<OwnWrite>) {
+    pub(crate) fn add(
+        &mut self,
+        database: Database,
+        mut footprint: Footprint,
+        own: Option<OwnWrite>,
+    ) {
         if footprint.version_after > footprint.version_before {
             self.writes.push(Write { database, footprint: footprint.clone(), own });
+        }
+        if self.mode.skips_own_writes {
+            footprint.overwritten.clear();
+            // The read may have come after the write, so the next change must invalidate it.
+            footprint.reads.append(&mut footprint.outdated);
         }
         if self.mode.tracks_reads {
             self.reads.push((database, footprint));

@@ -94,6 +94,7 @@ impl Tracking {
     /// may follow at once.
     pub(crate) fn register(&self, database: Database, footprint: &Footprint) {
         self.invalidate(&footprint.outdated);
+        self.invalidate(&footprint.overwritten);
         if footprint.reads.is_empty() {
             return;
         }
