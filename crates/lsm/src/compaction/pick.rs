@@ -33,6 +33,8 @@ pub(crate) struct Limits {
     pub(crate) crowded_tables: usize,
     /// Target size of each level.
     pub(crate) targets: LevelTargets,
+    /// The least size that a target has.
+    pub(crate) smallest_target: u64,
     /// The level that L0 is compacted into. All levels between the two are empty.
     pub(crate) base: usize,
     /// Target table size in each level.
@@ -58,6 +60,7 @@ impl Limits {
             flushed_tables,
             crowded_tables: options.l0_slow.midpoint(options.l0_stop),
             targets,
+            smallest_target: options.level_base_bytes,
             base,
             table_bytes,
             shrinks: true,
@@ -180,14 +183,11 @@ pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pi
 pub(crate) fn score(version: &Version, limits: &Limits, level: usize) -> f64 {
     match level {
         0 => version.levels[0].len() as f64 / limits.flushed_tables as f64,
-        // Tables above the base level are left over from when the database was larger. Move them
-        // down at the lowest priority.
+        _ if version.levels[level].is_empty() => 0.0,
+        // A level without a target is left over from when the database was larger, and is always
+        // due. L0 goes into it until it is empty, so its priority has to grow with its size.
         _ if level < limits.targets.base => {
-            if version.levels[level].is_empty() {
-                0.0
-            } else {
-                1.0
-            }
+            (version.bytes(level) as f64 / limits.smallest_target as f64).max(1.0)
         }
         _ => version.bytes(level) as f64 / limits.targets.bytes[level] as f64,
     }

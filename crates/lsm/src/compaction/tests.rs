@@ -157,6 +157,19 @@ fn the_table_with_the_smallest_overlap_ratio_is_picked() {
 }
 
 #[test]
+fn a_leftover_level_cannot_grow_without_bound_while_l0_is_due() {
+    for (leftover_bytes, picked_level) in [(5_000, 0), (50_000, 5)] {
+        let mut files =
+            vec![(LAST_LEVEL, meta(1, 0, 9, 10_000)), (5, meta(2, 0, 9, leftover_bytes))];
+        files.extend((3..11).map(|number| (0, meta(number, 0, 9, 5_000))));
+        let version = version(&files);
+        let limits = Limits::new(&options(), &version);
+        assert_eq!(limits.targets.base, LAST_LEVEL);
+        assert_eq!(pick(&version, &limits, &Busy::default()).unwrap().level, picked_level);
+    }
+}
+
+#[test]
 fn a_trivial_move_requires_no_overlap_and_no_dropped_entries() {
     let files = [(5, meta(1, 0, 9, 11_000)), (LAST_LEVEL, meta(11, 20, 29, 50_000))];
     let mut version = version(&files);
