@@ -28,7 +28,7 @@ fn backups_exports_and_imports_carry_large_values_and_flags() {
     let length = large.len();
     let sets = format!("set large 9 0 {length}|{large}|set small 4294967295 9999 1|a");
     assert_eq!(text.run(&sets), "STORED|STORED");
-    kvctl("keyspace alter db0 --max-size 1GB --eviction lru");
+    kvctl("keyspace alter db0 --max-size 1GB --eviction allkeys-lru");
     let expected = format!("VALUE large 9 {length}|{large}|VALUE small 4294967295 1|a|END");
 
     let [backup, export] =

@@ -10,7 +10,6 @@ use kvorum_client::{CacheSettings, KeyspaceAlteration, Level, NewKeyspace};
 use crate::args::QuorumArgs;
 
 const PLACEMENTS: [&str; 3] = ["key", "tag", "single"];
-const EVICTIONS: [&str; 3] = ["lru", "volatile-lru", "none"];
 /// These need journals, and so change the defaults of a new keyspace.
 const CACHE_FLAGS: [&str; 3] = ["max_size", "eviction", "max_value"];
 
@@ -160,8 +159,8 @@ pub(crate) struct CreateArgs {
     pub(crate) max_size: Option<u64>,
     /// Which keys are deleted at that limit: the least recently used, those of them with a TTL, or
     /// none, so that writes fail
-    #[arg(long, value_name = "POLICY", value_parser = EVICTIONS)]
-    pub(crate) eviction: Option<String>,
+    #[arg(long, value_name = "POLICY")]
+    pub(crate) eviction: Option<EvictionArg>,
     /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_value: Option<u64>,
@@ -223,8 +222,8 @@ pub(crate) struct AlterSettings {
     pub(crate) max_size: Option<u64>,
     /// Which keys are deleted at that limit: the least recently used, those of them with a TTL, or
     /// none, so that writes fail
-    #[arg(long, value_name = "POLICY", value_parser = EVICTIONS)]
-    pub(crate) eviction: Option<String>,
+    #[arg(long, value_name = "POLICY")]
+    pub(crate) eviction: Option<EvictionArg>,
     /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_value: Option<u64>,
@@ -312,10 +311,25 @@ fn size_or_none(text: &str) -> Result<u64, String> {
         .map_err(|_| "expected a size such as 64MiB, or `none`".to_owned())
 }
 
-fn cache(max_size: Option<u64>, eviction: Option<String>, max_value: Option<u64>) -> CacheSettings {
+/// The aliases are the names in Redis.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum EvictionArg {
+    #[value(alias = "allkeys-lru")]
+    Lru,
+    VolatileLru,
+    #[value(alias = "noeviction")]
+    None,
+}
+
+fn cache(
+    max_size: Option<u64>,
+    eviction: Option<EvictionArg>,
+    max_value: Option<u64>,
+) -> CacheSettings {
     let mut settings = CacheSettings::default();
     settings.max_size_bytes = max_size;
-    settings.eviction = eviction;
+    let policy = eviction.and_then(|policy| policy.to_possible_value());
+    settings.eviction = policy.map(|policy| policy.get_name().to_owned());
     settings.max_value_bytes = max_value.map(|bytes| bytes.try_into().unwrap_or(u32::MAX));
     settings
 }
