@@ -14,7 +14,8 @@ const KEYS: u64 = 50_000;
 const KEY: &str = "################";
 const SCATTER: u64 = 0x9e37_79b9_7f4a_7c15;
 const ROUNDS: usize = 5;
-const DURATION: Duration = Duration::from_secs(1);
+/// A shorter round would leave much of its flushes and compactions to the next one.
+const DURATION: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
 enum Load {
