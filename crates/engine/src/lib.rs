@@ -19,6 +19,7 @@ use kvorum_node::{
 };
 
 pub use figure::{Figure, FigureKind, Number, Unit};
+pub use kvorum_lsm::Space;
 pub use lsm::LsmEngine;
 pub use memory::MemoryEngine;
 pub use shares::{MIN_MEMORY, Shares};
@@ -264,6 +265,12 @@ pub trait Engine: Send + Sync {
     /// The approximate sizes of disjoint, ascending ranges in bytes, without a scan; `None` if the
     /// engine cannot tell. May block. One call for many ranges is far cheaper than one for each.
     fn approximate_bytes(&self, _ranges: &[KeyRange]) -> Option<Vec<u64>> {
+        None
+    }
+
+    /// The estimated live data and garbage in each group of ranges, from a small sample; `None` if
+    /// the engine cannot tell. All ranges must be disjoint. May block.
+    fn space(&self, _groups: &[Vec<KeyRange>]) -> Option<Vec<Space>> {
         None
     }
 

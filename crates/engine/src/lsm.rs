@@ -481,6 +481,13 @@ impl Engine for LsmEngine {
         self.db.approximate_sizes(&ranges.collect::<Option<Vec<_>>>()?).ok()
     }
 
+    fn space(&self, groups: &[Vec<KeyRange>]) -> Option<Vec<crate::Space>> {
+        let bounds = groups.iter().map(|ranges| {
+            ranges.iter().map(|range| Some((&range.start, range.end.as_ref()?))).collect()
+        });
+        self.db.space(&bounds.collect::<Option<Vec<_>>>()?).ok()
+    }
+
     fn figures(&self) -> Vec<Figure> {
         figures::figures(&self.db.metrics(), self.hot.figures())
     }

@@ -47,6 +47,7 @@ pub use self::read::{OnMiss, Snapshot, TryGet, Value};
 pub use self::repair::{Repaired, repair, repair_on};
 pub use self::ticket::Ticket;
 pub use self::verify::{Checked, Verified};
+pub use sizes::space::Space;
 
 use self::engine::{Engine, lock};
 use self::open::Opening;
@@ -602,6 +603,16 @@ impl Db {
     pub fn approximate_sizes<K: AsRef<[u8]>>(&self, ranges: &[(K, K)]) -> Result<Vec<u64>> {
         let ranges = ranges.iter().map(|(start, end)| (start.as_ref(), end.as_ref()));
         self.engine().approximate_sizes(&ranges.collect::<Vec<_>>())
+    }
+
+    /// Estimates the live data and the garbage in each group of ranges `start..end`. All ranges
+    /// must be disjoint. It looks up a few hundred entries, whatever the size of the database, and
+    /// is accurate to a few percent of that size.
+    ///
+    /// # Errors
+    /// Fails if a table is unreadable or corrupt.
+    pub fn space<K: AsRef<[u8]>>(&self, groups: &[Vec<(K, K)>]) -> Result<Vec<Space>> {
+        self.engine().space(groups)
     }
 
     /// Returns [`Metrics::cache_bytes`] without the cost of collecting the other metrics.

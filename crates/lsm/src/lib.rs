@@ -65,7 +65,7 @@ pub use batch::{Batch, MAX_BATCH, MAX_KEY, MAX_VALUE, Operation, Operations};
 pub use compaction::filter::{CompactionFilter, Decision, Hint};
 pub use db::{
     Builder, Checked, Db, GroupTimes, IngestWriter, OnMiss, Page, PageOptions, Repaired, Snapshot,
-    Ticket, TryGet, Value, Verified, repair, repair_on,
+    Space, Ticket, TryGet, Value, Verified, repair, repair_on,
 };
 pub use error::{Error, Result};
 pub use iter::Range;

@@ -21,7 +21,7 @@ mod tests;
 
 pub(crate) use dropped::Dropped;
 pub(crate) use edit::Edit;
-pub(crate) use file::{File, FileMeta, TableEnv};
+pub(crate) use file::{File, FileMeta, SampledEntry, TableEnv, TableSample};
 
 /// Tables of one level.
 pub(crate) type Level = Arc<[Arc<File>]>;

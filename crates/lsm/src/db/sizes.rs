@@ -1,5 +1,7 @@
 //! Estimates the sizes of key ranges from the indexes of the tables.
 
+pub(crate) mod space;
+
 use super::engine::{Engine, lock};
 use crate::cursor::Cursor;
 use crate::error::Result;

@@ -218,14 +218,72 @@ impl Table {
                 // Readahead would fetch the blocks that are skipped.
                 cursor.ahead.run = 0;
                 cursor.enter_block(block)?;
-                cursor.step(BlockCursor::first)?;
-                while let Some((internal, value)) = cursor.entries.entry() {
-                    each(internal, value);
-                    cursor.step(BlockCursor::next)?;
-                }
+                cursor.visit_block(&mut each)?;
                 block += step;
             }
             (number, block) = (number + 1, block - count);
+        }
+        Ok(())
+    }
+
+    /// Visits the entry at `offset` in the data blocks, and one at every `stride` bytes after that.
+    /// A large entry may be visited several times.
+    pub(crate) fn sample_bytes(
+        &self,
+        mut offset: u64,
+        stride: u64,
+        mut each: impl FnMut(&[u8], &[u8]),
+    ) -> Result<()> {
+        let mut cursor = self.bulk_cursor();
+        while let Some(block) = cursor.enter_block_at(offset)? {
+            let mut entry_bytes = 0;
+            cursor.visit_block(|internal, value| entry_bytes += internal.len() + value.len())?;
+
+            // The block may be compressed, so each entry gets its share of the stored size.
+            let mut passed = 0;
+            cursor.visit_block(|internal, value| {
+                passed += internal.len() + value.len();
+                let share = (block.end - block.start) * passed as u64 / entry_bytes as u64;
+                while offset < block.start + share {
+                    each(internal, value);
+                    offset += stride;
+                }
+            })?;
+            offset = offset.max(block.end);
+        }
+        Ok(())
+    }
+}
+
+impl TableCursor {
+    /// Enters the first block that ends after an offset, and returns its place in the file.
+    fn enter_block_at(&mut self, offset: u64) -> Result<Option<std::ops::Range<u64>>> {
+        let mut candidates = 0..self.table.0.partition_count();
+        while candidates.len() > 1 {
+            let middle = candidates.start + candidates.len() / 2;
+            if self.table.0.partition(middle)?.handle(0).offset <= offset {
+                candidates.start = middle;
+            } else {
+                candidates.end = middle;
+            }
+        }
+        self.enter_partition(candidates.start)?;
+        let (_, partition) = self.partition.as_ref().expect("a table has partitions");
+        let mut handles = (0..partition.blocks()).map(|block| (block, partition.handle(block)));
+        let Some((block, handle)) = handles.find(|(_, handle)| offset < handle.end()) else {
+            return Ok(None);
+        };
+        // Readahead would fetch the blocks that are skipped.
+        self.ahead.run = 0;
+        self.enter_block(block)?;
+        Ok(Some(handle.offset..handle.end()))
+    }
+
+    fn visit_block(&mut self, mut each: impl FnMut(&[u8], &[u8])) -> Result<()> {
+        self.step(BlockCursor::first)?;
+        while let Some((internal, value)) = self.entries.entry() {
+            each(internal, value);
+            self.step(BlockCursor::next)?;
         }
         Ok(())
     }

@@ -34,6 +34,21 @@ pub(crate) struct FileMeta {
     pub(crate) largest: Box<[u8]>,
 }
 
+/// The entries from which a table's garbage is estimated.
+#[derive(Default)]
+pub(crate) struct TableSample {
+    /// The bytes from one entry to the next; 0 until the sample is read.
+    pub(crate) stride: u64,
+    pub(crate) entries: Vec<SampledEntry>,
+}
+
+pub(crate) struct SampledEntry {
+    pub(crate) key: Box<[u8]>,
+    pub(crate) sequence: Sequence,
+    /// The time of the filter's clock from which the entry is known to be garbage.
+    pub(crate) garbage_at: u64,
+}
+
 impl FileMeta {
     /// The first user key.
     pub(crate) fn first(&self) -> &[u8] {
@@ -98,6 +113,7 @@ pub(crate) struct File {
     removed: AtomicBool,
     /// The estimated sizes of key ranges that cover a part of the table, by a hash of their bounds.
     pub(crate) sizes: Mutex<BTreeMap<u64, u64>>,
+    pub(crate) sample: Mutex<TableSample>,
 }
 
 impl File {
@@ -109,6 +125,7 @@ impl File {
             opening: Mutex::default(),
             removed: AtomicBool::new(false),
             sizes: Mutex::default(),
+            sample: Mutex::default(),
         })
     }
 

@@ -481,3 +481,39 @@ fn range_sizes_are_estimated_in_memtables_and_in_tables() {
         assert!((*size as f64 / all - share).abs() < 0.05, "{sizes:?} of {all}");
     }
 }
+
+#[test]
+fn overwritten_and_deleted_values_count_as_garbage_of_their_own_group() {
+    let options = kvorum_lsm::Options::default();
+    let db = Db::open_on(SimDisk::new(1), "db", options, Runner::Manual).unwrap();
+    let put = |prefix, count| {
+        for number in 0..count {
+            db.put(format!("{prefix}{number:04}"), [7; 95]).unwrap();
+        }
+    };
+    let groups = [vec![("c", "d"), ("a", "b")], vec![("b", "c")]];
+    let assert_garbage = |expected: [u64; 2]| {
+        for (space, expected) in db.space(&groups).unwrap().iter().zip(expected) {
+            let garbage = space.table_garbage_bytes;
+            let percent = 100 * garbage / (garbage + space.table_live_bytes);
+            assert!(percent.abs_diff(expected) <= 4, "{space:?} is not {expected}% garbage");
+        }
+    };
+    for prefix in ["a", "b", "c", "b"] {
+        put(prefix, 2000);
+    }
+    let logged = db.space(&groups).unwrap()[1];
+    assert!(logged.log_live_bytes.abs_diff(200_000) < 4000, "{logged:?}");
+    assert!(logged.log_garbage_bytes.abs_diff(200_000) < 4000, "{logged:?}");
+
+    db.flush().unwrap();
+    assert_garbage([0, 0]);
+    put("b", 2000);
+    db.flush().unwrap();
+    for number in 0..1000 {
+        db.delete(format!("c{number:04}")).unwrap();
+    }
+    assert_garbage([25, 50]);
+    db.compact_range::<str>(..).unwrap();
+    assert_garbage([0, 0]);
+}
