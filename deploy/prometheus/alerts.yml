@@ -173,6 +173,16 @@ groups:
             {{ $value | humanizeDuration }}.
           runbook_url: docs/alerts.md#kvorumlatencyhigh
 
+      - alert: KvorumDatabaseHeldUp
+        expr: |
+          sum by (cluster, namespace, job, keyspace) (rate(kvorum_held_up_seconds_total[5m])) > 0.05
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Slow commands often hold up all clients of {{ $labels.keyspace }}."
+          runbook_url: docs/alerts.md#kvorumdatabaseheldup
+
       - alert: KvorumRequestsRefused
         expr: sum by (cluster, namespace, job, reason) (rate(kvorum_refused_requests_total[5m])) > 0
         for: 15m

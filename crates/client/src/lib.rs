@@ -67,7 +67,10 @@ pub use data::scan::{Cursor, Page, Row, Scan, UnknownCursor};
 pub use data::typed::{TypedGot, TypedPage, TypedRow, ValueType};
 pub use error::{Attempt, Cause, Error, Outcome};
 pub use kvorum_quorum::Level;
+pub use monitor::big_keys::{BigKey, BigKeys, StreamGroup};
+pub use monitor::clients::{ClientConnection, Clients, SlowCommand};
 pub use monitor::diagnostics::{Diagnostics, MemberDiagnostics, NodeDiagnostics, SeenMember};
+pub use monitor::disk::{DiskParts, DiskPoint, DiskUsage, NodeDisk};
 pub use monitor::hot_keys::{HotKey, HotKeys};
 pub use monitor::stats::{
     CacheStats, HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges,

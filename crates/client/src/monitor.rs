@@ -1,8 +1,11 @@
 //! Calls of the `Monitor` service. The node that is asked queries all members, so these calls need
 //! neither a quorum nor a route from the client to every member.
 
+pub(crate) mod big_keys;
+pub(crate) mod clients;
 mod convert;
 pub(crate) mod diagnostics;
+pub(crate) mod disk;
 pub(crate) mod hot_keys;
 pub(crate) mod stats;
 

@@ -33,6 +33,13 @@ pub struct Elements {
 }
 
 impl Elements {
+    /// The number of elements; for a stream, that of its entries.
+    #[must_use]
+    pub fn length(&self) -> usize {
+        let entries = self.stream.iter().filter(|part| matches!(part, StreamPart::Entry { .. }));
+        self.names.len() + entries.count()
+    }
+
     /// Decodes a stored value. `None` if it is a string, of an unknown type, or malformed.
     #[must_use]
     pub fn decode(tag: u8, bytes: &Bytes) -> Option<Elements> {

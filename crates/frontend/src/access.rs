@@ -12,6 +12,7 @@ use crate::remote::Remote;
 /// What a client presents. It has no `Debug`, because it holds a secret.
 #[derive(Clone, Copy)]
 pub struct Credentials<'a> {
+    pub remote: Option<&'a Remote>,
     pub origin: Origin,
     pub token: Bearer<'a>,
     /// The name in a client certificate that the handshake has verified.
@@ -55,7 +56,7 @@ impl<'a> Bearer<'a> {
 impl<'a> Credentials<'a> {
     pub fn of(remote: &'a Remote, token: Bearer<'a>) -> Self {
         let origin = Origin { address: remote.address(), is_encrypted: remote.is_encrypted() };
-        Self { origin, token, certificate_user: remote.certificate_user() }
+        Self { remote: Some(remote), origin, token, certificate_user: remote.certificate_user() }
     }
 }
 

@@ -24,7 +24,7 @@ use crate::remote::Remote;
 use crate::watch::{Chunks, WatchError, WatchRequest};
 use crate::{
     ApiRequest, Bearer, Failure, Operation, Outcome, Refusal, Reply, ReplySink, RequestKind, Right,
-    Target,
+    SlowCommand, SlowCommands, Target,
 };
 
 /// The node. Its methods before [`visit_view`](Self::visit_view) work on any thread. The
@@ -57,6 +57,10 @@ pub trait Host: Send + Sync {
 
     /// The number of connections that the protocol's ports have rejected.
     fn rejected_connections(&self) -> u64;
+
+    /// The latest slow commands of all members that answer, the newest first. The members first
+    /// forget those of the keyspaces in `forget`. It checks no rights.
+    fn slow_commands(&self, forget: Vec<String>) -> BoxFuture<'static, Vec<SlowCommand>>;
 
     /// Logs a connection in. If the client names its `user`, the token must be that user's.
     fn authenticate(
@@ -285,6 +289,7 @@ pub struct NodeFacts {
     pub memory_budget: u64,
     /// The part of it that the connections of all protocols share.
     pub allowance: Arc<Allowance>,
+    pub slow_commands: Arc<SlowCommands>,
     /// `None` if the engine keeps nothing on disk.
     pub durability: Option<Durability>,
 }

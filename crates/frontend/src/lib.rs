@@ -7,12 +7,14 @@ mod counts;
 mod failure;
 mod host;
 mod link;
+mod log_limit;
 pub mod memory;
 pub mod pages;
 mod protocol;
 pub mod remote;
 mod request;
 mod retry;
+mod slow_commands;
 pub mod socket;
 mod usage;
 pub mod watch;
@@ -28,14 +30,16 @@ pub use host::{
 };
 pub use kvorum_engine::{Durability, Figure};
 pub use link::{Answer, Dropped, Link};
+pub use log_limit::LogLimit;
 pub use protocol::{
-    Accepted, Http2Guest, HttpBody, Listen, PortSettings, PortStatus, Protocol, Service,
-    ShardAccess, Sharing, Shortfall,
+    Accepted, Activity, Http2Guest, HttpBody, Listen, PortSettings, PortStatus, Protocol, Service,
+    ShardAccess, Sharing, Shortfall, Wait,
 };
 pub use request::{
     ApiRequest, DEFAULT_TIMEOUT, MAX_SCAN_BOUND, Reply, ReplySink, RequestKind, TRANSACT, scan_in,
 };
 pub use retry::{Prospect, Retry, Transient};
+pub use slow_commands::{HeldUp, SlowCommand, SlowCommands};
 pub use usage::{Operation, Outcome};
 
 /// An unpredictable number, for attempt ids and seeds. Every `RandomState` has new keys.

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -64,6 +65,52 @@ pub trait Service: Send + Sync {
 
     fn status(&self) -> Option<PortStatus> {
         None
+    }
+
+    /// What it knows about its connections, by the client's address. The node lists them anyway.
+    fn activities(&self) -> Vec<(SocketAddr, Activity)> {
+        Vec::new()
+    }
+}
+
+/// What a connection is doing.
+#[derive(Clone, Debug, Default)]
+pub struct Activity {
+    pub keyspace: Option<&'static str>,
+    /// The last command that has arrived.
+    pub command: Option<&'static str>,
+    /// The replies and messages that the node holds for the client.
+    pub unread_bytes: usize,
+    pub waits_for: Wait,
+    /// The age of its oldest request without a reply.
+    pub waited: Option<Duration>,
+}
+
+/// What a connection waits for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Wait {
+    #[default]
+    Nothing,
+    /// Its request is running.
+    Cluster,
+    /// A blocking command waits for this key, and perhaps others.
+    Element(Bytes),
+    Messages,
+    Memory,
+    /// The client does not read its replies.
+    Reader,
+}
+
+impl Wait {
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Nothing => "nothing",
+            Self::Cluster => "cluster",
+            Self::Element(_) => "element",
+            Self::Messages => "messages",
+            Self::Memory => "memory",
+            Self::Reader => "reader",
+        }
     }
 }
 

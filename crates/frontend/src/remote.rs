@@ -1,16 +1,23 @@
 //! The other end of an accepted connection: what the transport knows about it, and a handle by
 //! which the layers above vouch for it or close it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Instant;
 
 use kvorum_tls::ServerStream;
 use kvorum_tls::rustls::pki_types::CertificateDer;
 use tokio::sync::oneshot;
+
+use crate::{LogLimit, lock};
+
+/// The disconnections that are logged in ten seconds, for each reason.
+const LOG_LINES_PER_WINDOW: u32 = 100;
 
 /// Clones refer to the same connection, and do not keep it open.
 #[derive(Clone, Debug)]
@@ -21,8 +28,20 @@ struct State {
     address: Option<SocketAddr>,
     transport: Transport,
     is_authenticated: AtomicBool,
+    labels: Mutex<Labels>,
+    requests: AtomicU64,
+    is_disconnect_logged: AtomicBool,
     /// Dropping the sender closes the connection.
     open: Mutex<Option<oneshot::Sender<()>>>,
+}
+
+/// Who a client is, for logs and lists.
+#[derive(Clone, Debug, Default)]
+pub struct Labels {
+    /// As of its last login; `None` before the first.
+    pub user: Option<Arc<str>>,
+    /// The name that it has given itself, or empty.
+    pub name: String,
 }
 
 #[derive(Debug)]
@@ -51,7 +70,15 @@ impl Remote {
         let (open, closed) = oneshot::channel();
         let is_authenticated = AtomicBool::new(false);
         let open = Mutex::new(Some(open));
-        let remote = Self(Arc::new(State { address, transport, is_authenticated, open }));
+        let remote = Self(Arc::new(State {
+            address,
+            transport,
+            is_authenticated,
+            labels: Mutex::default(),
+            requests: AtomicU64::new(0),
+            is_disconnect_logged: AtomicBool::new(false),
+            open,
+        }));
         (remote.clone(), Closed { signal: Some(closed), _remote: remote })
     }
 
@@ -95,6 +122,51 @@ impl Remote {
     /// Exempts the connection from the limits on unauthenticated connections.
     pub fn mark_authenticated(&self) {
         self.0.is_authenticated.store(true, Ordering::Relaxed);
+    }
+
+    pub fn labels(&self) -> MutexGuard<'_, Labels> {
+        lock(&self.0.labels)
+    }
+
+    /// Only the connection's own thread may call this.
+    #[inline]
+    pub fn count_request(&self) {
+        self.0.requests.store(self.requests() + 1, Ordering::Relaxed);
+    }
+
+    #[inline]
+    pub fn requests(&self) -> u64 {
+        self.0.requests.load(Ordering::Relaxed)
+    }
+
+    /// [Closes](Self::close) a client's connection, and logs why.
+    pub fn disconnect(&self, reason: &'static str) {
+        self.log_disconnect(reason);
+        self.close();
+    }
+
+    /// Logs the first reason for which this node ends the connection. It is static, so that it
+    /// cannot quote a request.
+    pub fn log_disconnect(&self, reason: &'static str) {
+        static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
+        static LIMITS: Mutex<BTreeMap<&str, LogLimit>> = Mutex::new(BTreeMap::new());
+
+        if self.0.is_disconnect_logged.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        let new_limit = || LogLimit::new(LOG_LINES_PER_WINDOW);
+        let admitted =
+            lock(&LIMITS).entry(reason).or_insert_with(new_limit).admit(STARTED.elapsed());
+        let Some(suppressed) = admitted else { return };
+        let Labels { user, name } = self.labels().clone();
+        tracing::info!(
+            client = self.address().map(tracing::field::display),
+            client_name = name,
+            user = user.as_deref(),
+            reason,
+            suppressed,
+            "disconnecting a client"
+        );
     }
 
     /// Closes the connection without sending pending output.

@@ -81,7 +81,7 @@ impl State {
             && oldest.get().since.elapsed() >= PATIENCE
         {
             let oldest = oldest.remove();
-            oldest.remote.close();
+            oldest.remote.disconnect("it does not read its response, and others need the memory");
             self.bytes -= oldest.bytes;
         }
         self.bytes <= max_bytes

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kvorum_client::{Client, Credentials, Error, HealthReport, HotKeys, Stats};
+use kvorum_client::{BigKeys, Client, Credentials, Error, HealthReport, HotKeys, Stats};
 use serde::Serialize;
 
 use crate::connector::{Connector, is_known};
@@ -25,6 +25,8 @@ pub struct Snapshot {
     pub stats: Stats,
     /// `None` if only this call failed.
     pub hot_keys: Option<HotKeys>,
+    /// `None` if only this call failed.
+    pub big_keys: Option<BigKeys>,
 }
 
 /// Takes snapshots of a cluster for as long as any endpoint or known member responds.
@@ -104,13 +106,19 @@ impl Watcher {
 
 async fn poll_node(client: Result<Client, Error>) -> Result<Polled, Error> {
     let client = client?;
-    let (stats, health, hot_keys, status) = tokio::join!(
+    let (stats, health, hot_keys, big_keys, status) = tokio::join!(
         client.stats(Duration::ZERO),
         client.admin().health(),
         client.hot_keys(),
+        client.big_keys(None),
         client.admin().status(),
     );
-    let snapshot = Snapshot { health: health.ok(), stats: stats?, hot_keys: hot_keys.ok() };
+    let snapshot = Snapshot {
+        health: health.ok(),
+        stats: stats?,
+        hot_keys: hot_keys.ok(),
+        big_keys: big_keys.ok(),
+    };
     let addresses = status.ok().map(|report| {
         let mut members = report.status.members;
         members.retain(|member| member.state != "left" && is_known(&member.client));

@@ -46,6 +46,10 @@ impl Kind {
     }
 }
 
+/// The first byte of the registers that hold entries, for diagnostics.
+#[doc(hidden)]
+pub const ENTRY_PREFIX: u8 = Kind::Entry as u8;
+
 /// Later entries sort first, so that a copy in key order does not chase new ones.
 pub(crate) fn entry_key(position: u64, slots: u32) -> Bytes {
     Kind::Entry.key(&(!((position % u64::from(slots)) as u32)).to_be_bytes())
@@ -104,6 +108,26 @@ impl Row {
     #[must_use]
     pub fn register(key: &[u8]) -> Bytes {
         Kind::Row.key(key)
+    }
+
+    /// The opposite of [`Self::register`]; `None` if the register holds no row.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn key_of_register(register: &[u8]) -> Option<&[u8]> {
+        register.strip_prefix(&[Kind::Row as u8])
+    }
+
+    /// Rules out most encoded rows without an extent, far faster than decoding them.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn may_have_extent(encoded: &[u8]) -> bool {
+        const VALUE_FIELD: u8 = 0x0a;
+        const VERSION_AND_EXTENT_BYTES: usize = 9 + 20;
+
+        let Some(mut rest) = encoded.strip_prefix(&[VALUE_FIELD]) else { return false };
+        prost::decode_length_delimiter(&mut rest)
+            .is_ok_and(|length| rest.len().saturating_sub(length) >= VERSION_AND_EXTENT_BYTES)
     }
 
     /// Its extent, unless there is nothing to adopt or to free.

@@ -24,7 +24,7 @@ mod writes;
 pub use capacity::{Activity, Capacity, Eviction, Fill, Quota};
 pub use extent::Extent;
 pub use feed::{Changes, Cursor, Event, Watch};
-pub use format::{Corrupt, Notice, Row};
+pub use format::{Corrupt, ENTRY_PREFIX, Notice, Row};
 pub use io::{Cache, Conditions, Config, Effect, Found, Io, Ticket, Usage, Wait};
 pub use journal::{Journal, Sleep};
 pub use mutant::Mutant;

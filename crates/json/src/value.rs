@@ -5,7 +5,7 @@ use std::fmt;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use kvorum_dump::Elements;
-use kvorum_redis::Kind;
+use kvorum_redis::{Entry, Kind, paged};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -21,6 +21,9 @@ pub enum Shown {
     Omitted {
         r#type: String,
         omitted: bool,
+        /// The number of elements.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        length: Option<u64>,
     },
 }
 
@@ -28,6 +31,9 @@ impl fmt::Display for Shown {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Shown::Whole(elements) => elements.fmt(f),
+            Shown::Omitted { r#type: name, length: Some(length), .. } => {
+                write!(f, "({name}) too large to show: {length} elements")
+            }
             Shown::Omitted { r#type: name, .. } => write!(f, "({name}) too large to show"),
         }
     }
@@ -39,17 +45,22 @@ impl Shown {
         if tag & ROOT_BIT == 0 && !value.is_empty() {
             return Elements::decode(tag, value).map(Shown::Whole);
         }
-        Some(Shown::omitted(tag))
+        let root = Entry::from_tagged(tag, value.clone()).filter(|entry| entry.extent.is_some());
+        Some(Shown::outline(tag, root.as_ref().and_then(paged::length)))
     }
 
     /// Shows only the type.
     pub fn omitted(tag: u8) -> Shown {
+        Shown::outline(tag, None)
+    }
+
+    fn outline(tag: u8, length: Option<u64>) -> Shown {
         let tag = tag & !ROOT_BIT;
         let name = match Kind::from_tag(tag) {
             Some(kind) => kind.name().to_owned(),
             None => format!("value of type {tag}"),
         };
-        Shown::Omitted { r#type: name, omitted: true }
+        Shown::Omitted { r#type: name, omitted: true, length }
     }
 }
 

@@ -65,7 +65,11 @@ pub(crate) async fn serve(port: Arc<Port>, accepted: Accepted) {
         waited: Duration::ZERO,
     };
     let mut work = pin!(async {
-        let _ = connection.run().await;
+        if let Err(error) = connection.run().await
+            && let Some(reason) = disconnect_reason(error.kind())
+        {
+            connection.remote.log_disconnect(reason);
+        }
         connection.stream.close().await;
     });
     poll_fn(|cx| {
@@ -76,6 +80,16 @@ pub(crate) async fn serve(port: Arc<Port>, accepted: Accepted) {
         poll
     })
     .await;
+}
+
+/// `None` if the client has ended the connection, or its session has logged the reason.
+fn disconnect_reason(cause: io::ErrorKind) -> Option<&'static str> {
+    match cause {
+        io::ErrorKind::InvalidData => Some("it has violated the protocol"),
+        io::ErrorKind::OutOfMemory => Some("there is no memory for its request"),
+        io::ErrorKind::TimedOut => Some("it neither sends nor reads, and others need its memory"),
+        _ => None,
+    }
 }
 
 impl Connection {
@@ -205,8 +219,9 @@ impl Connection {
             Request::Item(..) | Request::Nothing => return Ok(()),
             Request::Close(last) => {
                 self.stream.push(last).await?;
-                return Err(io::ErrorKind::ConnectionAborted.into());
+                return Err(io::ErrorKind::InvalidData.into());
             }
+            Request::Quit => return Err(io::ErrorKind::ConnectionAborted.into()),
             Request::Reply(text) => Ok(text),
             Request::Version => {
                 out.extend_from_slice(b"VERSION ");

@@ -39,6 +39,7 @@ pub(crate) enum Request {
     Version,
     /// The connection ends after these bytes.
     Close(&'static [u8]),
+    Quit,
 }
 
 /// What a line says.
@@ -210,7 +211,7 @@ fn parse_all(bytes: &[u8], piece_bytes: usize) -> Vec<Request> {
     for piece in bytes.chunks(piece_bytes) {
         input.extend_from_slice(piece);
         while let Some(request) = parser.next(&mut input, MAX_VALUE_BYTES) {
-            if let Request::Close(_) = requests.push_mut(request) {
+            if let Request::Close(_) | Request::Quit = requests.push_mut(request) {
                 return requests;
             }
         }

@@ -55,6 +55,23 @@ pub struct GroupCall {
     /// For `CLIENT NO-TOUCH`.
     #[prost(bool, tag = "17")]
     pub is_no_use: bool,
+    /// Set if a unit may run on a worker, and so hold its database up.
+    #[prost(message, optional, boxed, tag = "18")]
+    pub sender: Option<Box<Sender>>,
+}
+
+/// The client behind a call, for the slow log.
+#[derive(Clone, Message)]
+pub struct Sender {
+    /// The node to which the client is connected.
+    #[prost(string, tag = "1")]
+    pub node: String,
+    #[prost(string, tag = "2")]
+    pub address: String,
+    #[prost(string, tag = "3")]
+    pub user: String,
+    #[prost(string, tag = "4")]
+    pub name: String,
 }
 
 /// The pipeline of one connection within a combined call.

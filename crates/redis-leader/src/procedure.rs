@@ -230,7 +230,8 @@ impl CallProcedure {
                 rows.touch(key);
             }
         }
-        let worker = RunningUnit::start(&self.leader, unit, progress.scope, rows);
+        let sender = self.call.sender.clone();
+        let worker = RunningUnit::start(&self.leader, unit, progress.scope, sender, rows);
         progress.worker.insert(worker).poll(rows)
     }
 }

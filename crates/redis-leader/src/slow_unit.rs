@@ -9,6 +9,7 @@ use kvorum_journal::{Miss, Page, Range, Row, Snapshot, Transaction};
 use kvorum_redis::Interruption;
 use kvorum_script::{Limit, Limits};
 
+use crate::call::Sender;
 use crate::command::Prepared;
 use crate::services::Leader;
 use crate::tier::{SMALLER, Tier, too_large};
@@ -69,9 +70,23 @@ pub struct SlowUnit {
     scope: Scope,
     snapshot: Snapshot,
     key_count: u64,
+    sender: Option<Box<Sender>>,
 }
 
 impl SlowUnit {
+    pub fn database(&self) -> u8 {
+        self.scope.settings.number
+    }
+
+    pub fn steps(&self) -> &[Prepared] {
+        &self.steps
+    }
+
+    /// `None` if the call comes from an older node.
+    pub fn sender(&self) -> Option<&Sender> {
+        self.sender.as_deref()
+    }
+
     /// The number of its database, if it runs a script.
     pub fn script_database(&self) -> Option<u8> {
         self.steps.iter().find(|step| step.script.is_some())?;
@@ -132,6 +147,7 @@ impl RunningUnit {
         leader: &Arc<Leader>,
         steps: &[Prepared],
         scope: Scope,
+        sender: Option<Box<Sender>>,
         rows: &Transaction<'_>,
     ) -> Self {
         let unit = SlowUnit {
@@ -140,6 +156,7 @@ impl RunningUnit {
             scope,
             snapshot: rows.snapshot(),
             key_count: rows.counts().keys,
+            sender,
         };
         Self { worker: leader.services.start_worker(unit), unanswered: None }
     }

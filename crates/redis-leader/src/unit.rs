@@ -161,7 +161,7 @@ fn row_of(entry: Entry) -> Box<Row> {
     row
 }
 
-pub(crate) fn entry_of(kind: Kind, row: Row) -> Entry {
+pub fn entry_of(kind: Kind, row: Row) -> Entry {
     let mut entry = Entry::new(kind, row.value, row.expires_at_ms);
     entry.extent = row.extent.map(|extent| kvorum_redis::Extent::new(extent.id(), extent.count));
     entry

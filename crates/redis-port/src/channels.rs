@@ -30,6 +30,7 @@ pub(crate) use subscription::Subscriptions;
 
 /// A subscriber with more unsent output is disconnected, as by default in Redis.
 const MAX_QUEUE_BYTES: usize = 32 << 20;
+const TOO_SLOW: &str = "it reads its messages too slowly";
 /// The same for a receiver of invalidations, while memory is short.
 const SHORT_QUEUE_BYTES: usize = 16 << 10;
 /// For the pattern of `PUBSUB CHANNELS`: some 20 ms.
@@ -108,7 +109,7 @@ impl Channels {
         let Some(bytes) = queue.push(&Block::new(message, &self.used)) else { return };
         let is_short = self.used.load(Ordering::Relaxed) > self.limit;
         let limit = if is_short { SHORT_QUEUE_BYTES } else { MAX_QUEUE_BYTES };
-        if bytes > limit && queue.close() {
+        if bytes > limit && queue.close(TOO_SLOW) {
             lock(&self.state).dropped_slow += 1;
         }
     }
@@ -163,7 +164,7 @@ impl Channels {
             state.subscribers.iter().map(|(_, subscriber)| &subscriber.queue).collect();
         queues.sort_by_cached_key(|queue| queue.bytes());
         let longest = queues.iter().rev().take_while(|queue| is_short() && queue.bytes() > 0);
-        longest.map(|queue| u64::from(queue.close())).sum()
+        longest.map(|queue| u64::from(queue.close(TOO_SLOW))).sum()
     }
 
     /// Queues consecutive messages of one channel, and returns the number of their receivers.
@@ -190,7 +191,7 @@ impl Channels {
                         });
                     let Some(bytes) = queue.push(block) else { continue };
                     receivers += 1;
-                    dropped += u64::from(bytes > MAX_QUEUE_BYTES && queue.close());
+                    dropped += u64::from(bytes > MAX_QUEUE_BYTES && queue.close(TOO_SLOW));
                 }
             }
         }
@@ -279,7 +280,7 @@ impl State {
     fn is_match(&self, pattern: &[u8], all: &BTreeSet<usize>, channel: &[u8]) -> bool {
         patterns::matches(pattern, channel).unwrap_or_else(|_| {
             for id in all {
-                self.subscribers[*id].queue.close();
+                self.subscribers[*id].queue.close("its pattern takes too long to match");
             }
             false
         })
@@ -333,7 +334,8 @@ impl State {
 impl Subscriber {
     /// Returns whether this call has disconnected it.
     fn close_if_older_than(&self, age: Duration) -> bool {
-        self.since.is_some_and(|since| since.elapsed() >= age) && self.queue.close()
+        self.since.is_some_and(|since| since.elapsed() >= age)
+            && self.queue.close("it may have lost a message")
     }
 
     fn refresh(&mut self) {

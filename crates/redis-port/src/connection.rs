@@ -27,7 +27,7 @@ use tokio::time::Sleep;
 use crate::db::JobResult;
 use crate::dispatch::{Dispatcher, Local};
 use crate::fault::STOPPING;
-use crate::server::Server;
+use crate::server::{Buffers, Server};
 use crate::settings::RedisPort;
 use input::Input;
 use memory::Usage;
@@ -215,6 +215,17 @@ impl Connection {
         let account = &self.dispatcher.account;
         account.settle(usage.total(), usage.needs_overdraft(), cx.waker());
         let is_queued = account.awaits_overdraft();
+        self.dispatcher.client.set_buffers(Buffers {
+            input_bytes: usage.ahead + usage.request,
+            command_bytes: usage.commands,
+            transaction_bytes: usage.transaction,
+            queued_commands: self.dispatcher.queued_commands(),
+            reply_bytes: usage.replies + usage.output,
+            output_chunks: self.output.chunks(),
+            waiting_since: self.waiting_since,
+            awaits_memory: is_queued,
+        });
+
         let has_quit = self.input.is_closed() && !self.input.is_at_end();
         let is_closing = has_quit || self.rejection.is_some();
         if !is_closing && !is_queued && !usage.is_large() {
@@ -232,6 +243,9 @@ impl Connection {
         }
         let is_full = idle >= STUCK_TIMEOUT && usage.total() >= usage.grant.limit;
         if !is_closing && (is_full || is_in_the_way) {
+            self.dispatcher
+                .remote
+                .log_disconnect("its requests and unread replies hold too much memory");
             let error = usage.error();
             self.input.discard();
             self.local = Some(Local::Reply(error.clone().into()));

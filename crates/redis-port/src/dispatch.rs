@@ -32,7 +32,7 @@ use crate::db::JobResult;
 use crate::fault::STOPPING;
 use crate::jobs::Job;
 use crate::route::runs_in_group;
-use crate::server::{Client, Server, info};
+use crate::server::{Client, Server, info, slow_log};
 use crate::settings::RedisPort;
 use crate::shared::client::Piece;
 use crate::usage::counting::{operation, operation_of, outcome};
@@ -94,9 +94,9 @@ enum Replying {
 /// command starts as when it was classified.
 pub(crate) struct Dispatcher {
     server: Arc<Server>,
-    client: Client,
+    pub(crate) client: Client,
     pub(crate) account: Account,
-    remote: Remote,
+    pub(crate) remote: Remote,
     login: Option<Login>,
     /// The client has sent a wrong token, so it does not count as anonymous.
     has_failed_login: bool,
@@ -266,6 +266,12 @@ impl Dispatcher {
                 Ok(reply) => Step::Local(Local::Later(reply.map(Local::Reply).boxed())),
                 Err(error) => Step::reply(error),
             },
+            "slowlog|get" | "slowlog|len" | "slowlog|reset" => {
+                match slow_log::run(&self.server, self.principal(), command, &args) {
+                    Ok(reply) => Step::Local(Local::Later(reply.map(Local::Reply).boxed())),
+                    Err(error) => Step::reply(error),
+                }
+            }
             _ => return Step::reply(self.answer(command, &args)),
         };
         self.count_run(command, since, step.is_error());

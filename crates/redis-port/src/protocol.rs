@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use kvorum_frontend::{
-    Accepted, Figure, Host, Listen, PortSettings, PortStatus, Protocol, Service, ShardAccess,
-    Shortfall, memory,
+    Accepted, Activity, Figure, Host, Listen, PortSettings, PortStatus, Protocol, Service,
+    ShardAccess, Shortfall, memory,
 };
 use kvorum_node::strong::InterpreterId;
 use kvorum_node::{Control, ShardOptions};
@@ -69,10 +69,8 @@ impl Protocol for Redis {
     }
 
     fn start(&self, host: Arc<dyn Host>, bound: &[SocketAddr]) -> Arc<dyn Service> {
-        let leading = Leading::new(
-            &host.facts().allowance,
-            self.settings.script_timeout.unwrap_or(SCRIPT_TIMEOUT),
-        );
+        let leading =
+            Leading::new(host.facts(), self.settings.script_timeout.unwrap_or(SCRIPT_TIMEOUT));
         let mut servers = Vec::new();
         if let Some(standalone) = bound.first() {
             servers = Server::for_shards(Shared::new(
@@ -127,6 +125,10 @@ impl Service for RedisService {
 
     fn figures(&self) -> Vec<Figure> {
         self.servers.first().map(|server| metrics::figures(server)).unwrap_or_default()
+    }
+
+    fn activities(&self) -> Vec<(SocketAddr, Activity)> {
+        self.servers.first().map(|server| server.activities()).unwrap_or_default()
     }
 
     fn status(&self) -> Option<PortStatus> {

@@ -5,16 +5,18 @@ mod client;
 mod config;
 pub(crate) mod info;
 pub(crate) mod invalidations;
+mod listing;
 mod registry;
 mod replication;
+pub(crate) mod slow_log;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_frontend::remote::Remote;
-use kvorum_frontend::{Host, Principal, Rights, lock};
+use kvorum_frontend::{Activity, Host, Principal, Rights, lock};
 use kvorum_node::Now;
-use kvorum_redis::number::parse_integer;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Command, Error, Reply};
 
@@ -26,7 +28,7 @@ use crate::shared::Shared;
 use crate::usage::RedisCounters;
 use registry::Registry;
 
-pub(crate) use registry::Client;
+pub(crate) use registry::{Buffers, Client};
 
 /// The version of Redis whose behaviour is implemented. Libraries choose commands by it.
 const VERSION: &str = "7.2.11";
@@ -83,8 +85,15 @@ impl Server {
 
     pub(crate) fn close_connections(&self) {
         for peer in self.clients.all() {
-            peer.remote.close();
+            peer.remote.disconnect("this node is cut off from the majority");
         }
+    }
+
+    pub(crate) fn activities(&self) -> Vec<(SocketAddr, Activity)> {
+        let peers = self.clients.all().into_iter();
+        peers
+            .filter_map(|peer| Some((peer.remote.address()?, listing::activity(self, &peer))))
+            .collect()
     }
 }
 
@@ -134,10 +143,11 @@ fn run_authorized(
         }
         "role" => replication::role(&server.discovery.directory(), client.port),
         "readonly" | "readwrite" => Reply::OK,
-        // These reply as Redis does with the slow log and latency monitoring turned off.
-        "slowlog|get" => slow_log(args)?,
-        "slowlog|len" | "latency|reset" => Reply::Integer(0),
-        "slowlog|reset" => Reply::OK,
+        "slowlog|get" | "slowlog|len" | "slowlog|reset" => {
+            slow_log::run_here(server, access, command, args)?
+        }
+        // These reply as Redis does with latency monitoring turned off.
+        "latency|reset" => Reply::Integer(0),
         "latency|latest" | "latency|history" | "module|list" => Reply::Array(Vec::new()),
         "latency|histogram" => Reply::Map(Vec::new()),
         "latency|doctor" => Reply::Text(Bytes::from_static(
@@ -168,17 +178,4 @@ pub(crate) fn hello(client: &Client, protocol: Protocol) -> Reply {
 
 fn protocol_version(protocol: Protocol) -> u8 {
     if protocol == Protocol::Resp3 { 3 } else { 2 }
-}
-
-fn slow_log(args: &[Bytes]) -> Result<Reply, Error> {
-    match args {
-        [_, _, count] if !parse_integer(count).is_ok_and(|count| count >= -1) => {
-            Err(Error::fixed("ERR count should be greater than or equal to -1"))
-        }
-        [_, subcommand, _, _, ..] => Err(Error::new(format!(
-            "ERR unknown subcommand or wrong number of arguments for '{}'. Try SLOWLOG HELP.",
-            subcommand.escape_ascii()
-        ))),
-        _ => Ok(Reply::Array(Vec::new())),
-    }
 }

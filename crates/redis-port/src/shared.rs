@@ -6,6 +6,7 @@ pub(crate) mod combiner;
 pub(crate) mod cursor;
 pub(crate) mod kill;
 pub(crate) mod leading;
+mod slow_command;
 pub(crate) mod tracking;
 pub(crate) mod waiters;
 pub(crate) mod workers;

@@ -49,3 +49,8 @@ pub(crate) use sort::{SORTING, Sort};
 pub(crate) use sorted_set::{GEO, SORTED_SETS, geo_destination};
 pub(crate) use stored::Stored;
 pub use streams::{StreamId, StreamPart};
+
+/// The number of elements that a flat collection states.
+pub(crate) fn flat_length(kind: crate::Kind, bytes: &[u8]) -> Option<u64> {
+    encoding::Elements::open(kind, bytes).map(|(count, _)| count as u64)
+}

@@ -58,6 +58,17 @@ pub fn stored_bytes(entry: &Entry) -> u64 {
     first.bytes().saturating_add(second.bytes())
 }
 
+/// The number of elements in a collection, from the root alone. `None` for a string, for the flat
+/// form of a stream, and for a corrupt value.
+#[must_use]
+pub fn length(entry: &Entry) -> Option<u64> {
+    match (entry.kind, entry.extent) {
+        (Kind::String, _) | (Kind::Stream, None) => None,
+        (_, Some(_)) => Some(Root::decode(entry).ok()?.trees[0].len()),
+        (kind, None) => crate::collections::flat_length(kind, &entry.bytes),
+    }
+}
+
 fn string_root(entry: &Entry) -> Option<StringRoot> {
     let extent = entry.extent.filter(|_| entry.kind == Kind::String)?;
     StringRoot::decode(entry.bytes.clone(), extent.count)

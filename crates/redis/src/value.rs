@@ -1,6 +1,6 @@
 //! What a key holds.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 /// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -75,6 +75,20 @@ impl Entry {
     #[must_use]
     pub fn new(kind: Kind, bytes: Bytes, expires_at_ms: Option<u64>) -> Self {
         Self { kind, bytes, expires_at_ms, extent: None }
+    }
+
+    /// Decodes a value as a node returns it. The highest bit of the tag marks a root, whose extent
+    /// comes first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_tagged(tag: u8, mut bytes: Bytes) -> Option<Self> {
+        const ROOT_BIT: u8 = 0x80;
+
+        let mut extent = None;
+        if tag & ROOT_BIT != 0 {
+            extent = Some(Extent::new(bytes.try_get_u128().ok()?, bytes.try_get_u32().ok()?));
+        }
+        Some(Self { kind: Kind::from_tag(tag & !ROOT_BIT)?, bytes, expires_at_ms: None, extent })
     }
 }
 

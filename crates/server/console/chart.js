@@ -6,7 +6,7 @@ import { clock } from "./format.js";
 import { update } from "./model.js";
 
 /** Distances between the labels of the time axis, in seconds. */
-const TICK_STEPS = [30, 120, 600, 900];
+const TICK_STEPS = [30, 120, 600, 900, 3600, 3 * 3600, 6 * 3600];
 
 /** The time under the cursor; `null` if there is no cursor. */
 let cursorMs = null;

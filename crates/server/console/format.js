@@ -30,6 +30,12 @@ export const duration = known((ms) => {
   return `${Math.floor(seconds / 86400)} d`;
 });
 
+/** A change with its sign. */
+export function signed(change, format) {
+  if (change === 0) return "0";
+  return `${change > 0 ? "+" : "−"}${format(Math.abs(change))}`;
+}
+
 export function plural(number, noun) {
   return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 }

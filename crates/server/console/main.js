@@ -4,6 +4,9 @@
 // polled into the state under that name), `hasCharts`, and `isAboutData` (it needs read rights
 // instead of the right `monitor`).
 
+import { bigKeys } from "./bigkeys.js";
+import { clients } from "./clients.js";
+import { disk } from "./disk.js";
 import { h, patch } from "./dom.js";
 import { events } from "./events.js";
 import { frame } from "./frame.js";
@@ -18,7 +21,9 @@ import { partitions } from "./partitions.js";
 import { refresh } from "./poll.js";
 import { empty, note } from "./widgets.js";
 
-const PAGES = [overview, nodes, partitions, keyspaces, hotKeys, events, key];
+const PAGES = [
+  overview, nodes, partitions, keyspaces, hotKeys, bigKeys, clients, disk, events, key,
+];
 
 function route() {
   const [, path, query] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/);

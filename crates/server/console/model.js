@@ -19,6 +19,9 @@ const noData = () => ({
   history: null,
   partitions: null,
   hotkeys: null,
+  bigkeys: null,
+  clients: null,
+  disk: null,
   /** When `cluster` arrived, on the browser's clock. */
   updatedAt: null,
   /** Why the last poll failed, and why the current page's own request did. */

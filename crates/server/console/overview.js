@@ -10,7 +10,7 @@ import { byName, memberNamed, state, throughput, toneOf, update } from "./model.
 import { refresh } from "./poll.js";
 import { kvctl } from "./shell.js";
 import {
-  card, choice, command, conditionBadges, facts, icon, missingNote, stateBadge,
+  card, choice, command, conditionBadges, facts, icon, missingNote, stateBadge, withCode,
 } from "./widgets.js";
 
 const RANGES = [[120, "2 min"], [600, "10 min"], [1800, "30 min"], [3600, "1 h"]];
@@ -103,11 +103,6 @@ function problem({ kind, node, message }) {
     icon("bad"),
     h("p", null, h("strong", null, withCode(message)), h("span.muted", null, remedy[0])),
     command(null, remedy[1]));
-}
-
-/** The node's messages put commands in backticks. */
-function withCode(message) {
-  return message.split("`").map((part, index) => (index % 2 ? h("code", null, part) : part));
 }
 
 /** Removal is offered only for a node that is known to be down, and while the voters can agree. */

@@ -38,7 +38,7 @@ async function poll() {
 
   const [cluster, own] = await Promise.all([
     get("cluster", { history: page.hasCharts ? rangeSeconds : 0 }),
-    page.source && get(page.source).then(
+    page.source && get(page.source, Object.fromEntries(state.query)).then(
       (data) => ({ [page.source]: data }),
       (pageFailure) => page === state.page && { pageFailure },
     ),

@@ -8,6 +8,14 @@ import { choice, note, table } from "./widgets.js";
 
 const FORMS = [["text", "Text"], ["hex", "Hex"]];
 
+/** The columns for the consumer groups of a stream. */
+export const GROUP_COLUMNS = [
+  { title: "Group", cell: (group) => h("span.key", null, printable(group.name)) },
+  { title: "Consumers", class: "number", cell: (group) => count(group.consumers) },
+  { title: "Pending", class: "number", cell: (group) => count(group.pending) },
+  { title: "Lag", class: "number", cell: (group) => count(group.lag) },
+];
+
 /** Shows the sibling at `index` of a lookup. */
 export function valueView(lookup, entry, index) {
   const { type, value, collection, expires_at_ms: expiresAt, too_large: tooLarge } = entry;
@@ -28,6 +36,7 @@ export function valueView(lookup, entry, index) {
       h("span.muted.grow", null, about.filter(Boolean).join(" · ")),
       !collection && value.text != null && choice("Show as", FORMS, form, chooseForm),
       !tooLarge && h("button.download", { onclick: () => download(lookup, index) }, "Download")),
+    lookup.data.groups?.length > 0 && table("Consumer groups", GROUP_COLUMNS, lookup.data.groups),
     collection ? elements(type, collection) : plain(value, form),
     tooLarge && note("idle", "This value is too large to download here. Export its keyspace with " +
       `kvctl -k ${lookup.data.keyspace} export dump.jsonl`));

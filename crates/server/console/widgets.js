@@ -46,6 +46,15 @@ export function missingNote(names) {
   return note("warn", `These statistics do not include ${list(explained)}.`);
 }
 
+export function hiddenNote() {
+  return note("idle", "Names need a token that may read their keyspace, or --console data.");
+}
+
+/** The node's messages put commands in backticks. */
+export function withCode(message) {
+  return message.split("`").map((part, index) => (index % 2 ? h("code", null, part) : part));
+}
+
 export function heading(title, summary, ...controls) {
   return h("div.heading", null,
     h("div", null, h("h1", null, title), h("p.muted", null, summary)),

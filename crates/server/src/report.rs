@@ -1,14 +1,20 @@
 //! Live statistics as plain data: what one node reports, what the cluster reports, and how the
 //! second is computed from the first. No I/O, and no protocol.
 
+mod big_keys;
+mod clients;
 mod cluster;
+mod disk;
 mod hot_keys;
 mod node;
 mod stats;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use big_keys::*;
+pub(crate) use clients::*;
 pub(crate) use cluster::*;
+pub(crate) use disk::*;
 pub(crate) use hot_keys::hot_keys;
 pub(crate) use node::*;
 pub(crate) use stats::{merge_stats, step_for};

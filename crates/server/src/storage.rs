@@ -5,6 +5,7 @@ pub(crate) mod compaction;
 pub(crate) mod corruption;
 pub mod data_dir;
 pub(crate) mod data_loss;
+pub(crate) mod disk_parts;
 pub(crate) mod disk_space;
 pub(crate) mod dropped_data;
 pub(crate) mod lost_writes;

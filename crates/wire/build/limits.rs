@@ -18,6 +18,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("Rights.read", 1000),
     ("Rights.write", 1000),
     ("Rights.manage", 1000),
+    ("SlowCommandsRequest.forget", 64),
     ("Frames.frames", 1 << 14),
     ("Write.relay", 1 << 20),
     ("StrongRelay.to", 1 << 20),

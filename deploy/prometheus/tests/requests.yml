@@ -190,3 +190,19 @@ tests:
             exp_annotations:
               summary: "kvorum refuses the Redis command BLPOP."
               runbook_url: docs/alerts.md#kvorumrediscommandunsupported
+
+  - name: one database is held up every minute, and another once
+    interval: 1m
+    input_series:
+      - series: kvorum_held_up_seconds_total{job="kvorum", instance="n1", keyspace="db0"}
+        values: 0+6x20
+      - series: kvorum_held_up_seconds_total{job="kvorum", instance="n2", keyspace="db1"}
+        values: 0x16 30x3
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KvorumDatabaseHeldUp
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, keyspace: db0}
+            exp_annotations:
+              summary: "Slow commands often hold up all clients of db0."
+              runbook_url: docs/alerts.md#kvorumdatabaseheldup

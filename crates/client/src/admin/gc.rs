@@ -41,6 +41,10 @@ pub struct WhyWithGc {
     pub ballots: BTreeMap<String, WhyBallot>,
     /// The type of the value on each replica that holds a collection, by its name.
     pub value_types: BTreeMap<String, ValueType>,
+    /// The number of elements on each of those replicas. Older nodes do not report it.
+    pub lengths: BTreeMap<String, u64>,
+    /// The size of the value on each replica whose record holds only the root of its pages.
+    pub paged_bytes: BTreeMap<String, u64>,
 }
 
 /// Garbage collection as the responding node sees it.
@@ -97,7 +101,13 @@ impl From<v1::WhyResponse> for WhyWithGc {
         let typed = |it: &v1::WhyReplica| (it.name.clone(), ValueType::from_wire(it.value_type));
         let value_types =
             response.replicas.iter().map(typed).filter(|(_, it)| !it.is_string()).collect();
-        Self { why: response.into(), purge_waits_for, ballots, value_types }
+        let by_replica = |figure: fn(&v1::WhyReplica) -> Option<u64>| {
+            let replicas = response.replicas.iter();
+            replicas.filter_map(|replica| Some((replica.name.clone(), figure(replica)?))).collect()
+        };
+        let lengths = by_replica(|replica| replica.length);
+        let paged_bytes = by_replica(|replica| replica.paged_bytes);
+        Self { why: response.into(), purge_waits_for, ballots, value_types, lengths, paged_bytes }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
-/// keyspace `ballots`, and `types` if it is a collection.
+/// keyspace `ballots`, and `types`, `lengths` and `paged_bytes` if it is a collection.
 #[must_use]
 pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
     #[derive(Serialize)]
@@ -23,12 +23,18 @@ pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
         ballots: &'a BTreeMap<String, WhyBallot>,
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         types: &'a BTreeMap<String, ValueType>,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        lengths: &'a BTreeMap<String, u64>,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        paged_bytes: &'a BTreeMap<String, u64>,
     }
     Shape {
         why: super::why(key, &why.why),
         purge_waits_for: &why.purge_waits_for,
         ballots: &why.ballots,
         types: &why.value_types,
+        lengths: &why.lengths,
+        paged_bytes: &why.paged_bytes,
     }
 }
 

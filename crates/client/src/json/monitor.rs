@@ -5,8 +5,10 @@ use core::time::Duration;
 use super::admin::millis;
 use super::keys::text;
 use crate::{
-    CacheStats, ClusterEvent, HistoryPoint, HotKey, HotKeys, KeyspaceStats, Latency, MemberStats,
-    NodeActivity, NodeGauges, RequestRate, Respondent, SeenMember, Stats, Traffic,
+    BigKey, BigKeys, CacheStats, ClientConnection, Clients, ClusterEvent, DiskParts, DiskPoint,
+    DiskUsage, HistoryPoint, HotKey, HotKeys, KeyspaceStats, Latency, MemberStats, NodeActivity,
+    NodeDisk, NodeGauges, RequestRate, Respondent, SeenMember, SlowCommand, Stats, StreamGroup,
+    Traffic,
 };
 
 shape!(Stats, |it| {
@@ -132,6 +134,104 @@ shape!(HotKey, |it| {
     bytes_per_second: it.bytes_per_second,
     partition: it.partition,
     replicas: it.replicas,
+});
+
+shape!(BigKeys, |big| {
+    keys: big.keys,
+    silent: silent(&big.members),
+    seen_by: big.answered_by,
+});
+
+shape!(BigKey, |big| {
+    keyspace: big.keyspace,
+    key: big.key.as_ref().map(|key| text(key).0),
+    key_encoding: big.key.as_ref().map(|key| text(key).1.unwrap_or("utf8")),
+    value_type: big.value_type,
+    length: big.length,
+    bytes: big.bytes,
+    elements_per_second: big.elements_per_second,
+    bytes_per_second: big.bytes_per_second,
+    groups: big.groups,
+});
+
+shape!(StreamGroup, |group| {
+    name: text(&group.name).0,
+    name_encoding: text(&group.name).1.unwrap_or("utf8"),
+    consumers: group.consumers,
+    pending: group.pending,
+    lag: group.lag,
+});
+
+shape!(Clients, |clients| {
+    total: clients.total,
+    connections: clients.connections,
+    slow_commands: clients.slow_commands,
+    silent: silent(&clients.members),
+    seen_by: clients.answered_by,
+});
+
+shape!(ClientConnection, |connection| {
+    node: connection.node,
+    port: connection.port,
+    address: connection.address,
+    user: connection.user,
+    name: connection.name,
+    keyspace: connection.keyspace,
+    command: connection.command,
+    age_ms: millis(connection.age),
+    requests_per_second: connection.requests_per_second,
+    bytes_in_per_second: connection.bytes_in_per_second,
+    bytes_out_per_second: connection.bytes_out_per_second,
+    unread_bytes: connection.unread_bytes,
+    waits_for: connection.waits_for,
+    key: connection.key.as_ref().map(|key| text(key).0),
+    key_encoding: connection.key.as_ref().map(|key| text(key).1.unwrap_or("utf8")),
+    waited_ms: connection.waited.map(millis),
+});
+
+shape!(SlowCommand, |slow| {
+    at: slow.at_ms,
+    duration_us: micros(slow.duration),
+    keyspace: slow.keyspace,
+    command: slow.command,
+    key: slow.key.as_ref().map(|key| text(key).0),
+    key_encoding: slow.key.as_ref().map(|key| text(key).1.unwrap_or("utf8")),
+    node: slow.node,
+    address: slow.address,
+    user: slow.user,
+    name: slow.name,
+});
+
+shape!(DiskUsage, |usage| {
+    nodes: usage.nodes,
+    total: usage.total,
+    history: usage.history,
+    freed_by: usage.freed_by,
+    silent: silent(&usage.members),
+    seen_by: usage.answered_by,
+});
+
+shape!(NodeDisk, |disk| {
+    node: disk.node,
+    parts: disk.parts,
+    keyspaces: disk.keyspaces,
+    free_bytes: disk.free_bytes,
+    kept_free_bytes: disk.kept_free_bytes,
+});
+
+shape!(DiskParts, |parts| {
+    live: parts.live,
+    garbage: parts.garbage,
+    journal: parts.journal,
+    log: parts.log,
+    hints: parts.hints,
+    reserve: parts.reserve,
+    other: parts.other,
+});
+
+shape!(DiskPoint, |point| {
+    age_ms: millis(point.age),
+    parts: point.parts,
 });
 
 shape!(SeenMember, |it| {

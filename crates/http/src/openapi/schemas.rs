@@ -73,6 +73,7 @@ fn values() -> Schemas {
             "field_encoding": reference("Encoding"),
             type_field: described("string", "The type of a Redis collection."),
             "omitted": described("boolean", "The collection is too large to show."),
+            "length": described("integer", "The number of elements that are omitted, if known."),
             "version": reference("Version"),
             "expires_at": reference("Expiry"),
         })

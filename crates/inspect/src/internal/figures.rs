@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvorum_cli::internal::size;
+use kvorum_client::Respondent;
 
 /// Stands for missing data, which is never shown as 0.
 pub(super) const ABSENT: &str = "-";
@@ -30,6 +31,46 @@ pub(super) fn latency(latency: Duration) -> String {
         ms @ ..999.95 => format!("{ms:.1} ms"),
         ms => format!("{:.1} s", ms / 1e3),
     }
+}
+
+/// Formats a change with its sign.
+pub(super) fn signed(change: f64, format: fn(f64) -> String) -> String {
+    match change {
+        ..0.0 => format!("-{}", format(-change)),
+        0.0 => "0".to_owned(),
+        _ => format!("+{}", format(change)),
+    }
+}
+
+/// Formats a longer time: `45 s`, `12 min`, `3 h`.
+pub(super) fn age(age: Duration) -> String {
+    match age.as_secs() {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    }
+}
+
+/// Formats a name that may be empty, or hidden from the user.
+pub(super) fn name(name: Option<impl AsRef<[u8]>>) -> String {
+    match name {
+        None => "(hidden)".to_owned(),
+        Some(name) if name.as_ref().is_empty() => ABSENT.to_owned(),
+        Some(name) => escaped(name),
+    }
+}
+
+/// Notes on the members and the names that a table leaves out.
+pub(super) fn gaps(members: &[Respondent], has_hidden_names: bool) -> Vec<String> {
+    let mut notes = Vec::new();
+    for member in members.iter().filter(|member| !member.has_answered()) {
+        let reason = member.error.as_ref().unwrap_or(&member.answer);
+        notes.push(format!("note: {} is not included: {reason}", member.name));
+    }
+    if has_hidden_names {
+        notes.push("note: hidden names need the right `read` on their keyspace".to_owned());
+    }
+    notes
 }
 
 pub(super) fn percent(fraction: f64) -> String {

@@ -51,7 +51,7 @@ pub(super) fn parse(name: &[u8], words: Words) -> Result<Line, &'static str> {
         }
         (b"stats", _) => Request::Stats(args.first().cloned()),
         (b"version", _) => Request::Version,
-        (b"quit", _) => Request::Close(b""),
+        (b"quit", _) => Request::Quit,
         // Any web page can make a browser send this, with commands in the body.
         (_, 2) if args[1].starts_with(b"HTTP/") => Request::Close(b""),
         _ => return Err(UNKNOWN),

@@ -110,6 +110,9 @@ pub(crate) async fn run(
         call.lacks_space = may_use_reserve && db.has_full_disk(&call.key);
         call.reply_bytes = (permit.bytes.saturating_sub(copies) + permit.slack) as u64;
         call.wants_footprint = call.wants_reads || writes && db.shared().tracker.is_active();
+        if !call.has_short_timeout {
+            call.sender = Some(db.client.sender());
+        }
         let own_write = if writes { cache_mode.begin_write() } else { None };
         let result = send(db, steps, &call, charged, needed, &retry).await;
         drop(permit);

@@ -67,7 +67,7 @@ impl Queue {
         Arc::new(Self { remote, state: Mutex::default() })
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         lock(&self.state).bytes
     }
 
@@ -88,8 +88,8 @@ impl Queue {
     }
 
     /// Frees the queue, and disconnects its client. Returns false if that has been done.
-    pub(super) fn close(&self) -> bool {
-        self.remote.close();
+    pub(super) fn close(&self, reason: &'static str) -> bool {
+        self.remote.disconnect(reason);
         let closed = State { is_closed: true, ..State::default() };
         !std::mem::replace(&mut *lock(&self.state), closed).is_closed
     }

@@ -122,6 +122,10 @@ impl Output {
         self.len
     }
 
+    pub(super) fn chunks(&self) -> usize {
+        self.chunks.len()
+    }
+
     pub(super) fn is_flushed(&self) -> bool {
         self.chunks.is_empty() && !self.needs_flush
     }

@@ -79,6 +79,7 @@ impl Connection {
                     None => self.dispatcher.classify(request),
                 },
                 Err(error) => {
+                    self.dispatcher.remote.log_disconnect("it has violated the protocol");
                     self.input.discard();
                     Step::Local(Local::Reply(Error::from(error).into()))
                 }
@@ -167,6 +168,7 @@ impl Connection {
         if self.rejection.is_none()
             && let Some(error) = self.dispatcher.hang_up.clone()
         {
+            self.dispatcher.remote.log_disconnect("its blocking command has lost its leader");
             self.reject_rest(error);
         }
     }

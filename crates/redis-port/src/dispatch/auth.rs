@@ -106,13 +106,13 @@ impl Dispatcher {
 
     fn log_in(&mut self, principal: Arc<dyn Principal>) {
         self.log_out();
-        self.client.set_user(&*principal);
         let Server { shared, shard, discovery, .. } = &*self.server;
         let cluster =
             if self.client.port == RedisPort::Cluster { Some(Arc::clone(discovery)) } else { None };
         let (state, session) = ClientState::open(
             Arc::clone(shared),
             *shard,
+            self.remote.clone(),
             Arc::clone(&principal),
             self.account.clone(),
             cluster,

@@ -52,6 +52,10 @@ impl Dispatcher {
         self.queueing.as_ref().or(self.executing.as_ref()).map_or(0, |open| open.bytes)
     }
 
+    pub(crate) fn queued_commands(&self) -> Option<usize> {
+        self.queueing.as_ref().map(|open| open.data.len() + open.local.len())
+    }
+
     pub(super) fn multi(&mut self) -> Result<(), Error> {
         if self.queueing.is_some() {
             return Err(Error::fixed("ERR MULTI calls can not be nested"));

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::watch::{Chunks, WatchError, WatchRequest};
-use kvorum_frontend::{Part, Reply, *};
+use kvorum_frontend::{Part, Reply, SlowCommand, *};
 use kvorum_journal::{Changes, Cursor, Watch};
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
@@ -84,6 +84,7 @@ impl OneShard {
             shards: 1,
             memory_budget: 128 << 20,
             allowance: kvorum_frontend::memory::Allowance::new(128 << 20),
+            slow_commands: Arc::default(),
             durability: None,
         };
         let host =
@@ -237,6 +238,11 @@ impl Host for OneShard {
 
     fn resources(&self) -> kvorum_frontend::Resources {
         Default::default()
+    }
+
+    fn slow_commands(&self, forget: Vec<String>) -> BoxFuture<'static, Vec<SlowCommand>> {
+        self.facts.slow_commands.forget(&forget);
+        Box::pin(std::future::ready(self.facts.slow_commands.latest()))
     }
 
     fn rejected_connections(&self) -> u64 {

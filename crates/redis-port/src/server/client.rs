@@ -7,13 +7,14 @@ use kvorum_frontend::{Rights, lock};
 use kvorum_redis::number::parse_integer;
 use kvorum_redis::{Error, Reply};
 
+use super::listing::describe;
 use super::registry::{Client, Peer, label};
 
 /// Arguments are cut to this length in errors.
 const MAX_SHOWN_BYTES: usize = 128;
 
 pub(super) fn get_name(client: &Client) -> Reply {
-    let name = client.peer().state().name.clone();
+    let name = client.peer().remote.labels().name.clone();
     if name.is_empty() { Reply::Null } else { Reply::bulk(name) }
 }
 
@@ -40,7 +41,7 @@ pub(super) fn no_evict(mode: &[u8]) -> Result<Reply, Error> {
 
 pub(super) fn info(client: &Client) -> Reply {
     let mut text = String::new();
-    client.peer().describe(client.server(), &mut text);
+    describe(client.server(), client.peer(), &mut text);
     Reply::Text(text.into())
 }
 
@@ -61,7 +62,7 @@ pub(super) fn list(client: &Client, access: &dyn Rights, args: &[Bytes]) -> Resu
     }
     let mut text = String::new();
     for peer in peers.iter().filter(|peer| access.controls(peer.user().as_deref())) {
-        peer.describe(client.server(), &mut text);
+        describe(client.server(), peer, &mut text);
     }
     Ok(Reply::Text(text.into()))
 }

@@ -2,7 +2,7 @@
 //! node.
 
 use bytes::Bytes;
-use kvorum_frontend::Durability;
+use kvorum_frontend::{Durability, SlowCommands};
 use kvorum_redis::{Budget, Error, Reply, glob};
 use kvorum_redis_leader::DATABASES;
 
@@ -54,14 +54,14 @@ fn parameters(client: &Client) -> Vec<(&'static str, String)> {
         ("cluster-enabled", if client.port == RedisPort::Cluster { "yes" } else { "no" }),
         ("replica-read-only", "yes"),
         ("slave-read-only", "yes"),
-        ("slowlog-log-slower-than", "-1"),
-        ("slowlog-max-len", "0"),
         ("latency-monitor-threshold", "0"),
         ("latency-tracking", "no"),
     ];
     let numbers = [
         ("databases", DATABASES.to_string()),
         ("maxmemory", cache.limit_bytes().unwrap_or(0).to_string()),
+        ("slowlog-log-slower-than", SlowCommands::THRESHOLD.as_micros().to_string()),
+        ("slowlog-max-len", SlowCommands::KEPT.to_string()),
         ("maxclients", MAX_CONNECTIONS.to_string()),
         ("port", server.shared.usage.address().port().to_string()),
     ];

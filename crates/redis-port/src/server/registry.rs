@@ -2,21 +2,20 @@
 //! locked only to connect, to disconnect and to list.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::Waker;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::task::AtomicWaker;
 use kvorum_auth::ANONYMOUS;
-use kvorum_frontend::remote::Remote;
-use kvorum_frontend::{Principal, lock};
+use kvorum_frontend::lock;
+use kvorum_frontend::remote::{Labels, Remote};
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Command, Error, Reason};
 use kvorum_redis_leader::Database;
 
-use super::{Server, protocol_version};
+use super::Server;
 use crate::channels::Queue;
 use crate::settings::RedisPort;
 
@@ -33,8 +32,8 @@ pub(super) struct Peer {
     pub(super) id: u64,
     pub(super) remote: Remote,
     /// This and the next are seconds on the node's monotonic clock.
-    connected_at: u64,
-    active_at: AtomicU64,
+    pub(super) connected_at: u64,
+    pub(super) active_at: AtomicU64,
     last_command: AtomicUsize,
     state: Mutex<State>,
     /// Its messages, once it can get any, and the task that has to learn of that.
@@ -44,17 +43,30 @@ pub(super) struct Peer {
 
 #[derive(Default)]
 pub(super) struct State {
-    /// `None` before a login.
-    user: Option<Arc<str>>,
-    database: u8,
+    pub(super) database: u8,
     protocol: Protocol,
     /// The numbers of its channels, patterns and shard channels.
-    subscriptions: [usize; 3],
+    pub(super) subscriptions: [usize; 3],
     /// With tracking: the id of the connection that gets the invalidations, or 0 for this one.
     redirect: Option<u64>,
-    pub(super) name: String,
     pub(super) library: String,
     pub(super) library_version: String,
+    pub(super) buffers: Buffers,
+}
+
+/// What a connection held after its last poll.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Buffers {
+    pub(crate) input_bytes: usize,
+    pub(crate) command_bytes: usize,
+    pub(crate) transaction_bytes: usize,
+    /// The number of commands since `MULTI`.
+    pub(crate) queued_commands: Option<usize>,
+    pub(crate) reply_bytes: usize,
+    pub(crate) output_chunks: usize,
+    /// Since when the oldest command has been waiting for its reply.
+    pub(crate) waiting_since: Option<Instant>,
+    pub(crate) awaits_memory: bool,
 }
 
 /// A connection's entry in the registry, which is removed when this is dropped.
@@ -129,8 +141,8 @@ impl Client {
         self.server.counters().count_unsupported(command);
     }
 
-    pub(crate) fn set_user(&self, principal: &dyn Principal) {
-        self.peer.state().user = principal.user_name();
+    pub(crate) fn set_buffers(&self, buffers: Buffers) {
+        self.peer.state().buffers = buffers;
     }
 
     pub(crate) fn set_database(&self, database: u8) {
@@ -164,13 +176,14 @@ impl Client {
 
     /// An empty name removes the name.
     pub(crate) fn set_name(&self, name: &[u8]) -> Result<(), Error> {
-        self.peer.state().name = label("Client names", name)?;
+        self.peer.remote.labels().name = label("Client names", name)?;
         Ok(())
     }
 
     /// Forgets everything that the client has set, and its user.
     pub(crate) fn reset(&self) {
         *self.peer.state() = State::default();
+        *self.peer.remote.labels() = Labels::default();
     }
 
     /// Whether the client has killed its own connection, which must end after the reply.
@@ -180,6 +193,7 @@ impl Client {
 
     /// Closes a connection on behalf of this client.
     pub(super) fn kill(&self, peer: &Peer) {
+        peer.remote.log_disconnect("a client has sent CLIENT KILL");
         if peer.id == self.peer.id {
             self.is_killed.store(true, Ordering::Relaxed);
         } else {
@@ -203,7 +217,16 @@ impl Peer {
     }
 
     pub(super) fn user(&self) -> Option<Arc<str>> {
-        self.state().user.clone()
+        self.remote.labels().user.clone()
+    }
+
+    pub(super) fn last_command(&self) -> Option<&'static str> {
+        Command::all().get(self.last_command.load(Ordering::Relaxed)).map(Command::name)
+    }
+
+    /// The size of its unsent messages.
+    pub(super) fn message_bytes(&self) -> usize {
+        self.queue.get().map_or(0, |queue| queue.bytes())
     }
 
     pub(super) fn protocol(&self) -> Protocol {
@@ -237,44 +260,6 @@ impl Peer {
 
     pub(super) fn address(&self) -> String {
         self.remote.address().map(|address| address.to_string()).unwrap_or_default()
-    }
-
-    /// Appends the connection's line of `CLIENT LIST`. Libraries require the fields about buffers
-    /// and transactions, which are not tracked and have their resting values.
-    pub(super) fn describe(&self, server: &Server, out: &mut String) {
-        let now = server.host.elapsed().as_secs();
-        let age = now.saturating_sub(self.connected_at);
-        let idle = now.saturating_sub(self.active_at.load(Ordering::Relaxed));
-        let command = Command::all().get(self.last_command.load(Ordering::Relaxed));
-        let id = self.id;
-        let address = self.address();
-        let user = self.shown_user();
-        let [sub, psub, ssub] = self.state().subscriptions;
-        let redirect = self.redirect();
-        let is_blocked = lock(&server.shared.waiters).is_blocked(id);
-        let mut flags = String::new();
-        for (flag, is_set) in [('P', self.is_subscriber()), ('b', is_blocked), ('t', redirect >= 0)]
-        {
-            if is_set {
-                flags.push(flag);
-            }
-        }
-        if flags.is_empty() {
-            flags.push('N');
-        }
-        let State { database, protocol, name, library, library_version, .. } = &*self.state();
-        writeln!(
-            out,
-            "id={id} addr={address} laddr={} fd=-1 name={name} age={age} idle={idle} \
-             flags={flags} db={database} sub={sub} psub={psub} ssub={ssub} \
-             multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 \
-             obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={user} redir={redirect} resp={} \
-             lib-name={library} lib-ver={library_version}",
-            server.shared.usage.address(),
-            command.map_or("NULL", Command::name),
-            protocol_version(*protocol),
-        )
-        .expect("writing to a string cannot fail");
     }
 }
 

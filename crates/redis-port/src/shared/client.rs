@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use kvorum_frontend::memory::{Account, Reservation};
+use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Feed, Link, Principal, Session, lock};
 use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::Database;
-use kvorum_redis_leader::call::Stamp;
+use kvorum_redis_leader::call::{Sender, Stamp};
 use tokio::sync::{Notify, oneshot};
 
 use super::caching::Caching;
@@ -19,6 +20,7 @@ use crate::usage::RedisCounters;
 
 pub(crate) struct ClientState {
     pub(crate) shared: Arc<Shared>,
+    remote: Remote,
     pub(crate) principal: Arc<dyn Principal>,
     pub(crate) account: Account,
     pub(crate) link: Arc<Link>,
@@ -78,6 +80,7 @@ impl ClientState {
     pub(crate) fn open(
         shared: Arc<Shared>,
         shard: usize,
+        remote: Remote,
         principal: Arc<dyn Principal>,
         account: Account,
         cluster: Option<Arc<Discovery>>,
@@ -85,6 +88,7 @@ impl ClientState {
         let (link, session) = Link::open(&*principal, account.clone());
         let client = Self {
             shared,
+            remote,
             principal,
             account,
             link,
@@ -101,6 +105,16 @@ impl ClientState {
             shard,
         };
         (client, session)
+    }
+
+    pub(crate) fn sender(&self) -> Box<Sender> {
+        let labels = self.remote.labels();
+        Box::new(Sender {
+            node: self.shared.host.facts().name.clone(),
+            address: self.remote.address().map(|address| address.to_string()).unwrap_or_default(),
+            user: labels.user.as_deref().unwrap_or_default().to_owned(),
+            name: labels.name.clone(),
+        })
     }
 
     pub(crate) fn counters(&self) -> &RedisCounters {

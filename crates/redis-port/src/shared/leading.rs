@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_frontend::memory::{Allowance, Limits};
-use kvorum_frontend::{ShardAccess, random};
+use kvorum_frontend::memory::Limits;
+use kvorum_frontend::{NodeFacts, ShardAccess, SlowCommands, random};
 use kvorum_node::{Record, StoredKey};
 use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
@@ -20,6 +20,7 @@ use kvorum_script::{Call, Run};
 
 use super::cursor::{Cursor, Cursors};
 use super::kill::{NodeAudience, RunningScripts};
+use super::slow_command;
 use crate::channels::Channels;
 use crate::shared::workers::Workers;
 
@@ -29,12 +30,14 @@ pub(crate) struct Leading {
     pub(crate) cursors: Cursors,
     pub(crate) running: Arc<RunningScripts>,
     script_timeout: Duration,
+    slow_commands: Arc<SlowCommands>,
     limits: Limits,
     scripts: Arc<ScriptCache>,
 }
 
 impl Leading {
-    pub(crate) fn new(allowance: &Allowance, script_timeout: Duration) -> Arc<Self> {
+    pub(crate) fn new(facts: &NodeFacts, script_timeout: Duration) -> Arc<Self> {
+        let allowance = &facts.allowance;
         let limits = allowance.limits;
         Arc::new(Self {
             channels: Channels::new(limits.pool, Arc::clone(&allowance.subscribed)),
@@ -42,6 +45,7 @@ impl Leading {
             cursors: Cursors::default(),
             running: Arc::default(),
             script_timeout,
+            slow_commands: Arc::clone(&facts.slow_commands),
             limits,
             scripts: Arc::new(ScriptCache::new(limits.cached_scripts)),
         })
@@ -143,10 +147,16 @@ impl LeaderServices for OnShard {
                 answer_receiver.recv().ok()
             };
             let mut run = || unit.run(leading.script_limits(), &kill, &mut ask);
+            let started = Instant::now();
             let end = match unit.script_database() {
                 Some(database) => leading.running.run(database, &kill, run),
                 None => run(),
             };
+            // Every other command of the journal has waited for this one. Units on the shard thread
+            // need no clock, because their budget ends below the threshold.
+            if started.elapsed() >= SlowCommands::THRESHOLD {
+                leading.slow_commands.record(slow_command::describe(&unit, started.elapsed()));
+            }
             report(WorkerEvent::Ended(end));
         });
         Box::new(handle)

@@ -129,8 +129,9 @@ impl Waiters {
         self.blocked.len()
     }
 
-    pub(crate) fn is_blocked(&self, connection: u64) -> bool {
-        self.blocked.contains_key(&connection)
+    /// The first key of a blocked connection.
+    pub(crate) fn awaited_key(&self, connection: u64) -> Option<Bytes> {
+        self.all[self.blocked.get(&connection)?].keys.first().cloned()
     }
 
     /// Counts a waiter as blocked, so that it can be interrupted.

@@ -104,6 +104,7 @@ pub(super) const CONNECTION: &[Command] = &[
 ];
 
 const THIS_NODE: &str = "Covers this node only, and only the user's own unless it is an admin.";
+const HELD_UP: &str = "Covers all nodes, and the commands that have held a database up for 10 ms.";
 const NO_EVENTS: &str = "No events are recorded; see the node's metrics.";
 
 pub(super) const SERVER: &[Command] = &[
@@ -132,9 +133,9 @@ pub(super) const SERVER: &[Command] = &[
     ),
     help("config|help"),
     command("slowlog", -2, "Inspects the log of slow commands."),
-    command("slowlog|get", -2, "Returns the latest slow commands.").differs(NO_EVENTS),
-    command("slowlog|len", 2, "Counts the logged slow commands.").differs(NO_EVENTS),
-    command("slowlog|reset", 2, "Empties the log of slow commands.").differs(NO_EVENTS),
+    command("slowlog|get", -2, "Returns the latest slow commands.").differs(HELD_UP),
+    command("slowlog|len", 2, "Counts the logged slow commands.").differs(HELD_UP),
+    command("slowlog|reset", 2, "Empties the log of slow commands.").differs(HELD_UP),
     help("slowlog|help"),
     command("latency", -2, "Inspects latency events."),
     command("latency|latest", 2, "Returns the latest latency events.").differs(NO_EVENTS),

@@ -2,6 +2,7 @@
 
 mod access;
 mod backup;
+mod causes;
 mod changes;
 mod compact;
 mod conversion;
@@ -11,6 +12,7 @@ mod inspect;
 mod layout;
 mod monitor;
 mod paged;
+mod queues;
 mod security;
 #[cfg(test)]
 mod tests;
@@ -34,13 +36,14 @@ use super::{Action, Gate, Principal};
 use crate::host::clock::Clock;
 use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
-use crate::runtime::monitor::Monitor;
+use crate::runtime::monitor::{Monitor, held_up};
 use crate::storage::compaction::Compactor;
 
 pub(crate) use backup::Imported;
 pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
 pub(crate) use paged::PagedValue;
+pub(crate) use queues::Queue;
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
 pub(crate) use viewer::{KeyPage, Reader, Viewer};
@@ -207,7 +210,10 @@ impl Admin {
     }
 
     pub(crate) async fn health(&self) -> Result<Health, AdminError> {
-        self.authorize(Action::new("health", Right::Monitor))?.ask(ControlEvent::Health).await
+        let node = self.authorize(Action::new("health", Right::Monitor))?;
+        let mut health = node.ask(ControlEvent::Health).await?;
+        health.warnings.extend(held_up::warnings(&node.view()));
+        Ok(health)
     }
 
     /// Returns the state that the voters have agreed on.
@@ -263,6 +269,7 @@ impl NodeHandle {
         status.warnings.extend(about_certificate.map(|it| format!("{}: {it}", self.name)));
         let snapshot = self.snapshot.borrow().clone();
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
+        status.warnings.extend(held_up::warnings(&snapshot.view));
         let mut conversion = None;
         if snapshot.view.catalog.conversion().is_some() {
             (_, conversion) = self.ask(ControlEvent::Conversion).await?;

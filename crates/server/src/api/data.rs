@@ -62,9 +62,14 @@ impl Session {
         let sink = Destination::Stream(sink, port);
         let id = shard_loop::with(|shard| shard.sessions.open(sink, client(&principal)));
         let refusal = Arc::new(OnceLock::new());
-        let (refused, slot) = (principal.clone().until_refused(SESSION), Arc::clone(&refusal));
+        let refused = principal.clone().until_refused(SESSION);
+        let slot = Arc::clone(&refusal);
+        let remote = principal.remote().cloned();
         let watcher = tokio::spawn(async move {
             let _ = slot.set(refused.await);
+            if let Some(remote) = remote {
+                remote.log_disconnect("its credentials are no longer accepted");
+            }
             shard_loop::with(|shard| shard.sessions.wake_one(id));
         });
         Self { id, principal, refusal, watcher: watcher.abort_handle() }
@@ -307,7 +312,7 @@ pub(crate) fn meter(port: Port) -> Arc<Meter> {
 }
 
 fn client(principal: &Principal) -> Client {
-    Client { address: principal.caller().origin.address, user: principal.user_name().cloned() }
+    Client { remote: principal.remote().cloned(), user: principal.user_name().cloned() }
 }
 
 /// The current time, on the clock used for deadlines.

@@ -38,5 +38,8 @@ pub(super) fn view(security: Security) -> View {
 pub(super) fn principal(gate: &Arc<Gate>, token: &Token) -> Principal {
     let origin = Origin { address: None, is_encrypted: true };
     let token = Bearer::Text(token.expose());
-    Principal::new(Arc::clone(gate), Credentials { origin, token, certificate_user: None })
+    Principal::new(
+        Arc::clone(gate),
+        Credentials { remote: None, origin, token, certificate_user: None },
+    )
 }

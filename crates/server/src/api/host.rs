@@ -10,7 +10,7 @@ use futures_util::stream::{self, BoxStream};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{
     Bearer, Credentials, Failure, Feed, Host, NodeFacts, Operation, Outcome, Principal, Refusal,
-    Resources, Standing,
+    Resources, SlowCommand, Standing,
 };
 use kvorum_journal::{Changes, Cursor, Range};
 use kvorum_node::{
@@ -26,6 +26,7 @@ use super::watch::feed;
 use crate::host::resident::{peak_resident_bytes, resident_bytes};
 use crate::host::{cpu, memory_limit};
 use crate::net::accept::Rejections;
+use crate::report::{ClientsReport, Content, Topic};
 use crate::runtime::control_loop::ControlEvent;
 use crate::runtime::usage::Port;
 use client::ProtocolClient;
@@ -113,6 +114,16 @@ impl Host for ProtocolHost {
         self.rejections.count()
     }
 
+    fn slow_commands(&self, forget: Vec<String>) -> BoxFuture<'static, Vec<SlowCommand>> {
+        let monitor = self.node.monitor.clone();
+        Box::pin(async move {
+            let gathered =
+                monitor.gather(Topic::SlowCommands { forget }, Content::into_clients).await;
+            let reports = gathered.map(|gathered| gathered.content).unwrap_or_default();
+            ClientsReport::merge(reports, 0).slow_commands
+        })
+    }
+
     fn authenticate(
         &self,
         remote: &Remote,
@@ -124,6 +135,7 @@ impl Host for ProtocolHost {
             Some(user) => self.node.gate.admit_user(credentials, user, SESSION)?,
             None => self.node.gate.admit(credentials, SESSION)?,
         };
+        remote.labels().user = principal.user_name().cloned();
         let is_anonymous = principal.method() == Method::Anonymous;
         if !is_anonymous {
             remote.mark_authenticated();

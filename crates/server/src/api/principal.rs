@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_auth::User;
+use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{ApiRequest, Credentials, Origin, Part, Refusal};
 use kvorum_node::{Catalog, Now, View};
 
@@ -29,6 +30,7 @@ pub(crate) struct Principal(Arc<Resolved>);
 struct Resolved {
     gate: Arc<Gate>,
     proof: Proof,
+    remote: Option<Remote>,
     catalog: Arc<Catalog>,
     has_layout: bool,
     /// Set if the proof depends on the cluster keys.
@@ -39,10 +41,10 @@ struct Resolved {
 
 impl Principal {
     pub(super) fn new(gate: Arc<Gate>, credentials: Credentials<'_>) -> Self {
-        Self::resolve(gate, credentials.origin, Proof::of(credentials))
+        Self::resolve(gate, credentials.remote.cloned(), credentials.origin, Proof::of(credentials))
     }
 
-    fn resolve(gate: Arc<Gate>, origin: Origin, proof: Proof) -> Self {
+    fn resolve(gate: Arc<Gate>, remote: Option<Remote>, origin: Origin, proof: Proof) -> Self {
         let view = Arc::clone(&gate.snapshot.borrow().view);
         let key_token = proof.cluster_key_token();
         let key_generation = key_token.map(|_| gate.peer_credentials.generation());
@@ -60,6 +62,7 @@ impl Principal {
         Self(Arc::new(Resolved {
             gate,
             proof,
+            remote,
             catalog,
             has_layout,
             key_generation,
@@ -88,6 +91,10 @@ impl Principal {
         self.caller().origin.address
     }
 
+    pub(super) fn remote(&self) -> Option<&Remote> {
+        self.0.remote.as_ref()
+    }
+
     /// How the client has authenticated.
     pub(crate) fn method(&self) -> Method {
         self.caller().method
@@ -113,7 +120,12 @@ impl Principal {
     }
 
     pub(super) fn resolve_again(&self) -> Self {
-        Self::resolve(Arc::clone(&self.0.gate), self.caller().origin, self.0.proof.clone())
+        Self::resolve(
+            Arc::clone(&self.0.gate),
+            self.0.remote.clone(),
+            self.caller().origin,
+            self.0.proof.clone(),
+        )
     }
 
     /// Decides whether the client has the right to an action.

@@ -1,13 +1,14 @@
 //! The responses of the `Monitor` service in protobuf.
 
+pub(crate) mod causes;
 pub(crate) mod peer;
 
 use kvorum_wire::internal::v1;
 
 use crate::report::{
-    CacheStats, ClusterEvent, Diagnostics, HistoryPoint, HotKey, HotKeys, KeyspaceStats,
-    LatencyQuantiles, MemberStats, NodeActivity, NodeDiagnostics, NodeGauges, RequestRate,
-    RequestTraffic, Respondent, SeenMember, Stats,
+    BigKey, CacheStats, ClientConnection, ClusterEvent, Diagnostics, DiskParts, HistoryPoint,
+    HotKey, HotKeys, KeyspaceStats, LatencyQuantiles, MemberStats, NodeActivity, NodeDiagnostics,
+    NodeGauges, RequestRate, RequestTraffic, Respondent, SeenMember, Stats, StreamGroup,
 };
 
 /// Converts in both directions between two structs of the same name and fields. A field after the
@@ -34,6 +35,28 @@ same_fields!(NodeActivity { cpu_cores, repair_keys, repair_bytes });
 same_fields!(CacheStats { max_bytes, used_bytes, hits, misses, evictions });
 same_fields!(KeyspaceStats { name, reads, writes, errors, bytes } cache);
 same_fields!(SeenMember { name, id, peer, state, heartbeat_age_ms });
+same_fields!(StreamGroup { name, consumers, pending, lag });
+same_fields!(BigKey {
+    keyspace, key, value_type, length, bytes, elements_per_second, bytes_per_second, version
+} stream);
+same_fields!(DiskParts { live, garbage, journal, log, hints, reserve, other });
+same_fields!(ClientConnection {
+    node,
+    port,
+    address,
+    user,
+    name,
+    keyspace,
+    command,
+    age_ms,
+    requests_per_second,
+    bytes_in_per_second,
+    bytes_out_per_second,
+    unread_bytes,
+    waits_for,
+    key,
+    waited_ms
+});
 same_fields!(NodeGauges {
     uptime_seconds,
     connections,
@@ -154,4 +177,8 @@ fn event(ClusterEvent { at_ms, kind, subject, message }: ClusterEvent) -> v1::Cl
 
 fn each<T, U>(items: Vec<T>, convert: impl FnMut(T) -> U) -> Vec<U> {
     items.into_iter().map(convert).collect()
+}
+
+pub(crate) fn non_empty(text: String) -> Option<String> {
+    if text.is_empty() { None } else { Some(text) }
 }

@@ -19,6 +19,7 @@ pub(super) fn admit<'a>(
 ) -> Result<Principal, Refusal> {
     let credentials = Credentials::of(remote, Bearer::of_headers(headers));
     let principal = gate.admit(credentials, action)?;
+    remote.labels().user = principal.user_name().cloned();
     if principal.method() != Method::Anonymous {
         remote.mark_authenticated();
     }

@@ -9,13 +9,14 @@ mod rules;
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::routing::get;
+use axum::{Extension, Router};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use self::metrics::queues::QueueReader;
 use crate::frontend::http::console::Console;
 use crate::frontend::http::listener::Connection;
 use crate::frontend::http::metrics::{Format, Metrics, Sources};
@@ -37,7 +38,8 @@ pub(crate) async fn serve(
 ) {
     let (snapshot, disk_space) = (sources.snapshot.clone(), Arc::clone(&sources.disk_space));
     let gate = Arc::clone(&sources.gate);
-    let router = router(snapshot, stopped, disk_space, Arc::new(Metrics::new(sources)));
+    let metrics = Arc::new(Metrics::new(sources));
+    let router = router(snapshot, stopped, disk_space, metrics, console.queue_reader());
     let listener = listener::Bounded::new(listener, opener, descriptors);
     let router = rules::enforce(router, gate).merge(console.into_router());
     let router = wrong_port.explain(router, "HTTP");
@@ -49,6 +51,7 @@ fn router(
     stopped: watch::Receiver<bool>,
     disk_space: Arc<DiskSpace>,
     metrics: Arc<Metrics>,
+    queues: QueueReader,
 ) -> Router {
     let ready = move |uri: Uri| async move {
         let snapshot = snapshot.borrow();
@@ -66,9 +69,10 @@ fn router(
             (code, readiness::describe(&snapshot, &disk_space) + "\n")
         }
     };
-    let metrics = move |headers: HeaderMap| async move {
+    let metrics = move |Extension(principal), uri: Uri, headers: HeaderMap| async move {
         let format = Format::negotiate(&headers);
-        ([(CONTENT_TYPE, format.content_type())], metrics.text(format))
+        let named = queues.text(principal, uri.query().unwrap_or_default()).await;
+        named.map(|named| ([(CONTENT_TYPE, format.content_type())], named + &metrics.text(format)))
     };
     Router::new()
         .route("/livez", get(|| async { "alive\n" }))

@@ -1,32 +1,89 @@
-//! Counts the connections of a port, and the bytes that they carry inside TLS.
+//! Lists the connections of a port, and counts the bytes that they carry inside TLS.
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
 
+use kvorum_frontend::lock;
+use kvorum_frontend::remote::Remote;
 use kvorum_frontend::socket::{ByteStream, Socket};
+use slab::Slab;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// One per port and thread. The alignment keeps threads off each other's cache lines.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct Meter {
-    connections: AtomicU64,
+    open: Mutex<Slab<Listed>>,
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
 }
 
+/// One connection at one moment. Its rates cover the time since the last but one [`Meter::mark`].
+pub(crate) struct ConnectionTraffic {
+    pub(crate) remote: Remote,
+    pub(crate) age: Duration,
+    pub(crate) requests_per_second: f64,
+    pub(crate) bytes_in_per_second: f64,
+    pub(crate) bytes_out_per_second: f64,
+    /// The size of a write that waits for the client to read; 0 if none does.
+    pub(crate) blocked_bytes: u64,
+}
+
+#[derive(Debug)]
+struct Listed {
+    remote: Remote,
+    opened: Instant,
+    counters: Arc<Counters>,
+    marks: [Mark; 2],
+}
+
+#[derive(Debug, Default)]
+struct Counters {
+    received_bytes: AtomicU64,
+    sent_bytes: AtomicU64,
+    blocked_bytes: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Mark {
+    age: Duration,
+    requests: u64,
+    received_bytes: u64,
+    sent_bytes: u64,
+}
+
 impl Meter {
-    /// Counts a connection until the returned socket is dropped.
-    pub(super) fn attach(self: &Arc<Self>, socket: Socket) -> Socket {
-        self.connections.fetch_add(1, Ordering::Relaxed);
-        Box::new(Metered { socket, meter: Arc::clone(self) })
+    /// Lists a connection until the returned socket is dropped.
+    pub(super) fn attach(self: &Arc<Self>, socket: Socket, remote: Remote) -> Socket {
+        let counters = Arc::default();
+        let index = lock(&self.open).insert(Listed {
+            remote,
+            opened: Instant::now(),
+            counters: Arc::clone(&counters),
+            marks: Default::default(),
+        });
+        Box::new(Metered { socket, meter: Arc::clone(self), index, counters })
     }
 
     pub(crate) fn connections(&self) -> u64 {
-        self.connections.load(Ordering::Relaxed)
+        lock(&self.open).len() as u64
+    }
+
+    /// Starts a new window for the rates.
+    pub(crate) fn mark(&self) {
+        let now = Instant::now();
+        for (_, listed) in &mut *lock(&self.open) {
+            listed.marks = [listed.marks[1], listed.mark(now)];
+        }
+    }
+
+    pub(crate) fn traffic(&self) -> Vec<ConnectionTraffic> {
+        let now = Instant::now();
+        lock(&self.open).iter().map(|(_, listed)| listed.traffic(now)).collect()
     }
 
     pub(crate) fn received_bytes(&self) -> u64 {
@@ -36,23 +93,60 @@ impl Meter {
     pub(crate) fn sent_bytes(&self) -> u64 {
         self.sent_bytes.load(Ordering::Relaxed)
     }
+}
 
-    fn count_sent(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(Ok(bytes)) = written {
-            self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+impl Listed {
+    fn mark(&self, now: Instant) -> Mark {
+        Mark {
+            age: now.saturating_duration_since(self.opened),
+            requests: self.remote.requests(),
+            received_bytes: self.counters.received_bytes.load(Ordering::Relaxed),
+            sent_bytes: self.counters.sent_bytes.load(Ordering::Relaxed),
         }
-        written
+    }
+
+    fn traffic(&self, now: Instant) -> ConnectionTraffic {
+        let start = self.marks[0];
+        let end = self.mark(now);
+        let seconds = end.age.saturating_sub(start.age).as_secs_f64().max(1.0);
+        let rate = |from: u64, to: u64| to.saturating_sub(from) as f64 / seconds;
+        ConnectionTraffic {
+            remote: self.remote.clone(),
+            age: end.age,
+            requests_per_second: rate(start.requests, end.requests),
+            bytes_in_per_second: rate(start.received_bytes, end.received_bytes),
+            bytes_out_per_second: rate(start.sent_bytes, end.sent_bytes),
+            blocked_bytes: self.counters.blocked_bytes.load(Ordering::Relaxed),
+        }
     }
 }
 
 struct Metered {
     socket: Socket,
     meter: Arc<Meter>,
+    index: usize,
+    counters: Arc<Counters>,
+}
+
+impl Metered {
+    fn count_sent(&self, written: &Poll<io::Result<usize>>, offered: impl FnOnce() -> usize) {
+        let mut blocked = 0;
+        match written {
+            Poll::Ready(Ok(bytes)) => {
+                self.meter.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+                self.counters.sent_bytes.fetch_add(*bytes as u64, Ordering::Relaxed);
+            }
+            // A task that has only used up its turn is not blocked.
+            Poll::Pending if tokio::task::coop::has_budget_remaining() => blocked = offered(),
+            _ => {}
+        }
+        self.counters.blocked_bytes.store(blocked as u64, Ordering::Relaxed);
+    }
 }
 
 impl Drop for Metered {
     fn drop(&mut self) {
-        self.meter.connections.fetch_sub(1, Ordering::Relaxed);
+        lock(&self.meter.open).remove(self.index);
     }
 }
 
@@ -81,6 +175,7 @@ impl AsyncRead for Metered {
         let bytes = buf.filled().len() - before;
         if bytes > 0 {
             self.meter.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+            self.counters.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         }
         polled
     }
@@ -93,7 +188,8 @@ impl AsyncWrite for Metered {
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, buf);
-        self.meter.count_sent(written)
+        self.count_sent(&written, || buf.len());
+        written
     }
 
     fn poll_write_vectored(
@@ -102,7 +198,8 @@ impl AsyncWrite for Metered {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
-        self.meter.count_sent(written)
+        self.count_sent(&written, || bufs.iter().map(|buf| buf.len()).sum());
+        written
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -47,7 +47,7 @@ impl ReportClient {
         loop {
             let (connection, is_new) = self.connect(address, &slot).await.map_err(no_report)?;
             let (link, channel) = &*connection;
-            let mut request = Request::new(encode_request(topic));
+            let mut request = Request::new(encode_request(topic.clone()));
             *request.metadata_mut() = me.metadata(&link.seal);
             let mut client =
                 PeerMonitorClient::new(channel.clone()).max_decoding_message_size(MAX_REPORT_BYTES);
@@ -55,6 +55,10 @@ impl ReportClient {
                 Ok(response) => {
                     let incomplete = || NoReport::Failed("its answer is incomplete".to_owned());
                     return decode_report(response.into_inner()).ok_or_else(incomplete);
+                }
+                // The connection is fine, and the peer may know other topics.
+                Err(status) if status.code() == Code::Unimplemented => {
+                    return Err(NoReport::OlderVersion);
                 }
                 Err(status) => status,
             };
@@ -105,7 +109,6 @@ impl ReportClient {
 
 fn no_report(error: DialError) -> NoReport {
     match error {
-        DialError::Failed(status) if status.code() == Code::Unimplemented => NoReport::OlderVersion,
         DialError::Failed(status) => NoReport::Failed(status.message().to_owned()),
         DialError::Unreachable(why) => NoReport::Failed(format!("cannot connect: {why}")),
     }

@@ -4,6 +4,24 @@
 use bytes::Bytes;
 use serde::Serialize;
 
+/// What the members have reported on one topic.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Gathered<T> {
+    pub(crate) answered_by: String,
+    pub(crate) members: Vec<Respondent>,
+    pub(crate) content: T,
+}
+
+impl<T> Gathered<T> {
+    pub(crate) fn map<U>(self, merge: impl FnOnce(T) -> U) -> Gathered<U> {
+        Gathered {
+            answered_by: self.answered_by,
+            members: self.members,
+            content: merge(self.content),
+        }
+    }
+}
+
 /// A member that was asked.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Respondent {

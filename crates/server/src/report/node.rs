@@ -7,7 +7,9 @@ use kvorum_node::{KeyspaceId, NodeId};
 use kvorum_ring::PartitionId;
 use kvorum_stats::{Distribution, Summary};
 
-use super::{KeyspaceStats, NodeDiagnostics, NodeGauges, RequestRate};
+use super::{
+    BigKey, ClientsReport, DiskReport, KeyspaceStats, NodeDiagnostics, NodeGauges, RequestRate,
+};
 
 /// How far back a node's history reaches.
 pub(crate) const HISTORY_SECONDS: u32 = 3600;
@@ -21,7 +23,7 @@ pub(crate) const SUMMARY_KEYS: usize = 64;
 pub(crate) const KEY_LABEL_BYTES: usize = 256;
 
 /// What a node is asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Topic {
     /// With a history in steps of this many seconds, unless it is 0.
     Stats {
@@ -29,6 +31,20 @@ pub(crate) enum Topic {
     },
     HotKeys,
     Diagnostics,
+    BigKeys {
+        keyspace: Option<String>,
+    },
+    Clients {
+        limit: usize,
+    },
+    /// The node first forgets those of some keyspaces.
+    SlowCommands {
+        forget: Vec<String>,
+    },
+    /// With the history of one keyspace, or of the whole directory.
+    Disk {
+        keyspace: Option<String>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -44,6 +60,23 @@ pub(crate) enum Content {
     Stats(Box<StatsReport>),
     HotKeys(HotKeysReport),
     Diagnostics(NodeDiagnostics),
+    BigKeys(Vec<BigKey>),
+    Clients(ClientsReport),
+    Disk(DiskReport),
+}
+
+impl Content {
+    pub(crate) fn into_big_keys(self) -> Option<Vec<BigKey>> {
+        if let Self::BigKeys(keys) = self { Some(keys) } else { None }
+    }
+
+    pub(crate) fn into_clients(self) -> Option<ClientsReport> {
+        if let Self::Clients(clients) = self { Some(clients) } else { None }
+    }
+
+    pub(crate) fn into_disk(self) -> Option<DiskReport> {
+        if let Self::Disk(disk) = self { Some(disk) } else { None }
+    }
 }
 
 /// Why there is no report.

@@ -1,10 +1,13 @@
 //! A shard thread's inbox, used by the log thread, the disk pool, the control thread and other
 //! shard threads. Mail is posted and read in batches. Only the shard thread runs shard code.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use kvorum_frontend::Activity;
 use kvorum_node::{ClientRef, ClientRequest, ClientResponse, LogSeq, ShardInput, TraceStep};
 use tokio::sync::{Notify, oneshot};
 
@@ -33,6 +36,8 @@ pub(crate) enum Mail {
     Probe(Probe),
     /// A request for the keys that this thread has sampled.
     HotKeys(oneshot::Sender<HotKeysReport>),
+    /// Asks what the sessions of each client address are doing.
+    Activities(oneshot::Sender<BTreeMap<SocketAddr, Activity>>),
     /// Asks for the sampled requests by partition, and the time that they cover.
     BusyPartitions(oneshot::Sender<(PartitionSummary, Duration)>),
     /// Asks for a new baseline of the engine, and the shard's state there. It is dropped if the

@@ -1,8 +1,10 @@
 //! Live statistics: this node's history and events, and the gathering of all members' reports. It
 //! all runs on a thread of its own, so that it delays neither gossip nor requests.
 
+mod clients;
 mod events;
 mod gather;
+pub(crate) mod held_up;
 mod local;
 mod reading;
 mod sampler;
@@ -13,7 +15,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use crate::report::{Diagnostics, HotKeys, NodeReport, Stats, Topic};
+use crate::report::{Content, Diagnostics, Gathered, HotKeys, NodeReport, Stats, Topic};
 use gather::Gatherer;
 use local::Local;
 pub(crate) use local::Sources;
@@ -36,6 +38,7 @@ pub(crate) struct Queries {
 }
 
 enum Query {
+    Reports(Topic, oneshot::Sender<Option<Arc<Gathered<Vec<Content>>>>>),
     Stats(u32, oneshot::Sender<Option<Arc<Stats>>>),
     HotKeys(oneshot::Sender<Option<Arc<HotKeys>>>),
     Diagnostics(Option<String>, oneshot::Sender<Option<Arc<Diagnostics>>>),
@@ -63,6 +66,19 @@ impl Monitor {
         ask(&self.cluster, |reply| Query::Diagnostics(only, reply)).await?
     }
 
+    /// The members' reports on a topic, with all names in them.
+    pub(crate) async fn gather<T>(
+        &self,
+        topic: Topic,
+        take: fn(Content) -> Option<T>,
+    ) -> Option<Gathered<Vec<T>>> {
+        let gathered = ask(&self.cluster, |reply| Query::Reports(topic, reply)).await??;
+        Some(
+            Arc::unwrap_or_clone(gathered)
+                .map(|reports| reports.into_iter().filter_map(take).collect()),
+        )
+    }
+
     pub(crate) async fn own_report(&self, topic: Topic) -> Option<NodeReport> {
         ask(&self.own, |reply| (topic, reply)).await?
     }
@@ -77,6 +93,9 @@ impl Queries {
             let gatherer = Arc::clone(&gatherer);
             async move {
                 match query {
+                    Query::Reports(topic, reply) => {
+                        drop(reply.send(gatherer.reports(topic).await));
+                    }
                     Query::Stats(step, reply) => drop(reply.send(gatherer.stats(step).await)),
                     Query::HotKeys(reply) => drop(reply.send(gatherer.hot_keys().await)),
                     Query::Diagnostics(only, reply) => {

@@ -21,6 +21,7 @@ use kvorum_node::{
 use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
 
+use super::big_keys::BigKeys;
 use crate::engine::{Engine, Submitted, TryGet};
 use crate::host::clock::Clock;
 use crate::peer::credentials::PeerCredentials;
@@ -63,6 +64,7 @@ pub(crate) struct Shared {
     pub(crate) credentials: PeerCredentials,
     pub(crate) protocols: RangeInclusive<u32>,
     pub(crate) usage: Arc<Usage>,
+    pub(crate) big_keys: Arc<BigKeys>,
 }
 
 pub(crate) struct ShardLoop {
@@ -246,6 +248,7 @@ impl ShardLoop {
                     drop(reply.send(self.sessions.keys.partitions.recent(now.elapsed)));
                 }
                 Mail::HotKeys(reply) => drop(reply.send(self.sessions.keys.report(now.elapsed))),
+                Mail::Activities(reply) => drop(reply.send(self.sessions.activities(now.elapsed))),
                 Mail::Save(reply) => self.begin_savepoint(reply),
                 Mail::Charge(charge) => drop(charge),
                 Mail::Drain => {
@@ -346,9 +349,15 @@ impl ShardLoop {
                 }
                 ShardEffect::Report(report) => self.shared.reports.add(self.index.0.into(), report),
                 ShardEffect::DeleteRanges(delete) => {
+                    self.shared.big_keys.of_shard(self.index.0.into()).on_deleted(&delete.ranges);
                     self.use_disk(delete.op, Work::DropRanges(delete.ranges), Duration::MAX);
                 }
                 ShardEffect::Backfill(rows) => {
+                    let mut big_keys = self.shared.big_keys.of_shard(self.index.0.into());
+                    for (key, record) in rows.iter() {
+                        big_keys.on_backfill(key, record, &self.shard.view().catalog);
+                    }
+                    drop(big_keys);
                     let sizes = rows.iter().map(|(key, record)| row_weight(key, record) as u64);
                     self.shared.disk_space.budget.spend(sizes.sum());
                     self.use_disk(Op::from_bits(0), Work::Backfill(rows), Duration::MAX);
@@ -389,6 +398,12 @@ impl ShardLoop {
             key.as_bytes().len() + record.as_ref().map_or(0, |record| record.as_bytes().len())
         });
         self.shared.disk_space.budget.spend(sizes.sum::<usize>() as u64);
+        let mut big_keys = self.shared.big_keys.of_shard(self.index.0.into());
+        let catalog = &self.shard.view().catalog;
+        for (key, record) in &batch.changes {
+            big_keys.on_write(key, record.as_ref(), catalog);
+        }
+        drop(big_keys);
         let seq = batch.seq;
         if self.shared.engine.submit(batch) == Submitted::Durable {
             self.durable(seq);

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvorum_frontend::{Operation, PortSettings};
+use kvorum_frontend::{Operation, PortSettings, SlowCommands};
 use kvorum_stats::Histogram;
 use tokio::sync::watch;
 
@@ -37,6 +37,7 @@ pub(crate) struct Usage {
     threads: Box<[Arc<ThreadUsage>]>,
     ledger: Mutex<Ledger>,
     slow_log: Arc<SlowLog>,
+    pub(crate) slow_commands: Arc<SlowCommands>,
     keyspace_bytes: Mutex<Option<BTreeMap<String, u64>>>,
 }
 
@@ -118,12 +119,21 @@ impl Usage {
             threads: (0..threads).map(|_| ThreadUsage::new(protocols.len())).collect(),
             ledger: Mutex::default(),
             slow_log: Arc::new(SlowLog::new(slow_request)),
+            slow_commands: Arc::default(),
             keyspace_bytes: Mutex::default(),
         })
     }
 
     pub(crate) fn recorder(&self, thread: usize) -> Recorder {
         Recorder::new(Arc::clone(&self.threads[thread]), Arc::clone(&self.slow_log))
+    }
+
+    /// The meters of the ports for clients, each with the name of its port.
+    pub(crate) fn client_meters(&self) -> impl Iterator<Item = (&'static str, &Meter)> {
+        let ports = self.ports.iter().filter(|(port, _)| *port != Port::PEER);
+        ports.flat_map(|&(port, name)| {
+            self.threads.iter().map(move |thread| (name, &*thread.meters[port.0]))
+        })
     }
 
     pub(crate) fn set_keyspace_bytes(&self, sizes: Option<BTreeMap<String, u64>>) {

@@ -18,8 +18,10 @@ use crate::config::Validated;
 use crate::net::certificate::ServerCertificate;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;
+use crate::runtime::big_keys::BigKeys;
 use crate::runtime::control_inbox::{ControlInbox, ControlSenders};
 use crate::runtime::control_loop::Snapshot;
+use crate::runtime::disk_usage::DiskUsage;
 use crate::runtime::load::Shards;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::usage::Usage;
@@ -62,6 +64,8 @@ pub(crate) struct Parts<'a> {
     shard_stats: Shards,
     traffic: Arc<Traffic>,
     usage: Arc<Usage>,
+    big_keys: Arc<BigKeys>,
+    disk_usage: Arc<DiskUsage>,
     warnings: Vec<String>,
 }
 
@@ -141,6 +145,8 @@ impl<'a> Parts<'a> {
             shard_stats,
             traffic,
             usage,
+            big_keys: Arc::new(BigKeys::load(config.shards, data_dir.path())),
+            disk_usage: Arc::default(),
             warnings,
         };
         Ok((

@@ -18,10 +18,12 @@ pub(super) struct Window {
 
 /// The lines that a table needs besides its rows: a blank one, and its header.
 const TABLE_OVERHEAD: usize = 2;
+/// `kvctl bigkeys` has the others.
+const BIG_KEYS: usize = 10;
 
 /// Returns at most `window.height` lines, none wider than `window.width`.
 pub(super) fn lines(snapshot: &Snapshot, notice: Option<&str>, window: Window) -> Vec<String> {
-    let Snapshot { stats, hot_keys, .. } = snapshot;
+    let Snapshot { stats, hot_keys, big_keys, .. } = snapshot;
     let Window { width, height, in_colour } = window;
     let mut lines = summary(snapshot, notice, window);
     let keys = hot_keys.as_ref().map_or(&[][..], |hot| &hot.keys);
@@ -31,6 +33,10 @@ pub(super) fn lines(snapshot: &Snapshot, notice: Option<&str>, window: Window) -
     let mut free = height.saturating_sub(lines.len());
     let node_lines = (stats.members.len() + TABLE_OVERHEAD).min(free);
     free -= node_lines;
+    let big = big_keys.as_ref().map_or(&[][..], |big| &big.keys);
+    let big_count = big.len().min(BIG_KEYS).min((free / 3).saturating_sub(TABLE_OVERHEAD));
+    let big_lines = if big_count == 0 { 0 } else { big_count + TABLE_OVERHEAD };
+    free -= big_lines;
     // The other two share the rest, and each gets what the other does not need.
     let for_keys = (keys.len() + TABLE_OVERHEAD).min(free / 2);
     let keyspace_lines = (keyspaces.len() + TABLE_OVERHEAD).min(free - for_keys);
@@ -43,6 +49,7 @@ pub(super) fn lines(snapshot: &Snapshot, notice: Option<&str>, window: Window) -
     };
     add(node_lines, stats.members.len(), &|rows| tables::nodes(&stats.members, rows, width));
     free -= add(keyspace_lines, keyspaces.len(), &|rows| tables::keyspaces(keyspaces, rows, width));
+    add(big_lines, big_count, &|rows| tables::big_keys(big, rows, width));
     add(free, keys.len(), &|rows| tables::hot_keys(keys, rows, width));
     if keys.is_empty() && free >= 2 {
         let none = if hot_keys.is_some() { "no hot keys" } else { "hot keys are unavailable" };
@@ -82,6 +89,8 @@ fn summary(snapshot: &Snapshot, notice: Option<&str>, window: Window) -> Vec<Str
     let mut lines: Vec<String> = notice.iter().map(|text| paint(Colour::Yellow, text)).collect();
     let (colour, verdict) = verdict(snapshot.health.as_ref(), (window.height / 8).max(1));
     lines.extend(verdict.iter().map(|line| paint(colour, line)));
+    let warnings = snapshot.health.iter().flat_map(|health| &health.warnings);
+    lines.extend(warnings.take(window.height / 12).map(|line| paint(Colour::Yellow, line)));
     lines.extend(gaps(stats).iter().map(|line| paint(Colour::Yellow, line)));
     lines.push(totals(stats.total.as_ref(), window.width));
     if window.height >= 12 {

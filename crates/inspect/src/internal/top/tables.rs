@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 
 use kvorum_cli::internal::{Align, Cell, Colour, Table, size, state_colour};
-use kvorum_client::{HotKey, KeyspaceStats, MemberStats};
+use kvorum_client::{BigKey, HotKey, KeyspaceStats, MemberStats};
 
 use crate::internal::figures::{ABSENT, cut, escaped, latency, percent, rate};
-use crate::internal::hot_keys;
+use crate::internal::{big_keys, hot_keys};
 
 type Figure = fn(&MemberStats) -> Option<Cell>;
 
@@ -82,6 +82,12 @@ pub(super) fn keyspaces(keyspaces: &[KeyspaceStats], rows: usize, width: usize) 
 pub(super) fn hot_keys(keys: &[HotKey], rows: usize, width: usize) -> Table {
     let mut table = hot_keys::table(&keys[..rows], name_width(width));
     table.fit(width, &hot_keys::OPTIONAL_COLUMNS);
+    table
+}
+
+pub(super) fn big_keys(keys: &[BigKey], rows: usize, width: usize) -> Table {
+    let mut table = big_keys::table(&big_keys::most_notable(keys, rows), name_width(width));
+    table.fit(width, &big_keys::OPTIONAL_COLUMNS);
     table
 }
 

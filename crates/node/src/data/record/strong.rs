@@ -78,6 +78,14 @@ impl Record {
         self.0[0] == STRONG
     }
 
+    /// Whether this may be a journal's row whose value has pages. It costs a few instructions.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn may_be_root(&self) -> bool {
+        self.is_strong() && kvorum_journal::Row::may_have_extent(&self.0[body(&self.0) + HEADER..])
+    }
+
     /// The ballot of a strong record.
     #[must_use]
     pub fn ballot(&self) -> Option<Ballot> {

@@ -24,7 +24,7 @@ fn facts(view: &View) -> Facts<'_> {
 
 fn presenting(token: Bearer<'_>) -> Credentials<'_> {
     let origin = Origin { address: None, is_encrypted: true };
-    Credentials { origin, token, certificate_user: None }
+    Credentials { remote: None, origin, token, certificate_user: None }
 }
 
 fn certified(user: &str) -> Credentials<'_> {

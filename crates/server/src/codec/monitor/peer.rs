@@ -8,7 +8,7 @@ use kvorum_wire::internal::v1;
 use v1::node_report::Topic as Reported;
 use v1::node_report_request::Topic as Requested;
 
-use super::{each, node_diagnostics};
+use super::{each, node_diagnostics, non_empty};
 use crate::report::{
     ClusterEvent, Content, HotKeysReport, KeyId, KeyLabel, KeySummary, MAX_STEPS, NodeDiagnostics,
     NodeReport, SUMMARY_KEYS, Sample, StatsReport, Topic,
@@ -19,6 +19,12 @@ pub(crate) fn encode_request(topic: Topic) -> v1::NodeReportRequest {
         Topic::Stats { step } => Requested::Stats(step),
         Topic::HotKeys => Requested::HotKeys(v1::Nothing {}),
         Topic::Diagnostics => Requested::Diagnostics(v1::Nothing {}),
+        Topic::BigKeys { keyspace } => Requested::BigKeys(keyspace.unwrap_or_default()),
+        Topic::Clients { limit } => Requested::Clients(limit as u32),
+        Topic::SlowCommands { forget } => {
+            Requested::SlowCommands(v1::SlowCommandsRequest { forget })
+        }
+        Topic::Disk { keyspace } => Requested::Disk(keyspace.unwrap_or_default()),
     };
     v1::NodeReportRequest { topic: Some(topic) }
 }
@@ -29,6 +35,10 @@ pub(crate) fn decode_request(request: v1::NodeReportRequest) -> Option<Topic> {
         Requested::Stats(step) => Topic::Stats { step },
         Requested::HotKeys(_) => Topic::HotKeys,
         Requested::Diagnostics(_) => Topic::Diagnostics,
+        Requested::BigKeys(keyspace) => Topic::BigKeys { keyspace: non_empty(keyspace) },
+        Requested::Clients(limit) => Topic::Clients { limit: limit as usize },
+        Requested::SlowCommands(request) => Topic::SlowCommands { forget: request.forget },
+        Requested::Disk(keyspace) => Topic::Disk { keyspace: non_empty(keyspace) },
     })
 }
 
@@ -47,6 +57,11 @@ pub(crate) fn encode_report(report: NodeReport) -> v1::NodeReport {
             writes: Some(encode_summary(&it.writes)),
         }),
         Content::Diagnostics(it) => Reported::Diagnostics(node_diagnostics(it)),
+        Content::BigKeys(keys) => {
+            Reported::BigKeys(v1::BigKeysReport { keys: each(keys, Into::into) })
+        }
+        Content::Clients(clients) => Reported::Clients(clients.into()),
+        Content::Disk(disk) => Reported::Disk(disk.into()),
     };
     let NodeReport { node, version, http, .. } = report;
     v1::NodeReport { node: node.0, version, http, topic: Some(topic) }
@@ -67,6 +82,9 @@ pub(crate) fn decode_report(report: v1::NodeReport) -> Option<NodeReport> {
             reads: decode_summary(it.reads?),
             writes: decode_summary(it.writes?),
         }),
+        Reported::BigKeys(big) => Content::BigKeys(each(big.keys, Into::into)),
+        Reported::Clients(clients) => Content::Clients(clients.into()),
+        Reported::Disk(disk) => Content::Disk(disk.into()),
         Reported::Diagnostics(it) => Content::Diagnostics(NodeDiagnostics {
             settings: it.settings,
             metrics: it.metrics,
@@ -82,7 +100,7 @@ pub(crate) fn decode_report(report: v1::NodeReport) -> Option<NodeReport> {
 
 fn decode_event(event: v1::ClusterEvent) -> ClusterEvent {
     let v1::ClusterEvent { at_ms, kind, subject, message } = event;
-    ClusterEvent { at_ms, kind, subject: Some(subject).filter(|it| !it.is_empty()), message }
+    ClusterEvent { at_ms, kind, subject: non_empty(subject), message }
 }
 
 fn encode_sample(it: Sample) -> v1::UsageSample {

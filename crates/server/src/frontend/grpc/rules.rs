@@ -68,6 +68,9 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Cluster/ShowHealth" => ("health", Monitor),
         "/kvorum.v1.Monitor/Stats" => ("stats", Monitor),
         "/kvorum.v1.Monitor/HotKeys" => ("hotkeys", Monitor),
+        "/kvorum.v1.Monitor/BigKeys" => ("bigkeys", Monitor),
+        "/kvorum.v1.Monitor/Clients" => ("clients", Monitor),
+        "/kvorum.v1.Monitor/Disk" => ("disk", Monitor),
 
         "/kvorum.v1.Cluster/RecoverCluster" => ("cluster.recover", Admin),
         "/kvorum.v1.Cluster/HoldUpgrade" => ("upgrade.hold", Admin),

@@ -3,6 +3,7 @@
 //! interface.
 
 mod assets;
+mod causes;
 mod cluster;
 mod encode;
 mod error;
@@ -40,6 +41,7 @@ use self::query::Query;
 use self::shards::Shards;
 use self::shared::Shared;
 use super::listener::Connection;
+use super::metrics::queues::QueueReader;
 use crate::api::admin::{NodeHandle, Viewer};
 use crate::api::{Action, Method};
 use crate::config::{Config, ConsoleMode, ConsoleSettings};
@@ -66,6 +68,9 @@ enum Endpoint {
     Cluster,
     Partitions,
     HotKeys,
+    BigKeys,
+    Clients,
+    Disk,
     Key,
     Trace,
     Value,
@@ -73,11 +78,14 @@ enum Endpoint {
 }
 
 /// Each path under `/api/`, and what it requires.
-const ENDPOINTS: [(&str, Endpoint, Action<'static>); 8] = [
+const ENDPOINTS: [(&str, Endpoint, Action<'static>); 11] = [
     ("whoami", Endpoint::WhoAmI, Viewer::IDENTIFY),
     ("cluster", Endpoint::Cluster, Viewer::MONITOR),
     ("partitions", Endpoint::Partitions, Viewer::MONITOR),
     ("hotkeys", Endpoint::HotKeys, Viewer::MONITOR),
+    ("bigkeys", Endpoint::BigKeys, Viewer::MONITOR),
+    ("clients", Endpoint::Clients, Viewer::MONITOR),
+    ("disk", Endpoint::Disk, Viewer::MONITOR),
     ("key", Endpoint::Key, Viewer::BROWSE),
     ("trace", Endpoint::Trace, Viewer::BROWSE),
     ("value", Endpoint::Value, Viewer::BROWSE),
@@ -100,6 +108,11 @@ impl Console {
             overviews: Overviews::default(),
             partitions: Shared::default(),
         }
+    }
+
+    /// For the metrics of queues, which also need a shard thread.
+    pub(super) fn queue_reader(&self) -> QueueReader {
+        QueueReader { node: Arc::clone(&self.node), shard: self.shards.first() }
     }
 
     /// Has no routes if the console is off.
@@ -125,6 +138,9 @@ impl Console {
             Endpoint::Cluster => self.overviews.get(&self.node, &viewer, query).await?,
             Endpoint::Partitions => self.partitions.get(partitions::build(viewer.admin())).await?,
             Endpoint::HotKeys => to_bytes(&statistics::hot_keys(&viewer).await?),
+            Endpoint::BigKeys => causes::big_keys(&self.shards, viewer).await?,
+            Endpoint::Clients => causes::clients(&viewer).await?,
+            Endpoint::Disk => causes::disk(&viewer, query).await?,
             Endpoint::Key => key::describe(&self.shards, &viewer, query).await?,
             Endpoint::Trace => to_bytes(&key::trace(&self.shards, &viewer, query).await?),
             Endpoint::Keys => to_bytes(&keys::page(&self.shards, &viewer, query).await?),

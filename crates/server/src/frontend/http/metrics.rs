@@ -1,11 +1,13 @@
 //! Prometheus metrics. Values are collected on each scrape.
 
 mod audit;
+mod causes;
 mod cluster;
 mod exposition;
 mod gc;
 mod journals;
 mod process;
+pub(super) mod queues;
 mod requests;
 mod tls;
 mod verify;
@@ -36,6 +38,7 @@ use crate::net::certificate::ServerCertificate;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_loop::Snapshot;
+use crate::runtime::disk_usage::DiskUsage;
 use crate::runtime::load::Shards;
 use crate::runtime::usage::Usage;
 use crate::storage::corruption::CorruptTables;
@@ -72,6 +75,7 @@ pub(crate) struct Sources {
     pub(crate) shards: Shards,
     pub(crate) gate: Arc<Gate>,
     pub(crate) usage: Arc<Usage>,
+    pub(crate) disk_usage: Arc<DiskUsage>,
     /// `None` if background verification is off.
     pub(crate) verify_interval: Option<Duration>,
 }
@@ -207,6 +211,7 @@ impl Sources {
         figures.extend(cluster::backup_age(&snapshot.view, self.clock.now().unix_ms));
         figures.extend(verify::figures(&snapshot, self.verify_interval, self.clock.now().unix_ms));
         figures.extend(process::figures());
+        figures.extend(causes::figures(self, &snapshot.view));
         figures.extend(journals::figures(&self.shards));
         figures.extend(journals::cache_figures(&self.shards, &snapshot.view));
         figures.push(Figure::gauge(
@@ -429,6 +434,8 @@ impl Collector for Sources {
             }
         }
         requests::encode_families(&totals, &mut encoder)?;
+        let disk = self.disk_usage.current().unwrap_or_default();
+        causes::encode_keyspace_parts(&disk, &totals, &mut encoder)?;
         self.encode_phases(&mut encoder)
     }
 }

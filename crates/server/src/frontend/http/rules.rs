@@ -36,7 +36,7 @@ pub(super) fn enforce(router: Router, gate: Arc<Gate>) -> Router {
 async fn check(
     State(gate): State<Arc<Gate>>,
     ConnectInfo(Connection { remote, .. }): ConnectInfo<Connection>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     match rule(request.uri().path()) {
@@ -45,8 +45,9 @@ async fn check(
             let headers = request.headers().get_all(AUTHORIZATION).into_iter();
             let admitted =
                 credentials::admit(&gate, &remote, headers.map(HeaderValue::as_bytes), action);
-            if let Err(refusal) = admitted {
-                return refuse(refusal);
+            match admitted {
+                Ok(principal) => drop(request.extensions_mut().insert(principal)),
+                Err(refusal) => return refuse(refusal),
             }
         }
         None => {

@@ -67,7 +67,7 @@ impl Accepted {
 
     /// Counts the connection and its traffic.
     pub(crate) fn metered(mut self, meter: &Arc<Meter>) -> Self {
-        self.opened.socket = meter.attach(self.opened.socket);
+        self.opened.socket = meter.attach(self.opened.socket, self.opened.remote.clone());
         self
     }
 

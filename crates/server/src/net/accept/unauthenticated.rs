@@ -31,7 +31,9 @@ impl Unauthenticated {
     /// Returns whether there was one to close.
     pub(super) fn close_oldest(&mut self) -> bool {
         self.oldest();
-        self.admitted.pop_front().inspect(|(_, remote)| remote.close()).is_some()
+        let Some((_, remote)) = self.admitted.pop_front() else { return false };
+        remote.disconnect("it has not logged in");
+        true
     }
 
     pub(super) fn close_beyond(&mut self, count: usize) {

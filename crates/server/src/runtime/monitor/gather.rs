@@ -1,6 +1,6 @@
 //! Asks all members for their reports, within a deadline, and accounts for each one that has none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use super::shared::Shared;
 use crate::peer::lane::Introduction;
 use crate::peer::reports::ReportClient;
 use crate::report::{
-    self, Answer, Content, Diagnostics, HotKeys, NoReport, NodeReport, Respondent, Stats, Topic,
+    self, Answer, Content, Diagnostics, Gathered, HotKeys, NoReport, NodeReport, Respondent, Stats,
+    Topic,
 };
 
 /// How long members have to answer. The rest of the second is for merging and responding.
@@ -29,6 +30,12 @@ const CONCURRENCY: usize = 64;
 const DIAGNOSTICS_BYTES: usize = 3 << 20;
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
+/// These bound the memory of the members' reports.
+const MAX_SHARED_TOPICS: usize = 8;
+const MAX_RUNNING_TOPICS: usize = 4;
+
+type SharedReports = Arc<Shared<Gathered<Vec<Content>>>>;
+
 pub(super) struct Gatherer {
     local: Arc<Local>,
     client: Arc<ReportClient>,
@@ -38,6 +45,10 @@ pub(super) struct Gatherer {
     stats: Mutex<BTreeMap<u32, Arc<Shared<Stats>>>>,
     hot_keys: Shared<HotKeys>,
     diagnostics: Shared<Diagnostics>,
+    /// The other topics that callers have asked for lately.
+    reports: Mutex<VecDeque<(Topic, SharedReports)>>,
+    /// Held while one of those is gathered.
+    report_turns: Semaphore,
 }
 
 impl Gatherer {
@@ -49,6 +60,8 @@ impl Gatherer {
             stats: Mutex::default(),
             hot_keys: Shared::default(),
             diagnostics: Shared::default(),
+            reports: Mutex::default(),
+            report_turns: Semaphore::new(MAX_RUNNING_TOPICS),
         }
     }
 
@@ -108,10 +121,37 @@ impl Gatherer {
         }
     }
 
+    pub(super) async fn reports(&self, topic: Topic) -> Option<Arc<Gathered<Vec<Content>>>> {
+        let compute = async {
+            let _turn = self.report_turns.acquire().await;
+            let (members, reports): (Vec<_>, Vec<_>) =
+                self.gather(topic.clone(), None, Ok).await?.into_iter().unzip();
+            let content = reports.into_iter().flatten().collect();
+            Some(Gathered { answered_by: self.local.sources.name.clone(), members, content })
+        };
+        // A client expects its own slow command, or its own reset, in the next `SLOWLOG`.
+        if matches!(topic, Topic::SlowCommands { .. }) {
+            return self.shared_reports(&topic).get_fresh(compute).await;
+        }
+        self.shared_reports(&topic).get(compute).await
+    }
+
+    fn shared_reports(&self, topic: &Topic) -> SharedReports {
+        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, shared)) = reports.iter().find(|(known, _)| known == topic) {
+            return Arc::clone(shared);
+        }
+        let shared = SharedReports::default();
+        reports.push_front((topic.clone(), Arc::clone(&shared)));
+        reports.truncate(MAX_SHARED_TOPICS);
+        shared
+    }
+
     pub(super) async fn close_idle_connections(&self) {
         loop {
             tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
             self.client.close_idle();
+            self.reports.lock().unwrap_or_else(PoisonError::into_inner).clear();
         }
     }
 
@@ -135,7 +175,7 @@ impl Gatherer {
             let travel = 3 * self.local.view().round_trip(member.id);
             let deadline = began + if is_down(member) { TIMEOUT_IF_DOWN } else { TIMEOUT + travel };
             let (id, turns) = (member.id, Arc::clone(&turns));
-            let call = self.call(id, Arc::clone(&member.peer), topic);
+            let call = self.call(id, Arc::clone(&member.peer), topic.clone());
             let call = async move {
                 let _turn = turns.acquire().await;
                 call.await
@@ -197,7 +237,10 @@ impl Gatherer {
             Some(NoReport::Failed(why)) => (Answer::Missing, Some(why.as_str())),
             Some(NoReport::OlderVersion) => {
                 self.last_known().remove(&member.id);
-                (Answer::OlderVersion, Some("it runs an older version, which has no statistics"))
+                (
+                    Answer::OlderVersion,
+                    Some("it runs an older version, which lacks these statistics"),
+                )
             }
             Some(NoReport::Omitted) => {
                 (Answer::Omitted, Some("the response is full; ask for this member by name"))

@@ -5,24 +5,27 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvorum_frontend::Service;
 use kvorum_gossip::State;
 use kvorum_node::control::{MemberStatus, PartitionUsage, Status, UsageUnit};
 use kvorum_node::{Agreement, View};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
-use super::ask;
 use super::events::Events;
 use super::reading::{out_of_sync, read, streaming};
 use super::sampler::Sampler;
+use super::{ask, clients, held_up};
 use crate::host::clock::Clock;
 use crate::host::resident::resident_bytes;
 use crate::peer::credentials::PeerCredentials;
 use crate::report::{
-    ClusterEvent, Content, HotKeysReport, NodeDiagnostics, NodeGauges, NodeReport,
+    ClientsReport, ClusterEvent, Content, HotKeysReport, NodeDiagnostics, NodeGauges, NodeReport,
     PartitionSummary, SAMPLE_ONE_IN, SUMMARY_KEYS, SeenMember, StatsReport, Topic,
 };
+use crate::runtime::big_keys::BigKeys;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, Snapshot};
+use crate::runtime::disk_usage::DiskUsage;
 use crate::runtime::load::{self, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::usage::Usage;
@@ -45,6 +48,9 @@ pub(crate) struct Sources {
     pub(crate) shards: Shards,
     pub(crate) clock: Clock,
     pub(crate) usage: Arc<Usage>,
+    pub(crate) big_keys: Arc<BigKeys>,
+    pub(crate) disk_usage: Arc<DiskUsage>,
+    pub(crate) services: Vec<Arc<dyn Service>>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
     pub(crate) control: mpsc::Sender<ControlEvent>,
@@ -83,7 +89,9 @@ impl Local {
             self.keep_sampling(),
             self.follow_members(),
             self.follow_views(),
-            self.announce_load()
+            self.announce_load(),
+            clients::keep_marking(&self.sources),
+            held_up::keep_announcing(&self.sources)
         );
     }
 
@@ -101,6 +109,24 @@ impl Local {
             }
             Topic::HotKeys => Content::HotKeys(self.hot_keys().await?),
             Topic::Diagnostics => Content::Diagnostics(self.diagnostics().await?),
+            Topic::BigKeys { keyspace } => {
+                Content::BigKeys(self.sources.big_keys.report(&self.view(), keyspace.as_deref()))
+            }
+            Topic::Clients { limit } => {
+                Content::Clients(clients::report(&self.sources, limit).await)
+            }
+            Topic::SlowCommands { forget } => {
+                let slow = &self.sources.usage.slow_commands;
+                slow.forget(&forget);
+                Content::Clients(ClientsReport {
+                    slow_commands: slow.latest(),
+                    ..Default::default()
+                })
+            }
+            Topic::Disk { keyspace } => {
+                let now = self.sources.clock.elapsed();
+                Content::Disk(self.sources.disk_usage.report(keyspace.as_deref(), now))
+            }
         };
         let (version, http) = (VERSION.to_owned(), self.sources.http.clone());
         Some(NodeReport { node: self.view().me, version, http, content })

@@ -21,6 +21,22 @@ impl<T> Default for Shared<T> {
 impl<T> Shared<T> {
     /// Runs `compute` unless there is a recent result, or one is being computed.
     pub(super) async fn get(&self, compute: impl Future<Output = Option<T>>) -> Option<Arc<T>> {
+        self.get_until(|began| Instant::now().max(began + MAX_AGE), compute).await
+    }
+
+    /// Shares only a result whose computation begins after this call.
+    pub(super) async fn get_fresh(
+        &self,
+        compute: impl Future<Output = Option<T>>,
+    ) -> Option<Arc<T>> {
+        self.get_until(|began| began, compute).await
+    }
+
+    async fn get_until(
+        &self,
+        shared_until: fn(Instant) -> Instant,
+        compute: impl Future<Output = Option<T>>,
+    ) -> Option<Arc<T>> {
         let arrived = Instant::now();
         let mut latest = self.0.lock().await;
         if let Some((result, _)) = latest.as_ref().filter(|(_, until)| arrived <= *until) {
@@ -28,7 +44,7 @@ impl<T> Shared<T> {
         }
         let began = Instant::now();
         let result = Arc::new(compute.await?);
-        *latest = Some((Arc::clone(&result), Instant::now().max(began + MAX_AGE)));
+        *latest = Some((Arc::clone(&result), shared_until(began)));
         Some(result)
     }
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_frontend::{Part, RefusalKind, Reply, ReplySink, RequestKind};
+use kvorum_frontend::{Activity, Part, RefusalKind, Reply, ReplySink, RequestKind, Wait};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_PAIR_BYTES, FailureKind,
@@ -157,6 +157,24 @@ impl Sessions {
 
     pub(super) fn client(&self, id: SessionId) -> Rc<Client> {
         self.open.get(&id.0).map(|session| Rc::clone(&session.client)).unwrap_or_default()
+    }
+
+    pub(super) fn activities(&self, now: Duration) -> BTreeMap<SocketAddr, Activity> {
+        let mut activities: BTreeMap<SocketAddr, Activity> = BTreeMap::new();
+        for (address, bytes) in self.unread.by_caller() {
+            activities.entry(address).or_default().unread_bytes = bytes;
+        }
+        for session in self.open.values() {
+            let Some(address) = session.client.address() else { continue };
+            let activity = activities.entry(address).or_default();
+            activity.unread_bytes += session.unread_bytes;
+            for (_, pending) in &session.pending {
+                activity.waits_for = Wait::Cluster;
+                let waited = pending.counted.map(|started| now.saturating_sub(started.at));
+                activity.waited = activity.waited.max(waited);
+            }
+        }
+        activities
     }
 
     pub(crate) fn mark_sent(&mut self, id: SessionId, weight: usize) {

@@ -49,6 +49,10 @@ impl Drop for Unread {
 }
 
 impl UnreadBytes {
+    pub(super) fn by_caller(&self) -> impl Iterator<Item = (SocketAddr, usize)> {
+        self.by_caller.iter().filter_map(|(caller, bytes)| Some(((*caller)?, *bytes)))
+    }
+
     /// Whether one of `sessions`, which has `held` bytes unread, may get `weight` more.
     pub(super) fn session_fits(&self, held: usize, sessions: usize, weight: usize) -> bool {
         self.total + weight <= LIMIT_BYTES || held <= MESSAGE_BYTES.min(LIMIT_BYTES / sessions)

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Operation, Outcome};
 use kvorum_node::{Catalog, KeyspaceId};
 
@@ -18,11 +19,17 @@ use crate::net::meter::Meter;
 /// The capacity that the list of ended requests keeps after a burst.
 const KEPT_CAPACITY: usize = 4096;
 
-/// Who has sent a request, for the slow-request log.
+/// Who has sent a request.
 #[derive(Debug, Default)]
 pub(crate) struct Client {
-    pub(crate) address: Option<SocketAddr>,
+    pub(crate) remote: Option<Remote>,
     pub(crate) user: Option<Arc<str>>,
+}
+
+impl Client {
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        self.remote.as_ref()?.address()
+    }
 }
 
 /// A client's request that is yet to be counted.
@@ -76,6 +83,9 @@ impl Recorder {
 
     /// Notes a request for the next [`Self::flush`].
     pub(crate) fn end(&mut self, request: Started, outcome: Outcome, client: &Rc<Client>) {
+        if let Some(remote) = &client.remote {
+            remote.count_request();
+        }
         self.ended.push((request, outcome, Rc::clone(client)));
     }
 

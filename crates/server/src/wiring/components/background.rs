@@ -6,9 +6,10 @@ use tokio::task::JoinHandle;
 
 use super::Parts;
 use crate::engine::EngineKind;
+use crate::runtime::disk_usage::DiskSurvey;
 use crate::runtime::disk_watch::DiskWatch;
-use crate::runtime::keyspace_sizes;
 use crate::runtime::savepoints::Saver;
+use crate::runtime::{big_keys, keyspace_sizes};
 use crate::wiring::audit;
 use crate::wiring::shard_thread::Services;
 
@@ -26,6 +27,29 @@ pub(crate) fn start(parts: &Parts<'_>, services: &Services) -> Vec<JoinHandle<()
         parts.to_control.operators.clone(),
     );
     tasks.push(tokio::spawn(sizes));
+    let data_dir = &parts.lasting.data_dir;
+    let survey = DiskSurvey {
+        usage: Arc::clone(&parts.disk_usage),
+        node: config.name.clone(),
+        data_dir: data_dir.path().to_owned(),
+        engine: Arc::downgrade(&parts.store.engine),
+        disk_space: Arc::clone(&parts.disk_space),
+        snapshot: parts.snapshots.clone(),
+        clock: parts.process.clock,
+    };
+    tasks.push(tokio::spawn(survey.run()));
+    let upkeep = big_keys::Upkeep {
+        keys: Arc::clone(&parts.big_keys),
+        engine: Arc::downgrade(&parts.store.engine),
+        data_dir: if config.engine == EngineKind::Memory {
+            None
+        } else {
+            Some(data_dir.path().to_owned())
+        },
+        snapshot: parts.snapshots.clone(),
+        clock: parts.process.clock,
+    };
+    tasks.push(tokio::spawn(upkeep.run()));
     if let Some(openings) = parts.store.openings.clone() {
         let saver = Saver {
             engine: Arc::downgrade(&parts.store.engine),

@@ -98,6 +98,7 @@ fn start_protocols(parts: &Parts<'_>, node: &Arc<NodeHandle>) -> Vec<RunningProt
         shards: config.shards,
         memory_budget: config.memory,
         allowance: Allowance::new(config.memory),
+        slow_commands: Arc::clone(&parts.usage.slow_commands),
         durability: if config.engine == EngineKind::Memory {
             None
         } else {
@@ -145,6 +146,7 @@ pub(crate) fn metric_sources(parts: &Parts<'_>, services: &Services) -> Sources 
         certificate: parts.lasting.certificate.clone(),
         shards: Arc::clone(&parts.shard_stats),
         usage: Arc::clone(&parts.usage),
+        disk_usage: Arc::clone(&parts.disk_usage),
         verify_interval: parts.settings.verify.active_interval(),
         gate: Arc::clone(&services.node.gate),
     }
@@ -156,15 +158,19 @@ pub(crate) fn start_monitor(
     sources: Sources,
 ) -> Result<MonitorThread, ServerError> {
     let config = &parts.settings.config;
+    let services = sources.protocols.iter().map(|protocol| Arc::clone(&protocol.service)).collect();
     let metrics = Metrics::new(sources);
     let monitored = monitor::Sources {
         name: config.name.clone(),
         http: reachable_address(config.http_listen, &parts.process.client),
         settings: parts.settings.redacted.clone(),
+        services,
+        big_keys: Arc::clone(&parts.big_keys),
         metrics_text: Box::new(move || metrics.text(Format::Prometheus)),
         memory_budget: config.memory,
         shards: Arc::clone(&parts.shard_stats),
         usage: Arc::clone(&parts.usage),
+        disk_usage: Arc::clone(&parts.disk_usage),
         clock: parts.process.clock,
         disk_space: Arc::clone(&parts.disk_space),
         mailboxes: Arc::clone(&parts.mailboxes),

@@ -41,6 +41,7 @@ pub(crate) fn start(
     let Validated { config, tuning, verify, .. } = parts.settings;
     let shared = Shared {
         usage: Arc::clone(&parts.usage),
+        big_keys: Arc::clone(&parts.big_keys),
         me: parts.process.identity.node(),
         clock: parts.process.clock,
         engine: Arc::clone(&parts.store.engine),

@@ -6,7 +6,10 @@ use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
 
 use super::AdminService;
-use crate::codec::monitor;
+use crate::codec::monitor::{self, causes, non_empty};
+
+/// These fit into the 4 MiB that gRPC clients accept by default.
+const DEFAULT_CONNECTIONS: usize = 1000;
 
 #[tonic::async_trait]
 impl v1::monitor_server::Monitor for AdminService {
@@ -23,6 +26,35 @@ impl v1::monitor_server::Monitor for AdminService {
         request: Request<v1::HotKeysRequest>,
     ) -> Result<Response<v1::HotKeysResponse>, Status> {
         Ok(Response::new(monitor::hot_keys(self.admin(&request).hot_keys().await?)))
+    }
+
+    async fn big_keys(
+        &self,
+        request: Request<v1::BigKeysRequest>,
+    ) -> Result<Response<v1::BigKeysResponse>, Status> {
+        let admin = self.admin(&request);
+        let keyspace = non_empty(request.into_inner().keyspace);
+        Ok(Response::new(causes::big_keys(admin.big_keys(keyspace).await?)))
+    }
+
+    async fn clients(
+        &self,
+        request: Request<v1::ClientsRequest>,
+    ) -> Result<Response<v1::ClientsResponse>, Status> {
+        let limit = match request.get_ref().limit {
+            0 => DEFAULT_CONNECTIONS,
+            limit => limit as usize,
+        };
+        Ok(Response::new(causes::clients(self.admin(&request).clients(limit).await?)))
+    }
+
+    async fn disk(
+        &self,
+        request: Request<v1::DiskRequest>,
+    ) -> Result<Response<v1::DiskResponse>, Status> {
+        let admin = self.admin(&request);
+        let v1::DiskRequest { node, keyspace } = request.into_inner();
+        Ok(Response::new(causes::disk(admin.disk(non_empty(node), non_empty(keyspace)).await?)))
     }
 
     async fn diagnostics(

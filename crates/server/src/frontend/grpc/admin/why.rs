@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kvorum_node::strong::{Ballot, ROOT_TAG};
 use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
+use kvorum_redis::{Entry, paged};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 
@@ -115,7 +116,11 @@ impl Names<'_> {
         let versions = record.versions().map(|version| self.version(version.into()));
         let size = record.as_bytes().len() as u64;
         let value_type = (record.tag() & !ROOT_TAG).into();
-        let replica = v1::WhyReplica { found: true, bytes: size, value_type, ..replica };
+        let entry = record.entry().and_then(|entry| Entry::from_tagged(entry.tag, entry.value));
+        let length = entry.as_ref().and_then(paged::length);
+        let paged_bytes = entry.as_ref().map(paged::stored_bytes).filter(|bytes| *bytes > 0);
+        let replica =
+            v1::WhyReplica { found: true, bytes: size, value_type, length, paged_bytes, ..replica };
         match record.ballot() {
             Some(ballot) => v1::WhyReplica {
                 versions: versions

@@ -14,8 +14,11 @@ macro_rules! embed {
 
 const FILES: &[(&str, &[u8])] = embed![
     "api.js",
+    "bigkeys.js",
     "chart.js",
+    "clients.js",
     "console.css",
+    "disk.js",
     "dom.js",
     "events.js",
     "format.js",

@@ -12,8 +12,8 @@ use super::encode::{self, non_empty};
 use super::error::{ApiError, ErrorKind};
 use super::query::Query;
 use super::shards::Shards;
-use super::{STORE_TIMEOUT, cluster, large, render, value};
-use crate::api::admin::{AdminError, Reader, Viewer};
+use super::{STORE_TIMEOUT, causes, cluster, large, render, value};
+use crate::api::admin::{AdminError, Queue, Reader, Viewer};
 use crate::frontend::grpc;
 use crate::runtime::mailbox::Traced;
 
@@ -35,8 +35,14 @@ pub(super) async fn describe(
     let mut document = json!({ "keyspace": keyspace, "mode": mode, "key": encode::key(&key) });
     let timeout_ms = u32::try_from(STORE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     let why = v1::WhyRequest { keyspace: keyspace.to_owned(), key: key.clone(), timeout_ms };
-    let both = async move { tokio::join!(look_up(&reader, key), grpc::why(reader.admin(), why)) };
-    let ((read, why), permit) = shards.run(both).await?;
+    let lookups = async move {
+        let queue = reader.admin().queue(reader.keyspace(), key.clone());
+        tokio::join!(look_up(&reader, key), grpc::why(reader.admin(), why), queue)
+    };
+    let ((read, why, queue), permit) = shards.run(lookups).await?;
+    if let Ok(Some(Queue { stream: Some(stream), .. })) = queue {
+        document["groups"] = causes::groups(&stream);
+    }
     let read = match read.map_err(ApiError::from) {
         Err(error) if error.kind != ErrorKind::Unavailable => return Err(error),
         read => read,

@@ -26,6 +26,10 @@ impl Shards {
         Self { runtimes, next: 0.into(), requests, downloads }
     }
 
+    pub(super) fn first(&self) -> Handle {
+        self.runtimes[0].clone()
+    }
+
     /// Admits a download, which counts until the permit is dropped.
     pub(super) fn admit_download(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         let busy = "too many console downloads on this node; try again";

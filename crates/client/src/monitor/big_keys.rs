@@ -1,0 +1,92 @@
+//! The largest and the fastest-growing keys of a cluster.
+
+use bytes::Bytes;
+use kvorum_wire::internal::v1;
+
+use super::{Respondent, Service, convert_all};
+use crate::{Client, Error};
+
+/// The big keys of a cluster, which its nodes follow as they store them.
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct BigKeys {
+    /// The name of the node that responded.
+    pub answered_by: String,
+    /// The members, sorted by name. Those that did not answer are not covered.
+    pub members: Vec<Respondent>,
+    /// The 20 largest and the 20 fastest-growing of each keyspace, the largest first.
+    pub keys: Vec<BigKey>,
+}
+
+/// A key of at least 1 KiB. Its figures may be ten seconds old.
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct BigKey {
+    /// The name of the key's keyspace.
+    pub keyspace: String,
+    /// `None` unless the user may read the keyspace.
+    pub key: Option<Bytes>,
+    /// `string`, `list`, `hash`, `set`, `zset` or `stream`.
+    pub value_type: String,
+    /// The number of elements; `None` for a string.
+    pub length: Option<u64>,
+    /// The size of one copy, without compression.
+    pub bytes: u64,
+    /// The growth of `length` over the last 30 to 60 seconds; negative if the key shrinks.
+    pub elements_per_second: f64,
+    /// The growth of `bytes` over the same time.
+    pub bytes_per_second: f64,
+    /// A stream's consumer groups; `None` if the key is hidden, or its leader has not answered.
+    pub groups: Option<Vec<StreamGroup>>,
+}
+
+/// A consumer group, as in `XINFO GROUPS`.
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct StreamGroup {
+    /// The first 256 bytes of the group's name.
+    pub name: Bytes,
+    /// The number of its consumers.
+    pub consumers: u64,
+    /// The entries that were delivered, and are not acknowledged.
+    pub pending: u64,
+    /// The entries that are not delivered yet; `None` if deletions have made that unknown.
+    pub lag: Option<u64>,
+}
+
+impl Client {
+    /// Returns the big keys of one keyspace, or of all. Needs the right `monitor`, and `read` on a
+    /// keyspace to see the names of its keys.
+    ///
+    /// # Errors
+    /// As [`Client::stats`], and if the keyspace does not exist.
+    pub async fn big_keys(&self, keyspace: Option<&str>) -> Result<BigKeys, Error> {
+        let request = v1::BigKeysRequest { keyspace: keyspace.unwrap_or_default().to_owned() };
+        let call = async |mut node: Service| node.big_keys(request.clone()).await;
+        let response = self.monitor(call).await?;
+        Ok(BigKeys {
+            answered_by: response.answered_by,
+            members: convert_all(response.members),
+            keys: response.keys.into_iter().map(big_key).collect(),
+        })
+    }
+}
+
+fn big_key(key: v1::BigKey) -> BigKey {
+    let group = |v1::StreamGroup { name, consumers, pending, lag }| StreamGroup {
+        name,
+        consumers,
+        pending,
+        lag,
+    };
+    BigKey {
+        keyspace: key.keyspace,
+        key: key.key,
+        value_type: key.value_type,
+        length: key.length,
+        bytes: key.bytes,
+        elements_per_second: key.elements_per_second,
+        bytes_per_second: key.bytes_per_second,
+        groups: key.stream.map(|stream| stream.groups.into_iter().map(group).collect()),
+    }
+}

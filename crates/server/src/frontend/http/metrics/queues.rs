@@ -1,0 +1,126 @@
+//! The lengths of the queues that a scrape names, as in `/metrics?queue=db0/queue:mail`. No other
+//! metric names a key, so only this needs the right `read`.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use percent_encoding::percent_decode_str;
+use tokio::runtime::Handle;
+
+use crate::api::Principal;
+use crate::api::admin::{Admin, AdminError, NodeHandle, Queue};
+use crate::report::StreamGroup;
+
+const MAX_QUEUES: usize = 100;
+
+#[derive(Clone)]
+pub(crate) struct QueueReader {
+    pub(crate) node: Arc<NodeHandle>,
+    pub(crate) shard: Handle,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueName {
+    keyspace: String,
+    key: Bytes,
+}
+
+/// A queue with its labels.
+type Labelled = (String, Queue);
+
+impl QueueReader {
+    /// Gauges, which are the same in both exposition formats. A queue that cannot be read has none.
+    pub(crate) async fn text(
+        &self,
+        principal: Principal,
+        query: &str,
+    ) -> Result<String, (StatusCode, String)> {
+        let names = parse(query).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
+        if names.is_empty() {
+            return Ok(String::new());
+        }
+        let admin = Admin::new(Arc::clone(&self.node), principal);
+        match self.shard.spawn(read(admin, names)).await {
+            Ok(Ok(queues)) => Ok(encode(&queues)),
+            Ok(Err(AdminError::Refused(refusal))) => {
+                Err((StatusCode::FORBIDDEN, refusal.message + "\n"))
+            }
+            _ => Ok(String::new()),
+        }
+    }
+}
+
+fn parse(query: &str) -> Result<BTreeSet<QueueName>, String> {
+    let mut names = BTreeSet::new();
+    for value in query.split('&').filter_map(|pair| pair.strip_prefix("queue=")) {
+        let value: Bytes = percent_decode_str(&value.replace('+', " ")).collect();
+        let slash = value.iter().position(|byte| *byte == b'/');
+        let Some(slash) = slash.filter(|slash| (1..value.len() - 1).contains(slash)) else {
+            return Err("the parameter `queue` must be KEYSPACE/KEY, such as db0/queue:mail".into());
+        };
+        let keyspace = String::from_utf8_lossy(&value[..slash]).into_owned();
+        names.insert(QueueName { keyspace, key: value.slice(slash + 1..) });
+    }
+    if names.len() > MAX_QUEUES {
+        return Err(format!("a scrape can name at most {MAX_QUEUES} queues; use a second job"));
+    }
+    Ok(names)
+}
+
+async fn read(admin: Admin, names: BTreeSet<QueueName>) -> Result<Vec<Labelled>, AdminError> {
+    let lookups: Vec<_> =
+        names.iter().map(|name| admin.queue(&name.keyspace, name.key.clone())).collect();
+    let queues = try_join_all(lookups).await?;
+    let labelled = names.iter().zip(queues).filter_map(|(name, queue)| {
+        Some((format!(r#"keyspace="{}",key="{}""#, name.keyspace, escaped(&name.key)), queue?))
+    });
+    Ok(labelled.collect())
+}
+
+fn encode(queues: &[Labelled]) -> String {
+    let by_group = |figure: fn(&StreamGroup) -> Option<u64>| {
+        let mut series = Vec::new();
+        for (labels, queue) in queues {
+            for group in queue.stream.iter().flat_map(|stream| &stream.groups) {
+                let labels = format!(r#"{labels},group="{}""#, escaped(&group.name));
+                series.extend(figure(group).map(|value| (labels, value)));
+            }
+        }
+        series
+    };
+    let lengths = queues.iter().map(|(labels, queue)| (labels.clone(), queue.length)).collect();
+    let families = [
+        ("kvorum_queue_length", "Number of elements in a collection", lengths),
+        (
+            "kvorum_queue_pending",
+            "Entries of a stream that a group has not acknowledged",
+            by_group(|group| Some(group.pending)),
+        ),
+        (
+            "kvorum_queue_lag",
+            "Entries of a stream that a group has yet to read",
+            by_group(|group| group.lag),
+        ),
+    ];
+    let mut text = String::new();
+    for (name, help, series) in families {
+        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge");
+        for (labels, value) in series {
+            let _ = writeln!(text, "{name}{{{labels}}} {value}");
+        }
+    }
+    text
+}
+
+/// The value of a label. The encoder of the other metrics does not escape.
+fn escaped(name: &[u8]) -> String {
+    let text = match str::from_utf8(name) {
+        Ok(text) if !text.contains(char::is_control) => text.to_owned(),
+        _ => name.escape_ascii().to_string(),
+    };
+    text.replace('\\', r"\\").replace('"', r#"\""#)
+}

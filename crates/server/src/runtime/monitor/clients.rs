@@ -1,0 +1,98 @@
+//! Lists this node's connections: their traffic from the meters, and what they are doing from the
+//! shards and the protocols.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_frontend::{Activity, Wait};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+use super::Sources;
+use crate::net::meter::ConnectionTraffic;
+use crate::report::{ClientConnection, ClientsReport, KEY_LABEL_BYTES, MAX_CONNECTIONS_OF_MEMBER};
+use crate::runtime::mailbox::Mail;
+
+const RATE_WINDOW: Duration = Duration::from_secs(5);
+/// The list matters most when a shard is slow, so it does not depend on one.
+const SHARD_TIMEOUT: Duration = Duration::from_millis(400);
+
+pub(super) async fn keep_marking(sources: &Sources) {
+    loop {
+        tokio::time::sleep(RATE_WINDOW).await;
+        for (_, meter) in sources.usage.client_meters() {
+            meter.mark();
+        }
+    }
+}
+
+pub(super) async fn report(sources: &Sources, limit: usize) -> ClientsReport {
+    let mut activities = activities(sources).await;
+    let mut report = ClientsReport::default();
+    for (port, meter) in sources.usage.client_meters() {
+        for traffic in meter.traffic() {
+            let activity = traffic.remote.address().and_then(|address| activities.remove(&address));
+            let described = describe(&sources.name, port, &traffic, activity.unwrap_or_default());
+            report.connections.push(described);
+        }
+    }
+    report.total = report.connections.len() as u64;
+    report.slow_commands = sources.usage.slow_commands.latest();
+    for slow in &mut report.slow_commands {
+        slow.words.clear();
+    }
+    ClientsReport::merge([report], limit.min(MAX_CONNECTIONS_OF_MEMBER))
+}
+
+async fn activities(sources: &Sources) -> BTreeMap<SocketAddr, Activity> {
+    let mut responses = Vec::new();
+    for mailbox in &*sources.mailboxes {
+        let (reply, response) = oneshot::channel();
+        mailbox.post([Mail::Activities(reply)]);
+        responses.push(response);
+    }
+    let deadline = Instant::now() + SHARD_TIMEOUT;
+    let mut activities = BTreeMap::new();
+    for response in responses {
+        if let Ok(Ok(of_shard)) = timeout_at(deadline, response).await {
+            activities.extend(of_shard);
+        }
+    }
+    // A protocol knows more about its connections than their sessions do.
+    activities.extend(sources.services.iter().flat_map(|service| service.activities()));
+    activities
+}
+
+fn describe(
+    node: &str,
+    port: &str,
+    traffic: &ConnectionTraffic,
+    activity: Activity,
+) -> ClientConnection {
+    let labels = traffic.remote.labels().clone();
+    let waits_for = if traffic.blocked_bytes > 0 { Wait::Reader } else { activity.waits_for };
+    let key = match &waits_for {
+        Wait::Element(key) => Some(Bytes::copy_from_slice(&key[..key.len().min(KEY_LABEL_BYTES)])),
+        _ => None,
+    };
+    ClientConnection {
+        node: node.to_owned(),
+        port: port.to_owned(),
+        address: traffic.remote.address().map(|address| address.to_string()).unwrap_or_default(),
+        user: labels.user.as_deref().unwrap_or_default().to_owned(),
+        // The keyspace decides who may see a name. A client that has just come or gone has none.
+        name: Some(if activity.keyspace.is_some() { labels.name } else { String::new() }),
+        keyspace: activity.keyspace.unwrap_or_default().to_owned(),
+        command: activity.command.unwrap_or_default().to_uppercase().replace('|', " "),
+        age_ms: traffic.age.as_millis() as u64,
+        requests_per_second: traffic.requests_per_second,
+        bytes_in_per_second: traffic.bytes_in_per_second,
+        bytes_out_per_second: traffic.bytes_out_per_second,
+        unread_bytes: traffic.blocked_bytes.max(activity.unread_bytes as u64),
+        waits_for: waits_for.name().to_owned(),
+        key,
+        waited_ms: activity.waited.map(|waited| waited.as_millis() as u64),
+    }
+}
