@@ -32,7 +32,7 @@ use crate::cluster::keyspace::KeyspaceCommand;
 use crate::cluster::layout::LayoutCommand;
 use crate::cluster::metadata::ClusterCommand;
 use crate::cluster::node::NodeCommand;
-use crate::monitor::args::{BundleArgs, HotkeysArgs, TopArgs};
+use crate::monitor::args::{BigkeysArgs, BundleArgs, ClientsArgs, DiskArgs, HotkeysArgs, TopArgs};
 use crate::security::args::{SecurityCommand, TokenCommand, UserCommand};
 
 /// Read and write keys, import and export data, and operate a Kvorum cluster.
@@ -442,6 +442,12 @@ match the replication factor. Exits with 3 if no node responds.")]
     Top(TopArgs),
     /// Show the keys that take a large share of the reads or writes
     Hotkeys(HotkeysArgs),
+    /// Show the largest and the fastest-growing keys, such as a backed-up queue
+    Bigkeys(BigkeysArgs),
+    /// Show the connections of all nodes, and who has held a database up
+    Clients(ClientsArgs),
+    /// Show what takes the disk space, and what will free it
+    Disk(DiskArgs),
     /// Save the state of the cluster and of all nodes, for a bug report
     DebugBundle(BundleArgs),
     /// Show the versions of kvctl and of the node it connects to
@@ -617,8 +623,15 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
     {
         args.global.keyspace = format!("db{}", url.database());
     }
-    if let Command::Hotkeys(hotkeys) = &mut args.command {
-        hotkeys.is_filtered = matches.value_source("keyspace") != Some(ValueSource::DefaultValue);
+    if matches.value_source("keyspace") != Some(ValueSource::DefaultValue) {
+        match &mut args.command {
+            Command::Hotkeys(hotkeys) => hotkeys.is_filtered = true,
+            Command::Bigkeys(BigkeysArgs { only_keyspace, .. })
+            | Command::Disk(DiskArgs { only_keyspace, .. }) => {
+                *only_keyspace = Some(args.global.keyspace.clone())
+            }
+            _ => {}
+        }
     }
     let is_typed = matches.value_source("keyspace") == Some(ValueSource::CommandLine);
     let keyspace = is_typed.then(|| args.global.keyspace.clone());

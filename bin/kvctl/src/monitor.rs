@@ -2,5 +2,6 @@
 
 pub(crate) mod args;
 pub(crate) mod bundle;
+pub(crate) mod causes;
 pub(crate) mod hot_keys;
 pub(crate) mod top;

@@ -19,7 +19,14 @@ use crate::harness::{
 };
 
 const SMALL: [&str; 6] = ["--partitions", "16", "--shards", "2", "--engine", "memory"];
-const STATUS: [&str; 3] = ["/api/cluster", "/api/partitions", "/api/hotkeys"];
+const STATUS: [&str; 6] = [
+    "/api/cluster",
+    "/api/partitions",
+    "/api/hotkeys",
+    "/api/bigkeys",
+    "/api/clients",
+    "/api/disk",
+];
 const DATA: [&str; 4] = ["/api/key?key=k", "/api/value?key=k", "/api/trace?key=k", "/api/keys"];
 
 fn single(flags: &[&str]) -> (Cluster, Visitor) {

@@ -1,5 +1,6 @@
 //! The console in a real browser, against real nodes. This file has what the tests share.
 
+mod causes;
 mod chromium;
 mod faults;
 mod keys;
@@ -13,7 +14,18 @@ use crate::harness::Cluster;
 use chromium::Chromium;
 
 const FLAGS: [&str; 6] = ["--engine", "memory", "--partitions", "16", "--console", "data"];
-const PAGES: [&str; 7] = ["", "nodes", "partitions", "keyspaces", "hotkeys", "events", "key"];
+const PAGES: [&str; 10] = [
+    "",
+    "nodes",
+    "partitions",
+    "keyspaces",
+    "hotkeys",
+    "bigkeys",
+    "clients",
+    "disk",
+    "events",
+    "key",
+];
 
 fn url(cluster: &Cluster, node: &str) -> String {
     format!("http://{}/", cluster.node(node).http)

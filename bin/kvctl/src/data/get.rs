@@ -1,7 +1,7 @@
 //! `kvctl get`: reads one or more keys, sequentially.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Bytes, GetOptions, Got, TypedGot, json};
+use kvorum_client::{Bytes, Error, GetOptions, Got, TypedGot, json};
 use kvorum_dump::{Expiry, OutputFormat, Record, Value};
 use kvorum_json::Shown;
 
@@ -10,7 +10,7 @@ use crate::args::{self, GetArgs};
 use crate::data::collection;
 use crate::data::several::MissingKeys;
 use crate::output::terminal::print_data;
-use crate::output::{note_fallback, print, print_json, quoted, unix_ms};
+use crate::output::{amended, note_fallback, print, print_json, quoted, unix_ms};
 use crate::target::{Target, key_action};
 
 pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
@@ -58,6 +58,12 @@ async fn one(
     show_context: bool,
 ) -> Result<(), Failure> {
     let got = target.client.get_typed(key.clone(), options).await;
+    if let Err(error @ Error::Precondition { .. }) = &got
+        && let Some(outline) = collection::outline(&target.client, &key).await
+    {
+        let failure = Failure::of(&key_action("read", &key), error);
+        return Err(amended(failure, |message| format!("{message}; it is {outline}")));
+    }
     let TypedGot { got, value_type, .. } =
         got.map_err(|error| Failure::of(&key_action("read", &key), &error).offering("-r"))?;
     if show_context {
@@ -77,7 +83,9 @@ async fn one(
             quoted(&key)
         );
         let text = shown_collection(&key, &elements, style);
-        return print_data(&text.ok_or_else(|| Failure::new(Exit::Refused, message))?);
+        print_data(&text.ok_or_else(|| Failure::new(Exit::Refused, message))?)?;
+        collection::note_length(&key, &elements);
+        return Ok(());
     }
     let found = !got.versions.is_empty();
     if target.wants_json() {

@@ -171,6 +171,7 @@ impl ScanOutput {
                 (false, true, _) => write_tsv_key(&row.key, &mut out),
                 (false, false, Some(elements)) => {
                     collection::write_pair(&row.key, &elements, &mut out);
+                    collection::note_length(&row.key, &elements);
                     self.collections += 1;
                 }
                 (false, false, None) => {

@@ -1,4 +1,4 @@
-//! The flags and help of `top`, `hotkeys` and `debug-bundle`.
+//! The flags and help of the commands that show statistics.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -52,6 +52,69 @@ pub(crate) struct HotkeysArgs {
     /// Whether `--keyspace` was given. Its default does not apply to this command.
     #[arg(skip)]
     pub(crate) is_filtered: bool,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kvctl bigkeys                                all keyspaces
+  kvctl bigkeys -k db0 --growing               which queue is backing up?
+
+Shows the 20 largest and the 20 fastest-growing keys of each keyspace, from
+1 KiB on, and the consumer groups of the streams among them. Nodes note sizes as
+they store them, so nothing is scanned. BYTES is one copy without compression,
+and may be ten seconds old. Growth covers the last 30 to 60 seconds. The name of
+a key is shown only to users who may read its keyspace.")]
+pub(crate) struct BigkeysArgs {
+    /// Put the fastest-growing key first, instead of the largest
+    #[arg(long)]
+    pub(crate) growing: bool,
+    /// `--keyspace`, if it was given. Its default does not apply to this command.
+    #[arg(skip)]
+    pub(crate) only_keyspace: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kvctl clients
+  kvctl clients --limit 5000 -o json | jq -r .connections[].address
+
+Connections that are stuck come first, and then the busiest. Rates cover the
+last five to ten seconds. UNREAD is the replies that the node holds for a
+client, beyond the buffers of its socket.
+
+The second table sums up the last 128 Redis commands that ran for 10 ms or more,
+while all others of their database waited. SLOWLOG GET has their arguments. The
+names of clients and keys are shown only to users who may read the database.")]
+pub(crate) struct ClientsArgs {
+    /// Maximum number of connections; each node reports at most 2000
+    #[arg(long, value_name = "N", default_value_t = 100)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) limit: u32,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kvctl disk
+  kvctl disk n2 -k db0
+
+TOTAL is what du reports for the data directory, up to 30 seconds ago. Its parts
+are estimates from a sample, and are right to a few percent of TOTAL.
+
+Columns:
+  LIVE      current values
+  GARBAGE   overwritten, deleted and expired values in tables, and tombstones
+  JOURNAL   recent changes, retained for watches and retries
+  LOG       outdated writes in the write-ahead log
+  HINTS     writes that the node holds for other nodes
+  RESERVE   allocated for the write-ahead log, and not in use
+  OTHER     metadata, quarantined files, and copies that are set aside
+  ROOM      free space that is left until the node rejects writes")]
+pub(crate) struct DiskArgs {
+    /// Show only this node
+    pub(crate) node: Option<String>,
+    /// `--keyspace`, if it was given. Its default does not apply to this command.
+    #[arg(skip)]
+    pub(crate) only_keyspace: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]

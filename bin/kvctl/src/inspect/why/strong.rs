@@ -17,7 +17,7 @@ pub(super) fn text(report: &WhyWithGc, unix_ms: u64) -> String {
     ]);
     for replica in &report.why.replicas {
         let version = replica.versions.first();
-        let content = match (&replica.error, version) {
+        let mut content = match (&replica.error, version) {
             (Some(error), _) => format!("no response: {error}"),
             (None, Some(version)) => match report.value_types.get(&replica.name) {
                 Some(value_type) => format!("{} ({value_type})", holds(version, unix_ms)),
@@ -25,13 +25,17 @@ pub(super) fn text(report: &WhyWithGc, unix_ms: u64) -> String {
             },
             (None, None) => "nothing".to_owned(),
         };
+        if let Some(length) = report.lengths.get(&replica.name) {
+            content = format!("{content}, length {length}");
+        }
+        let bytes = report.paged_bytes.get(&replica.name).or(version.map(|version| &version.bytes));
         let cell =
             |show: fn(&WhyVersion) -> String| Cell::from(version.map(show).unwrap_or_default());
         let ballot = report.ballots.get(&replica.name);
         table.row([
             Cell::from(&replica.name),
             Cell::from(content),
-            cell(|it| it.bytes.to_string()),
+            Cell::from(bytes.map(ToString::to_string).unwrap_or_default()),
             cell(|it| it.timestamp.0.to_string()),
             cell(|it| clock(it.timestamp)),
             Cell::from(ballot.map(ToString::to_string).unwrap_or_default()),
