@@ -30,7 +30,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-paxos", &[]),
     ("kvorum-checkpoint", &[]),
     ("kvorum-register", &[]),
-    ("kvorum-journal", &[]),
+    ("kvorum-commit", &[]),
     ("kvorum-btree", &[]),
     ("kvorum-auth", &[]),
     ("kvorum-tls-client", &[]),
@@ -40,6 +40,8 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-tls", &["kvorum-tls-client"]),
     // The timers and sockets that these two leave out.
     ("kvorum-tokio", &["kvorum-gossip", "kvorum-quorum"]),
+    // Journals, whose transactions can span several.
+    ("kvorum-journal", &["kvorum-commit"]),
     // Redis commands, which keep large values in trees.
     ("kvorum-redis", &["kvorum-btree"]),
     // Lua scripts, which call Redis commands.

@@ -112,6 +112,7 @@ const STANDALONE: [&str; 17] = [
     "kvorum-stats",
     "kvorum-paxos",
     "kvorum-checkpoint",
+    "kvorum-commit",
     "kvorum-register",
     "kvorum-journal",
     "kvorum-btree",

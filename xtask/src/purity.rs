@@ -15,6 +15,7 @@ const PURE: [&str; 18] = [
     "stats",
     "paxos",
     "checkpoint",
+    "commit",
     "register",
     "journal",
     "btree",

@@ -1,0 +1,19 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod claim;
+mod coordinator;
+mod ids;
+mod participant;
+mod waiting;
+
+pub use claim::{Claim, Mode, Span};
+pub use coordinator::{Coordinator, Decision, Resolution};
+pub use ids::{TransactionId, Vote};
+pub use participant::{Grant, Participant};
+pub use waiting::{Requester, Waiter};
+
+/// A record was not written by this crate.
+#[derive(Debug, thiserror::Error)]
+#[error("the record of a transaction is corrupt")]
+pub struct CorruptRecord(#[source] prost::DecodeError);

@@ -1,0 +1,263 @@
+//! A site's locks, and the requests that wait for them.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use prost::Message;
+
+use crate::{Claim, CorruptRecord, Mode, Requester, Span, TransactionId, Vote, Waiter};
+
+/// The locks of one site, for one epoch.
+#[derive(Clone, Debug, Default)]
+pub struct Participant {
+    epoch: u64,
+    /// The last number of a vote or a waiter.
+    last_number: u64,
+    intents: BTreeMap<TransactionId, Intent>,
+    by_key: BTreeMap<Bytes, Vec<TransactionId>>,
+    with_spans: BTreeSet<TransactionId>,
+    waiting: BTreeMap<Waiter, Waiting>,
+    /// Whether a lock or a waiter has gone since the last [`Self::take_ready`].
+    has_changed: bool,
+}
+
+/// The locks of one transaction.
+#[derive(Clone, Debug)]
+struct Intent {
+    vote: Vote,
+    age: u64,
+    claim: Claim,
+    since: Duration,
+}
+
+#[derive(Clone, Debug)]
+struct Waiting {
+    requester: Requester,
+    claim: Claim,
+}
+
+/// The result of [`Participant::lock`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Grant {
+    /// For the coordinator. It stays the same while the intent stands.
+    pub vote: Vote,
+    /// If set, it replaces the transaction's earlier record, and must be durable before the vote
+    /// is sent.
+    pub record: Option<Bytes>,
+}
+
+#[derive(Message)]
+struct IntentRecord {
+    #[prost(message, required, tag = "1")]
+    transaction: TransactionId,
+    #[prost(message, required, tag = "2")]
+    vote: Vote,
+    #[prost(uint64, tag = "3")]
+    age: u64,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    keys: Vec<Bytes>,
+    #[prost(message, repeated, tag = "5")]
+    spans: Vec<Span>,
+}
+
+impl Participant {
+    /// A site without locks. The epoch must be above all its earlier ones.
+    #[must_use]
+    pub fn new(epoch: u64) -> Self {
+        Self { epoch, ..Self::default() }
+    }
+
+    /// Takes the [record](Grant::record) of an intent from an earlier epoch.
+    ///
+    /// # Errors
+    /// It cannot be decoded.
+    pub fn restore(&mut self, record: Bytes, now: Duration) -> Result<(), CorruptRecord> {
+        let IntentRecord { transaction, vote, age, keys, spans } =
+            IntentRecord::decode(record).map_err(CorruptRecord)?;
+        let mode = Mode::Exclusive;
+        self.intents.insert(transaction, Intent { vote, age, claim: Claim::new(mode), since: now });
+        self.extend(transaction, Claim { mode, keys: keys.into_iter().collect(), spans });
+        Ok(())
+    }
+
+    /// Whether another transaction than `own` has locked a key against an access in this mode.
+    #[must_use]
+    pub fn is_locked(&self, key: &[u8], mode: Mode, own: Option<TransactionId>) -> bool {
+        if self.intents.is_empty() {
+            return false;
+        }
+        let of_key = self.by_key.get(key).into_iter().flatten();
+        of_key.chain(&self.with_spans).any(|holder| {
+            let held = &self.intents[holder].claim;
+            Some(*holder) != own && held.mode.excludes(mode) && held.covers(key)
+        })
+    }
+
+    /// The same for all keys and spans of a claim.
+    #[must_use]
+    pub fn conflicts(&self, claim: &Claim, own: Option<TransactionId>) -> bool {
+        self.rivals(claim, own).next().is_some()
+    }
+
+    /// Whether a transaction has locked a key.
+    #[must_use]
+    pub fn holds(&self, transaction: TransactionId, key: &[u8]) -> bool {
+        self.intents.get(&transaction).is_some_and(|intent| intent.claim.covers(key))
+    }
+
+    /// Whether a transaction may lock now: nothing is locked against it, and no older request
+    /// waits for the same keys.
+    #[must_use]
+    pub fn may_lock(&self, requester: Requester, claim: &Claim) -> bool {
+        let added = self.not_yet_held(requester, claim);
+        !self.conflicts(&added, requester.transaction) && !self.is_reserved(requester, &added)
+    }
+
+    /// Adds to a transaction's intent, or creates one. Repeating it changes nothing.
+    ///
+    /// # Panics
+    /// The requester is no transaction, or the claim [conflicts](Self::conflicts).
+    pub fn lock(&mut self, requester: Requester, claim: Claim, now: Duration) -> Grant {
+        let transaction = requester.transaction.expect("only a transaction takes locks");
+        assert!(!self.conflicts(&claim, Some(transaction)), "locks never conflict");
+        let added = self.not_yet_held(requester, &claim);
+        let is_changed = !added.is_empty() || !self.intents.contains_key(&transaction);
+        self.intents.entry(transaction).or_insert_with(|| {
+            self.last_number += 1;
+            let vote = Vote { epoch: self.epoch, number: self.last_number };
+            Intent { vote, age: requester.age, claim: Claim::new(claim.mode), since: now }
+        });
+        self.extend(transaction, added);
+
+        let Intent { vote, age, claim, .. } = &self.intents[&transaction];
+        let mut record = None;
+        // A transaction that writes relies on its locks until it is resolved. One that reads finds
+        // out at its end whether they were lost.
+        if is_changed && claim.mode == Mode::Exclusive {
+            let keys = claim.keys.iter().cloned().collect();
+            let spans = claim.spans.clone();
+            let stored = IntentRecord { transaction, vote: *vote, age: *age, keys, spans };
+            record = Some(stored.encode_to_vec().into());
+        }
+        Grant { vote: *vote, record }
+    }
+
+    /// Whether the intent that gave this vote is still here. Writes may be applied only then.
+    #[must_use]
+    pub fn stands(&self, transaction: TransactionId, vote: Vote) -> bool {
+        self.intents.get(&transaction).is_some_and(|intent| intent.vote == vote)
+    }
+
+    /// Drops a transaction's intent, if it has one. Only the coordinator's word allows that.
+    pub fn release(&mut self, transaction: TransactionId) {
+        let Some(intent) = self.intents.remove(&transaction) else { return };
+        for key in &intent.claim.keys {
+            let holders = self.by_key.get_mut(key).expect("all locked keys are indexed");
+            holders.retain(|holder| *holder != transaction);
+            if holders.is_empty() {
+                self.by_key.remove(key);
+            }
+        }
+        self.with_spans.remove(&transaction);
+        self.has_changed = true;
+    }
+
+    /// The transactions that have locks, and since when.
+    pub fn intents(&self) -> impl Iterator<Item = (TransactionId, Duration)> {
+        self.intents.iter().map(|(transaction, intent)| (*transaction, intent.since))
+    }
+
+    /// Queues a request that cannot go on. Younger transactions cannot lock its keys meanwhile.
+    /// `None` means that its transaction has to abort, because waiting could deadlock.
+    pub fn wait(&mut self, requester: Requester, claim: &Claim) -> Option<Waiter> {
+        let claim = self.not_yet_held(requester, claim);
+        if self.must_abort(requester, &claim) {
+            return None;
+        }
+        self.last_number += 1;
+        let waiter = Waiter { age: requester.age, number: self.last_number };
+        self.waiting.insert(waiter, Waiting { requester, claim });
+        Some(waiter)
+    }
+
+    /// Removes a request that has given up.
+    pub fn cancel(&mut self, waiter: Waiter) {
+        self.has_changed |= self.waiting.remove(&waiter).is_some();
+    }
+
+    /// Removes the waiters that should try again, oldest first. They must do that before any new
+    /// request.
+    pub fn take_ready(&mut self) -> Vec<Waiter> {
+        let mut ready = Vec::new();
+        if !core::mem::take(&mut self.has_changed) {
+            return ready;
+        }
+        for (waiter, Waiting { requester, claim }) in &self.waiting {
+            // An older transaction may have joined a shared lock, and must not be waited for.
+            if !self.conflicts(claim, requester.transaction) || self.must_abort(*requester, claim) {
+                ready.push(*waiter);
+            }
+        }
+        for waiter in &ready {
+            self.waiting.remove(waiter);
+        }
+        ready
+    }
+
+    /// Wait-die: one that holds locks waits only for younger ones, so no cycle can form.
+    fn must_abort(&self, requester: Requester, claim: &Claim) -> bool {
+        requester.may_hold_locks
+            && (self.rivals(claim, requester.transaction).any(|rival| rival.age <= requester.age)
+                || self.is_reserved(requester, claim))
+    }
+
+    /// Whether an older request waits for some of these keys. One that needs several would
+    /// otherwise starve, while younger transactions lock them in turns.
+    fn is_reserved(&self, requester: Requester, claim: &Claim) -> bool {
+        let mut older = self.waiting.range(..Waiter { age: requester.age, number: 0 });
+        older.any(|(_, waiting)| waiting.claim.conflicts(claim))
+    }
+
+    /// The intents that conflict with a claim. One may come several times.
+    fn rivals<'a>(
+        &'a self,
+        claim: &'a Claim,
+        own: Option<TransactionId>,
+    ) -> impl Iterator<Item = &'a Intent> {
+        let of_keys = claim.keys.iter().filter_map(|key| self.by_key.get(key));
+        let in_spans = claim.spans.iter().flat_map(|span| {
+            self.by_key.range::<[u8], _>(span.bounds()).map(|(_, holders)| holders)
+        });
+        let with_spans =
+            self.with_spans.iter().filter(|holder| self.intents[holder].claim.conflicts(claim));
+        let holders = of_keys.chain(in_spans).flatten().chain(with_spans);
+        holders
+            .filter(move |holder| Some(**holder) != own)
+            .map(|holder| &self.intents[holder])
+            .filter(|intent| intent.claim.mode.excludes(claim.mode))
+    }
+
+    fn not_yet_held(&self, requester: Requester, claim: &Claim) -> Claim {
+        match requester.transaction.and_then(|transaction| self.intents.get(&transaction)) {
+            Some(intent) if intent.claim.mode >= claim.mode => claim.beyond(&intent.claim),
+            _ => claim.clone(),
+        }
+    }
+
+    fn extend(&mut self, transaction: TransactionId, added: Claim) {
+        let held = &mut self.intents.get_mut(&transaction).expect("the intent exists").claim;
+        assert!(held.mode == added.mode, "the locks of a transaction have one mode");
+        for key in added.keys {
+            // The key may share the buffer of a large request.
+            let key = Bytes::copy_from_slice(&key);
+            self.by_key.entry(key.clone()).or_default().push(transaction);
+            held.keys.insert(key);
+        }
+        for span in added.spans {
+            held.add_span(span);
+            self.with_spans.insert(transaction);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The rules of each role. `kvorum-journal` runs both together, under random faults.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_commit::{Claim, Coordinator, Mode, Participant, Requester, Span, TransactionId};
+
+const NOW: Duration = Duration::ZERO;
+
+fn key(mode: Mode, name: &'static str) -> Claim {
+    Claim::of_key(mode, name.into())
+}
+
+fn ids<const N: usize>() -> [TransactionId; N] {
+    let mut coordinator = Coordinator::new(0, 1);
+    [(); N].map(|()| coordinator.begin())
+}
+
+#[test]
+fn claims_conflict_exactly_if_they_share_a_key_and_one_is_exclusive() {
+    let names = ["", "a", "b", "c"].map(Bytes::from);
+    let mut claims = Vec::new();
+    for mode in [Mode::Shared, Mode::Exclusive] {
+        for start in &names {
+            claims.push((mode, Claim::of_key(mode, start.clone())));
+            for end in names.iter().cloned().map(Some).chain([None]) {
+                claims.push((mode, Claim::of_span(mode, Span::new(start.clone(), end))));
+            }
+        }
+    }
+    let [holder] = ids();
+    for (held_mode, held) in &claims {
+        let mut site = Participant::new(1);
+        site.lock(Requester::first(holder, 0), held.clone(), NOW);
+        for (mode, wanted) in &claims {
+            let shares_key = names.iter().any(|name| held.covers(name) && wanted.covers(name));
+            let expected = shares_key && [held_mode, mode].contains(&&Mode::Exclusive);
+            assert_eq!(site.conflicts(wanted, None), expected, "{held:?} against {wanted:?}");
+            assert!(!site.conflicts(wanted, Some(holder)));
+        }
+        for name in &names {
+            assert_eq!(site.is_locked(name, Mode::Exclusive, None), held.covers(name));
+        }
+    }
+}
+
+#[test]
+fn only_a_younger_holder_of_locks_has_to_abort() {
+    let [owner, other] = ids();
+    let mut site = Participant::new(1);
+    let claim = key(Mode::Exclusive, "a");
+    site.lock(Requester::first(owner, 5), claim.clone(), NOW);
+    assert_eq!(site.wait(Requester::holder(other, 6), &claim), None);
+    assert_eq!(site.wait(Requester::holder(other, 5), &claim), None);
+
+    let young = site.wait(Requester::first(other, 9), &claim).unwrap();
+    let old = site.wait(Requester::holder(other, 4), &claim).unwrap();
+    assert_eq!(site.take_ready(), []);
+    site.release(owner);
+    assert_eq!(site.take_ready(), [old, young]);
+}
+
+#[test]
+fn a_waiter_keeps_younger_transactions_from_its_other_keys() {
+    let [owner, young] = ids();
+    let mut site = Participant::new(1);
+    site.lock(Requester::first(owner, 9), key(Mode::Exclusive, "a"), NOW);
+    let mut both = key(Mode::Shared, "a");
+    both.add_key("b".into());
+    let waiter = site.wait(Requester::local(5), &both).unwrap();
+
+    assert!(!site.may_lock(Requester::first(young, 6), &key(Mode::Exclusive, "b")));
+    assert!(site.may_lock(Requester::first(young, 4), &key(Mode::Exclusive, "b")));
+    assert!(site.may_lock(Requester::holder(owner, 9), &key(Mode::Exclusive, "a")));
+    site.cancel(waiter);
+    assert!(site.may_lock(Requester::first(young, 6), &key(Mode::Exclusive, "b")));
+}
+
+#[test]
+fn a_waiter_does_not_go_on_waiting_for_an_older_reader() {
+    let [young, writer, old] = ids();
+    let mut site = Participant::new(1);
+    site.lock(Requester::first(young, 9), key(Mode::Shared, "a"), NOW);
+    let waiter = site.wait(Requester::holder(writer, 5), &key(Mode::Exclusive, "a")).unwrap();
+    site.lock(Requester::first(old, 1), key(Mode::Shared, "a"), NOW);
+    site.release(young);
+    assert_eq!(site.take_ready(), [waiter]);
+}
+
+#[test]
+fn an_intent_survives_a_restart_but_a_second_one_has_another_vote() {
+    let [id] = ids();
+    let requester = Requester::first(id, 0);
+    let mut site = Participant::new(1);
+    let first = site.lock(requester, key(Mode::Exclusive, "a"), NOW);
+    assert_eq!(site.lock(requester, key(Mode::Exclusive, "a"), NOW).record, None);
+    let record = site.lock(requester, key(Mode::Exclusive, "b"), NOW).record.unwrap();
+
+    let mut site = Participant::new(2);
+    site.restore(record, NOW).unwrap();
+    assert!(site.stands(id, first.vote) && site.holds(id, b"a") && site.holds(id, b"b"));
+    site.release(id);
+    site.lock(requester, key(Mode::Exclusive, "a"), NOW);
+    assert!(!site.stands(id, first.vote));
+}
+
+#[test]
+fn a_decision_is_sent_once_it_is_logged_and_until_all_have_confirmed() {
+    let mut coordinator = Coordinator::new(0, 1);
+    let id = coordinator.begin();
+    let undecided = coordinator.begin();
+    for site in 1..=3 {
+        let grant = Participant::new(1).lock(Requester::first(id, 0), Claim::default(), NOW);
+        assert!(coordinator.on_vote(id, site, grant.vote));
+    }
+    let again = Participant::new(2).lock(Requester::first(id, 0), Claim::default(), NOW);
+    assert!(!coordinator.on_vote(id, 1, again.vote));
+    let decision = coordinator.commit(id, [(1, "x".into()), (2, "y".into())].into());
+    assert_eq!(decision.releases.iter().map(|release| release.site).collect::<Vec<_>>(), [3]);
+    assert_eq!(coordinator.take_due(NOW), []);
+    assert!(!coordinator.is_over(undecided));
+
+    let mut coordinator = Coordinator::new(0, 2);
+    coordinator.restore(decision.record.unwrap()).unwrap();
+    assert!(coordinator.is_over(undecided));
+    coordinator.on_logged(id);
+    assert_eq!(coordinator.take_due(NOW).len(), 2);
+    assert!(!coordinator.on_resolved(id, 1) && !coordinator.is_over(id));
+    coordinator.resend_at(id, 2, Duration::from_secs(1));
+    assert_eq!(coordinator.take_due(NOW), []);
+    assert_eq!(coordinator.take_due(Duration::from_secs(1))[0].writes, "y");
+    assert!(coordinator.on_resolved(id, 2) && coordinator.is_idle());
+}
