@@ -19,6 +19,8 @@ mod harness;
 mod journal;
 mod observability;
 mod placement;
+#[cfg(feature = "slow")]
+mod ranges;
 mod redis;
 mod replication;
 mod resources;

@@ -218,15 +218,16 @@ impl Cluster {
         if catalog == *self.catalog {
             return Ok((self.clone(), keyspace));
         }
-        if let Placement::Single(partition) = catalog
+        let placement = catalog
             .conversion_of(keyspace.id)
-            .map_or(catalog.placement(keyspace.id), |running| running.placement)
-            && !self
-                .layout
-                .as_ref()
-                .map_or(self.plan.partitions, |layout| layout.partitions())
-                .contains(partition)
-        {
+            .map_or(catalog.placement(keyspace.id), |running| running.placement);
+        let highest_partition = match catalog.ranges(keyspace.id) {
+            Some(ranges) => ranges.journals().pop_last(),
+            None => placement.first_partition().map(|partition| partition.0.into()),
+        };
+        let partitions =
+            self.layout.as_ref().map_or(self.plan.partitions, |layout| layout.partitions());
+        if highest_partition >= Some(partitions.count()) {
             return Err(CatalogError::Unfit { what: "a placement names no partition" });
         }
         if let Some(layout) = &self.layout

@@ -38,7 +38,8 @@ pub use cluster::backup::{BACKUP_PROTOCOL, BackupRecord, BadBackupRecord};
 pub use cluster::catalog::{
     Alteration, Catalog, CatalogChange, CatalogError, Conversion, ConversionPhase,
     DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME, KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange,
-    KeyspaceMode, MAX_KEYSPACES, Mode, PLACEMENT_PROTOCOL, Secret, Settings,
+    KeyspaceMode, MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, PLACEMENT_PROTOCOL,
+    RANGES_PROTOCOL, Secret, Settings,
 };
 pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use cluster::layout::{

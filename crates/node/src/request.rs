@@ -13,6 +13,7 @@ use crate::broadcast::Broadcast;
 pub use crate::compat::{Failure, Operation, Request, Response};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
+use crate::strong::journal::range_after;
 use crate::strong::{KeyCommand, Outcome, Update};
 use crate::{ActorId, KeyspaceId, NodeId, Outline, Record, View};
 
@@ -41,6 +42,12 @@ impl ClientRequest {
     pub fn partition(&self, view: &View) -> Option<PartitionId> {
         let placement = || view.catalog.placement(self.keyspace);
         match &self.operation {
+            ClientOperation::Scan(_) | ClientOperation::Range(_)
+                if let Placement::Range(_) = placement()
+                    && let Some(keys) = self.operation.keys_to_read() =>
+            {
+                view.catalog.owner_of_page(self.keyspace, &keys)
+            }
             ClientOperation::Scan(_) if let Placement::Single(only) = placement() => Some(only),
             ClientOperation::Scan(scan) => Some(scan.partition),
             ClientOperation::Command(KeyCommand {
@@ -194,8 +201,18 @@ pub struct RangeRead {
     pub partition: Option<(Placement, PartitionId)>,
     /// Whether a value with pages is returned as its [root](crate::strong::ROOT_TAG).
     pub with_roots: bool,
-    /// Whether to read a journal's pages instead of its keys.
+    /// Whether to read a journal's pages instead of its keys. With [`Placement::Range`], only
+    /// such a read heeds the id in `partition`. The others go by key, one range at a time.
     pub of_pages: bool,
+}
+
+impl RangeRead {
+    pub(crate) fn bounds(&self) -> kvorum_journal::Range {
+        let mut range = range_after(&self.prefix, self.after.as_ref(), self.reverse);
+        range.start = range.start.max(self.start.clone());
+        range.end = range.end.into_iter().chain(self.end.clone()).min();
+        range
+    }
 }
 
 /// A page of keys, in key order within one partition.
@@ -234,6 +251,15 @@ impl ClientOperation {
                 Command::Inspect(_) | Command::ReadOnlyProcedure(_) | Command::Partition(_)
             ),
             _ => matches!(self, Self::Put { .. } | Self::Delete { .. }),
+        }
+    }
+
+    /// The keys that a scan or a range read has yet to cover. `None` for a read of pages.
+    pub(crate) fn keys_to_read(&self) -> Option<kvorum_journal::Range> {
+        match self {
+            Self::Scan(scan) => Some(range_after(&scan.prefix, scan.after.as_ref(), false)),
+            Self::Range(read) if !read.of_pages => Some(read.bounds()),
+            _ => None,
         }
     }
 

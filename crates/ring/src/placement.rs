@@ -10,6 +10,8 @@ use crate::{PartitionId, Partitions, Token};
 /// Redis Cluster's hash. Its low bits are a key's slot.
 static SLOT_HASH: Crc<u16> = Crc::<u16>::new(&CRC_16_XMODEM);
 const SLOT_BITS: u32 = 14;
+/// The number of `range` in partition 0. It follows those of `single`.
+const FIRST_RANGE_NUMBER: u32 = 2 + (1 << u16::BITS);
 
 /// Maps keys to partitions, so that each *group* of keys stays together and can be read in order.
 ///
@@ -31,6 +33,9 @@ pub enum Placement {
     Tag,
     /// All keys are one group, in this partition.
     Single(PartitionId),
+    /// All keys are one group, whose ranges are in several partitions. Only a map of those ranges
+    /// can place a key. The methods here name this partition, which has the first range.
+    Range(PartitionId),
 }
 
 impl Placement {
@@ -40,7 +45,7 @@ impl Placement {
         match self {
             Self::Key => partitions.of(Token::of(key)),
             Self::Tag => partitions.of(slot_token(key)),
-            Self::Single(partition) => partition,
+            Self::Single(partition) | Self::Range(partition) => partition,
         }
     }
 
@@ -50,7 +55,7 @@ impl Placement {
         match self {
             Self::Key => Some(Token::of(key)),
             Self::Tag => Some(slot_token(key)),
-            Self::Single(_) => None,
+            Self::Single(_) | Self::Range(_) => None,
         }
     }
 
@@ -71,34 +76,47 @@ impl Placement {
                 let tagged = prefixes.into_iter().find(|prefix| hash_tag(prefix).is_some())?;
                 Some(self.partition_of(partitions, tagged))
             }
-            Self::Single(partition) => Some(partition),
+            Self::Single(partition) | Self::Range(partition) => Some(partition),
         }
     }
 
-    /// `key`, `tag` or `single`.
+    /// If all keys are one group, which is read in key order: the partition where that begins.
+    #[must_use]
+    pub fn first_partition(self) -> Option<PartitionId> {
+        match self {
+            Self::Key | Self::Tag => None,
+            Self::Single(partition) | Self::Range(partition) => Some(partition),
+        }
+    }
+
+    /// `key`, `tag`, `single` or `range`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Key => "key",
             Self::Tag => "tag",
             Self::Single(_) => "single",
+            Self::Range(_) => "range",
         }
     }
 
-    /// Parses a [name](Self::name), where the empty one is `key`. Only `single` uses the partition.
+    /// Parses a [name](Self::name), where the empty one is `key`. Only `single` and `range` use
+    /// the partition.
     #[must_use]
     pub fn from_name(name: &str, single: PartitionId) -> Option<Self> {
-        let all = [Self::Key, Self::Tag, Self::Single(single)];
+        let all = [Self::Key, Self::Tag, Self::Single(single), Self::Range(single)];
         all.into_iter().find(|placement| name.is_empty() || placement.name() == name)
     }
 
-    /// A stable encoding: 0 for `key`, 1 for `tag`, and 2 plus the partition for `single`.
+    /// A stable encoding: 0 for `key`, 1 for `tag`, 2 plus the partition for `single`, and 65,538
+    /// plus the partition for `range`.
     #[must_use]
     pub fn to_number(self) -> u32 {
         match self {
             Self::Key => 0,
             Self::Tag => 1,
             Self::Single(partition) => 2 + u32::from(partition.0),
+            Self::Range(partition) => FIRST_RANGE_NUMBER + u32::from(partition.0),
         }
     }
 
@@ -108,7 +126,8 @@ impl Placement {
         Some(match number {
             0 => Self::Key,
             1 => Self::Tag,
-            _ => Self::Single(PartitionId((number - 2).try_into().ok()?)),
+            2..FIRST_RANGE_NUMBER => Self::Single(PartitionId((number - 2) as u16)),
+            _ => Self::Range(PartitionId((number - FIRST_RANGE_NUMBER).try_into().ok()?)),
         })
     }
 }

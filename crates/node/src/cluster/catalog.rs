@@ -5,6 +5,7 @@ mod cache;
 mod change;
 mod notifications;
 mod placement;
+mod ranges;
 mod settings;
 mod storage_ids;
 mod strong;
@@ -27,6 +28,7 @@ use storage_ids::StorageIds;
 pub use cache::CacheSettings;
 pub use change::KeyspaceChange;
 pub use placement::{Conversion, ConversionPhase, PLACEMENT_PROTOCOL};
+pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, RANGES_PROTOCOL};
 pub use strong::KeyspaceMode;
 pub(crate) use version_floors::check_version_floor;
 
@@ -145,6 +147,7 @@ struct Entry {
     is_strong: bool,
     version_floor: u64,
     placement: Placement,
+    ranges: Option<Arc<kvorum_journal::RangeMap>>,
     context_id: Option<KeyspaceId>,
     expired_ms: u64,
     /// `None` if the default for its name applies.

@@ -312,7 +312,10 @@ impl View {
     /// The partition of a keyspace's key, once there is a layout.
     #[must_use]
     pub fn partition_in(&self, keyspace: KeyspaceId, key: &[u8]) -> Option<PartitionId> {
-        Some(self.catalog.placement(keyspace).partition_of(self.layout.as_ref()?.partitions(), key))
+        match self.catalog.placement(keyspace) {
+            Placement::Range(_) => self.catalog.owner_of_key(keyspace, key),
+            placement => Some(placement.partition_of(self.layout.as_ref()?.partitions(), key)),
+        }
     }
 
     /// The partition for a new [`Placement::Single`]: one whose first replica has the fewest such

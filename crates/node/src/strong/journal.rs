@@ -1,6 +1,7 @@
 //! Commands on a whole partition of a keyspace with journals, and their results.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kvorum_journal::{
@@ -112,6 +113,18 @@ pub(crate) enum Action {
     /// Since peer protocol 15.
     #[prost(message, tag = "11")]
     Fill(FillRequest),
+    /// Since peer protocol 15.
+    #[prost(message, tag = "12")]
+    Cut(()),
+}
+
+/// The output of [`Action::Cut`]: a cursor for each partition.
+#[derive(Message)]
+pub(crate) struct CutOutput {
+    #[prost(uint32, tag = "1")]
+    pub(crate) storage_id: u32,
+    #[prost(btree_map = "uint32, message", tag = "2")]
+    pub(crate) cursors: BTreeMap<u32, Cursor>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -193,6 +206,14 @@ impl ClientOperation {
         Self::Command(KeyCommand::on_partition(storage_id, partition, Action::Count(())))
     }
 
+    /// Asks any journal of a keyspace with placement `range` for the positions of all of them at
+    /// one instant. No transaction is on both sides, and each position is between two commits.
+    /// Writes wait meanwhile, for a few round trips.
+    #[must_use]
+    pub fn cut(storage_id: KeyspaceId, partition: PartitionId) -> Self {
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Action::Cut(())))
+    }
+
     /// Asks how much a journal of a keyspace with a size limit holds, and replaces its quota. The
     /// leader responds from memory, without confirming its term.
     #[must_use]
@@ -221,6 +242,17 @@ impl ClientResponse {
     /// The request has failed, and can be repeated.
     pub fn into_counts(self) -> Result<Counts, RequestError> {
         decode_output(self.into_outcome()?.output)
+    }
+
+    /// Interprets the response to [`ClientOperation::cut`]. The positions are sorted by partition.
+    ///
+    /// # Errors
+    /// The request has failed, and can be repeated.
+    pub fn into_cut(self) -> Result<Vec<FeedPosition>, RequestError> {
+        let CutOutput { storage_id, cursors } = decode_output(self.into_outcome()?.output)?;
+        let position =
+            |(partition, cursor)| FeedPosition::from_numbers(storage_id, partition, cursor);
+        Ok(cursors.into_iter().map(position).collect())
     }
 
     /// Interprets the response to [`ClientOperation::fill`].

@@ -3,8 +3,11 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use kvorum_journal::RangeMap;
 use kvorum_ring::Placement;
 
+use super::ranges::RANGES_PROTOCOL;
 use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace, PLACEMENT_PROTOCOL};
 use crate::strong::{INTERPRETER_PROTOCOL, STRONG_PROTOCOL};
 use crate::{BACKUP_PROTOCOL, GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
@@ -49,6 +52,14 @@ pub enum KeyspaceChange {
         create: Box<Self>,
         /// Its placement.
         placement: Placement,
+    },
+    /// Like [`Self::Place`], for placement `range`. A no-op if such a keyspace exists with the same
+    /// boundaries.
+    PlaceInRanges {
+        /// The change that would create it with [`Placement::Key`].
+        create: Box<Self>,
+        /// Its ranges, with the numbers of their partitions.
+        ranges: Arc<RangeMap>,
     },
     /// Starts a [`Conversion`](super::Conversion). A no-op if the keyspace has that kind of
     /// placement, or is getting it.
@@ -123,6 +134,9 @@ impl KeyspaceChange {
             Self::SetDefaultNotifications { .. } => {
                 Some(("a default for notifications", INTERPRETER_PROTOCOL))
             }
+            Self::Place { placement: Placement::Range(_), .. } | Self::PlaceInRanges { .. } => {
+                Some(("placement `range`", RANGES_PROTOCOL))
+            }
             Self::Place { .. } | Self::Convert { .. } | Self::AbortConversion { .. } => {
                 Some(("a placement", PLACEMENT_PROTOCOL))
             }
@@ -155,7 +169,14 @@ impl Catalog {
                 self.create_strong(name, *ttl_ms, *pair_bytes)
             }
             KeyspaceChange::Truncate { names } => self.truncate(names),
+            KeyspaceChange::Place { create, placement: Placement::Range(only) } => {
+                let whole = RangeMap::new(vec![(Bytes::new(), only.0.into())]);
+                self.place_in_ranges(create, &Arc::new(whole.expect("one range has all keys")))
+            }
             KeyspaceChange::Place { create, placement } => self.place(create, *placement),
+            KeyspaceChange::PlaceInRanges { create, ranges } => {
+                self.place_in_ranges(create, ranges)
+            }
             KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
             KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
             KeyspaceChange::SetNotifications { name, bits } => {

@@ -300,6 +300,11 @@ impl Catalog {
             return Ok((self.clone(), keyspace));
         }
 
+        if matches!(placement, Placement::Range(_)) || self.ranges(keyspace.id).is_some() {
+            let why = "placement `range` is chosen when a keyspace is created, and cannot be \
+                       converted; copy the keys with `kvctl export` and `kvctl import`";
+            return Err(refusal(name, why));
+        }
         if placement == Placement::Key && self.cache(keyspace.id).limit_bytes().is_some() {
             let why = format!(
                 "placement `key` cannot limit the size of a keyspace; run `kvctl keyspace alter \

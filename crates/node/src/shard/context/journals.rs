@@ -42,8 +42,7 @@ pub(crate) fn is_stamped(cx: &Context, (partition, storage_id): Name) -> bool {
     let catalog = &cx.view().catalog;
     has_histories(cx)
         && catalog.has_journals(storage_id)
-        && [Placement::Tag, Placement::Single(partition)]
-            .contains(&catalog.placement_of_storage(storage_id))
+        && catalog.uses_partition(storage_id, partition)
 }
 
 /// All such journals of a partition.

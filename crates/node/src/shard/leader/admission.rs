@@ -122,9 +122,7 @@ pub(super) fn page_request(operation: &ClientOperation) -> Option<Action> {
             ..PageRequest::default()
         },
         ClientOperation::Range(read) => {
-            let mut range = range_after(&read.prefix, read.after.as_ref(), read.reverse);
-            range.start = range.start.max(read.start.clone());
-            range.end = range.end.into_iter().chain(read.end.clone()).min();
+            let mut range = read.bounds();
             range.limit = read.limit_rows;
             range.of_pages = read.of_pages;
             PageRequest {

@@ -47,6 +47,7 @@ impl Admin {
     ) -> Result<Changed, AdminError> {
         let mut innermost = &change;
         while let KeyspaceChange::Place { create: inner, .. }
+        | KeyspaceChange::PlaceInRanges { create: inner, .. }
         | KeyspaceChange::WithNotifications { change: inner, .. }
         | KeyspaceChange::WithCache { change: inner, .. } = innermost
         {

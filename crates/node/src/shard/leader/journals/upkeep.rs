@@ -5,7 +5,6 @@ use core::time::Duration;
 
 use kvorum_journal::{Mutant, Sleep};
 use kvorum_merkle::Tree;
-use kvorum_ring::Placement;
 
 use super::limits::{RETAINED_BYTES, memory_bytes, spare_bytes};
 use super::{Env, Journals, TICK, advance, capacity, close, omits, open};
@@ -130,11 +129,7 @@ fn survey(env: &mut Env<'_>) {
     }
     let catalog = &env.cx.view().catalog;
     let Journals { open: led, asleep, .. } = &env.state.journals;
-    let ids: Vec<_> = catalog
-        .storage_ids()
-        .filter(|id| catalog.has_journals(*id))
-        .map(|id| (id, catalog.placement_of_storage(id)))
-        .collect();
+    let ids: Vec<_> = catalog.storage_ids().filter(|id| catalog.has_journals(*id)).collect();
     let mut unled = Vec::new();
     let mut partitions: Vec<_> = env.cx.held().filter(|id| has_quorum_up(env, *id)).collect();
     partitions.sort_by_key(|partition| Some(*partition) <= env.state.journals.surveyed);
@@ -143,13 +138,13 @@ fn survey(env: &mut Env<'_>) {
         if matches!(leader, Destination::Node(_)) && !is_due_to_take_back(env, partition) {
             continue;
         }
-        let stored = ids.iter().filter(|(id, placement)| {
-            [Placement::Tag, Placement::Single(partition)].contains(placement)
+        let stored = ids.iter().filter(|&id| {
+            catalog.uses_partition(*id, partition)
                 && !asleep.get(&(partition, *id)).is_some_and(|sleep| lasts(env.cx, *sleep))
                 && !env.store.trees().tree((*id, partition)).is_some_and(Tree::is_empty)
         });
         let names = stored
-            .map(|(id, _)| (partition, *id))
+            .map(|id| (partition, *id))
             .filter(|name| !led.contains_key(name))
             .filter(|name| env.store.histories.obstacle(env.cx, *name).is_none());
         unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, leader)));

@@ -1,0 +1,1 @@
+//! Placement `range`: keyspaces whose transactions cross journals.
