@@ -100,7 +100,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 17] = [
+const STANDALONE: [&str; 18] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 18] = [
+const PURE: [&str; 19] = [
     "ring",
     "vclock",
     "quorum",
