@@ -30,6 +30,7 @@ mod backup;
 mod gc;
 mod keys;
 mod monitor;
+mod ranges;
 mod security;
 mod strong;
 

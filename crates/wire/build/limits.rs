@@ -14,6 +14,8 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("SessionRequest.requests", 1 << 14),
     ("AlterKeyspaceRequest.fields", 64),
     ("TruncateKeyspacesRequest.names", 1000),
+    ("Ranges.split_at", 1 << 16),
+    ("Ranges.partitions", 1 << 16),
     ("LeaveNodes.names", 1 << 12),
     ("Rights.read", 1000),
     ("Rights.write", 1000),
@@ -69,6 +71,7 @@ const PEER_TEXT_BYTES: usize = 128 << 10;
 /// all of kv.proto, where one bad operation must not fail the others in its message.
 const CHECKED_BY_HANDLER: &[&str] = &[
     "Keyspace.name",
+    "Ranges.split_at",
     "DropKeyspaceRequest.name",
     "WhyRequest.keyspace",
     "WhyRequest.key",

@@ -2,6 +2,7 @@
 
 mod args;
 mod convert;
+mod ranges;
 
 use std::time::Duration;
 
@@ -19,6 +20,12 @@ use crate::target::Target;
 pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(), Failure> {
     match command {
         KeyspaceCommand::Create(create) => {
+            // An older node would ignore the boundaries.
+            if !create.split_at.is_empty() && create.placement != "range" {
+                let message =
+                    "--split-at needs placement range; add --mode strong --placement range";
+                return Err(Failure::new(Exit::Usage, message));
+            }
             let name = create.name.clone();
             let has_limits = create.max_size.max(create.max_value) > Some(0);
             let made = target.client.admin().create_keyspace(&create.into_keyspace()).await;
@@ -68,6 +75,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
             };
             print_one(target, found.ok_or_else(missing)?)
         }
+        KeyspaceCommand::Ranges { name } => ranges::run(target, &name).await,
         KeyspaceCommand::Alter(alter) => {
             let altered = target
                 .client
@@ -200,6 +208,9 @@ fn lines(description: &KeyspaceDescription) -> String {
         size_text(description.max_pair_bytes),
         description.placement,
     );
+    if !description.ranges.is_empty() {
+        text += &format!("ranges       {}\n", description.ranges.len());
+    }
     let cache = &description.cache;
     let eviction = cache.eviction.as_deref().unwrap_or("none");
     if cache.max_size_bytes > Some(0) || eviction != "none" {

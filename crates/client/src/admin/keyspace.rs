@@ -2,11 +2,13 @@
 
 pub(crate) mod cache;
 pub(crate) mod conversion;
+pub(crate) mod ranges;
 pub(crate) mod truncate;
 
 use core::convert::identity;
 use core::time::Duration;
 
+use bytes::Bytes;
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 use kvorum_wire::internal::v1::admin_client::AdminClient;
@@ -14,6 +16,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Response, Status};
 
 use self::cache::CacheSettings;
+use self::ranges::KeyspaceRange;
 use crate::admin::{calls, change};
 use crate::convert::millis;
 use crate::data::{consistency, level};
@@ -88,8 +91,10 @@ pub struct KeyspaceDescription {
     pub version_floor: u64,
     /// Which keys share a partition.
     pub placement: Placement,
+    /// With placement `range`, its ranges in the order of their keys. Otherwise empty.
+    pub ranges: Vec<KeyspaceRange>,
     /// Redis's `notify-keyspace-events`; empty for none. `None` unless the keyspace is strong with
-    /// placement `single` or `tag`, or if the responding node is too old to report it.
+    /// a placement other than `key`, or if the responding node is too old to report it.
     pub notifications: Option<String>,
     /// Its size limit and eviction.
     pub cache: CacheSettings,
@@ -126,10 +131,23 @@ impl NewKeyspace {
         self
     }
 
-    /// Sets which keys share a partition: `key` (the default), `tag` or `single`. A
-    /// [range read](Client::range) needs `tag` or `single`.
+    /// Sets which keys share a partition: `key` (the default), `tag`, `single` or, in a `strong`
+    /// keyspace, `range`. A [range read](Client::range) needs one other than `key`.
     pub fn placement(mut self, placement: impl Into<String>) -> NewKeyspace {
         self.keyspace.placement = placement.into();
+        self
+    }
+
+    /// With placement `range`, starts a further range at a key of 1 to 1,024 bytes. Up to 1,023
+    /// keys can be given, in any order.
+    ///
+    /// ```
+    /// use kvorum_client::NewKeyspace;
+    ///
+    /// let bank = NewKeyspace::new("bank").mode("strong").placement("range").split_at("m");
+    /// ```
+    pub fn split_at(mut self, key: impl Into<Bytes>) -> NewKeyspace {
+        self.keyspace.ranges.get_or_insert_default().split_at.push(key.into());
         self
     }
 
@@ -407,12 +425,14 @@ impl From<v1::Keyspace> for KeyspaceDescription {
         let placement = Placement::from_name(&keyspace.placement, single).unwrap_or_default();
         let notifications = keyspace.notify_keyspace_events.clone();
         let cache = CacheSettings::of(&keyspace);
+        let ranges = keyspace.ranges.as_ref().map(KeyspaceRange::all_of).unwrap_or_default();
         let keyspace = keyspace.into();
         KeyspaceDescription {
             keyspace,
             max_pair_bytes,
             version_floor,
             placement,
+            ranges,
             notifications,
             cache,
         }
@@ -427,6 +447,7 @@ impl From<Keyspace> for KeyspaceDescription {
             max_pair_bytes: None,
             version_floor: 0,
             placement: Placement::Key,
+            ranges: Vec::new(),
             notifications: None,
             cache: CacheSettings::default(),
         }

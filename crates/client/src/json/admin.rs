@@ -4,9 +4,10 @@ use core::time::Duration;
 
 use crate::{
     Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, HealthReport, HintQueue,
-    Hints, InStep, Keyspace, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, LayoutNode,
-    LayoutReport, Load, Member, MemberEvent, NodeRepair, NodeWorkload, Place, Placement, Problem,
-    Repairs, ReplicaMove, Ring, Share, Status, Unanswered, Verification, VerifiedNode,
+    Hints, InStep, Keyspace, KeyspaceDescription, KeyspaceDescriptions, KeyspaceRange, Keyspaces,
+    LayoutNode, LayoutReport, Load, Member, MemberEvent, NodeRepair, NodeWorkload, Place,
+    Placement, Problem, Repairs, ReplicaMove, Ring, Share, Status, Unanswered, Verification,
+    VerifiedNode,
 };
 
 shape!(Status, |it| {
@@ -178,6 +179,8 @@ impl serde::Serialize for KeyspaceDescription {
             version_floor: Option<String>,
             placement: &'a str,
             partition: Option<u16>,
+            #[serde(skip_serializing_if = "<[_]>::is_empty")]
+            ranges: &'a [KeyspaceRange],
             #[serde(skip_serializing_if = "Option::is_none")]
             notifications: &'a Option<String>,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -187,8 +190,9 @@ impl serde::Serialize for KeyspaceDescription {
             #[serde(skip_serializing_if = "Option::is_none")]
             max_value_bytes: Option<u32>,
         }
-        let Self { keyspace, max_pair_bytes, version_floor, placement, notifications, cache } =
-            self;
+        let Self {
+            keyspace, max_pair_bytes, version_floor, placement, notifications, cache, ..
+        } = self;
         let partition = if let Placement::Single(only) = placement { Some(only.0) } else { None };
         let placement = placement.name();
         let version_floor = (*version_floor > 0).then(|| version_floor.to_string());
@@ -199,6 +203,7 @@ impl serde::Serialize for KeyspaceDescription {
             version_floor,
             placement,
             partition,
+            ranges: &self.ranges,
             notifications,
             max_size_bytes: cache.max_size_bytes,
             eviction: &cache.eviction,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_ring::{Partitions, Placement};
-use kvorum_wire::internal::v1::{TopologyResponse, TopologyRow};
+use kvorum_wire::internal::v1::{RangeRequest, Ranges, TopologyResponse, TopologyRow};
 
 use crate::routing::node::Node;
 use crate::routing::route::Target;
@@ -17,6 +17,8 @@ pub(crate) struct Table {
     partitions: Partitions,
     /// The keyspaces whose placement is not `key`.
     placements: BTreeMap<String, Placement>,
+    /// The keyspaces with placement `range`.
+    ranges: BTreeMap<String, Ranges>,
     pub(crate) nodes: Vec<Listed>,
     /// Each partition's replicas, as indexes into `nodes`, in the order to try them.
     rows: Vec<Box<[u32]>>,
@@ -83,16 +85,20 @@ impl Table {
             .into_iter()
             .filter_map(|(name, number)| Some((name, Placement::from_number(number)?)))
             .collect();
-        Some(Table { epoch: topology.epoch, partitions, placements, nodes, rows, leaders })
+        let ranges = topology.ranges.into_iter().collect();
+        Some(Table { epoch: topology.epoch, partitions, placements, ranges, nodes, rows, leaders })
     }
 
-    /// Whether the keyspace has placement `tag` or `single`.
+    /// Whether the keyspace has a placement other than `key`.
     pub(crate) fn has_groups(&self, keyspace: &str) -> bool {
         self.placements.contains_key(keyspace)
     }
 
     pub(crate) fn partition_of(&self, keyspace: &str, target: Target<'_>) -> Option<u32> {
         let placement = self.placements.get(keyspace).copied().unwrap_or_default();
+        if let Placement::Range(_) = placement {
+            return partition_in_ranges(self.ranges.get(keyspace)?, target);
+        }
         let partition = match target {
             Target::Key(key) | Target::Leader(key) => placement.partition_of(self.partitions, key),
             Target::Range(range) => {
@@ -124,10 +130,36 @@ impl Table {
     }
 }
 
+/// The partition of the range in which a request starts. Any node forwards one that is misrouted.
+fn partition_in_ranges(ranges: &Ranges, target: Target<'_>) -> Option<u32> {
+    let index = match target {
+        Target::Key(key) | Target::Leader(key) => index_of_key(ranges, key),
+        Target::Range(read) => index_of_page(ranges, read),
+        Target::Partition(partition) => return Some(partition),
+        Target::Anything => return None,
+    };
+    ranges.partitions.get(index).copied()
+}
+
+fn index_of_key(ranges: &Ranges, key: &[u8]) -> usize {
+    ranges.split_at.partition_point(|boundary| boundary[..] <= *key)
+}
+
+fn index_of_page(ranges: &Ranges, read: &RangeRequest) -> usize {
+    if !read.reverse {
+        let first = (&read.prefix).max(&read.start);
+        return index_of_key(ranges, read.after.as_ref().map_or(first, |after| after.max(first)));
+    }
+    ranges.split_at.partition_point(|boundary| {
+        let is_before_ends = read.end.iter().chain(&read.after).all(|end| boundary < end);
+        is_before_ends && (*boundary < read.prefix || boundary.starts_with(&read.prefix))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use kvorum_ring::Token;
-    use kvorum_wire::internal::v1::{RangeRequest, TopologyNode};
+    use kvorum_wire::internal::v1::TopologyNode;
     use tokio::sync::Notify;
 
     use super::*;
@@ -150,6 +182,7 @@ mod tests {
             ],
             rows: vec![TopologyRow { nodes: vec![2, 0, 1] }, TopologyRow { nodes: vec![1] }],
             placements: [("tag".to_owned(), 1), ("single".to_owned(), 3)].into(),
+            ..Default::default()
         }
     }
 
@@ -197,6 +230,26 @@ mod tests {
         assert_eq!(table.partition_of("tag", Target::Range(&range)), Some(1));
         assert_eq!(table.partition_of("key", Target::Range(&range)), None);
         assert_eq!(table.partition_of("single", Target::Partition(0)), Some(1));
+    }
+
+    #[tokio::test]
+    async fn a_request_goes_to_the_range_in_which_it_starts() {
+        let mut topology = topology();
+        let placement = Placement::Range(kvorum_ring::PartitionId(1));
+        let ranges = Ranges { split_at: vec!["g".into(), "p".into()], partitions: vec![1, 0, 1] };
+        topology.placements.insert("range".into(), placement.to_number());
+        topology.ranges.insert("range".into(), ranges);
+        let table = table(topology, None).unwrap();
+        for (key, partition) in [("a", 1), ("g", 0), ("oz", 0), ("p", 1)] {
+            let target = Target::Leader(key.as_bytes());
+            assert_eq!(table.partition_of("range", target), Some(partition), "{key}");
+        }
+        let of = |read| table.partition_of("range", Target::Range(&read)).unwrap();
+        let reverse = || RangeRequest { reverse: true, ..Default::default() };
+        assert_eq!(of(RangeRequest { after: Some("h".into()), ..Default::default() }), 0);
+        assert_eq!(of(RangeRequest { prefix: "h".into(), ..reverse() }), 0);
+        assert_eq!(of(RangeRequest { end: Some("p".into()), ..reverse() }), 0);
+        assert_eq!(of(reverse()), 1);
     }
 
     #[tokio::test]

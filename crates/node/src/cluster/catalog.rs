@@ -28,6 +28,7 @@ use storage_ids::StorageIds;
 pub use cache::CacheSettings;
 pub use change::KeyspaceChange;
 pub use placement::{Conversion, ConversionPhase, PLACEMENT_PROTOCOL};
+pub(crate) use ranges::range_remedy;
 pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, RANGES_PROTOCOL};
 pub use strong::KeyspaceMode;
 pub(crate) use version_floors::check_version_floor;

@@ -318,31 +318,47 @@ impl View {
         }
     }
 
-    /// The partition for a new [`Placement::Single`]: one whose first replica has the fewest such
-    /// keyspaces. The name breaks ties, so that concurrent choices differ too.
+    /// The partition for a new [`Placement::Single`]: one whose first replica has the fewest
+    /// journals of `single` and `range` keyspaces. The name breaks ties, so that concurrent choices
+    /// differ too.
     #[must_use]
     pub fn least_used_partition(&self, name: &str) -> PartitionId {
+        self.least_used_partitions(name, 1)[0]
+    }
+
+    /// Up to `count` different partitions for the journals of a new keyspace, and at least one. No
+    /// node is the first replica of two while another is that of none.
+    #[must_use]
+    pub fn least_used_partitions(&self, name: &str, count: usize) -> Vec<PartitionId> {
         let mut by_leader = BTreeMap::new();
         let mut by_partition = BTreeMap::new();
         for keyspace in self.catalog.keyspaces() {
-            if let Placement::Single(partition) = self.catalog.placement(keyspace.id) {
+            for partition in self.catalog.chosen_partitions(keyspace.id) {
                 *by_leader.entry(self.row(partition).first()).or_insert(0) += 1;
                 *by_partition.entry(partition).or_insert(0) += 1;
             }
         }
         let hashed = self.partition_of(name.as_bytes()).unwrap_or(PartitionId(0));
-        let cost = |id: &PartitionId| {
-            (
-                by_leader.get(&self.row(*id).first()),
-                by_partition.get(id),
-                id.0.wrapping_sub(hashed.0),
-            )
-        };
-        self.layout
-            .iter()
-            .flat_map(|layout| layout.partitions().iter())
-            .min_by_key(cost)
-            .unwrap_or(hashed)
+        let mut free: Vec<_> =
+            self.layout.iter().flat_map(|layout| layout.partitions().iter()).collect();
+        let mut chosen = Vec::new();
+        let mut chosen_by_leader = BTreeMap::new();
+        while chosen.len() < count {
+            let cost = |id: &&PartitionId| {
+                let leader = self.row(**id).first();
+                let distance = id.0.wrapping_sub(hashed.0);
+                let own = chosen_by_leader.get(&leader).copied();
+                (own, by_leader.get(&leader), by_partition.get(*id), distance)
+            };
+            let Some(&best) = free.iter().min_by_key(cost) else { break };
+            free.retain(|id| *id != best);
+            *chosen_by_leader.entry(self.row(best).first()).or_insert(0) += 1;
+            chosen.push(best);
+        }
+        if chosen.is_empty() {
+            chosen.push(hashed);
+        }
+        chosen
     }
 
     /// The replicas of a partition in layout order. Empty if there is no layout or no such

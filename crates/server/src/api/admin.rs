@@ -13,6 +13,7 @@ mod layout;
 mod monitor;
 mod paged;
 mod queues;
+mod ranges;
 mod security;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use kvorum_node::control::{
     ChangeError, ChangeErrorKind, ClusterStatus, ConversionStatus, Health, Status,
 };
 use kvorum_node::{FailureKind, HintQueue, Keyspace, Layout, Placement, RequestError, View};
+use kvorum_ring::PartitionId;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::{Action, Gate, Principal};
@@ -44,6 +46,7 @@ pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
 pub(crate) use paged::PagedValue;
 pub(crate) use queues::Queue;
+pub(crate) use ranges::RangeStatus;
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
 pub(crate) use viewer::{KeyPage, Reader, Viewer};
@@ -188,6 +191,17 @@ impl Admin {
         let found = view.catalog.by_name(name);
         let visible = found.filter(|keyspace| self.principal.may_see(&keyspace.name));
         visible.map_or(Placement::Key, |keyspace| view.catalog.placement(keyspace.id))
+    }
+
+    /// A key's partition in `layout`, under the keyspace's [placement](Self::placement).
+    pub(crate) fn partition_of(&self, layout: &Layout, keyspace: &str, key: &[u8]) -> PartitionId {
+        let placement = self.placement(keyspace);
+        if let Placement::Range(_) = placement
+            && let Some(ranges) = self.range_map(keyspace)
+        {
+            return PartitionId(ranges.owner(key) as u16);
+        }
+        placement.partition_of(layout.partitions(), key)
     }
 
     /// Waits a limited time for a layout newer than `epoch`. Does not delay a shutdown.

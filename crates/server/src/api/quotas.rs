@@ -1,4 +1,4 @@
-//! Keeps each keyspace with placement `tag` within its size limit, which no journal can do alone.
+//! Keeps each keyspace with several journals within its size limit, which no journal can do alone.
 //!
 //! The first member that is up collects the journals' fills, and divides the excess among them. It
 //! needs no election, because quotas from two members do no harm.
@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use kvorum_frontend::{Feed, random};
 use kvorum_journal::{Fill, Quota};
-use kvorum_node::{ClientOperation, KeyspaceId, NodeId, View, ViewMember};
+use kvorum_node::{Catalog, ClientOperation, KeyspaceId, NodeId, View, ViewMember};
 use kvorum_ring::Placement;
 
 use super::admin::NodeHandle;
@@ -60,13 +60,17 @@ fn limited_keyspaces(view: &View) -> Vec<(u64, Vec<Feed>)> {
     let mut limited = Vec::new();
     for keyspace in view.catalog.keyspaces() {
         if first == Some(view.me)
-            && view.catalog.placement(keyspace.id) == Placement::Tag
+            && has_several_journals(&view.catalog, keyspace.id)
             && let Some(max_bytes) = view.catalog.cache(keyspace.id).limit_bytes()
         {
             limited.push((max_bytes, Feed::all_of(view, &keyspace.name)));
         }
     }
     limited
+}
+
+fn has_several_journals(catalog: &Catalog, keyspace: KeyspaceId) -> bool {
+    catalog.placement(keyspace) == Placement::Tag || catalog.chosen_partitions(keyspace).len() > 1
 }
 
 /// Returns whether the keyspace has changed, and is near enough to its limit for that to matter.

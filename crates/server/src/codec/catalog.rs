@@ -1,6 +1,8 @@
 //! Converts keyspaces, catalogs and catalog changes to and from protobuf. The peer protocol, the
 //! saved state and the `Admin` service share these messages.
 
+pub(crate) mod ranges;
+
 use kvorum_journal::Eviction;
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
@@ -12,6 +14,7 @@ use kvorum_redis::Notifications;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::internal::v1;
 
+use self::ranges::{ranges_from_wire, ranges_to_wire};
 use crate::codec::backup::{backup_from_wire, backup_to_wire};
 use crate::codec::client::{
     consistency_from_wire, consistency_to_wire, level_from_wire, level_to_wire,
@@ -45,8 +48,17 @@ pub(crate) enum BadCatalog {
     )]
     StrongSettings,
     /// An unknown placement.
-    #[error("`{0}` is not a placement; use `key`, `tag` or `single`")]
+    #[error("`{0}` is not a placement; use `key`, `tag`, `single` or `range`")]
     Placement(String),
+    /// Boundaries for a keyspace that has no ranges.
+    #[error("`--split-at` needs placement `range`; add `--mode strong --placement range`")]
+    BoundariesWithoutRanges,
+    /// A boundary that no key can equal.
+    #[error("a key for `--split-at` must have 1 to 1,024 bytes, but one has {0}")]
+    BoundaryLength(usize),
+    /// More boundaries than a keyspace may have.
+    #[error("a keyspace can be split at up to 1,023 keys, not {0}; use fewer for `--split-at`")]
+    BoundaryCount(usize),
     /// An unknown letter in `notify_keyspace_events`.
     #[error("`{0}` is not a set of notifications; use letters of `Ag$lshzxeKEtmdn`, as in Redis")]
     Notifications(String),
@@ -79,7 +91,8 @@ pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Ke
         version_floor,
         // Empty for `key`, so that nodes without placements encode the same state.
         placement: if placement == Placement::Key { String::new() } else { placement.to_string() },
-        partition: if let Placement::Single(only) = placement { only.0.into() } else { 0 },
+        partition: placement.first_partition().map_or(0, |first| first.0.into()),
+        ranges: catalog.ranges(*id).map(|ranges| ranges_to_wire(ranges)),
         ..settings_to_wire(name, settings)
     }
 }
@@ -303,6 +316,11 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     }
     let conversion = catalog.conversion.as_ref().map(conversion_from_wire).transpose()?;
     decoded = decoded.with_pair_bytes(limits)?.with_placements(placements, conversion)?;
+    for (id, keyspace) in all() {
+        if keyspace.ranges.is_some() || matches!(decoded.placement(id), Placement::Range(_)) {
+            decoded = decoded.with_ranges(id, ranges_from_wire(keyspace.ranges.as_ref())?)?;
+        }
+    }
     let defaults = &catalog.default_notifications;
     decoded = decoded.with_default_notifications(
         defaults.iter().map(|default| (default.name.as_str().into(), default.bits)),
@@ -385,6 +403,30 @@ mod tests {
     fn a_catalog_round_trips() {
         let bytes = catalog_to_wire(&catalog()).encode_to_vec();
         assert_eq!(catalog_from_wire(v1::Catalog::decode(&bytes[..]).unwrap()).unwrap(), catalog());
+    }
+
+    #[test]
+    fn ranges_round_trip_and_are_checked() {
+        let ranges =
+            v1::Ranges { split_at: vec!["g".into(), "p".into()], partitions: vec![7, 2, 7] };
+        let ranges = ranges_from_wire(Some(&ranges)).unwrap().into();
+        let create = creation_from_wire(v1::Keyspace { name: "split".into(), ..strong() }).unwrap();
+        let change = KeyspaceChange::PlaceInRanges { create: create.into(), ranges };
+        let (catalog, _) = catalog().apply(&change).unwrap();
+        assert_eq!(catalog_from_wire(catalog_to_wire(&catalog)).unwrap(), catalog);
+
+        for spoil in [
+            |wire: &mut v1::Keyspace| wire.ranges = None,
+            |wire: &mut v1::Keyspace| wire.placement = "single".into(),
+            |wire: &mut v1::Keyspace| wire.partition = 2,
+            |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().split_at.reverse(),
+            |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().partitions.push(1),
+            |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().partitions[1] = 1 << 16,
+        ] {
+            let mut wire = catalog_to_wire(&catalog);
+            spoil(wire.keyspaces.last_mut().unwrap());
+            assert!(matches!(catalog_from_wire(wire), Err(BadCatalog::Catalog(_))));
+        }
     }
 
     #[test]

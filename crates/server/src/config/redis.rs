@@ -230,7 +230,7 @@ mod tests {
             "single"
         );
         let error = with(&[("redis-placement", "hash")]).unwrap_err().to_string();
-        assert_eq!(error, "flag --redis-placement: `hash` is not one of single, tag, key");
+        assert_eq!(error, "flag --redis-placement: `hash` is not one of single, range, tag, key");
     }
 
     #[test]

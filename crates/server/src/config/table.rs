@@ -181,9 +181,9 @@ pub(super) static SETTINGS: [Setting; 54] = [
         kind: Kind::Text,
         placeholder: "PLACEMENT",
         meaning: "Placement of the Redis databases that a first write or an import creates; \
-                  commands are atomic over all keys with single, per hash slot with tag, and per \
-                  key with key",
-        allowed: "one of single, tag, key",
+                  commands are atomic over all keys with single or range, per hash slot with tag, \
+                  and per key with key",
+        allowed: "one of single, range, tag, key",
         fallback: Fallback::Open("single, or key in a cluster from before 0.2.0"),
     },
     Setting {

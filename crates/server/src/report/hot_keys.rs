@@ -44,7 +44,7 @@ fn select(access: &'static str, summaries: &[Scaled<'_>], view: &View) -> Vec<Ho
         let partition = match view.catalog.placement(entry.key.keyspace) {
             // Unlike the label, the token covers all of a long key.
             Placement::Key => layout.partitions().of(Token(entry.key.token)),
-            placement => placement.partition_of(layout.partitions(), &entry.label.start),
+            _ => view.partition_in(entry.key.keyspace, &entry.label.start)?,
         };
         let name = |index: u16| layout.members()[usize::from(index)].name.to_string();
         let per_second = f64::midpoint(least, most);

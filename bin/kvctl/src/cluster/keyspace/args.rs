@@ -1,5 +1,6 @@
 //! The command line of `kvctl keyspace`.
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::builder::ArgPredicate;
@@ -7,9 +8,9 @@ use clap::{Args, Subcommand, ValueEnum};
 use kvorum_cli::duration;
 use kvorum_client::{CacheSettings, KeyspaceAlteration, Level, NewKeyspace};
 
-use crate::args::QuorumArgs;
+use crate::args::{QuorumArgs, bytes};
 
-const PLACEMENTS: [&str; 3] = ["key", "tag", "single"];
+const PLACEMENTS: [&str; 4] = ["key", "tag", "single", "range"];
 /// These need journals, and so change the defaults of a new keyspace.
 const CACHE_FLAGS: [&str; 3] = ["max_size", "eviction", "max_value"];
 
@@ -20,6 +21,7 @@ pub(crate) enum KeyspaceCommand {
   kvctl keyspace create sessions --ttl 30m
   kvctl keyspace create carts --mode causal -w all
   kvctl keyspace create bank --mode strong
+  kvctl keyspace create shop --mode strong --placement range --split-at m
   kvctl keyspace create cache --max-size 2GB --eviction lru
   kvctl keyspace create posts --placement tag    for kvctl range
   kvctl keyspace create ledger --min-r 2 --min-w 2
@@ -39,6 +41,12 @@ key spreads all keys by their hash. tag keeps keys with the same {tag} together.
 single keeps all keys in one partition, so on one replica set. A strong keyspace
 with tag or single also has kvctl txn and kvctl watch. It can be a cache:
 --max-size, --eviction and --max-value make strong and single the defaults.
+
+range offers all that a strong keyspace with single does, and spreads it: each
+--split-at starts a range of keys with its own journal, led by another node as
+far as there are any. Work within one range costs what it costs with single.
+Work across ranges is atomic too, and takes about three commits. The ranges
+cannot be changed later.
 
 --sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
 fallback nodes are used instead. Writes stay available during failures, but
@@ -62,6 +70,20 @@ individual put, get or del can override this setting.")]
 
 Exits with 1 if the keyspace does not exist.")]
     Show {
+        /// Keyspace name
+        name: String,
+    },
+    /// List the ranges of a keyspace with placement range
+    #[command(after_help = "Examples:
+  kvctl keyspace ranges shop
+  kvctl keyspace ranges shop -o json
+
+A range has the keys from FROM up to, but not including, TO. LEADER is its first
+replica that is up. SIZE estimates the disk space for one copy, and can be 30
+seconds old. KEYS and SIZE are unknown for ranges that share a journal.
+
+Exits with 1 if the keyspace does not exist.")]
+    Ranges {
         /// Keyspace name
         name: String,
     },
@@ -132,6 +154,9 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_parser = PLACEMENTS, default_value = "key")]
     #[arg(default_value_ifs = CACHE_FLAGS.map(|flag| (flag, ArgPredicate::IsPresent, "single")))]
     pub(crate) placement: String,
+    /// With placement range, start a further range at this key; can be repeated
+    #[arg(long, value_name = "KEY")]
+    pub(crate) split_at: Vec<OsString>,
     /// Replication factor per data centre; must match the cluster's, which `kvctl layout replicate`
     /// sets
     #[arg(long, value_name = "N|DC=N,...")]
@@ -347,6 +372,7 @@ impl CreateArgs {
         let new = new.consistency(self.quorum.consistency()).placement(self.placement);
         let new = new.max_pair_bytes(self.max_pair.and_then(|size| size.0));
         let new = new.cache(cache(self.max_size, self.eviction, self.max_value));
+        let new = self.split_at.into_iter().map(bytes).fold(new, NewKeyspace::split_at);
         if let Some(replication) = self.replication { new.replication(replication) } else { new }
     }
 }

@@ -6,7 +6,7 @@ use kvorum_journal::{Range, RangeMap};
 use kvorum_ring::{PartitionId, Placement};
 
 use super::{Catalog, CatalogError, Keyspace, KeyspaceChange};
-use crate::KeyspaceId;
+use crate::{KeyspaceId, Layout};
 
 /// The first peer protocol with placement `range`.
 pub const RANGES_PROTOCOL: u32 = 15;
@@ -14,6 +14,9 @@ pub const RANGES_PROTOCOL: u32 = 15;
 pub const MAX_RANGES: usize = 1024;
 /// The most journals that own the ranges of one keyspace.
 pub const MAX_RANGE_JOURNALS: usize = 64;
+/// Limits on the boundaries of all keyspaces together, because a catalog travels in one message.
+const MAX_CATALOG_BOUNDARIES: usize = 16_384;
+const MAX_CATALOG_BOUNDARY_BYTES: usize = 1 << 20;
 
 impl Catalog {
     /// The ranges of the keyspace with this id or storage id, if its placement is `range`.
@@ -42,6 +45,29 @@ impl Catalog {
             }
             _ => true,
         }
+    }
+
+    /// The partitions that were chosen for a `single` or `range` keyspace, in ascending order.
+    /// Other placements have none, because they use all.
+    #[must_use]
+    pub fn chosen_partitions(&self, keyspace: KeyspaceId) -> Vec<PartitionId> {
+        match self.ranges(keyspace) {
+            Some(ranges) => {
+                ranges.journals().into_iter().map(|journal| PartitionId(journal as u16)).collect()
+            }
+            None => self.placement(keyspace).first_partition().into_iter().collect(),
+        }
+    }
+
+    /// Explains how to spread a `range` keyspace whose load is in one journal, if the layout has
+    /// nodes that this journal cannot use.
+    pub(crate) fn range_warning(&self, keyspace: KeyspaceId, layout: &Layout) -> Option<String> {
+        let partition = self.placement(keyspace).first_partition()?;
+        let nodes = layout.members().iter().filter(|member| member.weight > 0).count();
+        if nodes <= layout.wanted(partition).len() {
+            return None;
+        }
+        Some(range_remedy(&self.by_id(keyspace)?.name))
     }
 
     /// Adds the received or stored ranges of a keyspace, after [`Self::with_placements`].
@@ -74,8 +100,34 @@ impl Catalog {
         if !stored.ranges().map(|(range, _)| range).eq(ranges.ranges().map(|(range, _)| range)) {
             return Err(CatalogError::Exists { name: keyspace.name.to_string() });
         }
+        if !next.has_room_for_ranges() {
+            let why = "all keyspaces together may have 16,384 boundaries of 1 MiB in total; use \
+                       fewer or shorter keys for `--split-at`";
+            let name = keyspace.name.to_string();
+            return Err(CatalogError::Placement { name, why: why.to_owned() });
+        }
         Ok((next, keyspace))
     }
+
+    fn has_room_for_ranges(&self) -> bool {
+        let mut boundaries = 0;
+        let mut bytes = 0;
+        for ranges in self.entries.iter().filter_map(|entry| entry.ranges.as_ref()) {
+            for (range, _) in ranges.ranges().skip(1) {
+                boundaries += 1;
+                bytes += range.start.len();
+            }
+        }
+        boundaries <= MAX_CATALOG_BOUNDARIES && bytes <= MAX_CATALOG_BOUNDARY_BYTES
+    }
+}
+
+/// What to do about a range that is far larger or busier than the others.
+pub(crate) fn range_remedy(keyspace: &str) -> String {
+    format!(
+        "a range uses one replica set and one thread; see `kvctl keyspace ranges {keyspace}`, and \
+         copy the keys into a keyspace whose `--split-at` divides that range"
+    )
 }
 
 fn placement_of(ranges: &RangeMap) -> Result<Placement, CatalogError> {

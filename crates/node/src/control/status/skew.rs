@@ -46,6 +46,9 @@ impl Inspector<'_> {
                 // It is in one partition on purpose, which matters only if it leaves nodes idle.
                 Placement::Single(_) if 2.0 * sum < total => return None,
                 Placement::Single(_) => catalog.scaling_warning(keyspace, layout)?,
+                // Its few journals are far above a typical partition on purpose.
+                Placement::Range(_) if 2.0 * sum < total => return None,
+                Placement::Range(_) => catalog.range_warning(keyspace, layout)?,
                 Placement::Tag => "spread its keys over more tags".to_owned(),
                 _ => "spread it over more keys or more tags; see `kvctl hotkeys`".to_owned(),
             };

@@ -6,6 +6,7 @@ use kvorum_ring::{PartitionId, Placement};
 
 use super::Inspector;
 use super::skew::MIN_BYTES;
+use crate::cluster::catalog::range_remedy;
 use crate::control::imbalance::{FACTOR, relative_to_shares};
 use crate::control::{PartitionUsage, UsageUnit};
 use crate::{KeyspaceId, Layout, NodeId};
@@ -152,6 +153,8 @@ impl Inspector<'_> {
             // It is in one partition on purpose, which matters only if it leaves nodes idle.
             if let Placement::Single(_) = catalog.placement(keyspace) {
                 catalog.scaling_warning(keyspace, layout)?;
+            } else if catalog.chosen_partitions(keyspace).len() == 1 {
+                catalog.range_warning(keyspace, layout)?;
             }
             return Some(hotspot.message);
         }
@@ -223,6 +226,7 @@ fn remedy(keyspace: &str, placement: Placement) -> String {
             "placement `single` uses one replica set and one thread, so use larger machines, or \
              see `kvctl keyspace convert {keyspace} --placement tag`"
         ),
+        Placement::Range(_) => range_remedy(keyspace),
         Placement::Tag => "spread its keys over more tags; see `kvctl hotkeys`".to_owned(),
         _ => "spread it over more keys or more tags; see `kvctl hotkeys`".to_owned(),
     }

@@ -14,7 +14,7 @@ use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
-    PLACEMENT_PROTOCOL, Placement, View,
+    PLACEMENT_PROTOCOL, Placement, RANGES_PROTOCOL, View,
 };
 use kvorum_redis_leader::Database;
 use kvorum_ring::PartitionId;
@@ -248,12 +248,19 @@ impl Admin {
         }
         let mut view = self.view();
         let setting = self.node.new_database_placement(&view);
-        if setting != Placement::Key && view.protocol() < PLACEMENT_PROTOCOL {
+        let needed_protocol = match setting {
+            Placement::Key => 0,
+            Placement::Range(_) => RANGES_PROTOCOL,
+            _ => PLACEMENT_PROTOCOL,
+        };
+        if view.protocol() < needed_protocol {
             // A new cluster starts at an old protocol, and any proposal makes it switch at once.
             view = current_view(&self.node, Instant::now() + timeout).await?;
         }
         Ok(match (view.catalog.by_name(name), setting) {
             (Some(existing), _) => view.catalog.placement(existing.id),
+            // During an upgrade this is refused. Another placement could not be converted to it.
+            (None, Placement::Range(_)) => Placement::Range(view.least_used_partition(name)),
             _ if view.protocol() < PLACEMENT_PROTOCOL => Placement::Key,
             (None, Placement::Single(_)) => Placement::Single(view.least_used_partition(name)),
             (None, placement) => placement,

@@ -27,9 +27,9 @@ impl Admin {
         timeout: Duration,
     ) -> Result<(Explanation, Vec<Agreement>, KeyspaceMode), AdminError> {
         let view = self.authorize(Action::new("why", Right::Read).on_keyspace(&keyspace))?.view();
-        let partitions = layout_of(&view)?.partitions();
+        layout_of(&view)?;
         let found = data::keyspace(&view, &keyspace)?;
-        let partition = view.catalog.placement(found.id).partition_of(partitions, &key);
+        let partition = view.partition_in(found.id, &key).expect("the view has a layout");
         let mode = view.catalog.mode(found.id).unwrap_or(found.mode.into());
         let deadline = data::now().saturating_add(timeout);
         if let Some(id) = view.catalog.storage_id(found.id)

@@ -26,6 +26,7 @@ use tonic::{Request, Response, Status};
 use super::convert::timeout;
 use super::rules::principal;
 use crate::api::admin::{Admin, NodeHandle, layout_of};
+use crate::codec::catalog::ranges::ranges_to_wire;
 use crate::net::outbox::ResponseStream;
 
 #[derive(Clone)]
@@ -38,11 +39,12 @@ impl AdminService {
 }
 
 /// The token, partition, replicas and fallbacks of a key.
-fn place(layout: &Layout, placement: Placement, key: &[u8]) -> v1::KeyPlace {
+fn place(admin: &Admin, layout: &Layout, keyspace: &str, key: &[u8]) -> v1::KeyPlace {
     let names = |row: &[u16]| {
         row.iter().map(|index| layout.members()[usize::from(*index)].name.to_string()).collect()
     };
-    let partition = placement.partition_of(layout.partitions(), key);
+    let placement = admin.placement(keyspace);
+    let partition = admin.partition_of(layout, keyspace, key);
     v1::KeyPlace {
         token: placement.token_of(key).map_or(0, |token| token.0),
         partition: partition.0.into(),
@@ -98,7 +100,7 @@ impl v1::admin_server::Admin for AdminService {
         let view = admin.view();
         let layout = layout_of(&view)?;
         let v1::RingRequest { key, keyspace } = request.into_inner();
-        let place = key.map(|key| place(layout, admin.placement(&keyspace), &key));
+        let place = key.map(|key| place(&admin, layout, &keyspace, &key));
         let mut first: BTreeMap<u16, u32> = BTreeMap::new();
         for partition in layout.partitions().iter() {
             if let Some(index) = layout.holders(partition).first() {
@@ -195,12 +197,16 @@ impl v1::admin_server::Admin for AdminService {
             (placement != Placement::Key)
                 .then(|| (keyspace.name.to_string(), placement.to_number()))
         });
+        let ranges = admin.keyspaces(&view).filter_map(|keyspace| {
+            Some((keyspace.name.to_string(), ranges_to_wire(view.catalog.ranges(keyspace.id)?)))
+        });
         Ok(Response::new(v1::TopologyResponse {
             epoch: layout.epoch(),
             partitions: layout.partitions().count(),
             nodes: nodes.collect(),
             rows: rows.collect(),
             placements: placements.collect(),
+            ranges: ranges.collect(),
         }))
     }
 }

@@ -63,6 +63,7 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Admin/Status" => ("status", Monitor),
         "/kvorum.v1.Admin/WatchStatus" => ("status.watch", Monitor),
         "/kvorum.v1.Admin/Hints" => ("hints", Monitor),
+        "/kvorum.v1.Keyspaces/ListRanges" => ("keyspace.ranges", Monitor),
         "/kvorum.v1.Cluster/ShowCluster" => ("cluster.show", Monitor),
         "/kvorum.v1.Cluster/ShowLayout" => ("layout.show", Monitor),
         "/kvorum.v1.Cluster/ShowHealth" => ("health", Monitor),

@@ -80,8 +80,7 @@ impl KeySampler {
             return;
         }
         let Part { keyspace, key, right, bytes, .. } = part;
-        if let Some(layout) = &view.layout {
-            let partition = view.catalog.placement(keyspace).partition_of(layout.partitions(), key);
+        if let Some(partition) = view.partition_in(keyspace, key) {
             self.partitions.at(now).record((keyspace, partition), 0, || ());
         }
         self.record(

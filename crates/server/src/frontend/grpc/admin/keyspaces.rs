@@ -9,7 +9,8 @@ use tonic::{Request, Response, Status};
 
 use super::status::conversion_to_wire;
 use super::{AdminService, timeout};
-use crate::api::admin::{Admin, AdminError};
+use crate::api::admin::{Admin, AdminError, RangeStatus};
+use crate::codec::catalog::ranges::boundaries_from_wire;
 use crate::codec::catalog::{
     BadCatalog, alteration_from_wire, cache_from_wire, cache_to_wire, creation_from_wire,
     keyspace_to_wire, placement_from_wire, with_cache, with_notifications,
@@ -34,6 +35,23 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
     ) -> Result<Response<v1::ConvertKeyspaceResponse>, Status> {
         Ok(Response::new(convert(&self.admin(&request), request.into_inner()).await?))
     }
+
+    async fn list_ranges(
+        &self,
+        request: Request<v1::ListRangesRequest>,
+    ) -> Result<Response<v1::ListRangesResponse>, Status> {
+        let admin = self.admin(&request);
+        let v1::ListRangesRequest { keyspace, timeout_ms } = request.into_inner();
+        let ranges = admin.ranges(&keyspace, timeout(timeout_ms)).await?;
+        let ranges = ranges.into_iter().map(range_to_wire).collect();
+        Ok(Response::new(v1::ListRangesResponse { ranges }))
+    }
+}
+
+fn range_to_wire(status: RangeStatus) -> v1::RangeStatus {
+    let RangeStatus { range, partition, leader, keys, bytes } = status;
+    let partition = partition.0.into();
+    v1::RangeStatus { from: range.start, to: range.end, partition, leader, keys, bytes }
 }
 
 pub(super) fn list(admin: &Admin) -> v1::ListKeyspacesResponse {
@@ -65,8 +83,24 @@ pub(super) async fn create(
     if !cache.is_active() && admin.view().protocol() < CacheSettings::PROTOCOL {
         cache = CacheSettings::default();
     }
+    let boundaries = boundaries_from_wire(keyspace.ranges.as_ref())?;
+    let ranges = match placement {
+        // Like the placement of a database that exists, its ranges need not be repeated.
+        Placement::Range(_)
+            if keyspace.placement.is_empty()
+                && boundaries.is_empty()
+                && let Some(existing) = admin.range_map(&keyspace.name) =>
+        {
+            Some(existing)
+        }
+        Placement::Range(_) => Some(admin.new_range_map(&keyspace.name, boundaries)),
+        _ if boundaries.is_empty() => None,
+        _ => return Err(BadCatalog::BoundariesWithoutRanges.into()),
+    };
     let mut change = creation_from_wire(keyspace)?;
-    if placement != Placement::Key {
+    if let Some(ranges) = ranges {
+        change = KeyspaceChange::PlaceInRanges { create: Box::new(change), ranges };
+    } else if placement != Placement::Key {
         change = KeyspaceChange::Place { create: Box::new(change), placement };
     }
     apply(admin, with_cache(with_notifications(change, notifications)?, cache), request.timeout_ms)

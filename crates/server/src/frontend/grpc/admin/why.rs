@@ -17,12 +17,11 @@ pub(crate) async fn why(
     request: v1::WhyRequest,
 ) -> Result<v1::WhyResponse, AdminError> {
     let v1::WhyRequest { keyspace, key, timeout_ms } = request;
-    let placement = admin.placement(&keyspace);
     let (explanation, agreements, mode) =
-        admin.explain(keyspace, key.clone(), timeout(timeout_ms)).await?;
+        admin.explain(keyspace.clone(), key.clone(), timeout(timeout_ms)).await?;
     let view = &*admin.view();
-    let place = place(layout_of(view)?, placement, &key);
-    let partition = placement.partition_of(layout_of(view)?.partitions(), &key);
+    let place = place(admin, layout_of(view)?, &keyspace, &key);
+    let partition = admin.partition_of(layout_of(view)?, &keyspace, &key);
     let waits =
         admin.purge_waits(partition, &explanation).await?.into_iter().map(|wait| v1::GcWait {
             reason: wait.reason.to_owned(),

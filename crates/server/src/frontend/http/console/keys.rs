@@ -46,14 +46,19 @@ pub(super) async fn page(
     let reader = viewer.reader(&query.keyspace()?)?;
     let prefix = query.bytes("prefix")?.unwrap_or_default();
     let placement = viewer.admin().placement(reader.keyspace());
-    let first = Cursor { placement, ..Cursor::default() };
+    let mut first = Cursor { placement, ..Cursor::default() };
+    let partitions = layout_of(&viewer.admin().view())?.partitions().count();
+    let mut last_partition = u16::try_from(partitions - 1).unwrap_or(u16::MAX);
+    if let Placement::Range(partition) = placement {
+        // Its pages go by key, so one cursor passes through all of its journals.
+        first.partition = partition.0;
+        last_partition = partition.0;
+    }
     let start: Cursor = query.parse("cursor")?.unwrap_or_else(|| first.clone());
     if start.placement != placement {
         return Err(ApiError::invalid("the keyspace has been converted; start without a cursor"));
     }
-    let partitions = layout_of(&viewer.admin().view())?.partitions().count();
-    let last_partition = u16::try_from(partitions - 1).unwrap_or(u16::MAX);
-    if start.partition > last_partition {
+    if !(first.partition..=last_partition).contains(&start.partition) {
         return Err(ApiError::invalid("the cursor is not from this cluster; omit it"));
     }
     let keyspace = reader.keyspace().to_owned();

@@ -1,0 +1,48 @@
+//! Converts the ranges of a keyspace to and from protobuf.
+
+use std::collections::BTreeSet;
+use std::iter;
+
+use bytes::Bytes;
+use kvorum_journal::RangeMap;
+use kvorum_node::{CatalogError, MAX_RANGES};
+use kvorum_wire::internal::v1;
+
+use super::BadCatalog;
+
+pub(crate) fn ranges_to_wire(ranges: &RangeMap) -> v1::Ranges {
+    v1::Ranges {
+        split_at: ranges.ranges().skip(1).map(|(range, _)| range.start).collect(),
+        partitions: ranges.ranges().map(|(_, journal)| journal).collect(),
+    }
+}
+
+/// Decodes the ranges of a catalog, which a keyspace with placement `range` must have.
+pub(super) fn ranges_from_wire(ranges: Option<&v1::Ranges>) -> Result<RangeMap, CatalogError> {
+    let invalid = || CatalogError::Unfit { what: "the ranges of a keyspace are invalid" };
+    let v1::Ranges { split_at, partitions } = ranges.ok_or_else(invalid)?;
+    if partitions.len() != split_at.len() + 1 {
+        return Err(invalid());
+    }
+    // The copies let go of the message's buffer, which the catalog would otherwise keep.
+    let boundaries = split_at.iter().map(|key| Bytes::copy_from_slice(key));
+    let starts = iter::once(Bytes::new()).chain(boundaries);
+    RangeMap::new(starts.zip(partitions.iter().copied()).collect()).ok_or_else(invalid)
+}
+
+/// Decodes the boundaries that a request asks for.
+pub(crate) fn boundaries_from_wire(
+    ranges: Option<&v1::Ranges>,
+) -> Result<BTreeSet<Bytes>, BadCatalog> {
+    let mut boundaries = BTreeSet::new();
+    for key in ranges.iter().flat_map(|ranges| &ranges.split_at) {
+        if key.is_empty() || key.len() > RangeMap::MAX_KEY_BYTES {
+            return Err(BadCatalog::BoundaryLength(key.len()));
+        }
+        boundaries.insert(Bytes::copy_from_slice(key));
+    }
+    if boundaries.len() >= MAX_RANGES {
+        return Err(BadCatalog::BoundaryCount(boundaries.len()));
+    }
+    Ok(boundaries)
+}
