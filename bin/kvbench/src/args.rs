@@ -75,9 +75,9 @@ for twelve times --timeout. With placement tag, 1000 records share a tag, as in
 
 The workloads cas (compare-and-set) and incr (increments) need a strong keyspace, or --target etcd.
 So do txn (a condition and two puts) and watch (a put, until every watcher has received it), whose
-keyspace must also have placement single or tag.
+keyspace must also have placement single, range or tag.
 
-With placement single or tag, e reads ordered ranges, and newest reads the last 20 records of a
+With those placements, e reads ordered ranges, and newest reads the last 20 records of a
 group in reverse. With placement key, e scans from a random partition, and newest is refused.
 
 --assert and --find-rate take conditions on throughput, errors, outage (the longest time without a
@@ -136,7 +136,9 @@ Requests use strict consistency, except with --sloppy and for reads with `-r one
 kvbench-verify/ and expire an hour after the run.
 
 In a strong keyspace, several clients write each key, and its whole history must be linearizable.
-The modes transfer, append and feed need a strong keyspace with placement single or tag.
+The modes transfer, append and feed need a strong keyspace with placement single, range or tag.
+With range, transfer and append spread each transaction over the ranges, so their keys begin with
+the start of a range.
 
 Exit codes: 0 clean; 1 lost write, stale read, impossible read or another anomaly; 3 the cluster
 was unavailable, or the verification could not be completed.")]

@@ -1,8 +1,10 @@
 //! Verifies transactions and watches. This file runs the clients and counts their results; each
-//! submodule is one mode. Keys have tags, so that placements `single` and `tag` both work.
+//! submodule is one mode. Keys have tags, so that placement `tag` works too. With placement
+//! `range`, the keys of a group can be spread over the ranges.
 
 pub(super) mod append;
 pub(super) mod feed;
+pub(super) mod spread;
 pub(super) mod transfer;
 
 use std::collections::BTreeSet;
@@ -11,10 +13,12 @@ use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use kvorum_client::{Client, Outcome, Step, Transacted, Transaction};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use self::spread::Spread;
 use super::client::RETRY_DELAY;
 use super::final_reads::SETTLE_TIMEOUT;
 use super::ledger::{Counts, MAX_REPORTED};
@@ -86,6 +90,7 @@ impl<S: Scenario> Test for Arc<S> {
 pub(super) struct Job {
     clients: Vec<Client>,
     prefix: String,
+    spread: Spread,
     ttl: Duration,
     progress: Arc<dyn Observer>,
     tally: Mutex<Tally>,
@@ -99,21 +104,23 @@ struct Tally {
 }
 
 impl Job {
-    /// Keys start with `prefix`, and expire after `ttl`.
+    /// Keys start with `prefix`, unless `spread` puts something before it. They expire after `ttl`.
     pub(super) fn new(
         clients: Vec<Client>,
         (prefix, ttl): (String, Duration),
+        spread: Spread,
         progress: Arc<dyn Observer>,
     ) -> Job {
-        Job { clients, prefix, ttl, progress, tally: Mutex::default() }
+        Job { clients, prefix, spread, ttl, progress, tally: Mutex::default() }
     }
 
     fn group_prefix(&self, group: usize) -> String {
         format!("{}{{{group}}}/", self.prefix)
     }
 
-    fn key(&self, group: usize, key: u64) -> String {
-        format!("{}{key}", self.group_prefix(group))
+    fn key(&self, group: usize, key: u64) -> Bytes {
+        let name = format!("{}{key}", self.group_prefix(group));
+        self.spread.place(group * KEYS as usize + key as usize, &name)
     }
 
     fn put(&self, group: usize, key: u64, value: impl Display) -> Step {

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use super::groups::Job;
 use super::groups::append::Lists;
 use super::groups::feed::Feeds;
+use super::groups::spread::Spread;
 use super::groups::transfer::Banks;
 use super::ledger::Counts;
 use super::single_writer::SingleWriter;
@@ -41,6 +42,7 @@ pub(super) trait Test {
 }
 
 /// Writes and reads keys with the prefix `kvbench-verify/`, which expire an hour after the test.
+/// To reach all ranges of a keyspace, some modes put the start of a range before that prefix.
 /// Violations are reported in the [`Verdict`].
 ///
 /// # Errors
@@ -59,10 +61,16 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // Runs that start together must not share keys.
     let prefix = format!("kvbench-verify/{:x}{:x}/", now.as_nanos(), std::process::id());
+    // A watch is ordered only within a journal, so the groups of a feed stay in one range.
+    let spread = if matches!(options.mode, Mode::Transfer | Mode::Append) {
+        Spread::over_ranges(&clients[0], &options.target.keyspace, &prefix, &*observer).await?
+    } else {
+        Spread::default()
+    };
     let chaos = match &options.chaos {
         Some(plan) => {
             let first = if options.mode.has_transactions() { "{0}/" } else { "00000000" };
-            let key = format!("{prefix}{first}").into();
+            let key = spread.place(0, &format!("{prefix}{first}"));
             Some(Chaos::prepare(plan, &clients[0], key, Some(options.duration), &*observer).await?)
         }
         None => None,
@@ -70,7 +78,7 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
     let keys = (prefix, options.duration + KEY_RETENTION);
     let (events, progress) = (history.as_ref().map(|file| file.events.clone()), observer.clone());
     if options.mode.has_transactions() {
-        let job = Job::new(clients, keys, progress);
+        let job = Job::new(clients, keys, spread, progress);
         match options.mode {
             Mode::Transfer => run(Banks::open(job).await?, &options, chaos, None, observer).await,
             Mode::Append => run(Lists::new(job), &options, chaos, None, observer).await,

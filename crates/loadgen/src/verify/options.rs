@@ -61,7 +61,7 @@ impl VerifyOptions {
 }
 
 /// The write pattern of a verification. In a strong keyspace, several clients write each key,
-/// except in a set. `Transfer`, `Append` and `Feed` need one with placement `single` or `tag`.
+/// except in a set. `Transfer`, `Append` and `Feed` need one with a placement other than `key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
