@@ -190,9 +190,9 @@ returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help."
     Incr(IncrArgs),
     /// Run a command while holding a lock, in a strong keyspace
     Lock(LockArgs),
-    /// Run a transaction, in a strong keyspace with placement tag or single
+    /// Run a transaction, in a strong keyspace with placement tag, single or range
     Txn(TxnArgs),
-    /// Print changes as they commit, in a strong keyspace with placement tag or single
+    /// Print committed changes, in a strong keyspace with placement tag, single or range
     Watch(WatchArgs),
     /// List keys and values
     #[command(after_help = "Examples:
@@ -209,9 +209,9 @@ import does not read: use export to copy them.
 
 JSON output is one document with all entries (`rows`), and the replica counts of
 the page with the fewest responses (`replicas`). In a strong keyspace with
-placement tag or single, it also has a `cursor` for kvctl watch --from.")]
+placement tag, single or range, it also has a `cursor` for kvctl watch --from.")]
     Scan(ScanArgs),
-    /// List keys and values in key order, in a keyspace with placement tag or single
+    /// List keys and values in key order, with placement tag, single or range
     #[command(after_help = "Examples:
   kvctl range -k posts --prefix '{ada}/' --reverse --limit 20    the last 20
   kvctl range -k posts --prefix '{ada}/' --reverse --limit 20 --after '{ada}/81'
@@ -222,8 +222,8 @@ are whole keys, and mean the same with --reverse. To get the next page, pass the
 last key to --after, unescaped. A range is not a snapshot, except for each
 page of it in a strong keyspace. An empty result is not an error.
 
-With placement single, any range works. With tag, the prefix, or the common
-beginning of both bounds, must contain a complete {tag}. Other ranges are
+With placement single or range, any range works. With tag, the prefix, or the
+common beginning of both bounds, must contain a complete {tag}. Other ranges are
 rejected with exit code 4; see kvctl keyspace convert --help.")]
     Range(RangeArgs),
     /// Count keys

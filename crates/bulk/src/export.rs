@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io, mem};
 
 use kvorum_client::{
-    Bytes, Client, Cursor, Error, Keyspace, Level, Placement, Row, Scan, ScanOptions, TypedPage,
-    TypedRow, ValueType, Version,
+    Bytes, Client, Cursor, Error, Keyspace, Level, Row, Scan, ScanOptions, TypedPage, TypedRow,
+    ValueType, Version,
 };
 use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_ambiguous};
 
@@ -329,7 +329,7 @@ impl fmt::Debug for Export {
 /// Where a scan without a cursor begins.
 async fn first_cursor(client: &Client) -> Result<Cursor, Error> {
     let placement = describe(client).await?.map(|found| found.placement).unwrap_or_default();
-    let partition = if let Placement::Single(only) = placement { only.0.into() } else { 0 };
+    let partition = placement.first_partition().map_or(0, |first| first.0.into());
     Ok(Cursor::new(placement, partition, None))
 }
 

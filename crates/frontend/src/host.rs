@@ -333,6 +333,10 @@ impl Feed {
             && let Some(layout) = &view.layout
         {
             let feed = |partition| Self { keyspace, storage_id, partition };
+            if let Some(ranges) = catalog.ranges(keyspace) {
+                let journals = ranges.journals().into_iter();
+                return journals.map(|journal| feed(PartitionId(journal as u16))).collect();
+            }
             return match catalog.placement(keyspace) {
                 Placement::Single(partition) => vec![feed(partition)],
                 _ => layout.partitions().iter().map(feed).collect(),

@@ -4,6 +4,7 @@
 mod access;
 pub mod arrival;
 mod counts;
+pub mod coverage;
 mod failure;
 mod host;
 mod link;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kvorum_node::strong::{ClientAnchor, Transaction, Update};
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, Placement, RangeRead, request};
 
+use crate::coverage::Coverage;
 use crate::{RefusalKind, Right};
 
 /// The timeout of a request that specifies none.
@@ -29,6 +30,12 @@ pub struct ApiRequest {
     /// For a scan that follows the placement: as in [`RangeRead`].
     pub with_roots: bool,
     pub of_pages: bool,
+    /// With placement `range`: a key of the journal whose pages are read.
+    pub pages_of: Option<Bytes>,
+    /// The lowest and the highest key of a transaction.
+    pub outer_keys: Option<(Bytes, Bytes)>,
+    /// See [`Coverage::attach`].
+    pub coverage: Option<Coverage>,
     /// Whether it concerns a stream, a root or pages.
     pub needs_journals: bool,
     /// The keyspace that holds the data, if it is not the one whose rights apply.
@@ -51,6 +58,9 @@ impl ApiRequest {
             any_placement: false,
             with_roots: false,
             of_pages: false,
+            pages_of: None,
+            outer_keys: None,
+            coverage: None,
             needs_journals: false,
             stored_in: None,
             acts_as: None,
@@ -77,9 +87,11 @@ impl ApiRequest {
         transaction: Transaction,
         attempt: Option<Attempt>,
     ) -> Self {
+        let outer_keys = transaction.keys().min().cloned().zip(transaction.keys().max().cloned());
         let operation = ClientOperation::transaction(transaction, attempt);
         let right = if operation.is_write() { Right::Write } else { Right::Read };
-        Self { acts_as: Some((TRANSACT, right)), ..Self::new(keyspace, timeout, operation) }
+        let acts_as = Some((TRANSACT, right));
+        Self { acts_as, outer_keys, ..Self::new(keyspace, timeout, operation) }
     }
 
     /// A procedure that needs [`Right::Read`] or [`Right::Write`]. The caller sets `bytes`.

@@ -17,6 +17,10 @@ pub struct WatchRequest {
     pub keys: Keys,
     /// Without one, the watch starts now.
     pub from: Option<WatchCursor>,
+    /// Without `from`: whether to start at one instant of all journals, between transactions.
+    pub from_cut: bool,
+    /// No events after these positions are sent.
+    pub until: Option<WatchCursor>,
     /// Whether to follow only the partitions that `from` names.
     pub is_partial: bool,
     pub keys_only: bool,

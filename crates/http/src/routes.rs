@@ -132,7 +132,7 @@ pub(crate) static ROUTES: [Route; 11] = [
         method: Method::GET,
         name: "range",
         scope: Scope::Keyspace,
-        summary: "List keys in order; needs placement `single`, or `tag` and keys with one tag",
+        summary: "List keys in order; needs placement `single` or `range`, or `tag` and one tag",
         parameters: &[
             PREFIX, START, END, AFTER, REVERSE, ROW_LIMIT, KEYS_ONLY, NEXT, READ_LEVEL, TIMEOUT,
         ],

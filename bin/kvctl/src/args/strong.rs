@@ -149,6 +149,7 @@ pub(crate) struct TxnArgs {
 Prints a line for each change: put, delete or expire, then the key and the new
 value as in scan. JSON lines also have the `version`, and a `cursor` to resume
 after them. With placement tag, only changes with the same {tag} are in order.
+With range, only those within a range are.
 
 If its node fails, the watch resumes on another, without gaps or repeats.
 Without a quorum it keeps trying, and says so about every 30 seconds.

@@ -254,7 +254,7 @@ class AsyncClient:
     ) -> AsyncListing:
         """Lists the keys with `start <= key < end` in order.
 
-        The keyspace needs placement `single`, or `tag` and a range within one `{tag}`.
+        The keyspace needs placement `single` or `range`, or `tag` and a range within one `{tag}`.
         """
         keys = kv_pb2.RangeRequest(
             prefix=to_bytes(prefix),
@@ -341,7 +341,8 @@ class AsyncClient:
     ) -> Transacted:
         """Runs `then` if all conditions hold, and else `otherwise`, atomically and in one request.
 
-        The keyspace must be strong, with placement `single`, or `tag` and one tag in all keys.
+        The keyspace must be strong, with placement `single` or `range`, or `tag` and one tag in
+        all keys.
         """
         request = kv_pb2.TransactRequest(
             conditions=[condition._message for condition in conditions],
@@ -403,7 +404,7 @@ class AsyncClient:
     ) -> AsyncWatch:
         """Follows the changes after `cursor`, or else those after this call has returned.
 
-        The keyspace must be strong, with placement `single` or `tag`.
+        The keyspace must be strong, with placement `single`, `tag` or `range`.
         """
         request = kv_pb2.WatchRequest(keyspace=self._keyspace, keys_only=keys_only, split=True)
         if key is None:

@@ -148,7 +148,7 @@ impl Snapshot {
                 result => break result?,
             }
         };
-        let mut scan = client.scan(under(root.page_prefix()).pages());
+        let mut scan = client.scan(under(root.page_prefix()).pages_of(key.clone()));
         loop {
             let mut next = pin!(next_page(&mut scan));
             let scanned = loop {

@@ -76,6 +76,7 @@ pub struct ScanOptions {
     pub(crate) keys_only: bool,
     pub(crate) roots: bool,
     pub(crate) pages: bool,
+    pub(crate) pages_of: Option<Bytes>,
     pub(crate) level: Option<Level>,
     pub(crate) timeout: Option<Duration>,
 }
@@ -273,6 +274,14 @@ impl ScanOptions {
     pub fn pages(mut self) -> ScanOptions {
         self.pages = true;
         self
+    }
+
+    /// Like [`pages`](Self::pages), but also works with placement `range`, where it reads the
+    /// partition that owns `key`.
+    #[must_use]
+    pub fn pages_of(mut self, key: impl Into<Bytes>) -> ScanOptions {
+        self.pages_of = Some(key.into());
+        self.pages()
     }
 
     /// Sets the read consistency level (R) for each partition.

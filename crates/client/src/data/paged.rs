@@ -60,7 +60,7 @@ impl Root {
 }
 
 impl Client {
-    /// Starts an upload. The keyspace must be `strong`, with placement `tag` or `single`.
+    /// Starts an upload. The keyspace must be `strong`, with placement `tag`, `single` or `range`.
     ///
     /// # Errors
     /// The system has no random numbers.

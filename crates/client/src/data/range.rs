@@ -43,7 +43,8 @@ pub struct RangePage {
     /// The replica counts of the page.
     pub replicas: Replicas,
     /// In a `strong` keyspace: the instant that the page shows. To keep a copy of the range, watch
-    /// it from that of the first page.
+    /// it from that of the first page. With placement `range`, a page is from one partition, and
+    /// the first page adds earlier positions in the others.
     pub snapshot: Option<WatchCursor>,
 }
 
@@ -115,7 +116,8 @@ impl RangeOptions {
 }
 
 impl Client {
-    /// Starts to read a range page by page. The keyspace needs placement `tag` or `single`.
+    /// Starts to read a range page by page. The keyspace needs placement `tag`, `single` or
+    /// `range`.
     #[must_use]
     pub fn range(&self, options: RangeOptions) -> Range {
         Range { client: self.clone(), options, is_complete: false }

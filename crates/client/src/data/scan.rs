@@ -65,7 +65,7 @@ pub struct Row {
 pub struct Cursor {
     /// The partition to continue in. The upper 16 bits identify the placement; see [`Cursor::new`].
     /// Without them, it stands for the keys whose hash is in this partition, which is slow with
-    /// placement `single` and refused with `tag`.
+    /// placement `single` and refused with `tag` and `range`.
     pub partition: u32,
     /// The last key returned from that partition; `None` to start at its first key.
     pub after: Option<Bytes>,
@@ -118,6 +118,7 @@ impl Scan {
             any_placement: true,
             roots: options.roots,
             pages: options.pages,
+            pages_of: options.pages_of.clone(),
         };
         let mut page = self.client.page(target, request, timeout).await?;
         page.next.take_if(|next| options.pages && next.after.is_none());
@@ -159,7 +160,8 @@ impl Scan {
 impl Cursor {
     pub(super) const FIRST: Cursor = Cursor { partition: 0, after: None };
 
-    /// A position among the keys that `placement` stores in `partition`.
+    /// A position among the keys that `placement` stores in `partition`. With placement `range`,
+    /// the [first partition](Placement::first_partition) stands for all keys.
     #[must_use]
     pub fn new(placement: Placement, partition: u32, after: Option<Bytes>) -> Cursor {
         v1::Cursor { partition, after, placement: placement.to_number() }.into()

@@ -45,7 +45,9 @@ pub struct Transacted {
     pub values: Vec<Option<Version>>,
     /// The type of each of `values`.
     pub value_types: Vec<ValueType>,
-    /// A watch from here sees this transaction and all later ones of its group.
+    /// A watch from here sees this transaction and all later ones of its group. With placement
+    /// `range`, it covers the range of its keys, or if they are in several, the prefix that they
+    /// share. A watch can then begin with changes from just before.
     pub snapshot: WatchCursor,
     /// The replica counts of the request.
     pub replicas: Replicas,

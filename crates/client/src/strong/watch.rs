@@ -113,6 +113,20 @@ impl WatchOptions {
         self
     }
 
+    /// Without a cursor: starts at one instant of all partitions of a keyspace with placement
+    /// `range`, so that no transaction is on both sides. Writes wait for a few round trips.
+    pub fn at_cut(mut self) -> WatchOptions {
+        self.0.from_cut = true;
+        self
+    }
+
+    /// Returns no events after this cursor, at which [`Watch::cursor`] stops. Heartbeats go on.
+    /// Nodes that predate placement `range` ignore it.
+    pub fn until(mut self, cursor: impl Into<Option<WatchCursor>>) -> WatchOptions {
+        self.0.until = cursor.into().map(WatchCursor::into_wire);
+        self
+    }
+
     /// Follows only the partitions in which the cursor has a position.
     pub fn partial(mut self) -> WatchOptions {
         self.0.partial = true;
@@ -135,7 +149,8 @@ impl WatchOptions {
 
 impl Client {
     /// Starts a watch, which sees every change that commits after this call returns. The keyspace
-    /// must be `strong`, with placement `tag` or `single`.
+    /// must be `strong`, with placement `tag`, `single` or `range`. With `range`, the order holds
+    /// within each partition, so the parts of a transaction can come in different batches.
     ///
     /// ```no_run
     /// # use kvorum_client::{Client, WatchError, WatchOptions};

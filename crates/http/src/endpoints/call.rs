@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{ApiRequest, Host, Principal, Refusal, Reply, RequestKind, lock, random};
 use kvorum_node::strong::{Expiry, Update, Updated};
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, Consistency, FailureKind, Mode};
@@ -96,6 +97,11 @@ impl<'a> Call<'a> {
 
     pub(super) fn request(&self, operation: ClientOperation) -> ApiRequest {
         ApiRequest::new(self.keyspace.clone(), self.timeout, operation)
+    }
+
+    /// See [`Coverage::attach`].
+    pub(super) fn attach_coverage(&self, request: &mut ApiRequest) -> Option<Coverage> {
+        self.host.with_view(|view| Coverage::attach(request, view))
     }
 
     /// Starts a request. The response in its reply is never a failure.

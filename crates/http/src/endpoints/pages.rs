@@ -6,6 +6,7 @@ use std::fmt;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bytes::Bytes;
 use http::StatusCode;
+use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::watch::WatchCursor;
 use kvorum_frontend::{ApiRequest, MAX_SCAN_BOUND, Reply, RequestKind, scan_in};
 use kvorum_node::{ClientOperation, ClientResponse, Placement, RangeRead, Replicas, request};
@@ -82,8 +83,10 @@ async fn read_page(
     })?;
     loop {
         let wanted = limit - page.rows.len() as u32;
-        match call.run(kind, request(page.next.as_ref(), wanted)).await {
-            Ok(reply) => page.add(reply),
+        let mut read = request(page.next.as_ref(), wanted);
+        let coverage = call.attach_coverage(&mut read);
+        match call.run(kind, read).await {
+            Ok(reply) => page.add(reply, coverage),
             // Each read counts towards these limits, so starting over might never get further.
             Err(error)
                 if page.replicas.is_some()
@@ -128,7 +131,7 @@ impl Page {
         Some(())
     }
 
-    fn add(&mut self, reply: Reply) {
+    fn add(&mut self, reply: Reply, coverage: Option<Coverage>) {
         let ClientResponse::Page { partition, rows, as_of_ms, next, replicas, position, .. } =
             reply.response
         else {
@@ -147,10 +150,13 @@ impl Page {
         if let Some(position) = position.as_deref() {
             let cursor = self.cursor.get_or_insert_with(|| position.into());
             cursor.positions.entry(position.partition).or_insert(position.cursor);
+            if let Some(coverage) = coverage {
+                coverage.widen(cursor);
+            }
         }
         let placement = reply.placement;
         let has_more_partitions = reply.kind == RequestKind::Scan
-            && !matches!(placement, Placement::Single(_))
+            && placement.first_partition().is_none()
             && u32::from(partition.0) + 1 < reply.partitions;
         self.next = match next {
             Some(_) => Some(Position { placement, partition, after: next }),

@@ -1,6 +1,7 @@
 //! Transactions, in the JSON of `kvctl txn`.
 
 use http::StatusCode;
+use kvorum_frontend::watch::WatchCursor;
 use kvorum_frontend::{ApiRequest, RequestKind};
 use kvorum_json::{Action, Condition, Operation, Test};
 use kvorum_node::strong::{self, Step, Transaction};
@@ -39,7 +40,12 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Answer, ApiError> {
     let mut request =
         ApiRequest::transaction(call.keyspace.clone(), call.timeout, transaction, attempt);
     request.bytes = Some(call.body.len());
+    let coverage = call.attach_coverage(&mut request);
     let transacted = call.run(RequestKind::Transact, request).await?.response.into_transacted()?;
+    let mut cursor = WatchCursor::from(&transacted.position);
+    if let Some(coverage) = coverage {
+        coverage.widen(&mut cursor);
+    }
 
     let branch = if transacted.succeeded { parsed.then } else { parsed.otherwise };
     let results = branch
@@ -49,7 +55,7 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Answer, ApiError> {
     let mut document = json!({
         "succeeded": transacted.succeeded,
         "version": transacted.version.to_string(),
-        "cursor": cursor_text(&(&transacted.position).into()),
+        "cursor": cursor_text(&cursor),
         "replicas": replicas(transacted.replicas),
     });
     document["results"] = Value::from_iter(results);

@@ -39,6 +39,8 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Answer, ApiError> {
         keyspace: call.keyspace.clone(),
         keys,
         from,
+        from_cut: false,
+        until: None,
         is_partial: false,
         keys_only,
         pages: None,

@@ -8,6 +8,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{
     ApiRequest, Operation, Outcome, Part, Refusal, ReplySink, RequestKind, Right,
 };
@@ -21,6 +22,7 @@ use tokio::task::AbortHandle;
 
 use super::{Action, Principal};
 use crate::api::request::resolve;
+use crate::api::watch::positions;
 use crate::net::meter::Meter;
 use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
 use crate::runtime::usage::{Client, Port, Started};
@@ -207,16 +209,27 @@ impl<'a> Turn<'a> {
         pair_bytes(self.shard, self.principal, keyspace) / PART
     }
 
+    /// See [`Coverage::attach`].
+    pub(crate) fn attach_coverage(&self, request: &mut ApiRequest) -> Option<Coverage> {
+        Coverage::attach(request, &self.view)
+    }
+
     /// Authorises a request and routes it to the shard that owns its key.
-    pub(crate) fn submit(&mut self, ticket: Ticket, request: ApiRequest, deadline: Duration) {
+    pub(crate) fn submit(&mut self, ticket: Ticket, mut request: ApiRequest, deadline: Duration) {
         match self.principal.admit(&request, self.now) {
             Ok(None) => {}
             Ok(Some(observer)) => self.shard.observe(&ticket, observer),
             Err(refusal) => return self.shard.refuse(ticket, refusal.kind, refusal.into()),
         }
-        match resolve(request, &self.view) {
-            Ok(request) => self.shard.start(ticket, request, deadline, &self.view, self.now),
-            Err(failure) => self.fail(ticket, failure),
+        let coverage = request.coverage.take();
+        match (resolve(request, &self.view), coverage) {
+            (Ok(request), None) => {
+                self.shard.start(ticket, request, deadline, &self.view, self.now);
+            }
+            (Ok(request), Some(coverage)) => {
+                tokio::spawn(start_after_positions(ticket, request, deadline, coverage));
+            }
+            (Err(failure), _) => self.fail(ticket, failure),
         }
     }
 
@@ -224,6 +237,25 @@ impl<'a> Turn<'a> {
     pub(crate) fn fail(&mut self, ticket: Ticket, failure: RequestError) {
         self.shard.fail(ticket, failure);
     }
+}
+
+/// Starts a request once the journals that its cursor covers have told their positions.
+async fn start_after_positions(
+    ticket: Ticket,
+    request: ClientRequest,
+    deadline: Duration,
+    coverage: Coverage,
+) {
+    // The request may not need a journal that is unavailable, so it keeps most of its time.
+    let patience = deadline.saturating_sub(now()) / 4;
+    coverage.set_positions(positions::current(coverage.feeds(), patience).await);
+    shard_loop::with(|shard| {
+        shard.adopt_posted_view();
+        let view = Arc::clone(shard.view());
+        let now = shard.clock().now();
+        shard.start(ticket, request, deadline, &view, now);
+        shard.end_turn();
+    });
 }
 
 /// Starts a session of one request. `decode` returns the request and its deadline. The channel is

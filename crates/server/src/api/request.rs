@@ -4,9 +4,10 @@ use kvorum_frontend::{ApiRequest, Right, scan_in};
 use kvorum_node::broadcast::Broadcast;
 use kvorum_node::strong::Update;
 use kvorum_node::{
-    Cause, ClientOperation, ClientRequest, DEFAULT_KEYSPACE, FailureKind, Placement, RequestError,
-    View,
+    Cause, ClientOperation, ClientRequest, DEFAULT_KEYSPACE, FailureKind, KeyspaceId, Placement,
+    RequestError, View,
 };
+use kvorum_ring::PartitionId;
 
 use super::Action;
 use super::data::keyspace;
@@ -57,7 +58,7 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
     }
     if request.needs_journals && !view.catalog.has_journals(keyspace) {
         let why = "streams and large collections need a strong keyspace with placement \
-                   `single` or `tag`; see `kvctl keyspace convert --help`";
+                   `single`, `tag` or `range`; see `kvctl keyspace convert --help`";
         let mut error = RequestError::new(FailureKind::Precondition, why);
         error.cause = Some(Cause::WrongMode);
         return Err(error);
@@ -65,8 +66,8 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
     let mut operation = match request.operation {
         ClientOperation::Scan(mut page) if request.any_placement => {
             let placement = view.catalog.placement(keyspace);
-            if let Placement::Single(only) = placement {
-                page.partition = only;
+            if let Some(first) = placement.first_partition() {
+                page.partition = first;
             }
             scan_in(placement, page)
         }
@@ -75,10 +76,34 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
     if let ClientOperation::Range(range) = &mut operation {
         range.with_roots |= request.with_roots;
         range.of_pages |= request.of_pages;
+        // A client's cursor of placement `range` looks like one of `single`.
+        if let placement @ Placement::Range(first) = view.catalog.placement(keyspace) {
+            if range.partition == Some((Placement::Single(first), first)) {
+                range.partition = Some((placement, first));
+            }
+            if request.of_pages
+                && let Some((_, partition)) = &mut range.partition
+            {
+                *partition = partition_of_pages(view, keyspace, request.pages_of.as_deref())?;
+            }
+        }
     }
     let mut resolved = ClientRequest::new(keyspace, request.timeout, operation);
     if let Some(anchor) = request.anchor {
         anchor.attach(&mut resolved, view);
     }
     Ok(resolved)
+}
+
+/// A released client names no key, and would look for all pages in the first range's journal.
+fn partition_of_pages(
+    view: &View,
+    keyspace: KeyspaceId,
+    key: Option<&[u8]>,
+) -> Result<PartitionId, RequestError> {
+    key.and_then(|key| view.partition_in(keyspace, key)).ok_or_else(|| {
+        let why = "with placement `range`, a scan of pages must name a key of their partition; \
+                   upgrade the client (in gRPC, set `pages_of`)";
+        RequestError::new(FailureKind::Precondition, why)
+    })
 }

@@ -6,9 +6,11 @@
 
 pub(crate) mod feed;
 mod loans;
+pub(crate) mod positions;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::future;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -24,6 +26,7 @@ use kvorum_node::strong::Outcome;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, RequestError, View};
 use kvorum_redis::Kind;
 use kvorum_redis::paged::StringRoot;
+use kvorum_ring::PartitionId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -118,7 +121,8 @@ fn feeds_of(
     let keyspace = data::keyspace(view, &request.keyspace).map_err(WatchError::Failed)?.id;
     let current = catalog.storage_id(keyspace).unwrap_or(keyspace);
     let storage_id = request.from.as_ref().map_or(current, |from| from.storage_id);
-    if catalog.is_retired(storage_id) {
+    let ends_elsewhere = request.until.as_ref().is_some_and(|end| end.storage_id != storage_id);
+    if catalog.is_retired(storage_id) || ends_elsewhere {
         return Err(WatchError::Expired);
     }
     if catalog.by_storage_id(storage_id).is_some_and(|owner| owner.id != keyspace) {
@@ -139,7 +143,14 @@ fn feeds_of(
         Keys::One(key) => Some(placement.partition_of(all, key)),
         Keys::Prefix(prefix) => placement.partition_of_range(all, prefix, &[], None),
     };
-    let partitions = only.map_or_else(|| all.iter().collect(), |only| vec![only]);
+    let partitions = match (catalog.ranges(keyspace), only) {
+        (Some(ranges), _) => {
+            let journals = ranges.journals_of(&range_of(&request.keys));
+            journals.into_iter().map(|journal| PartitionId(journal as u16)).collect()
+        }
+        (None, Some(only)) => vec![only],
+        (None, None) => all.iter().collect(),
+    };
     let with_cursor = |partition| {
         let from = request.from.as_ref().and_then(|from| from.positions.get(&partition));
         (Feed { keyspace, storage_id, partition }, from.copied())
@@ -147,11 +158,23 @@ fn feeds_of(
     let mut feeds: Vec<_> = partitions.into_iter().map(with_cursor).collect();
     feeds.retain(|(_, from)| from.is_some() || !request.is_partial);
     if feeds.is_empty() || request.from.is_some() && feeds.iter().any(|(_, from)| from.is_none()) {
-        let why = "the cursor does not cover the watched keys; watch a prefix with the {tag} \
-                   that it came from, or pass the cursor of a scan of all these keys";
+        let why = if catalog.ranges(keyspace).is_some() {
+            "the cursor does not cover the watched keys; watch only the ranges that it came from, \
+             or pass the cursor of a scan of all these keys"
+        } else {
+            "the cursor does not cover the watched keys; watch a prefix with the {tag} that it \
+             came from, or pass the cursor of a scan of all these keys"
+        };
         return Err(WatchError::new(FailureKind::Invalid, why));
     }
     Ok(feeds)
+}
+
+fn range_of(keys: &Keys) -> Range {
+    match keys {
+        Keys::One(key) => Range::of_key(key.clone()),
+        Keys::Prefix(prefix) => Range::of_prefix(prefix.clone()),
+    }
 }
 
 struct Watch {
@@ -161,6 +184,8 @@ struct Watch {
     pages: Option<Bytes>,
     encode: Encoder,
     cursor: WatchCursor,
+    /// The positions at which partitions end.
+    until: BTreeMap<PartitionId, Cursor>,
     /// Yields the subscriptions that have changes after the cursor, in turns.
     waiting: FuturesUnordered<BoxFuture<'static, Subscription>>,
     /// Its part of [`SUBSCRIPTIONS`].
@@ -168,8 +193,16 @@ struct Watch {
 }
 
 impl Watch {
-    async fn open(principal: Principal, request: WatchRequest) -> Result<Self, WatchError> {
-        let feeds = data::with_view(|view| feeds_of(&request, view))?;
+    async fn open(principal: Principal, mut request: WatchRequest) -> Result<Self, WatchError> {
+        let mut feeds = data::with_view(|view| feeds_of(&request, view))?;
+        let (first, _) = feeds[0];
+        if request.from_cut
+            && request.from.is_none()
+            && data::with_view(|view| view.catalog.ranges(first.keyspace).is_some())
+        {
+            request.from = Some(positions::cut(first).await?);
+            feeds = data::with_view(|view| feeds_of(&request, view))?;
+        }
         if WATCHES.get() >= MAX_WATCHES || SUBSCRIPTIONS.get() + feeds.len() > MAX_SUBSCRIPTIONS {
             let why = "too many watches on this node; close some, or use another node";
             return Err(WatchError::new(FailureKind::Overloaded, why));
@@ -179,14 +212,12 @@ impl Watch {
         principal.gate().watches.fetch_add(1, Ordering::Relaxed);
         let mut watch = Self {
             principal,
-            keys: match request.keys {
-                Keys::One(key) => Range::of_key(key),
-                Keys::Prefix(prefix) => Range::of_prefix(prefix),
-            },
+            keys: range_of(&request.keys),
             keys_only: request.keys_only,
             pages: request.pages,
             encode: request.encode,
             cursor: WatchCursor { storage_id: feeds[0].0.storage_id, positions: BTreeMap::new() },
+            until: request.until.map(|end| end.positions).unwrap_or_default(),
             waiting: FuturesUnordered::new(),
             partitions: feeds.len(),
         };
@@ -194,15 +225,21 @@ impl Watch {
             let polls: Vec<_> =
                 wave.iter().map(|(feed, from)| feed::subscribe(*feed, *from)).collect();
             for subscription in try_join_all(polls).await? {
-                watch.follow(subscription);
+                watch.follow(subscription, true);
             }
         }
         Ok(watch)
     }
 
-    fn follow(&mut self, subscription: Subscription) {
+    fn follow(&mut self, subscription: Subscription, has_advanced: bool) {
         self.cursor.positions.insert(subscription.feed.partition, subscription.cursor);
-        self.waiting.push(Box::pin(subscription.ready()));
+        self.waiting.push(match self.until.get(&subscription.feed.partition) {
+            Some(end) if subscription.cursor >= *end => Box::pin(future::pending()),
+            // The shared poll takes seconds to report entries without events. An end in the future
+            // must wait for it nevertheless, or this would be a busy loop.
+            Some(_) if has_advanced => Box::pin(future::ready(subscription)),
+            _ => Box::pin(subscription.ready()),
+        });
     }
 
     async fn send_batches(mut self, out: &mpsc::Sender<Update>) -> Result<(), WatchError> {
@@ -217,15 +254,23 @@ impl Watch {
             } else if let Ok(Some(mut subscription)) =
                 timeout_at(heartbeat, self.waiting.next()).await
             {
-                let (events, next) =
+                let (mut events, mut next) =
                     subscription.read(subscription.cursor, &self.keys, self.pages.as_ref()).await?;
+                if let Some(&end) = self.until.get(&subscription.feed.partition)
+                    && next >= end
+                {
+                    events.retain(|event| event.cursor <= end);
+                    next = end;
+                    heartbeat = Instant::now();
+                }
                 self.cursor.positions.insert(subscription.feed.partition, next);
                 if !events.is_empty() {
                     self.send(&subscription, events, out).await?;
                     heartbeat = Instant::now() + HEARTBEAT;
                 }
+                let has_advanced = next > subscription.cursor;
                 subscription.cursor = next;
-                self.follow(subscription);
+                self.follow(subscription, has_advanced);
             }
         }
         Ok(())

@@ -346,7 +346,7 @@ class BatchPutResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Response, _Mapping]]] = ...) -> None: ...
 
 class ScanRequest(_message.Message):
-    __slots__ = ("keyspace", "prefix", "cursor", "limit", "keys_only", "level", "timeout_ms", "asked_ms", "any_placement", "roots", "pages")
+    __slots__ = ("keyspace", "prefix", "cursor", "limit", "keys_only", "level", "timeout_ms", "asked_ms", "any_placement", "roots", "pages", "pages_of")
     KEYSPACE_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
@@ -358,6 +358,7 @@ class ScanRequest(_message.Message):
     ANY_PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     ROOTS_FIELD_NUMBER: _ClassVar[int]
     PAGES_FIELD_NUMBER: _ClassVar[int]
+    PAGES_OF_FIELD_NUMBER: _ClassVar[int]
     keyspace: str
     prefix: bytes
     cursor: Cursor
@@ -369,7 +370,8 @@ class ScanRequest(_message.Message):
     any_placement: bool
     roots: bool
     pages: bool
-    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[Cursor, _Mapping]] = ..., limit: _Optional[int] = ..., keys_only: bool = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., any_placement: bool = ..., roots: bool = ..., pages: bool = ...) -> None: ...
+    pages_of: bytes
+    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[Cursor, _Mapping]] = ..., limit: _Optional[int] = ..., keys_only: bool = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., any_placement: bool = ..., roots: bool = ..., pages: bool = ..., pages_of: _Optional[bytes] = ...) -> None: ...
 
 class Cursor(_message.Message):
     __slots__ = ("partition", "after", "placement")
@@ -612,7 +614,7 @@ class TransactResult(_message.Message):
     def __init__(self, value: _Optional[_Union[Version, _Mapping]] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("keyspace", "key", "prefix", "cursor", "partial", "keys_only", "pages", "split")
+    __slots__ = ("keyspace", "key", "prefix", "cursor", "partial", "keys_only", "pages", "split", "from_cut", "until")
     KEYSPACE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
@@ -621,6 +623,8 @@ class WatchRequest(_message.Message):
     KEYS_ONLY_FIELD_NUMBER: _ClassVar[int]
     PAGES_FIELD_NUMBER: _ClassVar[int]
     SPLIT_FIELD_NUMBER: _ClassVar[int]
+    FROM_CUT_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
     keyspace: str
     key: bytes
     prefix: bytes
@@ -629,7 +633,9 @@ class WatchRequest(_message.Message):
     keys_only: bool
     pages: bytes
     split: bool
-    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[WatchCursor, _Mapping]] = ..., partial: bool = ..., keys_only: bool = ..., pages: _Optional[bytes] = ..., split: bool = ...) -> None: ...
+    from_cut: bool
+    until: WatchCursor
+    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[WatchCursor, _Mapping]] = ..., partial: bool = ..., keys_only: bool = ..., pages: _Optional[bytes] = ..., split: bool = ..., from_cut: bool = ..., until: _Optional[_Union[WatchCursor, _Mapping]] = ...) -> None: ...
 
 class WatchCursor(_message.Message):
     __slots__ = ("storage_id", "positions")

@@ -55,6 +55,8 @@ pub(crate) fn admit(
         }
         _ => return Ok(()),
     };
+    // Released backup programs take an unknown placement for `key`, and scan by hash. With
+    // placement `range` they would store parts of transactions, so they must be refused.
     let is_by_hash = matches!(request.operation, ClientOperation::Scan(_));
     let message = match cursor {
         Some((_, partition)) if !partitions.contains(partition) => {
@@ -64,7 +66,7 @@ pub(crate) fn admit(
         }
         Some((assumed, _))
             if assumed == placement
-                || is_by_hash && placement != Placement::Tag
+                || is_by_hash && matches!(placement, Placement::Single(_))
                 || cx.omits_placement(PlacementMutant::OldCursor) =>
         {
             return Ok(());

@@ -177,6 +177,7 @@ fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
     request.any_placement = any_placement;
     request.with_roots = scan.roots;
     request.of_pages = scan.pages;
+    request.pages_of = scan.pages_of;
     request.needs_journals = scan.pages;
     Ok(request)
 }
@@ -247,6 +248,11 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
             if kind == RequestKind::Range {
                 Wire::Range(v1::RangeResponse { rows, next, replicas, snapshot })
             } else {
+                // Released clients can pass back only the cursors of the older placements.
+                let (placement, partition) = match placement {
+                    Placement::Range(first) => (Placement::Single(first), first),
+                    other => (other, partition),
+                };
                 let next = next_cursor(placement, partition, next, partitions);
                 Wire::Scan(v1::ScanResponse {
                     rows,

@@ -3,6 +3,7 @@
 use std::iter;
 
 use bytes::Bytes;
+use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::watch::{Batch, Encoder, Keys, WatchCursor, WatchRequest, position_to_wire};
 use kvorum_frontend::{ApiRequest, MAX_SCAN_BOUND};
 use kvorum_journal::{Event, Row};
@@ -94,6 +95,20 @@ pub(super) fn snapshot_to_wire(position: &FeedPosition) -> v1::WatchCursor {
     WatchCursor::from(position).to_wire()
 }
 
+/// Adds the positions of further journals to the snapshot of a page or a transaction.
+pub(super) fn widen_snapshot(response: &mut v1::Response, coverage: &Coverage) {
+    let snapshot = match &mut response.result {
+        Some(Answer::Scan(page)) => &mut page.snapshot,
+        Some(Answer::Range(page)) => &mut page.snapshot,
+        Some(Answer::Transact(transacted)) => &mut transacted.snapshot,
+        _ => return,
+    };
+    if let Some(mut cursor) = snapshot.as_ref().and_then(WatchCursor::from_wire) {
+        coverage.widen(&mut cursor);
+        *snapshot = Some(cursor.to_wire());
+    }
+}
+
 pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest, RequestError> {
     let keys = match request.keys {
         Some(WireKeys::Key(key)) if key.is_empty() => {
@@ -123,6 +138,8 @@ pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest,
         keyspace: request.keyspace,
         keys,
         from: request.cursor.map(cursor_from_wire).transpose()?,
+        from_cut: request.from_cut,
+        until: request.until.map(cursor_from_wire).transpose()?,
         is_partial: request.partial,
         keys_only: request.keys_only,
         pages: request.pages,

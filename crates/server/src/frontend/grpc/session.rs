@@ -5,21 +5,22 @@
 //! does not read its replies, the transport stops polling and its requests are not read either,
 //! which bounds memory use.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures_core::Stream;
+use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{ActorId, FailureKind, RequestError};
 use kvorum_wire::internal::v1;
 use tonic::{Code, Response, Status};
 
-use super::convert;
 use super::status::of_refusal;
+use super::{convert, journal};
 use crate::api::Principal;
 use crate::api::data::{self, Counted, Session, Ticket};
 use crate::net::arrivals::Arrivals;
@@ -80,6 +81,7 @@ impl ReplySink for OutboxSink {
 
 /// A request that was admitted and has not started.
 struct Admitted {
+    id: u64,
     ticket: Ticket,
     operation: v1::request::Operation,
     timeout_start: Duration,
@@ -90,6 +92,8 @@ pub(crate) struct SessionStream {
     session: Session,
     transit: Transit,
     admitted: VecDeque<Admitted>,
+    /// By id, for the requests in flight that cross journals.
+    coverages: BTreeMap<u64, Coverage>,
     incoming: Arrivals<v1::SessionRequest>,
     outbox: Arc<Outbox<v1::Response>>,
     /// The weight of the last message given to the transport. The next poll means that it has been
@@ -122,6 +126,7 @@ impl SessionStream {
             ),
             transit: Transit::accepted(data::now(), incoming.is_delayed()),
             admitted: VecDeque::new(),
+            coverages: BTreeMap::new(),
             incoming,
             outbox,
             sending: 0,
@@ -191,7 +196,7 @@ impl SessionStream {
                 };
                 let timeout_start =
                     convert::timeout_start(&operation, &mut self.transit, arrived, turn.now());
-                self.admitted.push_back(Admitted { ticket, operation, timeout_start });
+                self.admitted.push_back(Admitted { id, ticket, operation, timeout_start });
             }
         });
     }
@@ -200,10 +205,13 @@ impl SessionStream {
     fn submit_part(&mut self) {
         let part = self.admitted.drain(..PART.min(self.admitted.len()));
         self.session.turn(|turn| {
-            for Admitted { ticket, operation, timeout_start } in part {
+            for Admitted { id, ticket, operation, timeout_start } in part {
                 let is_timed_by_client = convert::asked_ms(&operation).is_some();
                 match convert::request_from_wire(operation) {
-                    Ok(request) => {
+                    Ok(mut request) => {
+                        if let Some(coverage) = turn.attach_coverage(&mut request) {
+                            self.coverages.insert(id, coverage);
+                        }
                         let deadline = timeout_start.saturating_add(request.timeout);
                         if is_timed_by_client {
                             self.transit.note(deadline, turn.now());
@@ -254,7 +262,12 @@ impl Stream for SessionStream {
         }
         let waiting = self.outbox.bytes();
         match self.outbox.poll_take(cx) {
-            Poll::Ready(responses) => {
+            Poll::Ready(mut responses) => {
+                for response in &mut responses {
+                    if let Some(coverage) = self.coverages.remove(&response.id) {
+                        journal::widen_snapshot(response, &coverage);
+                    }
+                }
                 self.sending = waiting - self.outbox.bytes();
                 self.turns.has_responded = true;
                 let anchor = self.anchor_to_offer();
