@@ -62,8 +62,11 @@ pub struct KeyspaceInfo {
     pub id: u32,
     /// `lww`, `causal` or `strong`.
     pub mode: String,
-    /// Which keys share a partition, in the backup too.
+    /// Which keys share a partition, in the backup too. With `range`, the backup has all keys in
+    /// the [first partition](Placement::first_partition).
     pub placement: Placement,
+    /// With placement `range`, the first key of each range but the first. Otherwise empty.
+    pub boundaries: Vec<Bytes>,
     /// The replication factor per data centre.
     pub replication: String,
     /// The default read consistency level.
@@ -236,6 +239,7 @@ impl KeyspaceInfo {
             id: keyspace.id,
             mode: keyspace.mode.clone(),
             placement: keyspace.placement,
+            boundaries: keyspace.boundaries.clone(),
             replication: keyspace.replication.clone(),
             read: level(&keyspace.read),
             write: level(&keyspace.write),

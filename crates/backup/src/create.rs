@@ -9,6 +9,7 @@
 //! | `state` | what is finished, and what is stored |
 //! | `partition` | the difference of one partition |
 //! | `feed` | the changes of a journal during its scan |
+//! | `page_merge` | the pages of several journals in one order |
 //! | `compaction` | which runs to merge |
 //! | `repack` | emptying packs that are mostly unused |
 
@@ -17,6 +18,7 @@ mod cluster;
 mod compaction;
 mod feed;
 mod job;
+mod page_merge;
 mod partition;
 mod repack;
 mod source;
@@ -104,7 +106,8 @@ impl Default for CreateOptions {
 impl Repository {
     /// Backs up all keyspaces and users, storing only what differs from the previous backup. Every
     /// key is stored as it was at some moment during the call. Only in a strong keyspace with
-    /// placement `tag` or `single` is that the same moment for all keys of a group.
+    /// placement `tag` or `single` is that the same moment for all keys of a group. With `range`,
+    /// it is the same for the whole keyspace.
     ///
     /// # Errors
     /// If the cluster or the storage fails, the location holds another cluster's backups or has

@@ -1,5 +1,6 @@
 //! The stored format, without I/O. `docs/internals/backup.md` specifies it.
 
+mod boundaries;
 pub(crate) mod document;
 pub(crate) mod index;
 pub(crate) mod manifest;
@@ -7,7 +8,8 @@ pub(crate) mod pack;
 pub(crate) mod seal;
 
 /// The newest format that this crate reads and writes. A backup has the oldest one that holds its
-/// data: 2 adds placements, and 3 keyspace notifications, size limits and strings with roots.
+/// data: 2 adds placements, and 3 placement `range`, keyspace notifications, size limits and
+/// strings with roots.
 pub const FORMAT: u16 = 3;
 
 /// zstd's default level.

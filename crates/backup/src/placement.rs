@@ -4,14 +4,15 @@ use kvorum_ring::Placement;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serializer};
 
-/// How many of a cluster's partitions the keyspace uses.
+/// How many partitions the keyspace has in a backup or a scan. With placement `range`, the first
+/// range's partition stands for all keys, so a backup does not depend on the boundaries.
 pub(crate) fn count(placement: Placement, partitions: u32) -> u32 {
-    if matches!(placement, Placement::Single(_)) { 1 } else { partitions }
+    if placement.first_partition().is_some() { 1 } else { partitions }
 }
 
 /// The number of one of those partitions, given an index below [`count`].
 pub(crate) fn nth(placement: Placement, index: u32) -> u32 {
-    if let Placement::Single(partition) = placement { partition.0.into() } else { index }
+    placement.first_partition().map_or(index, |first| first.0.into())
 }
 
 pub(crate) fn is_key(placement: &Placement) -> bool {

@@ -103,6 +103,8 @@ struct Step {
     current: Option<Settings>,
     /// Its settings after the restore.
     settings: Settings,
+    /// Where a new keyspace with placement `range` is split.
+    boundaries: Vec<Bytes>,
     /// Whether the target had no key in the restored range.
     is_empty: bool,
     /// The version floor to give it, if it needs one.

@@ -103,10 +103,10 @@ pub(crate) struct Rate(pub(crate) Option<u64>);
 
 A backup has each key as it was at some moment while the backup ran. In a strong
 keyspace with placement tag or single, that moment is the same for all keys of
-a group. Every backup can be restored or pruned on its own. After a failure or
-Ctrl-C, run the command again: it reuses what was stored. A location holds the
-backups of one cluster. You need the right to read all keyspaces, and the users
-are included only if you are an admin.
+a group, and with range for the whole keyspace. Every backup can be restored or
+pruned on its own. After a failure or Ctrl-C, run the command again: it reuses
+what was stored. A location holds the backups of one cluster. You need the right
+to read all keyspaces, and the users are included only if you are an admin.
 
 Exits with 3 if a partition has no quorum or the bucket is unreachable, and with
 4 if the location belongs to another cluster or a key or credential is wrong.")]

@@ -1,7 +1,10 @@
 //! The administrative requests of a backup: what the cluster holds, and recording the result.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use kvorum_client::{BackupRecord, Client, Consistency, KeyspaceDescription, KeyspaceDescriptions};
 use kvorum_ring::Placement;
 
@@ -18,10 +21,20 @@ pub(super) struct Described {
     pub(super) partitions: u32,
     /// Without partitions.
     pub(super) keyspaces: Vec<Keyspace>,
+    /// By the id of a keyspace with placement `range`: its journals.
+    pub(super) journals: BTreeMap<u32, Vec<Journal>>,
     /// The version of the cluster state that `keyspaces` are from.
     pub(super) version: u64,
     pub(super) users: Option<String>,
     pub(super) warnings: Vec<Warning>,
+}
+
+/// One journal of a keyspace with placement `range`.
+#[derive(Debug, Clone)]
+pub(super) struct Journal {
+    pub(super) partition: u32,
+    /// The start of one of its ranges, by which a request names it.
+    pub(super) key: Bytes,
 }
 
 pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
@@ -37,6 +50,10 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
     let mut warnings = Vec::new();
     if keyspaces.iter().any(has_unknown_notifications) {
         warnings.push(Warning::NotificationsOmitted);
+    }
+    let mut journals = BTreeMap::new();
+    for description in keyspaces.iter().filter(|description| !description.ranges.is_empty()) {
+        journals.insert(description.keyspace.id, journals_of(description));
     }
     let keyspaces = keyspaces.into_iter().map(settings).collect();
     let users = match retrying(|| client.export_users()).await {
@@ -57,7 +74,7 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
         Err(error) => warnings.push(Warning::OwedWritesUnknown(error.to_string())),
     }
     let (cluster, partitions) = (outline.cluster, outline.partitions);
-    Ok(Described { started_ms, cluster, partitions, keyspaces, version, users, warnings })
+    Ok(Described { started_ms, cluster, partitions, keyspaces, journals, version, users, warnings })
 }
 
 pub(super) async fn keyspaces(client: &Client) -> Result<KeyspaceDescriptions, Error> {
@@ -95,6 +112,12 @@ fn has_unknown_notifications(description: &KeyspaceDescription) -> bool {
         && description.notifications.is_none()
 }
 
+fn journals_of(description: &KeyspaceDescription) -> Vec<Journal> {
+    let ranges = description.ranges.iter();
+    let starts: BTreeMap<_, _> = ranges.map(|range| (range.partition, &range.from)).collect();
+    starts.into_iter().map(|(partition, key)| Journal { partition, key: key.clone() }).collect()
+}
+
 fn settings(description: KeyspaceDescription) -> Keyspace {
     let keyspace = description.keyspace;
     Keyspace {
@@ -102,6 +125,7 @@ fn settings(description: KeyspaceDescription) -> Keyspace {
         id: keyspace.id,
         mode: keyspace.mode,
         placement: description.placement,
+        boundaries: description.ranges.into_iter().filter_map(|range| range.to).collect(),
         replication: keyspace.replication,
         read: keyspace.read.map(|level| level.to_string()),
         write: keyspace.write.map(|level| level.to_string()),

@@ -1,14 +1,15 @@
 //! Follows a partition's journal during its scan, and stores the changes as a later run.
 //!
 //! The feed covers every instant at which the scan has read. So a key is either in the feed, or was
-//! the same throughout, and the result is the partition at the feed's last position.
+//! the same throughout, and the result is the partition at the feed's last position. With
+//! placement `range`, the feed has all journals, and that position is a cut.
 
 use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::compaction::stacked;
 use super::partition::{Context, Finished};
-use super::source::{Row, Source};
+use super::source::{Changes, Row, Source};
 use crate::Error;
 use crate::format::index::IndexEntry;
 use crate::format::manifest::{Partition, Totals};
@@ -30,6 +31,11 @@ pub(super) struct Feed {
 }
 
 impl Feed {
+    fn new<S>(context: &Context<'_, S>) -> Feed {
+        let sorter = || Sorter::new(context.repository, context.packs.backup);
+        Feed { rows: sorter(), pages: sorter(), highest_version: 0 }
+    }
+
     /// Collects changes until the scan has closed `span`, and they cover it. Unless the partition
     /// is known to be busy, the watch starts only once two snapshots differ.
     pub(super) async fn follow<S: Source>(
@@ -39,8 +45,7 @@ impl Feed {
         mut span: watch::Receiver<Option<Span<S::Position>>>,
         is_busy: bool,
     ) -> Result<Feed, Error> {
-        let sorter = || Sorter::new(context.repository, context.packs.backup);
-        let mut feed = Feed { rows: sorter(), pages: sorter(), highest_version: 0 };
+        let mut feed = Feed::new(context);
         let mut position = loop {
             if span.changed().await.is_err() {
                 return Ok(feed);
@@ -57,17 +62,54 @@ impl Feed {
                 while span.changed().await.is_ok() {}
                 span.borrow().as_ref().is_some_and(|span| S::has_reached(&position, &span.last))
             };
-            let next = context.source.changes(keyspace, partition, &position, &mut watch);
+            let next = context.source.changes(keyspace, partition, &position, None, &mut watch);
             let changes = tokio::select! {
                 biased;
                 true = is_complete => return Ok(feed),
                 changes = next => changes?,
             };
-            position = changes.next;
-            feed.highest_version = feed.highest_version.max(changes.highest_version);
-            insert(&mut feed.rows, changes.rows).await?;
-            insert(&mut feed.pages, changes.pages).await?;
+            position = feed.add(changes).await?;
         }
+    }
+
+    /// Collects the changes of several journals, from before the scan up to a cut after it.
+    pub(super) async fn follow_to_cut<S: Source>(
+        context: &Context<'_, S>,
+        keyspace: u32,
+        partition: u32,
+        mut span: watch::Receiver<Option<Span<S::Position>>>,
+        mut position: S::Position,
+    ) -> Result<Feed, Error> {
+        let source = context.source;
+        let mut feed = Feed::new(context);
+        let mut watch = None;
+        loop {
+            let scan_ended = async { while span.changed().await.is_ok() {} };
+            let next = source.changes(keyspace, partition, &position, None, &mut watch);
+            let changes = tokio::select! {
+                biased;
+                () = scan_ended => break,
+                changes = next => changes?,
+            };
+            position = feed.add(changes).await?;
+        }
+        // All that was read so far has committed before the cut. A change after it could be half of
+        // a transaction, so the rest comes from a new watch that ends there.
+        watch = None;
+        let cut = source.cut(keyspace).await?;
+        while !S::has_reached(&position, &cut) {
+            let next = source.changes(keyspace, partition, &position, Some(&cut), &mut watch);
+            position = feed.add(next.await?).await?;
+        }
+        Ok(feed)
+    }
+
+    /// Returns the position after the changes.
+    async fn add<P>(&mut self, changes: Changes<P>) -> Result<P, Error> {
+        self.highest_version = self.highest_version.max(changes.highest_version);
+        insert(&mut self.rows, changes.rows).await?;
+        insert(&mut self.pages, changes.pages).await?;
+        Ok(changes.next)
     }
 
     /// Brings the scanned rows and pages to the feed's last position.

@@ -87,7 +87,16 @@ pub(super) async fn back_up<S: Source>(
     let mut restarts = 0;
     loop {
         let (sender, receiver) = watch::channel(None);
-        let feed = Feed::follow(context, keyspace, number, receiver, restarts > 0);
+        let start = Box::pin(context.source.start_of_ranges(keyspace)).await?;
+        let is_busy = restarts > 0;
+        let feed = async move {
+            match start {
+                Some(start) => {
+                    Feed::follow_to_cut(context, keyspace, number, receiver, start).await
+                }
+                None => Feed::follow(context, keyspace, number, receiver, is_busy).await,
+            }
+        };
         let scanned = Box::pin(async move {
             let part = Part { keyspace, partition: number, is_pages: false };
             let base_pages = base.pages();

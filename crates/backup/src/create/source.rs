@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU8;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,10 +13,11 @@ use kvorum_client::{
 };
 use kvorum_ring::Placement;
 
-use super::cluster::{self, Described};
+use super::cluster::{self, Described, Journal};
+use super::page_merge::PageMerge;
 use crate::format::manifest::Keyspace;
 use crate::retry::{is_transient, retrying};
-use crate::{Error, placement};
+use crate::{Error, lock, placement};
 
 /// Limits of the search for all partitions without a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,12 +42,20 @@ pub(super) trait Source {
     /// Reads one key with its values. It has no versions if it does not exist.
     async fn get(&self, part: Part, key: Bytes) -> Result<Row, Error>;
 
-    /// Waits for the changes after `from`. `watch` stays open for the call that continues them.
+    /// The present positions of all journals, if the keyspace has placement `range`.
+    async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<Self::Position>, Error>;
+
+    /// The positions of those journals at one instant, with no transaction on both sides.
+    async fn cut(&self, keyspace: u32) -> Result<Self::Position, Error>;
+
+    /// Waits for the changes after `from`, up to `until`. `watch` stays open for the call that
+    /// continues them with the same `until`.
     async fn changes(
         &self,
         keyspace: u32,
         partition: u32,
         from: &Self::Position,
+        until: Option<&Self::Position>,
         watch: &mut Option<Self::Watch>,
     ) -> Result<Changes<Self::Position>, Error>;
 
@@ -104,6 +114,9 @@ pub(super) struct Cluster {
     version: u64,
     /// By keyspace id. A strong keyspace has no level.
     keyspaces: BTreeMap<u32, (Client, Option<Level>, Placement)>,
+    /// These two by the id of a keyspace with placement `range`.
+    journals: BTreeMap<u32, Vec<Journal>>,
+    page_merges: Mutex<BTreeMap<u32, PageMerge>>,
 }
 
 impl Cluster {
@@ -115,7 +128,49 @@ impl Cluster {
             (keyspace.id, (client.in_keyspace(&keyspace.name), level, keyspace.placement))
         };
         let keyspaces = described.keyspaces.iter().map(reader).collect();
-        Cluster { client: client.clone(), version: described.version, keyspaces }
+        Cluster {
+            client: client.clone(),
+            version: described.version,
+            keyspaces,
+            journals: described.journals.clone(),
+            page_merges: Mutex::default(),
+        }
+    }
+
+    /// Reads the pages of all journals, as if they were in one.
+    async fn merged_pages(
+        &self,
+        part: Part,
+        journals: &[Journal],
+        after: Option<Bytes>,
+    ) -> Result<Page<WatchCursor>, Error> {
+        // A scan that starts again must not use what was read before its feed began.
+        let running = lock(&self.page_merges).remove(&part.keyspace).filter(|_| after.is_some());
+        let mut merge = running.unwrap_or_else(|| PageMerge::new(journals, after.as_ref()));
+        let read = |key, after| self.scan(part, after, ScanOptions::new().pages_of(key));
+        let page = merge.next(read).await?;
+        lock(&self.page_merges).insert(part.keyspace, merge);
+        Ok(page)
+    }
+
+    /// Where a watch with these options starts.
+    async fn start_of(&self, keyspace: u32, options: WatchOptions) -> Result<WatchCursor, Error> {
+        let (client, _, placement) = &self.keyspaces[&keyspace];
+        let name = client.keyspace_name();
+        let opened = retrying(|| async {
+            match client.watch(options.clone()).await {
+                Err(WatchError::Failed(error)) => Err(error),
+                opened => Ok(opened.ok()),
+            }
+        });
+        let action = format!("read the positions of the journals of keyspace `{name}`");
+        match opened.await.map_err(|error| Error::cluster(action, error))? {
+            Some(watch) => Ok(watch.cursor().clone()),
+            None => {
+                let partition = placement::nth(*placement, 0);
+                Err(Error::FellBehind { keyspace: name.into(), partition })
+            }
+        }
     }
 
     async fn scan(
@@ -171,6 +226,11 @@ impl Source for Cluster {
         after: Option<Bytes>,
         with_values: bool,
     ) -> Result<Page<Self::Position>, Error> {
+        if part.is_pages
+            && let Some(journals) = self.journals.get(&part.keyspace)
+        {
+            return Box::pin(self.merged_pages(part, journals, after)).await;
+        }
         let options = ScanOptions::new();
         self.scan(part, after, if with_values { options } else { options.keys_only() }).await
     }
@@ -202,16 +262,27 @@ impl Source for Cluster {
         Ok(Row { key, value_type: read.value_type, versions: read.got.versions })
     }
 
+    async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<WatchCursor>, Error> {
+        let (_, _, Placement::Range(_)) = &self.keyspaces[&keyspace] else { return Ok(None) };
+        Ok(Some(self.start_of(keyspace, WatchOptions::new().keys_only()).await?))
+    }
+
+    async fn cut(&self, keyspace: u32) -> Result<WatchCursor, Error> {
+        self.start_of(keyspace, WatchOptions::new().keys_only().at_cut()).await
+    }
+
     async fn changes(
         &self,
         keyspace: u32,
         partition: u32,
         from: &WatchCursor,
+        until: Option<&WatchCursor>,
         watch: &mut Option<Watch>,
     ) -> Result<Changes<WatchCursor>, Error> {
         let (client, ..) = &self.keyspaces[&keyspace];
         let name = client.keyspace_name();
-        let batch = retrying(|| next_batch(client, from, watch.take())).await.map_err(|error| {
+        let batch = retrying(|| next_batch(client, from, until, watch.take())).await;
+        let batch = batch.map_err(|error| {
             Error::cluster(format!("watch partition {partition} of keyspace `{name}`"), error)
         })?;
         let Some((open, mut events)) = batch else {
@@ -242,16 +313,25 @@ impl Source for Cluster {
         if !is_transient(&source) {
             return Error::Cluster { action, source };
         }
+        let journals = self.journals.get(&keyspace);
         let probe = |index| async move {
-            let partition = placement::nth(*placement, index);
+            let mut partition = placement::nth(*placement, index);
             let options = ScanOptions::new().level(*level).keys_only().timeout(PROBE_TIMEOUT);
             // No key has this prefix, as a rule, so the replicas have nothing to read.
-            let options =
+            let mut options =
                 options.prefix(&[0xff; 16][..]).from(Cursor::new(*placement, partition, None));
+            if let Some(journals) = journals {
+                let journal = &journals[index as usize];
+                partition = journal.partition;
+                options = options.pages_of(journal.key.clone());
+            }
             let page = client.scan(options).next_page().await;
             page.is_err_and(|error| is_transient(&error)).then_some(partition)
         };
-        let count = placement::count(*placement, partitions);
+        let count = match journals {
+            Some(journals) => journals.len() as u32,
+            None => placement::count(*placement, partitions),
+        };
         let probes = stream::iter(0..count).map(probe).buffered(CONCURRENT_PROBES);
         let partitions: Vec<_> = probes.filter_map(std::future::ready).collect().await;
         if partitions.is_empty() {
@@ -265,13 +345,15 @@ impl Source for Cluster {
 async fn next_batch(
     client: &Client,
     from: &WatchCursor,
+    until: Option<&WatchCursor>,
     open: Option<Watch>,
 ) -> Result<Option<(Watch, Vec<WatchEvent>)>, kvorum_client::Error> {
     let batch = async {
         let mut watch = match open {
             Some(watch) => watch,
             None => {
-                client.watch(WatchOptions::new().from(from.clone()).partial().pages("")).await?
+                let options = WatchOptions::new().from(from.clone()).until(until.cloned());
+                client.watch(options.partial().pages("")).await?
             }
         };
         let events = watch.next_batch().await?;

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use kvorum_client::CacheSettings;
 use kvorum_ring::Placement;
 use serde::{Deserialize, Serialize};
 
+use super::boundaries;
 use super::index::IndexEntry;
 use super::pack::Block;
 use crate::id::{BackupId, PackId};
@@ -45,6 +47,9 @@ pub(crate) struct Keyspace {
     pub(crate) mode: String,
     #[serde(default, with = "placement", skip_serializing_if = "placement::is_key")]
     pub(crate) placement: Placement,
+    /// With placement `range`, the first key of each range but the first.
+    #[serde(default, with = "boundaries", skip_serializing_if = "Vec::is_empty")]
+    pub(crate) boundaries: Vec<Bytes>,
     pub(crate) replication: String,
     pub(crate) read: Option<String>,
     pub(crate) write: Option<String>,
@@ -127,6 +132,7 @@ impl Keyspace {
     /// `max_value_bytes` does not count, since every new Redis database has it.
     fn format(&self) -> u16 {
         if self.notifications.as_ref().is_some_and(|flags| !flags.is_empty())
+            || matches!(self.placement, Placement::Range(_))
             || self.max_size_bytes > Some(0)
             || self.partitions.values().any(|partition| partition.live.string_roots > 0)
         {

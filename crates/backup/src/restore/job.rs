@@ -23,7 +23,7 @@ pub(super) struct Job {
     /// The keyspace in the backup.
     pub(super) source: String,
     pub(super) source_placement: Placement,
-    /// The partitions that the keyspace uses: one, with placement `single`.
+    /// The partitions that the keyspace uses: one, with placement `single` or `range`.
     pub(super) source_partitions: Partitions,
     /// A client of the target keyspace.
     pub(super) client: Client,
@@ -57,7 +57,9 @@ impl Job {
 
     /// Whether both sides group their keys alike.
     pub(super) fn is_joinable(&self) -> bool {
+        let sides = [self.source_placement, self.target_placement];
         self.source_placement.name() == self.target_placement.name()
+            || sides.iter().all(|side| side.first_partition().is_some())
     }
 
     /// Sorts the backup for the target's placement, if that is another.

@@ -50,16 +50,18 @@ pub(super) async fn prepare(
         && let Some(root) = Root::parse(held.value_type, &version.value)
     {
         // A copy has another id, and a page can change under an equal root.
-        let is_equal = is_copy(job, start, &root, pages.clone()).await?;
+        let is_equal = is_copy(job, start, &key, &root, pages.clone()).await?;
         version.value = if is_equal { stored.clone() } else { Bytes::new() };
     }
     Ok(Prepared { pair: Pair { key, entry: Some(entry), held }, value: stored, pages: Some(pages) })
 }
 
-/// Whether a value in the partition of `start` has the same root and pages, under any id.
+/// Whether the value of a key in the partition of `start` has the same root and pages, under
+/// any id.
 async fn is_copy(
     job: &Job,
     start: Cursor,
+    key: &Bytes,
     held: &Root,
     mut pages: Pages,
 ) -> Result<bool, RestoreError> {
@@ -68,7 +70,7 @@ async fn is_copy(
     }
     let mut next = Some(start);
     while let Some(cursor) = next {
-        let options = ScanOptions::new().pages().prefix(held.page_prefix());
+        let options = ScanOptions::new().pages_of(key.clone()).prefix(held.page_prefix());
         let (rows, next_page) = job.page(cursor, options).await?;
         for found in rows {
             if pages.next().await?.as_ref() != Some(&found.row.versions[0].value) {

@@ -184,7 +184,8 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             write: at_least_quorum(settings.write, &self.outline.replicas),
             ..Job::clone(&job)
         });
-        Ok((Step { job, current, settings, is_empty, floor }, report))
+        let boundaries = source.boundaries.clone();
+        Ok((Step { job, current, settings, boundaries, is_empty, floor }, report))
     }
 
     fn is_source_cluster(&self) -> bool {

@@ -158,7 +158,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
 
 impl Step {
     /// Creates or alters the keyspace. Both are idempotent. Returns its placement, because the
-    /// cluster chooses the partition of a new `single` keyspace.
+    /// cluster chooses the partition of a new `single` or `range` keyspace.
     async fn define_keyspace(&self, warnings: &mut Vec<String>) -> Result<Placement, RestoreError> {
         let (client, name) = (&self.job.client, self.job.target());
         let planned = self.job.target_placement;
@@ -169,8 +169,11 @@ impl Step {
                 ("alter", retrying(|| client.admin().alter_keyspace(name, &alteration)).await)
             }
             None => {
-                let new =
+                let mut new =
                     self.settings.creation(name, &self.job.keyspace_mode).placement(planned.name());
+                for boundary in &self.boundaries {
+                    new = new.split_at(boundary.clone());
+                }
                 ("create", retrying(|| client.admin().create_keyspace(&new)).await)
             }
         };

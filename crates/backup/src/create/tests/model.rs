@@ -36,7 +36,7 @@ pub(super) struct Model {
     pub(super) journal: RefCell<Journal>,
 }
 
-/// The journal that the first keyspace has with placement `single`.
+/// The journal that the first keyspace has with placement `single` or `range`.
 #[derive(Clone, Default)]
 pub(super) struct Journal {
     /// The rows of each transfer. Their versions count from 1.
@@ -138,7 +138,7 @@ impl Model {
     }
 
     fn has_journal(&self, keyspace: u32) -> bool {
-        keyspace == 1 && matches!(self.placement.get(), Placement::Single(_))
+        keyspace == 1 && self.placement.get().first_partition().is_some()
     }
 
     /// Writes all keys of the second keyspace again.
@@ -256,11 +256,24 @@ impl Source for Model {
         Ok(row.unwrap_or(Row::absent(key)))
     }
 
+    async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<usize>, Error> {
+        if self.has_journal(keyspace) && matches!(self.placement.get(), Placement::Range(_)) {
+            return Ok(Some(self.journal.borrow().commits.len()));
+        }
+        Ok(None)
+    }
+
+    async fn cut(&self, _: u32) -> Result<usize, Error> {
+        self.transfer(None);
+        Ok(self.journal.borrow().commits.len())
+    }
+
     async fn changes(
         &self,
         _: u32,
         partition: u32,
         from: &usize,
+        _: Option<&usize>,
         _: &mut Option<()>,
     ) -> Result<Changes<usize>, Error> {
         if self.journal.borrow().expiries > 0 {
