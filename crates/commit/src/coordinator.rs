@@ -100,7 +100,8 @@ impl Coordinator {
     }
 
     /// Takes a vote. Returns false if the transaction is not open, or has to abort because the
-    /// site has lost its earlier locks. The caller should then [release](Resolution::release) it.
+    /// site has lost its earlier locks. Once it [is over](Self::is_over), and only then, such a
+    /// vote can be [released](Resolution::release).
     #[must_use]
     pub fn on_vote(&mut self, transaction: TransactionId, site: u32, vote: Vote) -> bool {
         let Some(votes) = self.open.get_mut(&transaction) else { return false };

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::format::Kind;
-use crate::transaction::Need;
 use crate::{Miss, Row, Transaction};
 
 /// The tag of a hidden row whose pages are all still there.
@@ -54,12 +53,15 @@ pub(crate) fn id_of_page(register: &[u8]) -> Option<u128> {
     register[1..].first_chunk().copied().map(u128::from_be_bytes)
 }
 
+pub(crate) fn number_of_page(register: &[u8]) -> Option<u32> {
+    register.last_chunk().copied().map(u32::from_be_bytes)
+}
+
 /// The other registers in the aligned run of `count` pages that includes this one.
 pub(crate) fn pages_around(register: &[u8], count: u32) -> Vec<Bytes> {
-    let Some((id, number)) = id_of_page(register).zip(register.last_chunk()) else {
+    let Some((id, number)) = id_of_page(register).zip(number_of_page(register)) else {
         return Vec::new();
     };
-    let number = u32::from_be_bytes(*number);
     let first = number - number % count.max(1);
     let others = (first..first.saturating_add(count)).filter(|other| *other != number);
     others.map(|other| page_key(id, other)).collect()
@@ -83,11 +85,8 @@ impl Transaction<'_> {
     /// # Errors
     /// Some are not.
     pub fn load_pages(&mut self, id: u128, numbers: impl Iterator<Item = u32>) -> Result<(), Miss> {
-        let missing: Vec<_> = numbers
-            .map(|number| page_key(id, number))
-            .filter(|key| self.earlier.get(key.clone()).is_err())
-            .collect();
-        if missing.is_empty() { Ok(()) } else { Err(Miss(Need::Rows(missing))) }
+        let misses = numbers.filter_map(|number| self.earlier.get(page_key(id, number)).err());
+        misses.reduce(Miss::and).map_or(Ok(()), Err)
     }
 
     /// Stores a page, provided that the transaction also stores a row that owns it.

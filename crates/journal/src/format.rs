@@ -8,7 +8,10 @@
 //! page     4 | extent (16) | number (4) a `Row` with only a value and a version
 //! unowned  5 | extent (16)              a `Row` that holds an extent until it is freed
 //! segment  6 | number (8)               a `Row` whose value is a `Segment` of the eviction queue
+//! record   7 | number (4)               a `Row` with a part of an intent or a decision
 //! ```
+
+pub(crate) mod peer;
 
 use bytes::Bytes;
 use prost::Message;
@@ -32,10 +35,11 @@ pub(crate) enum Kind {
     Page = 4,
     Unowned = 5,
     Segment = 6,
+    Record = 7,
 }
 
 impl Kind {
-    pub(crate) const COUNT: usize = 7;
+    pub(crate) const COUNT: usize = 8;
 
     pub(crate) fn holds(self, register: &[u8]) -> bool {
         register.first() == Some(&(self as u8))

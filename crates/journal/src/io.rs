@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::history::Progress;
-use crate::{Capacity, Mutant, Notice, Range, Reply, Row};
+use crate::{Capacity, Mutant, Notice, PeerRequest, Range, Reply, Row};
 
 /// The settings of a journal. Only `slots` and `paged_bytes` must be the same for all leaders.
 #[derive(Clone, Copy, Debug)]
@@ -166,6 +166,10 @@ pub enum Wait {
     Evaluation,
     /// Eviction has to make room for more data.
     Eviction,
+    /// A transaction of another journal has locked keys.
+    Lock,
+    /// Another journal has yet to lock its keys.
+    OtherJournal,
 }
 
 /// Identifies an [`Io`] of one journal.
@@ -228,6 +232,15 @@ pub enum Io {
     /// Like [`Scan`](Self::Scan), but it must see all completed writes, even those that did not
     /// have to be readable. Only lazy flushes and splices need it.
     ScanEntries(Range),
+    /// Have the leader of another journal [receive](crate::Journal::receive) a request. Unlike the
+    /// others, this may fail, and ends with [`complete_send`](crate::Journal::complete_send).
+    #[non_exhaustive]
+    Send {
+        /// Its number in the [`RangeMap`](crate::RangeMap).
+        journal: u32,
+        /// The request.
+        request: PeerRequest,
+    },
 }
 
 /// The result of an [`Io`]; empty unless that is a read.

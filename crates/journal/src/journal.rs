@@ -1,5 +1,6 @@
 //! The state of a journal on its leader, and its inputs.
 
+mod across;
 mod announce;
 mod batch;
 mod census;
@@ -22,16 +23,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::capacity::Sketch;
+use crate::format::peer::Body;
 use crate::format::{Head, Kind, Mark, State};
 use crate::history::Progress;
 use crate::log::{Reader, Tail};
 use crate::receipts::Receipts;
 use crate::scan::Scan;
 use crate::table::Table;
+use crate::transaction::foreign::Site;
 use crate::{
     Activity, Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range,
     Reply, Request, Row, Ticket, Transaction, Usage, Wait, Watch,
 };
+use across::{Across, Aside, Asked, Recovery};
 use announce::Announcer;
 use batch::Batch;
 use census::Census;
@@ -43,6 +47,7 @@ use limit::Limit;
 use past::Watcher;
 use sweep::Sweep;
 
+pub use across::{CommitStats, Intent};
 pub use sleep::Sleep;
 
 /// The most pages that are being read, or wait for a batch.
@@ -98,6 +103,8 @@ pub struct Journal<C> {
     sketch: Sketch,
     activity: Activity,
     watchers: Vec<Watcher<C>>,
+    /// Set if other journals share the keys.
+    across: Option<Box<Across<C>>>,
     pending: BTreeMap<Ticket, Pending<C>>,
     last_ticket: Ticket,
     effects: Vec<Effect<C>>,
@@ -118,6 +125,7 @@ enum Pending<C> {
     Head,
     Replay(Reader),
     Link(Reader),
+    Records(Box<Recovery>),
     Recommit,
     Load(Vec<Bytes>),
     Entry,
@@ -134,6 +142,8 @@ enum Pending<C> {
     Search(BatchJob<C>, Reader, bool),
     Feed(Watcher<C>, Reader),
     Images(C, Box<Images>),
+    /// A request to the journal with this number.
+    Peer(u32, Box<Asked>),
 }
 
 /// Work for a batch.
@@ -158,6 +168,10 @@ struct BatchJob<C> {
     ticket: Option<Ticket>,
     /// How often it has waited for a page of an extent.
     page_loads: u32,
+    adds_data: bool,
+    /// The request of another journal, which replaces the evaluator's work.
+    peer: Option<Box<Body>>,
+    aside: Option<Box<Aside>>,
 }
 
 /// A job of the journal's own.
@@ -166,6 +180,8 @@ enum Chore {
     Sweep,
     Census,
     Eviction,
+    /// Drops the locks and the records of transactions across journals that are over.
+    Settle,
 }
 
 #[derive(Debug, Default)]
@@ -195,6 +211,9 @@ impl<C> BatchJob<C> {
             limit_bytes: None,
             ticket: None,
             page_loads: 0,
+            adds_data: false,
+            peer: None,
+            aside: None,
         }
     }
 }
@@ -257,6 +276,7 @@ impl<C> Journal<C> {
             announcer: Announcer::default(),
             turn: 0,
             watchers: Vec::new(),
+            across: None,
             pending: BTreeMap::new(),
             last_ticket: Ticket::default(),
             effects: Vec::new(),
@@ -271,11 +291,21 @@ impl<C> Journal<C> {
     }
 
     /// Queues a transaction. The caller bounds their number.
-    pub fn submit(&mut self, Request { call, mut keys, range, attempt, limit_bytes }: Request<C>) {
+    pub fn submit(&mut self, request: Request<C>) {
+        let Request { call, mut keys, range, attempt, limit_bytes, adds_data } = request;
+        if let Some(Site { number, ranges, .. }) = self.across.as_ref().map(|across| &across.site) {
+            keys.retain(|key| ranges.owner(key) == *number);
+            // This journal would find no rows in the range of another.
+            if let Some(range) = range.as_ref().filter(|range| !range.of_pages)
+                && ranges.first_portion(range).journal != *number
+            {
+                return self.reply(Some(call), Reply::NotRun);
+            }
+        }
         keys.sort_unstable();
         keys.dedup();
         keys.iter_mut().for_each(|key| *key = Row::register(key));
-        let job = BatchJob { keys, attempt, limit_bytes, ..BatchJob::new(Some(call)) };
+        let job = BatchJob { keys, attempt, limit_bytes, adds_data, ..BatchJob::new(Some(call)) };
         match range {
             Some(range) => self.ranges.push_back((job, range)),
             None => self.queue.push_back(job),
@@ -300,6 +330,9 @@ impl<C> Journal<C> {
     /// Removes the matching requests that have not been evaluated. Returns whether there was one.
     pub fn withdraw(&mut self, matches: impl Fn(&C) -> bool) -> bool {
         let before = self.outstanding();
+        let releases = self.pending.len();
+        self.withdraw_across(|job| job.call.as_ref().is_some_and(&matches));
+        let releases = self.pending.len() - releases;
         self.queue.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.deferred.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.throttled.retain(|job| !job.call.as_ref().is_some_and(&matches));
@@ -308,7 +341,7 @@ impl<C> Journal<C> {
         self.watchers.retain(|watcher| !matches(&watcher.call));
         self.flush.waiting.retain(|(call, _)| !matches(call));
         self.announcer.waiting.retain(|(call, _)| !matches(call));
-        self.outstanding() < before
+        self.outstanding() < before + releases
     }
 
     /// Takes the result of an [`Io`].
@@ -320,7 +353,9 @@ impl<C> Journal<C> {
             None => {}
             Some(Pending::Head) => self.on_head(found)?,
             Some(Pending::Replay(reader)) => self.on_replay(reader, found)?,
-            Some(Pending::Link(reader)) => self.end_replay(reader),
+            Some(Pending::Link(reader)) => self.recover_records(reader),
+            Some(Pending::Records(recovery)) => self.on_records(recovery, found)?,
+            Some(Pending::Peer(..)) => unreachable!("a send ends with `complete_send`"),
             Some(Pending::Recommit) => self.on_recovered(),
             Some(Pending::Load(keys)) => self.on_load(keys, found)?,
             Some(Pending::Entry) => self.on_entry()?,
@@ -379,6 +414,7 @@ impl<C> Journal<C> {
             self.adopt_capacity();
             self.release_throttled();
             self.start_eviction();
+            self.advance_across();
             self.fill_batch(&mut evaluate);
             self.start_census();
             self.start_ranges();
@@ -417,6 +453,7 @@ impl<C> Journal<C> {
             .chain(self.deferred)
             .chain(self.throttled)
             .chain(self.ranges.into_iter().map(|(job, _)| job))
+            .chain(self.across.into_iter().flat_map(|across| across.into_jobs()))
             .filter_map(|job| job.call)
             .chain(self.pending.into_values().filter_map(Pending::into_call))
             .chain(self.watchers.into_iter().map(|watcher| watcher.call))
@@ -462,6 +499,8 @@ impl<C> Journal<C> {
             Wait::Flush
         } else if !self.throttled.is_empty() {
             Wait::Eviction
+        } else if let Some(wait) = self.waits_aside() {
+            wait
         } else if is_pending(|pending| matches!(pending, Pending::Entry | Pending::Confirm)) {
             Wait::Quorum
         } else if self.batch.is_loading || is_pending(|pending| pending.call().is_some()) {
@@ -493,6 +532,7 @@ impl<C> Journal<C> {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.outstanding() == 0
+            && self.across.as_ref().is_none_or(|across| across.is_at_rest())
             && self.adoption().is_none()
             && !self.needs_census()
             && !self.needs_eviction()
@@ -505,6 +545,7 @@ impl<C> Journal<C> {
             + self.deferred.len()
             + self.throttled.len()
             + self.ranges.len()
+            + self.across.as_ref().map_or(0, |across| across.jobs())
             + self.pending.len()
             + self.watchers.len()
             + self.flush.waiting.len()
@@ -533,8 +574,12 @@ impl<C> Journal<C> {
             if range.of_pages {
                 self.expect_page_watcher(self.conditions.now);
             }
-            self.start_scan(job, Scan::new(range.kind(), range));
+            self.start_scan(job, self.scan_of(range));
         }
+    }
+
+    fn scan_of(&self, range: Range) -> Scan {
+        Scan::of_request(range, self.across.as_ref().map(|across| &*across.site.ranges))
     }
 
     fn start_scan(&mut self, job: BatchJob<C>, scan: Scan) {

@@ -127,6 +127,9 @@ pub(crate) struct Tail {
 struct Deletion {
     key: Box<[u8]>,
     version: u64,
+    /// The highest version of its commit. Its own may be lower than earlier ones, if another
+    /// journal has chosen it.
+    commit_version: u64,
 }
 
 impl Tail {
@@ -148,8 +151,9 @@ impl Tail {
     pub(crate) fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
         let commits = self.commits.iter().rev().map(|logged| &logged.commit);
         let commits = commits.take_while(move |commit| commit.state.version > version);
-        let dropped =
-            self.deletions.iter().rev().take_while(move |deletion| deletion.version > version);
+        let dropped = (self.deletions.iter().rev())
+            .take_while(move |deletion| deletion.commit_version > version)
+            .filter(move |deletion| deletion.version > version);
         commits
             .flat_map(move |commit| commit.deleted_since(version))
             .chain(dropped.map(|deletion| (&*deletion.key, deletion.version)))
@@ -159,7 +163,7 @@ impl Tail {
         self.flushed = flushed;
         self.release_while(|logged| logged.last <= flushed.position);
         while let Some(deletion) =
-            self.deletions.pop_front_if(|deletion| deletion.version <= flushed.state.version)
+            self.deletions.pop_front_if(|deletion| deletion.commit_version <= flushed.state.version)
         {
             self.deletion_bytes -= DELETION_BYTES + deletion.key.len() as u64;
         }
@@ -188,9 +192,10 @@ impl Tail {
             self.after = logged.last;
             // Nothing else shows that a key, which is absent as before, has existed meanwhile.
             if logged.last > self.flushed.position && !config.omits(Mutant::ForgetDeletions) {
+                let commit_version = logged.commit.state.version;
                 for (key, version) in logged.commit.deleted_since(0) {
                     self.deletion_bytes += DELETION_BYTES + key.len() as u64;
-                    self.deletions.push_back(Deletion { key: key.into(), version });
+                    self.deletions.push_back(Deletion { key: key.into(), version, commit_version });
                 }
             }
         }

@@ -123,6 +123,42 @@ pub enum Mutant {
     EvictByOldItem,
     /// A leader with outdated settings brings back their policy.
     RevertPolicy,
+    /// A read ignores the lock of a transaction that may have committed.
+    ReadPastLock,
+    /// So does a scan, or a count.
+    ScanPastLock,
+    /// A write ignores locks.
+    WritePastLock,
+    /// A locked row expires, or is evicted.
+    ExpireLocked,
+    /// A participant drops an old intent without asking.
+    DropOverdueIntent,
+    /// A coordinator calls a transaction over that still waits for other journals.
+    OverWhileOpen,
+    /// A decision is sent before it is committed.
+    ResolveBeforeCommit,
+    /// A resolution applies to an intent with another vote.
+    ResolveAnyIntent,
+    /// A transaction goes on although a journal has answered with a second vote.
+    AcceptOtherVote,
+    /// A decision is sent only once.
+    ForgetUnconfirmed,
+    /// A new leader ignores the stored intents.
+    ForgetIntents,
+    /// A new leader ignores the stored decisions.
+    ForgetDecisions,
+    /// A transaction's version ignores those of the other journals.
+    CommitBelowVotes,
+    /// A transaction with locks waits for an older one.
+    AlwaysWait,
+    /// A transaction that only reads replies without asking whether its locks have stood.
+    ReplyWithoutConfirming,
+    /// A value that changes its journal leaves its pages behind.
+    MoveOnlyRoot,
+    /// The notices of a transaction do not keep their order with those of the other journals.
+    NoticesOvertake,
+    /// A count or a cut takes no lock in the other journals.
+    CutWithoutLocks,
 }
 
 impl Mutant {
@@ -149,6 +185,28 @@ impl Mutant {
         Self::UncountedExpiry,
         Self::EvictByOldItem,
         Self::RevertPolicy,
+    ];
+
+    /// Those that need transactions across journals.
+    pub const OF_RANGES: &[Self] = &[
+        Self::ReadPastLock,
+        Self::ScanPastLock,
+        Self::WritePastLock,
+        Self::ExpireLocked,
+        Self::DropOverdueIntent,
+        Self::OverWhileOpen,
+        Self::ResolveBeforeCommit,
+        Self::ResolveAnyIntent,
+        Self::AcceptOtherVote,
+        Self::ForgetUnconfirmed,
+        Self::ForgetIntents,
+        Self::ForgetDecisions,
+        Self::CommitBelowVotes,
+        Self::AlwaysWait,
+        Self::ReplyWithoutConfirming,
+        Self::MoveOnlyRoot,
+        Self::NoticesOvertake,
+        Self::CutWithoutLocks,
     ];
 
     /// The mutants that show only after a rollback.

@@ -1,5 +1,7 @@
 //! Ranges of keys, and their pages.
 
+pub(crate) mod map;
+
 use core::ops::Bound;
 
 use bytes::Bytes;

@@ -19,12 +19,21 @@ pub struct Request<C> {
     pub attempt: Option<Attempt>,
     /// Replaces [`Config::transaction_bytes`](crate::Config::transaction_bytes).
     pub limit_bytes: Option<usize>,
+    /// Whether it can add data, for [`PeerRequest::adds_data`](crate::PeerRequest::adds_data).
+    pub adds_data: bool,
 }
 
 impl<C> Request<C> {
     /// A request that declares nothing.
     pub fn new(call: C) -> Self {
-        Self { call, keys: Vec::new(), range: None, attempt: None, limit_bytes: None }
+        Self {
+            call,
+            keys: Vec::new(),
+            range: None,
+            attempt: None,
+            limit_bytes: None,
+            adds_data: true,
+        }
     }
 }
 
@@ -81,4 +90,6 @@ pub enum Reply {
     /// The transaction has not run, because eviction cannot make room for it within the
     /// [`Capacity`](crate::Capacity).
     Full,
+    /// The response to another journal, for its [`complete_send`](crate::Journal::complete_send).
+    Response(Bytes),
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::format::{Kind, decode};
 use crate::table::{Table, weight};
-use crate::{Corrupt, Found, Page, PageRow, Range, Row};
+use crate::{Corrupt, Found, Page, PageRow, Range, RangeMap, Row};
 
 /// How far a scan looks for the deletes that it has to read past.
 const MAX_SKIPPED: usize = 1024;
@@ -19,6 +19,8 @@ pub(crate) struct Scan {
     registers: Range,
     stored: BTreeMap<Bytes, Option<Box<Row>>>,
     resume_after: Option<Bytes>,
+    /// The last key of the journal's own part of the range, if others have more of it.
+    boundary: Option<Bytes>,
     /// The tables that were flushed since it began, oldest first. It may have missed their rows.
     pub(crate) evicted: Vec<Arc<Table>>,
 }
@@ -30,8 +32,18 @@ impl Scan {
             range,
             stored: BTreeMap::new(),
             resume_after: None,
+            boundary: None,
             evicted: Vec::new(),
         }
+    }
+
+    /// A scan of rows or pages. With a map, it reads only the first portion of the rows.
+    pub(crate) fn of_request(range: Range, map: Option<&RangeMap>) -> Self {
+        let Some(map) = map.filter(|_| !range.of_pages) else {
+            return Self::new(range.kind(), range);
+        };
+        let portion = map.first_portion(&range);
+        Self { range, boundary: portion.resume_after, ..Self::new(Kind::Row, portion.range) }
     }
 
     /// The registers to read, given the tables that hide some of them.
@@ -67,7 +79,8 @@ impl Scan {
         let rows = rows
             .filter_map(|(key, row)| Some(PageRow { key: key.slice(1..), row: *row? }))
             .collect();
-        Page { rows, resume_after: cut.last.map(|key| key.slice(1..)), ..Page::default() }
+        let resume_after = cut.last.map(|key| key.slice(1..)).or_else(|| self.boundary.clone());
+        Page { rows, resume_after, ..Page::default() }
     }
 }
 

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_commit::TransactionId;
 
 use crate::capacity::Weighed;
 use crate::extent::page_key;
 use crate::format::Kind;
 use crate::table::{Rows, Table};
+use crate::transaction::foreign::{Access, Foreign, Location, Site};
 use crate::transaction::{Need, cached};
 use crate::{Cache, Extent, Miss, Row, Transaction};
 
@@ -25,6 +27,15 @@ pub struct Snapshot {
     unflushed: [Arc<Table>; 2],
     stored: Option<Arc<dyn Cache>>,
     paged_bytes: fn(&Row) -> u64,
+    across: Option<Box<OwnedAccess>>,
+}
+
+/// An [`Access`] for another thread. No lock is taken during the turn.
+#[derive(Debug)]
+struct OwnedAccess {
+    site: Site,
+    own: Option<TransactionId>,
+    foreign: Arc<Foreign>,
 }
 
 /// What a commit has to know about the rows that a transaction overwrites or deletes.
@@ -92,6 +103,12 @@ impl Snapshot {
     }
 
     fn read(&self, register: Bytes) -> Result<Option<Row>, Miss> {
+        if let Some(OwnedAccess { site, own, foreign }) = self.across.as_deref() {
+            let access = Access { site, own: *own, foreign };
+            if let Location::Foreign(row) = access.locate(&register)? {
+                return Ok(row.cloned());
+            }
+        }
         let [dirty, flushing] = &self.unflushed;
         for rows in [&self.of_batch, dirty.rows(), flushing.rows()] {
             if let Some(row) = rows.get(&register) {
@@ -120,6 +137,9 @@ impl Transaction<'_> {
             unflushed: self.unflushed.map(Arc::clone),
             stored: self.stored.and_then(Cache::detach),
             paged_bytes: self.paged_bytes,
+            across: self.earlier.access.map(|Access { site, own, foreign }| {
+                Box::new(OwnedAccess { site: site.clone(), own, foreign: Arc::clone(foreign) })
+            }),
         }
     }
 

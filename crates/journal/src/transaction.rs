@@ -1,10 +1,15 @@
 //! What an evaluator sees.
 
+pub(crate) mod across;
+pub(crate) mod foreign;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 use indexmap::map::Entry;
+use kvorum_commit::Claim;
 
+use self::foreign::{Access, Location, Wants};
 use crate::capacity::Sketch;
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
@@ -30,6 +35,12 @@ pub(crate) enum Need {
     Room,
     /// It adds data, and eviction has to make room for that.
     Eviction,
+    /// Other transactions have to release these keys.
+    Unlocked(Box<Claim>),
+    /// Other journals have to lock and send these rows.
+    Foreign(Wants),
+    /// These journals have to deliver their notices.
+    Notices(Vec<u32>),
 }
 
 impl Miss {
@@ -37,16 +48,30 @@ impl Miss {
     /// [`advance`](crate::Journal::advance) calls the evaluator again.
     pub const BUSY: Self = Self(Need::Caller);
 
-    /// Has the rows of both misses loaded together. Any other need of `later` is dropped, and
-    /// the next evaluation meets it again.
+    /// Has the rows of both misses loaded, or locked, together. If they differ in kind, one is
+    /// dropped, and the next evaluation meets it again.
     #[must_use]
     pub fn and(mut self, later: Self) -> Self {
-        if let Need::Rows(registers) = &mut self.0
-            && let Need::Rows(more) = later.0
-        {
-            registers.extend(more);
+        match (&mut self.0, later.0) {
+            (Need::Rows(registers), Need::Rows(more)) => registers.extend(more),
+            (Need::Unlocked(claim), Need::Unlocked(more)) => claim.merge(*more),
+            (Need::Foreign(wants), Need::Foreign(more)) => {
+                for (journal, wanted) in more {
+                    wants.entry(journal).or_default().merge(wanted);
+                }
+            }
+            // It is cheaper to wait without locks in other journals.
+            (Need::Foreign(_), locked @ Need::Unlocked(_)) => return Self(locked),
+            _ => {}
         }
         self
+    }
+
+    /// Whether the transaction waits for a lock or for another journal. Later ones run meanwhile,
+    /// so an evaluator that does the work of several clients should leave this part out.
+    #[must_use]
+    pub fn steps_aside(&self) -> bool {
+        matches!(self.0, Need::Unlocked(_) | Need::Foreign(_) | Need::Notices(_))
     }
 }
 
@@ -101,6 +126,9 @@ pub struct Transaction<'a> {
     pub(crate) activity: Activity,
     pub(crate) is_exempt: bool,
     pub(crate) paged_bytes: fn(&Row) -> u64,
+    /// Whether no later transaction may share its commit.
+    pub(crate) closes_batch: bool,
+    pub(crate) is_rolled_back: bool,
 }
 
 impl Transaction<'_> {
@@ -167,12 +195,15 @@ impl Transaction<'_> {
         &self.page
     }
 
-    /// The same for any range. Later transactions wait while it is read.
+    /// The same for any range. Later transactions wait while it is read. A page never leaves the
+    /// range of one journal.
     ///
     /// # Errors
     /// It is not read yet. Only the next evaluation gets it.
     pub fn scan(&self, range: &Range) -> Result<&Page, Miss> {
-        if self.range == Some(range) {
+        if let Some(page) = self.foreign_page(range)? {
+            Ok(page)
+        } else if self.range == Some(range) {
             Ok(&self.page)
         } else {
             Err(Miss(Need::Page(Box::new(range.clone()))))
@@ -255,6 +286,7 @@ impl Transaction<'_> {
         self.adoption = self.state.adoption;
         self.messages.clear();
         self.output = None;
+        self.is_rolled_back = true;
     }
 }
 
@@ -268,13 +300,28 @@ pub(crate) struct Earlier<'a> {
     pub(crate) cached: Rows,
     pub(crate) cache_bytes: usize,
     pub(crate) expired_ms: Option<u64>,
+    /// Set if other journals share the keys.
+    pub(crate) access: Option<Access<'a>>,
+    /// What to keep unchanged if it has to ask those again.
+    pub(crate) read_here: Claim,
 }
 
 impl Earlier<'_> {
     pub(crate) fn get(&mut self, register: Bytes) -> Result<Option<&Row>, Miss> {
+        let mut expired_ms = self.expired_ms;
+        if let Some(access) = self.access {
+            match access.locate(&register)? {
+                Location::Foreign(row) => return Ok(row),
+                Location::Held => expired_ms = None,
+                Location::Here if access.own.is_some() && Kind::Row.holds(&register) => {
+                    self.read_here.add_key(register.slice(1..));
+                }
+                Location::Here => {}
+            }
+        }
         let miss = |register: &Bytes| Miss(Need::Rows(vec![register.clone()]));
         let is_expired = |register: &Bytes, row: Option<&Row>| {
-            Kind::Row.holds(register) && row.is_some_and(|row| row.is_expired(self.expired_ms))
+            Kind::Row.holds(register) && row.is_some_and(|row| row.is_expired(expired_ms))
         };
         if let Some(row) = lookup(self.layers, &register) {
             return if is_expired(&register, row) { Err(miss(&register)) } else { Ok(row) };

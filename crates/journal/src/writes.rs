@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::capacity::Weighed;
-use crate::extent::{id_of_page, unowned_key};
+use crate::extent::{id_of_page, page_key, unowned_key};
 use crate::format::{Change, Kind};
 use crate::transaction::Need;
 use crate::{Config, Extent, Miss, Mutant, Row, Transaction};
@@ -45,6 +45,24 @@ impl Writes {
     /// `None` if the register is not written.
     pub(crate) fn get(&self, register: &[u8]) -> Option<Option<&Row>> {
         self.last.get(register).map(|write| write.row.as_deref())
+    }
+
+    /// The keys of the rows that are written.
+    pub(crate) fn keys(&self) -> Vec<Bytes> {
+        let rows = self.last.keys().take_while(|register| Kind::Row.holds(register));
+        rows.map(|register| register.slice(1..)).collect()
+    }
+
+    /// Takes all writes of a register back, and returns the last row.
+    pub(crate) fn remove(&mut self, register: &Bytes) -> Option<Box<Row>> {
+        self.interim.retain(|(other, _)| other != register);
+        self.last.remove(register)?.row
+    }
+
+    /// The same for the pages of an extent.
+    pub(crate) fn remove_pages(&mut self, id: u128) -> Vec<(Bytes, Option<Box<Row>>)> {
+        let pages = self.last.extract_if(page_key(id, 0)..=page_key(id, u32::MAX), |_, _| true);
+        pages.map(|(register, write)| (register, write.row)).collect()
     }
 
     pub(crate) fn insert(&mut self, register: Bytes, row: Option<Box<Row>>) {

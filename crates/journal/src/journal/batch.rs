@@ -92,6 +92,7 @@ impl<C> Journal<C> {
                     None => {
                         self.next_turn();
                         self.batch.has_jobs = self.batch.bytes > 0;
+                        self.wake_waiters();
                     }
                     Some((job, Need::Rows(_))) => self.load(job),
                     Some((job, Need::Page(range))) => self.load_page(job, *range),
@@ -103,6 +104,9 @@ impl<C> Journal<C> {
                         } else {
                             self.throttled.push_back(job);
                         }
+                    }
+                    Some((_, Need::Unlocked(_) | Need::Foreign(_) | Need::Notices(_))) => {
+                        unreachable!("such a job has stepped aside")
                     }
                     Some((job, Need::Caller)) => {
                         // No job overtakes one that is busy elsewhere, because its earlier reads

@@ -1,14 +1,20 @@
 //! Runs one job within a batch.
 
 use bytes::Bytes;
+use kvorum_commit::{Claim, Mode};
 
+use super::across::prepare_lock;
 use super::limit::Admission;
 use super::{BatchJob, Chore, Journal, Ready};
+use crate::format::peer::Body;
 use crate::format::{Change, Kind, Receipt};
 use crate::table::{Rows, weight};
+use crate::transaction::across::ForeignWrites;
 use crate::transaction::{Earlier, Layers, Need, cached, lookup};
 use crate::writes::{Impact, Writes, take_changes};
-use crate::{Cache, Changes, Cursor, Miss, Mutant, Notice, Page, PageRow, Reply, Row, Transaction};
+use crate::{
+    Cache, Changes, Config, Cursor, Miss, Mutant, Notice, Page, PageRow, Reply, Row, Transaction,
+};
 
 /// What any job counts towards its batch.
 const JOB_BYTES: usize = 64;
@@ -44,9 +50,21 @@ impl<C> Journal<C> {
             };
             return self.answer(job, reply);
         }
-        // Chores and attempts usually write. Other jobs are evaluated to find that out.
-        if self.lacks_room() && (job.call.is_none() || job.attempt.is_some()) {
+        if job.aside.as_ref().is_some_and(|aside| aside.is_confirmed) {
+            return self.answer(job, Reply::Done);
+        }
+        let lock = match job.peer.as_deref() {
+            Some(Body::Lock(request)) => Some(request),
+            _ => None,
+        };
+        // Chores, attempts and intents usually write. Other jobs are evaluated to find that out.
+        let may_write = job.attempt.is_some() || lock.is_some_and(|lock| lock.is_exclusive);
+        if self.lacks_room() && (job.call.is_none() || may_write) {
             return Some((job, Need::Room));
+        }
+        // Its writes cannot wait for eviction once they are decided.
+        if lock.is_some_and(|lock| lock.adds_data) && self.is_throttling() {
+            return Some((job, Need::Eviction));
         }
         if let Some(chore) = job.chore {
             let unfinished = match chore {
@@ -56,10 +74,18 @@ impl<C> Journal<C> {
                     self.run_census(&job);
                     None
                 }
+                Chore::Settle => {
+                    self.settle();
+                    None
+                }
             };
             return unfinished.map(|job| (job, Need::Rows(Vec::new())));
         }
+        let job = self.admit_peer(job)?;
         let mut job = self.admit(job)?;
+        if self.has_read_too_much(&job) {
+            return self.answer(job, Reply::TooLarge);
+        }
         // For one transaction, rows expire only up to the time of its first run, so that all of its
         // runs see the same keys.
         if job.expired_ms.is_none() && self.conditions.expired_ms.is_some() {
@@ -81,7 +107,14 @@ impl<C> Journal<C> {
                         continue;
                     }
                     Some(Some(row)) if Kind::Row.holds(key) && row.is_expired(job.expired_ms) => {
-                        self.expire(key.clone(), row.clone());
+                        if !self.is_locked(key) {
+                            self.expire(key.clone(), row.clone());
+                        } else if !self.access(&job).is_some_and(|access| access.holds(&key[1..])) {
+                            // Expiry is a write, and the holder of the lock has seen the row.
+                            let claim = Claim::of_key(Mode::Exclusive, key.slice(1..));
+                            self.wait_for_locks(job, claim);
+                            return None;
+                        }
                     }
                     Some(row) => job.ready.bytes += row.map_or(0, |row| row.value.len()),
                 }
@@ -90,15 +123,29 @@ impl<C> Journal<C> {
                     return self.answer(job, Reply::TooLarge);
                 }
             }
-            let result = self.run_call(&mut job, evaluate);
-            if job.ticket.take().is_some() {
+            // A range that has met a lock is read again in its turn, or new locks would starve it.
+            let own_range = job.aside.as_ref().and_then(|aside| aside.range.clone());
+            if let Some(range) = own_range.clone().filter(|_| job.scan.is_none()) {
+                return Some((job, Need::Page(Box::new(range))));
+            }
+            let mut read_here = Claim::default();
+            let result = self.run_call(&mut job, evaluate, &mut read_here);
+            if job.ticket.take().is_some() && own_range.is_none() {
                 job.scan = None;
             }
             match result {
+                Ok(Reply::Done) => self.confirm_and_answer(job),
                 Ok(reply) => return self.answer(job, reply),
-                Err(Miss(Need::Rows(keys))) => job.keys.extend(keys),
+                Err(Miss(Need::Rows(keys))) => {
+                    job.keys.extend(keys);
+                    continue;
+                }
+                Err(Miss(Need::Unlocked(claim))) => self.wait_for_locks(job, *claim),
+                Err(Miss(Need::Foreign(wants))) => self.ask(job, wants, read_here),
+                Err(Miss(Need::Notices(journals))) => self.await_notices(job, journals),
                 Err(Miss(need)) => return Some((job, need)),
             }
+            return None;
         }
     }
 
@@ -142,7 +189,8 @@ impl<C> Journal<C> {
     }
 
     /// Ends a job with its batch.
-    pub(super) fn answer<T>(&mut self, job: BatchJob<C>, reply: Reply) -> Option<T> {
+    pub(super) fn answer<T>(&mut self, mut job: BatchJob<C>, reply: Reply) -> Option<T> {
+        self.end_run(&mut job);
         self.batch.bytes += JOB_BYTES;
         self.batch.replies.extend(job.call.map(|call| (call, reply)));
         None
@@ -174,22 +222,35 @@ impl<C> Journal<C> {
         &mut self,
         job: &mut BatchJob<C>,
         evaluate: &mut Evaluator<'_, C>,
+        read_here: &mut Claim,
     ) -> Result<Reply, Miss> {
         let expired_ms = job.expired_ms;
         let mut page = self.page(job);
-        for PageRow { key, row } in
-            page.rows.extract_if(.., |found| found.row.is_expired(expired_ms))
+        if let Some((scan, access)) = job.scan.as_ref().zip(self.access(job))
+            && !scan.range.of_pages
         {
+            access.check_span(access.site.ranges.covered_by(&scan.range, &page))?;
+        }
+        let is_due = |found: &mut PageRow| {
+            found.row.is_expired(expired_ms) && !self.is_locked(&Row::register(&found.key))
+        };
+        for PageRow { key, row } in page.rows.extract_if(.., is_due).collect::<Vec<_>>() {
             self.expire(Row::register(&key), row);
         }
         page.cursor = self.cursor();
         let anchor = job.attempt.and_then(|attempt| attempt.anchor).unwrap_or(0);
         // The version must exceed the anchor, because later attempts look for the receipt only
         // above that.
-        let version = self.next_version().max(anchor.saturating_add(1));
+        let mut version = self.next_version().max(anchor.saturating_add(1));
+        let mut call = job.call.take().expect("only a chore has no call");
+        let sketch = core::mem::take(&mut self.sketch);
+        let access = self.access(job);
+        if let Some(access) = access.filter(|_| !self.config.omits(Mutant::CommitBelowVotes)) {
+            version = version.max(access.foreign.min_version());
+        }
         let read_bytes = page.rows.iter().map(|found| weight(&found.key, Some(&found.row))).sum();
         let mut transaction = Transaction {
-            sketch: core::mem::take(&mut self.sketch),
+            sketch,
             activity: self.activity,
             is_exempt: false,
             paged_bytes: self.scale(),
@@ -199,6 +260,8 @@ impl<C> Journal<C> {
                 cached: Rows::default(),
                 cache_bytes: self.config.transaction_bytes / 4,
                 expired_ms,
+                access,
+                read_here: Claim::default(),
             },
             unflushed: if self.config.omits(Mutant::SnapshotLacksCommits) {
                 [&self.flushing; 2]
@@ -220,9 +283,24 @@ impl<C> Journal<C> {
             adoption: self.state.adoption,
             output: None,
             read_bytes,
+            closes_batch: false,
+            is_rolled_back: false,
         };
-        let result =
-            evaluate(job.call.as_mut().expect("only a chore has no call"), &mut transaction);
+        let mut grantable = None;
+        let result = match job.peer.as_deref() {
+            Some(Body::Lock(request)) => {
+                prepare_lock(request, &mut transaction).and_then(|prepared| {
+                    evaluate(&mut call, &mut transaction)?;
+                    grantable = Some(prepared).filter(|_| !transaction.is_rolled_back);
+                    Ok(())
+                })
+            }
+            Some(Body::Resolve(resolution)) => {
+                transaction.resolve(resolution);
+                Ok(())
+            }
+            _ => evaluate(&mut call, &mut transaction),
+        };
         let has_written = !transaction.writes.is_empty()
             || !transaction.messages.is_empty()
             || transaction.adoption != self.state.adoption;
@@ -230,7 +308,7 @@ impl<C> Journal<C> {
         // they would take effect twice.
         let (result, changes) = match result {
             Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
-            result => (result, take_changes(&mut transaction, &self.config)),
+            result => (result, divide_writes(&mut transaction, &self.config)),
         };
         let Transaction {
             output,
@@ -242,12 +320,20 @@ impl<C> Journal<C> {
             sketch,
             activity,
             is_exempt,
+            closes_batch,
             ..
         } = transaction;
-        self.keep_loaded(earlier.cached);
+        let Earlier { cached, read_here: claim, .. } = earlier;
+        *read_here = claim;
+        job.call = Some(call);
+        self.keep_loaded(cached);
         self.sketch = sketch;
         self.activity = activity;
-        let changes = changes?;
+        let (changes, foreign) = changes?;
+        if has_written && self.needs_exclusive_locks(job) {
+            self.next_turn();
+            return Err(Miss(Need::Rows(Vec::new())));
+        }
         if has_written && self.lacks_room() {
             return Err(Miss(Need::Room));
         }
@@ -258,10 +344,13 @@ impl<C> Journal<C> {
             .sum::<usize>();
         let written_bytes: usize =
             changes.iter().map(|(_, change)| weight(&change.key, change.row.as_deref())).sum();
-        if result_bytes + written_bytes > self.limit_bytes(job) {
+        if result_bytes + written_bytes + foreign.bytes > self.limit_bytes(job) {
             return Ok(Reply::TooLarge);
         }
         if has_written && !is_exempt {
+            if !self.fits_elsewhere(job, &foreign) {
+                return Ok(Reply::Full);
+            }
             match self.admit_growth(&changes) {
                 Admission::Run => {}
                 Admission::Wait => return Err(Miss(Need::Eviction)),
@@ -279,7 +368,8 @@ impl<C> Journal<C> {
         let is_retry = job.attempt.is_some_and(|attempt| attempt.is_retry)
             && !self.config.omits(Mutant::UnloggedRetry);
         if has_written || is_retry && output.is_some() {
-            self.state.version = version;
+            // A resolution has the version of its transaction, which may be behind this journal's.
+            self.state.version = version.max(self.next_version());
             self.state.adoption = adoption;
             if let Some(attempt) = job.attempt.filter(|_| result.is_ok()) {
                 debug_assert!(
@@ -326,7 +416,14 @@ impl<C> Journal<C> {
                 }
             }
         }
-        result.map(|()| Reply::Done)
+        result?;
+        self.batch.is_closed |= closes_batch;
+        self.decide(job, foreign, version);
+        Ok(match (job.peer.as_deref(), grantable) {
+            (Some(Body::Lock(request)), Some(grantable)) => self.grant(request, grantable),
+            (Some(Body::Resolve(resolution)), _) => self.end_resolution(resolution),
+            _ => Reply::Done,
+        })
     }
 
     pub(super) fn record(&mut self, existed: bool, change: Change) {
@@ -377,4 +474,13 @@ impl<C> Journal<C> {
             / if is_replaced { REWRITE_DIVISOR } else { 1 };
         change
     }
+}
+
+/// Takes a transaction's writes: the changes of this journal, and those of the others.
+fn divide_writes(
+    transaction: &mut Transaction<'_>,
+    config: &Config,
+) -> Result<(Vec<(Impact, Change)>, ForeignWrites), Miss> {
+    let foreign = transaction.take_foreign_writes()?;
+    Ok((take_changes(transaction, config)?, foreign))
 }

@@ -227,7 +227,9 @@ impl<C> Journal<C> {
             let Candidate { item, ends_segment, .. } = candidate;
             match standing {
                 Standing::Void => {}
-                Standing::Unused | Standing::Displaced if debt.bytes > 0 => {
+                Standing::Unused | Standing::Displaced
+                    if debt.bytes > 0 && !self.is_locked(&item.register) =>
+                {
                     if standing == Standing::Unused {
                         self.evictor.spared = 0;
                     }

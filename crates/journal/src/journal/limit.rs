@@ -140,6 +140,19 @@ impl<C> Journal<C> {
         Admission::Run
     }
 
+    /// Whether it would refuse any transaction that makes it grow.
+    pub(super) fn is_full(&self) -> bool {
+        self.enforced().is_some_and(|(ledger, max_bytes)| {
+            let kept_bytes = ledger.fill.bytes.saturating_sub(ledger.fill.evictable_bytes);
+            kept_bytes >= max_bytes || self.quota(max_bytes).is_exhausted
+        })
+    }
+
+    /// Whether new data has to wait for eviction.
+    pub(super) fn is_throttling(&self) -> bool {
+        self.debt().is_urgent && self.limit.credit_bytes <= 0
+    }
+
     /// Writers get half of what eviction frees, so the journal shrinks under any load.
     pub(super) fn credit_writers(&mut self, freed_bytes: u64) {
         self.limit.credit_bytes = self.limit.credit_bytes.min(0) + (freed_bytes / 2).cast_signed();

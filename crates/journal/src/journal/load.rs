@@ -8,7 +8,6 @@ use super::batch::Batch;
 use super::{BatchJob, Journal, Pending};
 use crate::extent::pages_around;
 use crate::format::{Kind, decode};
-use crate::scan::Scan;
 use crate::transaction::lookup;
 use crate::{Corrupt, Found, Io, Mutant, Range};
 
@@ -80,7 +79,7 @@ impl<C> Journal<C> {
             return;
         }
         self.batch.loads += 1;
-        let scan = Scan::new(range.kind(), range);
+        let scan = self.scan_of(range);
         self.start(Io::Scan(scan.registers([&self.flushing, &self.dirty])), Pending::PageOfQueued);
         self.queue.push_front(BatchJob {
             scan: Some(Box::new(scan)),

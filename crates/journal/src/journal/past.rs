@@ -134,14 +134,17 @@ impl<C> Journal<C> {
     }
 
     /// Returns the job if no other attempt of it can have run.
-    pub(super) fn admit(&mut self, job: BatchJob<C>) -> Option<BatchJob<C>> {
+    pub(super) fn admit(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
         let Some(Attempt { id, anchor, is_retry }) = job.attempt else { return Some(job) };
         if let Some(position) = self.receipts.position(id) {
             let uncommitted = receipt_in(&self.batch.commit, job.attempt)
                 .or_else(|| receipt_in(&self.sent.commit, job.attempt));
             match uncommitted {
                 Some(reply) => return self.answer(job, reply),
-                None => self.search(job, position, false),
+                None => {
+                    self.end_run(&mut job);
+                    self.search(job, position, false);
+                }
             }
             return None;
         }
@@ -153,6 +156,7 @@ impl<C> Journal<C> {
         if is_indexed || anchor.is_none() && !is_retry || self.config.omits(Mutant::IgnoreAnchor) {
             return Some(job);
         }
+        self.end_run(&mut job);
         if !is_retry {
             self.reply(job.call, Reply::StaleAnchor(self.state.version));
             return None;

@@ -39,7 +39,7 @@ impl<C> Journal<C> {
             } else if self.config.adds_link {
                 self.start(Io::Link { start: reader.next - 1 }, Pending::Link(reader));
             } else {
-                self.end_replay(reader);
+                self.recover_records(reader);
             }
             return Ok(());
         };

@@ -35,6 +35,7 @@ impl<C> Journal<C> {
         let head = &self.head;
         let is_at_rest = self.stage != Stage::Recovering
             && self.outstanding() == 0
+            && self.across.as_ref().is_none_or(|across| across.is_at_rest())
             && self.adoption().is_none()
             && !self.sent.awaits_slots()
             && !self.flush.is_running()

@@ -122,7 +122,8 @@ impl<C> Journal<C> {
         let expired_ms = self.conditions.expired_ms;
         for key in keys {
             if let Some(row) = lookup(self.layers(), &key).flatten().cloned() {
-                if row.is_expired(expired_ms) {
+                // The holder of a lock has seen the row, so it stays until a later sweep.
+                if row.is_expired(expired_ms) && !self.is_locked(&key) {
                     self.expire(key, row);
                 } else {
                     self.reschedule(key, row.due_ms, Some(row));

@@ -4,6 +4,7 @@ mod backup;
 mod client;
 mod oracle;
 mod pages;
+mod ranges;
 mod replicas;
 mod rollbacks;
 mod world;
@@ -85,6 +86,18 @@ mod acceptance {
     #[ignore = "cargo xtask acceptance runs it"]
     fn histories_pass_many_more_seeds() {
         super::rollbacks::passes(50..20_000);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn transactions_across_journals_pass_many_more_seeds() {
+        super::ranges::passes(4..1000);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn every_broken_rule_of_locking_is_caught() {
+        super::ranges::catches_every_broken_rule();
     }
 }
 

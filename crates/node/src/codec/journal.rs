@@ -27,7 +27,7 @@ struct WirePartitionCommand {
     storage_id: u32,
     #[prost(uint32, tag = "2")]
     partition: u32,
-    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7, 8, 9, 11, 12")]
+    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7, 8, 9, 11, 12, 13")]
     action: Option<Action>,
 }
 

@@ -213,6 +213,13 @@ impl Command {
         self.update().is_some_and(Update::needs_space)
             || matches!(self.action(), Some(Action::Copy(_) | Action::Stage(_)))
             || matches!(self.action(), Some(Action::Adopt(step)) if !step.is_last())
+            || matches!(self.action(), Some(Action::Peer(request)) if request.adds_data())
+    }
+
+    /// Whether a journal has sent it, for a transaction that is admitted already. No limit on
+    /// operations applies: those in flight may all wait for the locks that it would release.
+    pub(crate) fn is_from_journal(&self) -> bool {
+        matches!(self.action(), Some(Action::Peer(_)))
     }
 
     /// Adds the reason that a receipt or a frame has omitted from this command's status.

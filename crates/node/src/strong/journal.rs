@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kvorum_journal::{
-    Activity, Changes, Counts, Cursor, Fill, Page, PageRow, Quota, Range, Row, Usage, Watch,
+    Activity, Changes, CommitStats, Counts, Cursor, Fill, Page, PageRow, PeerRequest, Quota, Range,
+    Row, Usage, Watch,
 };
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
@@ -59,6 +60,12 @@ pub struct JournalStats {
     pub entries: u64,
     /// The records that flushes have written since the start.
     pub flushed_records: u64,
+    /// What they have done with other journals since the start.
+    pub commits: CommitStats,
+    /// How many transactions across journals have locks in them.
+    pub intents: u64,
+    /// For how long the oldest of those has had them.
+    pub longest_lock: Duration,
 }
 
 /// A shard's part in a keyspace with a size limit.
@@ -116,6 +123,9 @@ pub(crate) enum Action {
     /// Since peer protocol 15.
     #[prost(message, tag = "12")]
     Cut(()),
+    /// From another journal of the keyspace. Since peer protocol 15.
+    #[prost(message, tag = "13")]
+    Peer(PeerRequest),
 }
 
 /// The output of [`Action::Cut`]: a cursor for each partition.

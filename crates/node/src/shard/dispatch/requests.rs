@@ -103,6 +103,9 @@ impl Shard {
             let message = "the request's deadline passed before this node received it".to_owned();
             return reject(FailureKind::Rejected, message);
         }
+        if is_from_journal(request) {
+            return Ok(());
+        }
         if cx.view().conditions.stalled_disks.contains(&cx.me().node)
             && (self.is_busy() || request.operation.is_write() && store.is_full(cx))
             && cx.view().catalog.is_strong(request.keyspace)
@@ -143,6 +146,8 @@ impl Shard {
             (FailureKind::Rejected, format!(": {error}"))
         } else if let Some(bar) = cx.view().fitness().bar {
             (FailureKind::Rejected, format!(" is not ready: {bar}"))
+        } else if matches!(message, Body::Forward { request, .. } if is_from_journal(request)) {
+            return Ok(());
         } else if self.is_busy() && !(is_of_journal() && has_headroom()) || store.is_full(cx) {
             (FailureKind::Overloaded, " is overloaded".to_owned())
         } else {
@@ -150,4 +155,8 @@ impl Shard {
         };
         Err(RequestError::new(kind, format!("{}{why}", cx.my_name())))
     }
+}
+
+fn is_from_journal(request: &ClientRequest) -> bool {
+    matches!(&request.operation, ClientOperation::Command(sent) if sent.command.is_from_journal())
 }

@@ -8,6 +8,7 @@ mod capacity;
 mod evaluate;
 mod limits;
 mod link;
+mod peer;
 mod quorum;
 mod timeouts;
 mod upkeep;
@@ -15,6 +16,7 @@ mod upkeep;
 use core::time::Duration;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use kvorum_journal::{
     Activity, Conditions, Effect, Found, Io, Journal, Mutant, Reply, Sleep, Ticket, Usage,
@@ -39,6 +41,7 @@ use call::JournalCall;
 use evaluate::Evaluator;
 use limits::{account, limits, spare_bytes};
 use link::Chain;
+use peer::AskJournal;
 use quorum::{Fastest, Quorum};
 
 pub(super) use timeouts::timed_out;
@@ -135,7 +138,9 @@ impl Leader {
     }
 
     pub(crate) fn journal_stats(&self) -> JournalStats {
-        JournalStats { open: self.journals.open.len() as u64, ..self.journals.stats }
+        let open = &self.journals.open;
+        let intents = open.values().map(|led| led.journal.intents().count() as u64).sum();
+        JournalStats { open: open.len() as u64, intents, ..self.journals.stats }
     }
 }
 
@@ -204,11 +209,15 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
         *openings += 1;
         let catalog = &env.cx.view().catalog;
         let keyspace = catalog.by_storage_id(name.1).map(|keyspace| keyspace.id);
+        let mut journal = match asleep.remove(&name) {
+            Some(sleep) => Journal::wake(config(env.cx, name), sleep),
+            None => Journal::new(config(env.cx, name)),
+        };
+        if let Some(ranges) = catalog.ranges(name.1).filter(|ranges| ranges.journals().len() > 1) {
+            journal.share_keys(name.0.0.into(), Arc::clone(ranges));
+        }
         Box::new(Led {
-            journal: match asleep.remove(&name) {
-                Some(sleep) => Journal::wake(config(env.cx, name), sleep),
-                None => Journal::new(config(env.cx, name)),
-            },
+            journal,
             sleep: None,
             handle: Handle { name, term, opening: *openings },
             owner: keyspace.map(|id| (id, catalog.placement_of_storage(name.1))),
@@ -351,6 +360,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     if let Some((keyspace, _)) = led.owner.filter(|_| conditions.capacity.max_bytes.is_some()) {
         capacity::add_activity(activity.entry(keyspace).or_default(), recent);
     }
+    stats.commits += led.journal.take_commit_stats();
     if !led.journal.has_backlog() {
         sweepers.retain(|other| *other != name);
     } else if !sweepers.contains(&name) {
@@ -366,6 +376,10 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         match effect {
             Effect::Io(ticket, Io::Announce { number, notices, .. }) => {
                 env.spawn(Announce { handle, ticket, number, notices });
+            }
+            Effect::Io(ticket, Io::Send { journal, request, .. }) => {
+                let partition = PartitionId(journal as u16);
+                env.spawn(AskJournal { handle, ticket, partition, request: Some(request) });
             }
             Effect::Io(ticket, Io::ScanEntries(range)) => {
                 env.spawn(Quorum::new(handle, ticket, Io::Scan(range), true));

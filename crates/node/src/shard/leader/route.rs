@@ -322,7 +322,8 @@ impl Route {
 
 impl InFlight<Leader> for Route {
     fn is_background(&self) -> bool {
-        self.is_background || self.request.command.is_watch()
+        let command = &self.request.command;
+        self.is_background || command.is_watch() || command.is_from_journal()
     }
 
     /// Takes the next step. Each one has its own id, so that late responses are ignored.

@@ -99,7 +99,12 @@ pub(super) fn submit(
         is_truncated: false,
     });
     let JournalCall { job, key, procedure, .. } = &mut request.call;
+    request.adds_data = job.command.needs_space();
     match job.command.action() {
+        Some(Action::Peer(received)) => {
+            let received = received.clone();
+            return journal.receive(request.call, received);
+        }
         Some(Action::Watch(watch)) => {
             let mut watch = watch.clone();
             watch.wait_ms = u128::from(watch.wait_ms)
@@ -198,6 +203,9 @@ impl JournalCall {
             (Reply::Full, _) => Err(super::capacity::full(cx, storage_id)),
             (Reply::Changes(changes), _) => {
                 Ok(Receipt::new(Status::Applied, changes.encode_to_vec()).into_outcome(0))
+            }
+            (Reply::Response(output), _) => {
+                Ok(Receipt::new(Status::Applied, output).into_outcome(0))
             }
             (Reply::CursorExpired, _) => {
                 Ok(Outcome::unchanged(Status::Unapplied(Unapplied::CursorExpired), None))

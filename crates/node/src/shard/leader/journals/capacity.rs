@@ -10,7 +10,7 @@ use crate::shard::context::Context;
 use crate::strong::CacheStats;
 use crate::{Cause, FailureKind, KeyspaceId, RequestError};
 
-/// With placement `tag`, hundreds of journals may evict at once.
+/// With placement `tag` or `range`, many journals may evict at once.
 const TAG_STEP_BYTES: usize = 64 << 10;
 
 pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
@@ -27,7 +27,9 @@ pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
     if catalog.conversion_of(storage_id).is_some() {
         capacity.max_bytes = Some(u64::MAX);
     }
-    if catalog.placement_of_storage(storage_id) == Placement::Tag {
+    if catalog.placement_of_storage(storage_id) == Placement::Tag
+        || catalog.ranges(storage_id).is_some_and(|ranges| ranges.journals().len() > 1)
+    {
         capacity.step_bytes = TAG_STEP_BYTES;
     }
     capacity
@@ -41,7 +43,10 @@ pub(super) fn sketch_bytes(cx: &Context) -> u64 {
     let mut journals = 0;
     for keyspace in catalog.keyspaces() {
         if catalog.cache(keyspace.id).limit_bytes().is_some() {
-            journals += if catalog.placement(keyspace.id) == Placement::Tag { shards } else { 1 };
+            journals += match catalog.placement(keyspace.id) {
+                Placement::Tag => shards,
+                _ => catalog.chosen_partitions(keyspace.id).len().max(1) as u64,
+            };
         }
     }
     cx.options().sketch_bytes / journals.min(shards).max(1)

@@ -17,7 +17,9 @@ use crate::shard::replica::clocks::{
 };
 use crate::shard::store::Store;
 use crate::strong::command::Command;
-use crate::strong::journal::{Action, Adoption, PageOutput, PageRequest, entry_of, row_of};
+use crate::strong::journal::{
+    Action, Adoption, CutOutput, PageOutput, PageRequest, entry_of, row_of,
+};
 use crate::strong::transaction::Results;
 use crate::strong::update::{Decision, Environment, PLAIN, Status, Unapplied};
 use crate::strong::{MAX_TRANSACTION_BYTES, ProcedureInput, Staging, Transaction, Update};
@@ -176,6 +178,18 @@ impl<'a> Evaluator<'a> {
             (_, Some(Action::Count(()))) => {
                 Ok(Receipt::new(Status::Applied, rows.counts().encode_to_vec()))
             }
+            (_, Some(Action::Cut(()))) => {
+                let (partition, storage_id) = self.name;
+                let mut cursors = rows.cut()?;
+                if cursors.len() == 1 {
+                    // A journal that has all keys does not know its partition.
+                    cursors = cursors.into_values().map(|at| (partition.0.into(), at)).collect();
+                }
+                let output = CutOutput { storage_id: storage_id.0, cursors };
+                Ok(Receipt::new(Status::Applied, output.encode_to_vec()))
+            }
+            // The journal grants the locks, unless one of the checks above has failed.
+            (_, Some(Action::Peer(_))) => Ok(Receipt::default()),
             (_, Some(Action::Copy(row))) => {
                 self.cx.admit_copy(self.name.1)?;
                 require_pages(rows.adopt(key, row.clone())?)?;
@@ -324,6 +338,7 @@ impl<'a> Evaluator<'a> {
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
         let (partition, storage_id) = self.name;
+        rows.require(transaction.keys())?;
         let mut results = Results {
             succeeded: true,
             rows: Vec::new(),

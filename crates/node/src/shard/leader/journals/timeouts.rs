@@ -20,6 +20,13 @@ pub(in crate::shard::leader) fn timed_out(env: &Env<'_>, key: &StoredKey) -> Req
             format!("while {name} was flushing earlier writes; check the replicas' disks")
         }
         Some(Wait::Eviction) => format!("while {name} was evicting keys to make room for writes"),
+        Some(Wait::Lock) => format!(
+            "on {name} for a lock, whose transaction is led by the journal of another range; see \
+             `kvctl status` for nodes that are down"
+        ),
+        Some(Wait::OtherJournal) => {
+            format!("while {name} was waiting for the keys of other ranges")
+        }
         Some(_) => format!("while {name} was running this or an earlier slow command"),
     };
     RequestError::new(FailureKind::Rejected, format!("timed out {waited_for}. Try again"))

@@ -67,6 +67,7 @@ pub(crate) fn tick(env: &mut Env<'_>) {
         wake_all(journals);
     }
     let mut longest_flush = Duration::ZERO;
+    let mut longest_lock = Duration::ZERO;
     let awake =
         journals.open.values().filter(|led| !led.sleep.is_some_and(|sleep| lasts(env.cx, sleep)));
     for name in awake.map(|led| led.handle.name).collect::<Vec<_>>() {
@@ -76,12 +77,16 @@ pub(crate) fn tick(env: &mut Env<'_>) {
         led.spare_bytes = spare_bytes(env.cx, name.0);
         led.fastest = None;
         longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
+        for intent in led.journal.intents() {
+            longest_lock = longest_lock.max(now.saturating_sub(intent.since));
+        }
         led.sleep = led.journal.sleep().filter(|sleep| lasts(env.cx, *sleep));
     }
     close_unused(env);
     let catalog = &env.cx.view().catalog;
     let journals = &mut env.state.journals;
     journals.stats.longest_flush = longest_flush;
+    journals.stats.longest_lock = longest_lock;
     let has_any = !journals.open.is_empty()
         || catalog.has_strong() && catalog.storage_ids().any(|id| catalog.has_journals(id));
     if !has_any {

@@ -50,6 +50,27 @@ pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
             "Records that the flushes of this node's journals have written",
             sum(|stats| stats.flushed_records),
         ),
+        Figure::counter(
+            "kvorum_cross_journal_transactions",
+            "Transactions across the journals of a range keyspace that this node has coordinated",
+            sum(|stats| stats.commits.committed),
+        ),
+        Figure::counter(
+            "kvorum_cross_journal_restarts",
+            "How often such a transaction has given up its locks and started again",
+            sum(|stats| stats.commits.restarts),
+        ),
+        Figure::counter(
+            "kvorum_lock_waits",
+            "How often a request has waited for a lock of such a transaction",
+            sum(|stats| stats.commits.waits),
+        ),
+        Figure::gauge(
+            "kvorum_lock_age",
+            "Age of the oldest lock in the journals that this node leads; 0 if there is none",
+            all.iter().map(|stats| stats.longest_lock.as_secs()).max().unwrap_or(0),
+        )
+        .with_unit(Unit::Seconds),
     ]
 }
 

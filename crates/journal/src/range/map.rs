@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::Range;
+use crate::{Page, Range};
 
 /// Divides all keys into ranges, each of which belongs to one journal. A number names a journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +101,15 @@ impl RangeMap {
             part.start = part.start.max(self.ranges[index].0.clone());
         }
         Portion { journal: self.ranges[index].1, range: part, resume_after }
+    }
+
+    /// The keys that the first page of a range has looked at.
+    pub(crate) fn covered_by(&self, range: &Range, page: &Page) -> Range {
+        let mut covered = self.first_portion(range).range;
+        if let Some(last) = &page.resume_after {
+            covered.stop_after(last);
+        }
+        covered
     }
 
     fn index_of(&self, key: &[u8]) -> usize {

@@ -1,0 +1,337 @@
+//! A journal as the coordinator of its own requests.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvorum_commit::{Claim, Mode, Requester, Resolution, TransactionId};
+
+use super::{Asked, Run};
+use crate::extent::{id_of_page, number_of_page, pages_around};
+use crate::format::encode;
+use crate::format::peer::{Body, LockRequest, PeerResponse, Resolved, Wanted};
+use crate::journal::{BatchJob, Journal};
+use crate::transaction::across::ForeignWrites;
+use crate::transaction::foreign::Wants;
+use crate::{Mutant, Range, Reply};
+
+/// The pause before a resolution is sent again.
+const RESEND_AFTER: Duration = Duration::from_millis(50);
+/// A run that has asked for keys this often is working through many. Each round evaluates it from
+/// its start, so it then also gets the keys that follow.
+const SINGLE_KEY_ROUNDS: u32 = 16;
+
+/// A decision that waits for its commit, and then for the delivery of that one's notices.
+#[derive(Debug)]
+pub(super) struct Unsent {
+    pub(super) id: TransactionId,
+    pub(super) version: u64,
+    /// A position that includes the commit, once there is one.
+    pub(super) position: Option<u64>,
+}
+
+impl<C> Journal<C> {
+    /// Asks other journals for what a job lacks. `read_here` is what it has read in this one.
+    pub(in crate::journal) fn ask(&mut self, mut job: BatchJob<C>, wants: Wants, read_here: Claim) {
+        if job.peer.is_some() {
+            // Its sender has another map.
+            return self.refuse(job);
+        }
+        let limit_bytes = self.limit_bytes(&job);
+        let adds_data = job.adds_data;
+        let now = self.conditions.now;
+        let load_keys = self.config.load_keys as u32;
+        let aside = self.step_aside(&mut job);
+        let across = self.across();
+        let mut is_first = aside.run.is_none() && wants.len() == 1;
+        let run = aside.run.get_or_insert_with(|| Run {
+            id: across.coordinator.begin(),
+            foreign: Arc::default(),
+            key_rounds: 0,
+            page_rounds: 0,
+            unanswered: 0,
+        });
+        // If those rows changed, the next evaluation might want other keys, and never end. This
+        // lock is only for progress: the evaluation that commits reads them again.
+        let requester = Requester::holder(run.id, aside.age);
+        if read_here != Claim::default() && across.site.locks.may_lock(requester, &read_here) {
+            across.site.locks.lock(requester, read_here, now);
+            is_first = false;
+        }
+
+        let id = run.id;
+        run.unanswered = wants.len();
+        run.key_rounds += u32::from(wants.values().any(|wanted| !wanted.keys.is_empty()));
+        run.page_rounds += u32::from(wants.values().any(|wanted| !wanted.pages.is_empty()));
+        for (journal, mut wanted) in wants {
+            read_ahead(run, &mut wanted, load_keys);
+            let request = LockRequest {
+                transaction: id,
+                age: aside.age,
+                is_first,
+                is_exclusive: aside.mode == Mode::Exclusive,
+                adds_data: adds_data && aside.mode == Mode::Exclusive,
+                limit_bytes: limit_bytes as u64,
+                wanted: wanted.clone(),
+            };
+            self.send(journal, Body::Lock(Box::new(request)), Asked::Lock(id, wanted));
+        }
+        self.across().asking.insert(id, job);
+    }
+
+    pub(super) fn on_lock_response(
+        &mut self,
+        id: TransactionId,
+        journal: u32,
+        wanted: Wanted,
+        response: PeerResponse,
+    ) {
+        let Some(locked) = response.locked else {
+            // The next run begins where this one was refused. Since it has no locks then, it may
+            // wait there for its turn. Pages are valid only under the lock on their row.
+            if let Some(job) = self.give_up(id) {
+                self.across().stats.restarts += 1;
+                let wanted = Wanted { pages: Vec::new(), ..wanted };
+                self.ask(job, [(journal, wanted)].into(), Claim::default());
+            }
+            return;
+        };
+        let accepts_any = self.config.omits(Mutant::AcceptOtherVote);
+        let across = self.across();
+        let is_valid = across.coordinator.on_vote(id, journal, locked.vote) || accepts_any;
+        let Some(job) = across.asking.get_mut(&id).filter(|_| is_valid) else {
+            // The run has ended, or that journal has lost the locks under which it has read.
+            self.restart(id);
+            if self.across().coordinator.is_over(id) {
+                self.release(Resolution::release(id, journal, locked.vote));
+            }
+            return;
+        };
+        let foreign = Arc::make_mut(&mut run_of(job).foreign);
+        foreign.add(&across.site.ranges, journal, wanted, *locked);
+        self.on_answer(id);
+    }
+
+    /// Has a job wait until other journals have delivered their notices.
+    pub(in crate::journal) fn await_notices(&mut self, mut job: BatchJob<C>, journals: Vec<u32>) {
+        self.step_aside(&mut job);
+        let run = run_of(&mut job);
+        let id = run.id;
+        run.unanswered = journals.len();
+        for journal in journals {
+            self.send(journal, Body::AwaitNotices(()), Asked::Notices(id));
+        }
+        self.across().asking.insert(id, job);
+    }
+
+    pub(super) fn on_notices_delivered(&mut self, id: TransactionId, journal: u32) {
+        let Some(job) = self.across().asking.get_mut(&id) else { return };
+        if let Some(summary) = Arc::make_mut(&mut run_of(job).foreign).summaries.get_mut(&journal) {
+            summary.has_notices = false;
+        }
+        self.on_answer(id);
+    }
+
+    /// Queues a job again after the last response of its round.
+    fn on_answer(&mut self, id: TransactionId) {
+        let asking = &mut self.across().asking;
+        let Some(job) = asking.get_mut(&id) else { return };
+        run_of(job).unanswered -= 1;
+        if run_of(job).unanswered == 0 {
+            let job = asking.remove(&id);
+            self.queue.extend(job);
+        }
+    }
+
+    /// Whether a job holds more of other journals than it may.
+    pub(in crate::journal) fn has_read_too_much(&self, job: &BatchJob<C>) -> bool {
+        job.run().is_some_and(|run| run.foreign.bytes > self.limit_bytes(job))
+    }
+
+    /// Whether the other journals have room for a job's writes. They cannot refuse them later.
+    pub(in crate::journal) fn fits_elsewhere(
+        &self,
+        job: &BatchJob<C>,
+        writes: &ForeignWrites,
+    ) -> bool {
+        let Some(run) = job.run() else { return true };
+        let max_bytes = self.conditions.capacity.max_bytes.unwrap_or(u64::MAX);
+        writes.by_journal.iter().all(|(journal, share)| {
+            let is_full = run.foreign.summaries.get(journal).is_some_and(|summary| summary.is_full);
+            share.growth_bytes <= 0 || !is_full && share.growth_bytes.unsigned_abs() <= max_bytes
+        })
+    }
+
+    /// Starts a job again with exclusive locks, if it wants to write under shared ones. Those may
+    /// have been lost, which would show only after the commit.
+    pub(in crate::journal) fn needs_exclusive_locks(&mut self, job: &mut BatchJob<C>) -> bool {
+        let Some(aside) = job.aside.as_mut().filter(|aside| aside.mode == Mode::Shared) else {
+            return false;
+        };
+        aside.mode = Mode::Exclusive;
+        let had_run = aside.run.is_some();
+        self.end_run(job);
+        had_run
+    }
+
+    /// Adds the decision of a job's run to the open batch, which has its own writes and receipt.
+    pub(in crate::journal) fn decide(
+        &mut self,
+        job: &mut BatchJob<C>,
+        writes: ForeignWrites,
+        version: u64,
+    ) {
+        let Some(aside) = job.aside.as_mut().filter(|aside| aside.mode == Mode::Exclusive) else {
+            return;
+        };
+        let Some(Run { id, .. }) = aside.run.take() else { return };
+        let mut encoded: BTreeMap<u32, Bytes> = BTreeMap::new();
+        for (journal, share) in writes.by_journal {
+            encoded.insert(journal, encode(&Resolved { version, changes: share.changes }));
+        }
+        let across = self.across();
+        let decision = across.coordinator.commit(id, encoded);
+        across.site.locks.release(id);
+        across.stats.committed += 1;
+        if let Some(record) = decision.record {
+            across.unsent.push_back(Unsent { id, version, position: None });
+            self.store_record(id, &record);
+        }
+        for release in decision.releases {
+            self.release(release);
+        }
+    }
+
+    /// Ends a job whose evaluation holds. One that has read under shared locks has to learn first
+    /// that they have stood: a new leader of their journal knows nothing of them.
+    pub(in crate::journal) fn confirm_and_answer(&mut self, mut job: BatchJob<C>) {
+        let Some(id) = job.run().map(|run| run.id) else {
+            self.answer::<()>(job, Reply::Done);
+            return;
+        };
+        if self.config.omits(Mutant::ReplyWithoutConfirming) {
+            self.answer::<()>(job, Reply::Done);
+            return;
+        }
+        self.step_aside(&mut job).is_confirmed = true;
+        let across = self.across();
+        across.site.locks.release(id);
+        let releases = across.coordinator.abort(id);
+        assert!(!releases.is_empty(), "a run is evaluated only once it has a vote");
+        run_of(&mut job).unanswered = releases.len();
+        across.asking.insert(id, job);
+        for release in releases {
+            self.send(release.site, Body::Resolve(release), Asked::Confirmation(id));
+        }
+    }
+
+    pub(super) fn on_confirmation(&mut self, id: TransactionId, has_stood: bool) {
+        if !has_stood {
+            return self.restart(id);
+        }
+        let across = self.across();
+        let is_last = across.asking.get(&id).and_then(BatchJob::run).map(|run| run.unanswered == 1);
+        across.stats.committed += u64::from(is_last == Some(true));
+        self.on_answer(id);
+    }
+
+    fn restart(&mut self, id: TransactionId) {
+        if let Some(job) = self.give_up(id) {
+            self.across().stats.restarts += 1;
+            self.queue.push_back(job);
+        }
+    }
+
+    /// Ends the run of a job that waits for other journals, and returns the job.
+    pub(super) fn give_up(&mut self, id: TransactionId) -> Option<BatchJob<C>> {
+        let mut job = self.across().asking.remove(&id)?;
+        self.end_run(&mut job);
+        Some(job)
+    }
+
+    /// Gives up the locks of a job that has not committed.
+    pub(in crate::journal) fn end_run(&mut self, job: &mut BatchJob<C>) {
+        let Some(aside) = &mut job.aside else { return };
+        aside.is_confirmed = false;
+        if let Some(run) = aside.run.take() {
+            job.expired_ms = None;
+            self.abort(run.id);
+        }
+    }
+
+    pub(in crate::journal) fn abort(&mut self, id: TransactionId) {
+        let across = self.across();
+        across.site.locks.release(id);
+        for release in across.coordinator.abort(id) {
+            self.release(release);
+        }
+    }
+
+    /// If it is lost, the participant will ask.
+    fn release(&mut self, release: Resolution) {
+        self.send(release.site, Body::Resolve(release), Asked::Release);
+    }
+
+    pub(super) fn send_resolutions(&mut self) {
+        let is_early = self.config.omits(Mutant::ResolveBeforeCommit);
+        let may_overtake = self.config.omits(Mutant::NoticesOvertake);
+        let applied = self.applied;
+        let delivered = self.announcer.delivered();
+        let now = self.conditions.now;
+        let across = self.across();
+        // A decision that is not committed ends with this term, so nobody may act on it. And once a
+        // key is unlocked, the notices of its next write must not overtake those of this one.
+        for unsent in &mut across.unsent {
+            if unsent.version > applied.state.version && !is_early {
+                break;
+            }
+            unsent.position.get_or_insert(applied.position);
+        }
+        while let Some(unsent) = across.unsent.pop_front_if(|unsent| {
+            unsent.position.is_some_and(|position| position <= delivered || may_overtake)
+        }) {
+            across.coordinator.on_logged(unsent.id);
+        }
+        for resolution in across.coordinator.take_due(now) {
+            let asked = Asked::Resolution(resolution.transaction);
+            self.send(resolution.site, Body::Resolve(resolution), asked);
+        }
+    }
+
+    pub(super) fn on_resolved(&mut self, id: TransactionId, journal: u32, is_confirmed: bool) {
+        let resend_at = self.conditions.now + RESEND_AFTER;
+        if !is_confirmed && !self.config.omits(Mutant::ForgetUnconfirmed) {
+            return self.across().coordinator.resend_at(id, journal, resend_at);
+        }
+        let across = self.across();
+        if across.coordinator.on_resolved(id, journal) {
+            across.finished.push(id);
+        }
+    }
+}
+
+fn run_of<C>(job: &mut BatchJob<C>) -> &mut Run {
+    let run = job.aside.as_mut().and_then(|aside| aside.run.as_mut());
+    run.expect("a job that waits for other journals has a run")
+}
+
+/// Adds what the next evaluations are likely to want: four times as many neighbouring pages with
+/// each round, and in the end the following keys.
+fn read_ahead(run: &Run, wanted: &mut Wanted, most: u32) {
+    wanted.keys.sort_unstable();
+    wanted.keys.dedup();
+    if run.key_rounds > SINGLE_KEY_ROUNDS
+        && wanted.range.is_none()
+        && let Some(first) = wanted.keys.first()
+    {
+        wanted.range = Some(Range { start: first.clone(), limit: Some(most), ..Range::default() });
+    }
+    let [page] = &wanted.pages[..] else { return };
+    let Some(extent) = id_of_page(page).and_then(|id| run.foreign.extents.get(&id)) else { return };
+    let mut around = pages_around(page, 4_u32.saturating_pow(run.page_rounds).min(most));
+    around.retain(|other| {
+        number_of_page(other) < Some(extent.count) && !run.foreign.has_register(other)
+    });
+    wanted.pages.extend(around);
+}

@@ -1,0 +1,242 @@
+//! A journal as a participant in the transactions of others.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use kvorum_commit::{Claim, Resolution, Span, TransactionId};
+
+use super::Asked;
+use crate::format::peer::{
+    Body, LockRequest, Locked, PeerResponse, Resolved, Summary, Transactions,
+};
+use crate::format::{Change, Kind, decode, encode};
+use crate::journal::{BatchJob, Chore, Journal};
+use crate::{Miss, Mutant, PageRow, PeerRequest, Reply, Row, Transaction};
+
+/// The coordinator of an intent is asked about it after this time, and then at shorter intervals.
+/// That affects only how soon the keys of a failed transaction are free.
+const OVERDUE_AFTER: Duration = Duration::from_millis(400);
+const INQUIRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The records of finished decisions are deleted together, at most this often.
+const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A request for locks that may be granted, with the response.
+#[derive(Debug)]
+pub(crate) struct Grantable {
+    claim: Claim,
+    locked: Locked,
+}
+
+impl<C> Journal<C> {
+    /// Queues the request of another journal. It ends with a [`Reply::Response`], or like a
+    /// transaction that has not run. [`Reply::Done`] stands for an empty response.
+    ///
+    /// The evaluator sees a request for locks once its rows are read, and can refuse it with
+    /// [`Transaction::roll_back`]. It sees no other.
+    pub fn receive(&mut self, call: C, request: PeerRequest) {
+        let Some(body) = request.body.filter(|_| self.across.is_some()) else {
+            return self.reply(Some(call), Reply::NotRun);
+        };
+        let mut job = BatchJob::new(None);
+        match &body {
+            Body::AwaitNotices(()) => return self.await_announcements(call),
+            Body::Inquire(_) => {}
+            Body::Lock(request) => {
+                let rows = request.wanted.keys.iter().map(|key| Row::register(key));
+                let pages = request.wanted.pages.iter().filter(|page| Kind::Page.holds(page));
+                job.keys = rows.chain(pages.cloned()).collect();
+                job.limit_bytes = Some(request.limit_bytes.try_into().unwrap_or(usize::MAX));
+            }
+            // The coordinator has checked all limits. Half a transaction would be corruption.
+            Body::Resolve(_) => job.limit_bytes = Some(usize::MAX),
+        }
+        self.queue.push_back(BatchJob { call: Some(call), peer: Some(Box::new(body)), ..job });
+    }
+
+    /// Answers the requests that need no rows, and returns the others.
+    pub(in crate::journal) fn admit_peer(&mut self, job: BatchJob<C>) -> Option<BatchJob<C>> {
+        let mut response = PeerResponse::default();
+        match job.peer.as_deref() {
+            // The response waits for the batch, like any other. So this journal was still the
+            // leader, and no later one can have begun the transactions.
+            Some(Body::Inquire(asked)) => {
+                let ignores_open = self.config.omits(Mutant::OverWhileOpen);
+                let across = self.across();
+                response.over.clone_from(&asked.ids);
+                response.over.retain(|id| {
+                    across.coordinator.is_over(*id)
+                        || ignores_open && across.asking.contains_key(id)
+                });
+            }
+            Some(Body::Resolve(resolution)) => {
+                // A late request may have created a second intent after the first was resolved.
+                // The writes must not be applied again.
+                response.has_stood =
+                    self.across().site.locks.stands(resolution.transaction, resolution.vote)
+                        || self.config.omits(Mutant::ResolveAnyIntent)
+                            && self.intents().any(|intent| {
+                                intent.coordinator == resolution.transaction.coordinator()
+                            });
+                if response.has_stood && !resolution.writes.is_empty() {
+                    return Some(job);
+                }
+                self.unlock(resolution.transaction);
+            }
+            _ => return Some(job),
+        }
+        self.answer(job, Reply::Response(encode(&response)))
+    }
+
+    /// Tells a transaction to abort.
+    pub(super) fn refuse(&mut self, job: BatchJob<C>) {
+        self.answer::<()>(job, Reply::Response(encode(&PeerResponse::default())));
+    }
+
+    /// Takes the locks. The response leaves only with the commit of their record.
+    pub(in crate::journal) fn grant(
+        &mut self,
+        request: &LockRequest,
+        grantable: Grantable,
+    ) -> Reply {
+        let Grantable { claim, mut locked } = grantable;
+        let now = self.conditions.now;
+        let grant = self.across().site.locks.lock(request.requester(), claim, now);
+        if let Some(record) = grant.record {
+            self.store_record(request.transaction, &record);
+        }
+        locked.vote = grant.vote;
+        locked.summary.is_full = self.is_full();
+        locked.summary.has_notices = !(self.announcer.running.is_empty()
+            && self.sent.commit.notices.is_empty()
+            && self.batch.commit.notices.is_empty());
+        let response = PeerResponse { locked: Some(Box::new(locked)), ..PeerResponse::default() };
+        Reply::Response(encode(&response))
+    }
+
+    /// Ends a resolution whose writes are in the open batch.
+    pub(in crate::journal) fn end_resolution(&mut self, resolution: &Resolution) -> Reply {
+        self.unlock(resolution.transaction);
+        Reply::Response(encode(&PeerResponse { has_stood: true, ..PeerResponse::default() }))
+    }
+
+    fn unlock(&mut self, id: TransactionId) {
+        self.across().site.locks.release(id);
+        self.delete_record(id);
+    }
+
+    /// Asks the coordinators of old intents whether their transactions are over. An intent is never
+    /// dropped for its age, because the transaction may have committed.
+    pub(super) fn inquire(&mut self) {
+        let now = self.conditions.now;
+        let drops_overdue = self.config.omits(Mutant::DropOverdueIntent);
+        let across = self.across();
+        if now < across.inquire_at {
+            return;
+        }
+        across.inquire_at = now + INQUIRY_INTERVAL;
+        let mut overdue: BTreeMap<u32, Vec<TransactionId>> = BTreeMap::new();
+        for (id, since) in across.site.locks.intents() {
+            if now >= since + OVERDUE_AFTER && id.coordinator() != across.site.number {
+                overdue.entry(id.coordinator()).or_default().push(id);
+            }
+        }
+        for (journal, ids) in overdue {
+            if drops_overdue {
+                self.on_inquired(journal, PeerResponse { over: ids, ..PeerResponse::default() });
+            } else if self.across().inquiring.insert(journal) {
+                self.send(journal, Body::Inquire(Transactions { ids }), Asked::Inquiry);
+            }
+        }
+    }
+
+    pub(super) fn on_inquired(&mut self, journal: u32, response: PeerResponse) {
+        let across = self.across();
+        across.inquiring.remove(&journal);
+        across.finished.extend(response.over);
+    }
+
+    pub(super) fn start_settling(&mut self) {
+        let now = self.conditions.now;
+        let across = self.across();
+        if !across.finished.is_empty() && now >= across.settle_at {
+            across.settle_at = Duration::MAX;
+            self.queue.push_back(BatchJob::of_chore(Chore::Settle));
+        }
+    }
+
+    /// Drops the intents and the decisions of the transactions that are over.
+    pub(in crate::journal) fn settle(&mut self) {
+        self.across().settle_at = self.conditions.now + SETTLE_INTERVAL;
+        for id in core::mem::take(&mut self.across().finished) {
+            self.unlock(id);
+        }
+    }
+}
+
+/// Reads what another journal wants, if it may have the locks.
+pub(in crate::journal) fn prepare_lock(
+    request: &LockRequest,
+    rows: &mut Transaction<'_>,
+) -> Result<Grantable, Miss> {
+    let access = rows.earlier.access.expect("only a journal with ranges takes requests");
+    let wanted = &request.wanted;
+    let mut claim = Claim::new(request.mode());
+    for key in &wanted.keys {
+        claim.add_key(key.clone());
+    }
+    if wanted.is_whole && !access.site.mutant.is_some_and(|rule| rule == Mutant::CutWithoutLocks) {
+        claim.add_span(Span::default());
+    }
+    let mut locked = Locked::default();
+    if let Some(range) = &wanted.range {
+        let page = rows.scan(range)?.clone();
+        let covered = access.site.ranges.covered_by(range, &page);
+        claim.add_span(Span::new(covered.start, covered.end));
+        locked.page = Some(page);
+    }
+    if !access.site.locks.may_lock(request.requester(), &claim) {
+        return Err(Miss::locked(claim));
+    }
+
+    let pages = wanted.pages.iter().filter(|page| Kind::Page.holds(page)).cloned();
+    for register in wanted.keys.iter().map(|key| Row::register(key)).chain(pages) {
+        if let Some(row) = rows.read(register.clone())?.cloned() {
+            locked.found.push(PageRow { key: register, row });
+        }
+    }
+    for key in &wanted.keys {
+        rows.touch(key);
+    }
+    if let Some(version) = wanted.deleted_since {
+        let keys: BTreeSet<&[u8]> = wanted.keys.iter().map(|key| &key[..]).collect();
+        for (key, version) in rows.deleted_since(version).filter(|(key, _)| keys.contains(key)) {
+            let key = Bytes::copy_from_slice(key);
+            locked.deletes.push(Change { key, version, ..Change::default() });
+        }
+    }
+    locked.summary = Summary {
+        last_version: rows.last_version(),
+        next_version: rows.version(),
+        keys: rows.counts().keys,
+        cursor: rows.cursor(),
+        ..Summary::default()
+    };
+    Ok(Grantable { claim, locked })
+}
+
+impl Transaction<'_> {
+    /// Writes this journal's share of a transaction, with the version that it has everywhere.
+    pub(in crate::journal) fn resolve(&mut self, resolution: &Resolution) {
+        // Only a journal has encoded it. If not, nothing can be applied, and the keys must not
+        // stay locked for that.
+        let Resolved { version, changes } = decode(resolution.writes.clone()).unwrap_or_default();
+        self.version = version;
+        self.is_exempt = true;
+        for Change { key, row, .. } in changes {
+            if Kind::Row.holds(&key) || Kind::Page.holds(&key) {
+                self.writes.insert(key, row);
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Stores the records of intents and decisions, in registers that are flushed like rows.
+//!
+//! The registers are numbered, and the lowest free one is used again. So a busy journal leaves no
+//! tombstones, and a flush writes each only once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use kvorum_commit::{Coordinator, Participant, TransactionId};
+use prost::Message;
+
+use super::Unsent;
+use crate::format::{Change, Kind, decode, encode};
+use crate::journal::{Journal, Pending};
+use crate::log::Reader;
+use crate::range::successor;
+use crate::{Corrupt, Found, Io, Mutant, Range, Row};
+
+#[derive(Debug, Default)]
+pub(super) struct Records {
+    /// The registers of each record, in order.
+    numbers: BTreeMap<TransactionId, Vec<u32>>,
+    /// The unused numbers below `end`. All from there on are unused.
+    free: BTreeSet<u32>,
+    end: u32,
+}
+
+/// The value of such a register. A large record takes several.
+#[derive(Message)]
+struct Part {
+    #[prost(message, required, tag = "1")]
+    transaction: TransactionId,
+    #[prost(uint32, tag = "2")]
+    index: u32,
+    #[prost(bytes = "bytes", tag = "3")]
+    bytes: Bytes,
+}
+
+/// A new leader's scan of those registers.
+#[derive(Debug)]
+pub(in crate::journal) struct Recovery {
+    /// The replay that it follows.
+    reader: Reader,
+    stored: BTreeMap<Bytes, Row>,
+}
+
+impl Records {
+    pub(super) fn is_empty(&self) -> bool {
+        self.numbers.is_empty()
+    }
+
+    fn allocate(&mut self) -> u32 {
+        self.free.pop_first().unwrap_or_else(|| {
+            self.end += 1;
+            self.end - 1
+        })
+    }
+}
+
+fn register(number: u32) -> Bytes {
+    Kind::Record.key(&number.to_be_bytes())
+}
+
+impl<C> Journal<C> {
+    /// Adds a transaction's record to the open batch, in place of an earlier one.
+    pub(super) fn store_record(&mut self, id: TransactionId, record: &Bytes) {
+        self.delete_record(id);
+        self.begin_chore();
+        let mut numbers = Vec::new();
+        for (chunk, index) in record.chunks(self.config.entry_bytes).zip(0..) {
+            let number = self.across().records.allocate();
+            let part = Part { transaction: id, index, bytes: record.slice_ref(chunk) };
+            let row = Some(Box::new(Row::new(encode(&part))));
+            self.record(false, Change { key: register(number), row, ..Change::default() });
+            numbers.push(number);
+        }
+        self.across().records.numbers.insert(id, numbers);
+    }
+
+    pub(super) fn delete_record(&mut self, id: TransactionId) {
+        let Some(numbers) = self.across().records.numbers.remove(&id) else { return };
+        self.begin_chore();
+        for number in numbers {
+            self.across().records.free.insert(number);
+            self.record(true, Change { key: register(number), ..Change::default() });
+        }
+    }
+
+    /// Goes on from a replay that has found its last entry.
+    pub(in crate::journal) fn recover_records(&mut self, reader: Reader) {
+        if self.across.is_none() {
+            return self.end_replay(reader);
+        }
+        let recovery = Box::new(Recovery { reader, stored: BTreeMap::new() });
+        self.start(Io::Scan(Range::default().registers(Kind::Record)), Pending::Records(recovery));
+    }
+
+    pub(in crate::journal) fn on_records(
+        &mut self,
+        mut recovery: Box<Recovery>,
+        found: Found,
+    ) -> Result<(), Corrupt> {
+        let mut rest = Range::default().registers(Kind::Record);
+        for (register, value) in found.records {
+            recovery.stored.insert(register, decode(value)?);
+        }
+        if let Some(last) = found.resume_after {
+            rest.start = successor(&last);
+            self.start(Io::Scan(rest), Pending::Records(recovery));
+            return Ok(());
+        }
+        let Recovery { reader, mut stored } = *recovery;
+        for (register, row) in self.dirty.in_order(&rest) {
+            match row {
+                Some(row) => stored.insert(register.clone(), Row::clone(row)),
+                None => stored.remove(register),
+            };
+        }
+        // A leader serves only once it has committed the entry at this position. No other one that
+        // serves can therefore have the same epoch.
+        self.restore(reader.next, stored)?;
+        self.end_replay(reader);
+        Ok(())
+    }
+
+    fn restore(&mut self, epoch: u64, stored: BTreeMap<Bytes, Row>) -> Result<(), Corrupt> {
+        let now = self.conditions.now;
+        let config = self.config;
+        let across = self.across();
+        across.site.locks = Participant::new(epoch);
+        across.coordinator = Coordinator::new(across.site.number, epoch);
+
+        let mut parts = BTreeMap::new();
+        for (register, row) in stored {
+            let number = register.last_chunk().copied().map_or(0, u32::from_be_bytes);
+            let Part { transaction, index, bytes } = decode(row.value)?;
+            across.records.free.extend(across.records.end..number);
+            across.records.end = number + 1;
+            parts.insert((transaction, index), (number, bytes));
+        }
+        let mut records: BTreeMap<TransactionId, Vec<u8>> = BTreeMap::new();
+        for ((id, _), (number, bytes)) in parts {
+            across.records.numbers.entry(id).or_default().push(number);
+            records.entry(id).or_default().extend_from_slice(&bytes);
+        }
+
+        for (id, record) in records {
+            let is_decision = id.coordinator() == across.site.number;
+            let rule = if is_decision { Mutant::ForgetDecisions } else { Mutant::ForgetIntents };
+            let restored = if config.omits(rule) {
+                across.finished.push(id);
+                Ok(())
+            } else if is_decision {
+                across.unsent.push_back(Unsent { id, version: 0, position: None });
+                across.coordinator.restore(record.into())
+            } else {
+                across.site.locks.restore(record.into(), now)
+            };
+            restored.map_err(|error| Corrupt(error.to_string()))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! A job that meets a lock steps aside until that is released. The journal goes on meanwhile.
+
+use core::time::Duration;
+
+use kvorum_commit::{Claim, Requester};
+
+use crate::format::peer::Body;
+use crate::journal::{BatchJob, Journal};
+use crate::{Mutant, Wait};
+
+/// Locks that are older than this are the likely reason for a timeout.
+const LONG_LOCK: Duration = Duration::from_secs(1);
+
+impl<C> Journal<C> {
+    pub(in crate::journal) fn wait_for_locks(&mut self, mut job: BatchJob<C>, claim: Claim) {
+        let always_waits = self.config.omits(Mutant::AlwaysWait);
+        let peer = match job.peer.as_deref() {
+            Some(Body::Lock(request)) => Some((request.requester(), request.age)),
+            _ => None,
+        };
+        let aside = self.step_aside(&mut job);
+        aside.awaited.merge(claim);
+        let (mut requester, age) = match (peer, &aside.run) {
+            (Some(peer), _) => peer,
+            (None, Some(run)) => (Requester::holder(run.id, aside.age), aside.age),
+            (None, None) => (Requester::local(aside.age), aside.age),
+        };
+        let awaited = aside.awaited.clone();
+        if always_waits && let Some(id) = job.transaction() {
+            requester = Requester::first(id, age);
+        }
+        let waiter = match self.across().site.locks.wait(requester, &awaited) {
+            Some(waiter) => waiter,
+            None if job.peer.is_some() => return self.refuse(job),
+            None => {
+                // An older transaction may be waiting for this one. Without its locks, it can wait.
+                self.end_run(&mut job);
+                let across = self.across();
+                across.stats.restarts += 1;
+                let waiter = across.site.locks.wait(Requester::local(age), &awaited);
+                waiter.expect("a request without locks may wait")
+            }
+        };
+        if job.run().is_none() {
+            job.expired_ms = None;
+        }
+        let across = self.across();
+        across.stats.waits += 1;
+        across.waiting.insert(waiter, job);
+    }
+
+    /// Puts the jobs whose locks are gone before all others. No job may be in progress.
+    pub(in crate::journal) fn wake_waiters(&mut self) {
+        for job in self.take_ready().into_iter().rev() {
+            self.queue.push_front(job);
+        }
+    }
+
+    pub(super) fn take_ready(&mut self) -> Vec<BatchJob<C>> {
+        let Some(across) = &mut self.across else { return Vec::new() };
+        let ready = across.site.locks.take_ready();
+        ready.iter().filter_map(|waiter| across.waiting.remove(waiter)).collect()
+    }
+
+    /// What the jobs that have stepped aside wait for, if that takes long.
+    pub(in crate::journal) fn waits_aside(&self) -> Option<Wait> {
+        let across = self.across.as_ref()?;
+        let is_old = |since: Duration| self.conditions.now >= since + LONG_LOCK;
+        if !across.waiting.is_empty() && self.intents().any(|intent| is_old(intent.since)) {
+            Some(Wait::Lock)
+        } else if !across.asking.is_empty() && self.sent.is_done() {
+            Some(Wait::OtherJournal)
+        } else {
+            None
+        }
+    }
+}

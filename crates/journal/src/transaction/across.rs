@@ -1,0 +1,235 @@
+//! What an evaluator needs if the keys may be in several journals, and the division of its writes
+//! among them. In a journal that has all keys, none of this ever waits.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kvorum_commit::{Claim, Mode, Span};
+
+use super::foreign::{Access, Location};
+use super::{Miss, Need, Transaction};
+use crate::capacity::Weighed;
+use crate::extent::page_key;
+use crate::format::Change;
+use crate::format::peer::Wanted;
+use crate::table::weight;
+use crate::{Cursor, Extent, Mutant, Page, Range, Row};
+
+/// Spreads the ids of the extents that a transaction moves.
+const ID_MULTIPLIER: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
+
+/// A transaction's writes to other journals.
+#[derive(Debug, Default)]
+pub(crate) struct ForeignWrites {
+    pub(crate) by_journal: BTreeMap<u32, Share>,
+    pub(crate) bytes: usize,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Share {
+    pub(crate) changes: Vec<Change>,
+    /// By how much they change what counts towards the journal's limit.
+    pub(crate) growth_bytes: i64,
+}
+
+impl ForeignWrites {
+    fn add(&mut self, journal: u32, key: Bytes, row: Option<Box<Row>>) -> &mut Share {
+        self.bytes += weight(&key, row.as_deref());
+        let share = self.by_journal.entry(journal).or_default();
+        share.changes.push(Change { key, row, ..Change::default() });
+        share
+    }
+}
+
+impl Transaction<'_> {
+    /// Whether this evaluation goes on from an earlier one, which needed other journals. It should
+    /// use the same time and random numbers, or it may ask for new keys without end.
+    #[must_use]
+    pub fn is_continued(&self) -> bool {
+        self.earlier.access.is_some_and(|access| access.own.is_some())
+    }
+
+    /// Whether this journal owns a key.
+    #[must_use]
+    pub fn owns(&self, key: &[u8]) -> bool {
+        self.earlier.access.is_none_or(|access| access.site.ranges.owner(key) == access.site.number)
+    }
+
+    /// Makes sure that none of these keys is locked against the transaction, and has those of other
+    /// journals locked in one round.
+    ///
+    /// # Errors
+    /// It has to wait for either.
+    pub fn require<'k>(&mut self, keys: impl IntoIterator<Item = &'k Bytes>) -> Result<(), Miss> {
+        let Some(access) = self.earlier.access else { return Ok(()) };
+        let misses = keys.into_iter().filter_map(|key| access.locate(&Row::register(key)).err());
+        misses.reduce(Miss::and).map_or(Ok(()), Err)
+    }
+
+    /// Checks now what the end of the evaluation checks for each key that it writes.
+    ///
+    /// # Errors
+    /// Another transaction has locked the key, or its journal has yet to lock it for this one.
+    pub fn require_writable(&mut self, key: &Bytes) -> Result<(), Miss> {
+        let Some(access) = self.earlier.access else { return Ok(()) };
+        if !self.owns(key) {
+            return access.locate(&Row::register(key)).map(drop);
+        }
+        // A reader's rows must stay as they are until it has read those of all other journals.
+        if access.site.locks.is_locked(key, Mode::Exclusive, access.own)
+            && !access.omits(Mutant::WritePastLock)
+        {
+            return Err(Miss::locked(Claim::of_key(Mode::Exclusive, key.clone())));
+        }
+        Ok(())
+    }
+
+    /// The [last version](Self::last_version) of the journal that owns a key, which it has read.
+    #[must_use]
+    pub fn last_version_for(&self, key: &[u8]) -> u64 {
+        let summary = self
+            .earlier
+            .access
+            .and_then(|access| access.foreign.summaries.get(&access.site.ranges.owner(key)));
+        summary.map_or(self.last_version(), |summary| summary.last_version)
+    }
+
+    /// Whether a key of any journal is among those [deleted since](Self::deleted_since) a version.
+    ///
+    /// # Errors
+    /// Its journal has yet to be asked.
+    pub fn is_deleted_since(&self, key: &Bytes, version: u64) -> Result<bool, Miss> {
+        let Some(access) = self.earlier.access.filter(|_| !self.owns(key)) else {
+            return Ok(self.deleted_since(version).any(|(deleted, _)| key == deleted));
+        };
+        if let Some(last) = access.foreign.deletes.get(key).filter(|last| last.since <= version) {
+            return Ok(last.version > version);
+        }
+        let wanted =
+            Wanted { keys: vec![key.clone()], deleted_since: Some(version), ..Wanted::default() };
+        Err(Miss::wanting(access.site.ranges.owner(key), wanted))
+    }
+
+    /// The number of rows in all journals before this transaction. It locks all keys.
+    ///
+    /// # Errors
+    /// They are not locked yet.
+    pub fn count_keys(&mut self) -> Result<u64, Miss> {
+        let Some(access) = self.earlier.access else { return Ok(self.state.keys) };
+        self.require_whole(access)?;
+        Ok(self.state.keys + access.foreign.wholes.values().map(|whole| whole.keys).sum::<u64>())
+    }
+
+    /// The positions of all journals at this instant, by their numbers. Each is between commits,
+    /// and no transaction is on both sides. A journal without ranges has the number 0.
+    ///
+    /// # Errors
+    /// They are not locked yet.
+    pub fn cut(&mut self) -> Result<BTreeMap<u32, Cursor>, Miss> {
+        // A commit keeps only the last image of a page, so no write may follow within it. In the
+        // other journals, the lock sees to that.
+        self.closes_batch = true;
+        let Some(access) = self.earlier.access else { return Ok([(0, self.cursor())].into()) };
+        self.require_whole(access)?;
+        let others = access.foreign.wholes.iter().map(|(journal, whole)| (*journal, whole.cursor));
+        Ok(others.chain([(access.site.number, self.cursor())]).collect())
+    }
+
+    fn require_whole(&mut self, access: Access<'_>) -> Result<(), Miss> {
+        access.check_span(Range::default())?;
+        self.earlier.read_here.add_span(Span::default());
+        let mut journals = access.site.ranges.journals();
+        journals.retain(|journal| {
+            *journal != access.site.number && !access.foreign.wholes.contains_key(journal)
+        });
+        if journals.is_empty() {
+            return Ok(());
+        }
+        let whole = Wanted { is_whole: true, ..Wanted::default() };
+        Err(Miss(Need::Foreign(journals.into_iter().map(|id| (id, whole.clone())).collect())))
+    }
+
+    /// The first page of a range, if that is in another journal.
+    pub(super) fn foreign_page(&self, range: &Range) -> Result<Option<&Page>, Miss> {
+        let Some(access) = self.earlier.access.filter(|_| !range.of_pages) else { return Ok(None) };
+        let journal = access.site.ranges.first_portion(range).journal;
+        if journal == access.site.number {
+            return Ok(None);
+        }
+        if let Some((_, page)) = access.foreign.pages.iter().rfind(|(read, _)| read == range) {
+            return Ok(Some(page));
+        }
+        Err(Miss::wanting(journal, Wanted { range: Some(range.clone()), ..Wanted::default() }))
+    }
+
+    /// Checks that it may write all that it has written, and takes what belongs to other journals.
+    pub(crate) fn take_foreign_writes(&mut self) -> Result<ForeignWrites, Miss> {
+        let mut foreign = ForeignWrites::default();
+        let Some(access) = self.earlier.access else { return Ok(foreign) };
+        let keys = self.writes.keys();
+        let misses = keys.iter().filter_map(|key| self.require_writable(key).err());
+        if let Some(miss) = misses.reduce(Miss::and) {
+            return Err(miss);
+        }
+        if access.own.is_none() {
+            return Ok(foreign);
+        }
+        for key in &keys {
+            self.bring_pages(access, key)?;
+        }
+        for key in keys {
+            let register = Row::register(&key);
+            let Location::Foreign(old) = access.locate(&register)? else { continue };
+            let journal = access.site.ranges.owner(&key);
+            let row = self.writes.remove(&register);
+            if let Some(extent) = row.as_deref().and_then(|row| row.extent) {
+                for (register, page) in self.writes.remove_pages(extent.id()) {
+                    foreign.add(journal, register, page);
+                }
+            }
+            if old.is_some() || row.is_some() {
+                let size = |row: &Row| Weighed::of(&key, row, self.paged_bytes).bytes.cast_signed();
+                let growth_bytes = row.as_deref().map_or(0, size) - old.map_or(0, size);
+                foreign.add(journal, register, row).growth_bytes += growth_bytes;
+            }
+        }
+        // Only this journal announces the messages. Those that the others have committed before
+        // may concern the same keys, and have to arrive first.
+        if !self.messages.is_empty() && !access.omits(Mutant::NoticesOvertake) {
+            let summaries = access.foreign.summaries.iter();
+            let busy = summaries.filter(|(_, summary)| summary.has_notices);
+            let journals: Vec<_> = busy.map(|(journal, _)| *journal).collect();
+            if !journals.is_empty() {
+                return Err(Miss(Need::Notices(journals)));
+            }
+        }
+        Ok(foreign)
+    }
+
+    /// Copies the pages of a written row if they are in another journal than its key. That journal
+    /// frees its own, since it has no owner for them any more.
+    fn bring_pages(&mut self, access: Access<'_>, key: &Bytes) -> Result<(), Miss> {
+        let register = Row::register(key);
+        let Some(mut row) = self.writes.get(&register).flatten().cloned() else { return Ok(()) };
+        let Some(extent) = row.extent else { return Ok(()) };
+        let stored = access.foreign.extents.get(&extent.id());
+        let source = stored.map_or(access.site.number, |stored| stored.journal);
+        if source == access.site.ranges.owner(key) || access.omits(Mutant::MoveOnlyRoot) {
+            return Ok(());
+        }
+        let unwritten: Vec<_> = (0..extent.count)
+            .filter(|number| self.writes.get(&page_key(extent.id(), *number)).is_none())
+            .collect();
+        self.load_pages(extent.id(), unwritten.into_iter())?;
+        // The value may return while its old pages are still being freed, so it gets a new id.
+        let id = extent.id().wrapping_add(u128::from(self.version).wrapping_mul(ID_MULTIPLIER));
+        for number in 0..extent.count {
+            if let Some(page) = self.get_page(extent.id(), number)? {
+                self.put_page(id, number, page);
+            }
+        }
+        row.extent = Some(Extent::new(id, extent.count));
+        self.writes.insert(register, Some(Box::new(row)));
+        Ok(())
+    }
+}

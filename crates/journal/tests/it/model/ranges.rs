@@ -1,0 +1,70 @@
+//! Three journals share one key space. Their leaders change, and their requests to each other are
+//! lost, repeated and delayed. All that clients see must fit one order of whole transactions.
+
+mod cluster;
+mod operation;
+mod order;
+
+use bytes::Bytes;
+use kvorum_journal::{Mutant, Range, RangeMap};
+
+use cluster::Cluster;
+
+pub(super) fn passes(seeds: core::ops::Range<u64>) {
+    for seed in seeds {
+        assert_eq!(Cluster::new(seed, None).run(), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn transactions_across_journals_are_strictly_serializable_and_end() {
+    passes(0..4);
+}
+
+pub(super) fn catches_every_broken_rule() {
+    let mut survivors = Mutant::OF_RANGES.to_vec();
+    survivors.retain(|&mutant| {
+        (0..3000).all(|seed| {
+            let verdict = Cluster::new(seed, Some(mutant)).run();
+            verdict.inspect_err(|why| println!("{mutant:?}, seed {seed}: {why}")).is_ok()
+        })
+    });
+    assert_eq!(survivors, []);
+}
+
+fn map(boundaries: &[&'static [u8]]) -> Option<RangeMap> {
+    RangeMap::new(boundaries.iter().copied().map(Bytes::from_static).zip(0..).collect())
+}
+
+#[test]
+fn a_map_needs_rising_boundaries_from_the_empty_key_on() {
+    assert!(map(&[b"", b"a", b"b"]).is_some());
+    assert_eq!(map(&[]), None);
+    assert_eq!(map(&[b"a"]), None);
+    assert_eq!(map(&[b"", b"b", b"a"]), None);
+    assert_eq!(map(&[b"", b"a", b"a"]), None);
+}
+
+#[test]
+fn the_portions_of_a_range_cover_each_key_once_in_both_directions() {
+    let ranges = map(&[b"", b"a\0", b"b", b"b\xff"]).unwrap();
+    let keys: [&[u8]; 8] = [b"", b"a", b"a\0", b"a\xff\xff", b"b", b"b\0", b"b\xff", b"c"];
+    for reverse in [false, true] {
+        let mut rest = Range::default();
+        rest.reverse = reverse;
+        let mut found = Vec::new();
+        loop {
+            let portion = ranges.first_portion(&rest);
+            let within = keys.into_iter().filter(|key| portion.range.contains(key));
+            found.extend(within.map(|key| (key, portion.journal)));
+            let Some(last) = portion.resume_after else { break };
+            if reverse {
+                rest.end = Some(last);
+            } else {
+                rest.start = [&last[..], &[0]].concat().into();
+            }
+        }
+        found.sort_unstable();
+        assert_eq!(found, keys.map(|key| (key, ranges.owner(key))));
+    }
+}

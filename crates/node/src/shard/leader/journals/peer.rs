@@ -1,0 +1,98 @@
+//! Takes a journal's request to the leader of another journal of its keyspace. It is routed like a
+//! client's read, so it follows a change of the leader.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_journal::{PeerRequest, Ticket};
+use kvorum_ring::PartitionId;
+
+use super::{ChildResult, Env, Handle, JobResult, Leader, schedule};
+use crate::compat::command::decode_outcome;
+use crate::shard::context::NoResponse;
+use crate::shard::context::errors::facts;
+use crate::shard::operation::InFlight;
+use crate::strong::KeyCommand;
+use crate::strong::journal::Action;
+use crate::{
+    Body, ClientOperation, ClientRequest, FailureKind, NodeId, Op, RequestError, RowVersion,
+};
+
+/// How long a request may wait for a leader, and for locks. The node's own timeout limits it too.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct AskJournal {
+    pub(super) handle: Handle,
+    pub(super) ticket: Ticket,
+    pub(super) partition: PartitionId,
+    /// Until it is sent.
+    pub(super) request: Option<PeerRequest>,
+}
+
+impl AskJournal {
+    fn finish(&self, env: &mut Env<'_>, result: Result<Bytes, RequestError>) {
+        env.cx.end();
+        let led = env.state.journals.open.get_mut(&self.handle.name);
+        let Some(led) = led.filter(|led| led.handle == self.handle) else { return };
+        let failed = led.journal.complete_send(self.ticket, result.as_ref().ok().cloned());
+        if let (Some(call), Err(failure)) = (failed, result) {
+            let failure = self.explain(&failure);
+            env.notify(call.job.op, ChildResult::Job(JobResult::Done(Err(failure))));
+        }
+        schedule(env, self.handle.name);
+    }
+
+    /// The error of a command that lacks the other journal's locks. It is not `Rejected`, because
+    /// another replica would then take over this journal, and could do no better.
+    fn explain(&self, failure: &RequestError) -> RequestError {
+        let why = format!(
+            "nothing was written, because some of the keys are in a range of partition {}, which \
+             is not available: {}. Try again",
+            self.partition,
+            facts(&failure.message)
+        );
+        RequestError { cause: failure.cause, ..RequestError::new(FailureKind::Overloaded, why) }
+    }
+
+    fn fail(&self, env: &mut Env<'_>, why: &str) {
+        self.finish(env, Err(RequestError::new(FailureKind::Rejected, why)));
+    }
+}
+
+impl InFlight<Leader> for AskJournal {
+    fn is_background(&self) -> bool {
+        true
+    }
+
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        let storage_id = self.handle.name.1;
+        let keyspace = env.cx.view().catalog.by_storage_id(storage_id).map(|keyspace| keyspace.id);
+        let Some((keyspace, request)) = keyspace.zip(self.request.take()) else {
+            return self.fail(env, "the keyspace was dropped or truncated");
+        };
+        let command = KeyCommand::on_partition(storage_id, self.partition, Action::Peer(request));
+        let request = ClientRequest::new(keyspace, TIMEOUT, ClientOperation::Command(command));
+        let message = Body::Forward { op, request: Box::new(request) };
+        env.cx.ask(env.cx.me().node, RowVersion::default(), Duration::MAX, message);
+        // A message to another shard is dropped if that one's queue is full.
+        env.cx.wake_at(env.cx.now().elapsed + 2 * TIMEOUT, op);
+    }
+
+    fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
+        if let Body::ForwardReply { response, .. } = response {
+            self.finish(env, decode_outcome(response).into_outcome().map(|done| done.output));
+        }
+    }
+
+    fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, why: NoResponse) {
+        match why {
+            NoResponse::Rejected(failure) => self.finish(env, Err(failure)),
+            NoResponse::Unsent | NoResponse::Lost => self.fail(env, "the request was lost"),
+        }
+    }
+
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        self.fail(env, "its leader did not respond in time");
+    }
+}
