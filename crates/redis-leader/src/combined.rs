@@ -78,11 +78,16 @@ impl Procedure for CombinedProcedure {
         // The other pipelines go on past one that lacks a row, so that all loads run together.
         let mut misses = Vec::new();
         for index in 0..progress.pipelines.len() {
-            if let Err(miss) = self.advance(index, &mut progress, rows) {
-                misses.push(miss);
-                let rest = &self.steps[progress.pipelines[index].rest.clone()];
-                misses.extend(declared_keys(rest).filter_map(|key| rows.get(key).err()));
+            let Err(miss) = self.advance(index, &mut progress, rows) else { continue };
+            let rest = &mut progress.pipelines[index].rest;
+            if miss.steps_aside() {
+                rest.start = rest.end;
+                continue;
             }
+            misses.push(miss);
+            let later = declared_keys(&self.steps[rest.clone()]);
+            let later = later.filter_map(|key| rows.get(key).err());
+            misses.extend(later.filter(|miss| !miss.steps_aside()));
         }
         if progress.misses < MAX_MISSES
             && let Some(miss) = misses.into_iter().reduce(Miss::and)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use kvorum_journal::{Cursor, Transaction};
 use kvorum_node::strong::ProcedureInput;
+use kvorum_ring::Placement;
 use prost::Message;
 
 use crate::unit::Evaluated;
@@ -38,6 +39,13 @@ pub struct Footprint {
     /// Those that one unit has read, and a later one has changed.
     #[prost(bytes = "bytes", repeated, tag = "9")]
     pub overwritten: Vec<Bytes>,
+    /// Those that it has read in other journals. They are in none of the lists above.
+    #[prost(bytes = "bytes", repeated, tag = "10")]
+    pub elsewhere: Vec<Bytes>,
+    /// Whether the feed may show other changes with versions between the two above. A transaction
+    /// of another journal brings its own version along.
+    #[prost(bool, tag = "11")]
+    pub shares_versions: bool,
 }
 
 /// Collects a footprint, unit by unit.
@@ -70,6 +78,12 @@ impl Trail {
         input: ProcedureInput,
     ) -> Box<Footprint> {
         let listed = if self.writes.len() <= MAX_WRITES { MAX_WRITES } else { 0 };
+        let (reads, mut elsewhere): (Vec<_>, Vec<_>) =
+            self.reads.iter().cloned().partition(|key| rows.owns(key));
+        let mut outdated = self.outdated.clone();
+        let mut overwritten = self.overwritten.clone();
+        elsewhere.extend(outdated.extract_if(.., |key| !rows.owns(key)));
+        elsewhere.extend(overwritten.extract_if(.., |key| !rows.owns(key)));
         Box::new(Footprint {
             storage_id: input.storage_id.0,
             partition: input.partition.0.into(),
@@ -81,9 +95,11 @@ impl Trail {
             } else {
                 rows.version()
             },
-            reads: self.reads.iter().cloned().collect(),
-            outdated: self.outdated.clone(),
-            overwritten: self.overwritten.clone(),
+            reads,
+            outdated,
+            overwritten,
+            elsewhere,
+            shares_versions: matches!(input.placement, Placement::Range(_)),
             writes: self.writes.iter().take(listed).cloned().collect(),
         })
     }

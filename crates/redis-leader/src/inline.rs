@@ -65,6 +65,10 @@ pub(crate) fn evaluate(
     if let Some(miss) = source.miss {
         return Err(miss);
     }
+    if let Ok(Evaluated { writes, .. }) = &result {
+        let misses = writes.iter().filter_map(|(key, _)| source.rows.require_writable(key).err());
+        misses.reduce(Miss::and).map_or(Ok(()), Err)?;
+    }
     if is_use && unit.iter().all(|step| step.command.is_read()) && result.is_ok() {
         source.rows.count_lookups(source.found, source.absent);
     }
@@ -146,6 +150,9 @@ impl Source for Inline<'_, '_> {
 
     fn count(&mut self) -> Result<u64, Interruption> {
         // The count lacks the keys that earlier units have added.
-        if self.is_first { Ok(self.rows.counts().keys) } else { Err(Interruption::Unavailable) }
+        if !self.is_first {
+            return Err(Interruption::Unavailable);
+        }
+        self.rows.count_keys().map_err(|miss| self.on_miss(miss))
     }
 }

@@ -1,7 +1,8 @@
 //! Runs a call on its group's leader, unit by unit.
 //!
 //! A unit starts again whenever it meets a row that is not loaded. One that does so too often, or
-//! is too slow for the shard thread, moves to a worker, as the first of its call.
+//! is too slow for the shard thread, moves to a worker, as the first of its call. Only the first
+//! unit may also wait for locks or for other journals, and it is then the last.
 
 use std::sync::Arc;
 
@@ -57,16 +58,23 @@ impl Procedure for CallProcedure {
         let is_valid = |progress: &Progress| {
             progress.turn == rows.turn() || self.leader.mutant == Some(Mutant::KeepProgress)
         };
-        let mut progress = match self.progress.take().filter(is_valid) {
-            Some(progress) => progress,
-            None => match self.check(rows)? {
+        let mut progress = match self.progress.take() {
+            Some(progress) if is_valid(&progress) => progress,
+            earlier => match self.check(rows)? {
                 Some(output) => return Ok(output.encode_to_vec().into()),
-                None => self.begin(rows.turn(), input),
+                None => self.begin(rows, input, earlier.map(|earlier| earlier.scope)),
             },
         };
         // The journal has dropped the writes of the last evaluation, and later units must see them.
         apply(&progress.done, rows);
-        let result = self.advance(&mut progress, rows);
+        let mut result = self.advance(&mut progress, rows);
+        if result.as_ref().is_err_and(Miss::steps_aside) {
+            progress.worker = None;
+            if !progress.done.replies.is_empty() {
+                progress.finish(None);
+                result = Ok(());
+            }
+        }
         let progress = self.progress.insert(progress);
         result?;
         if let Some(staged) = &self.call.staged
@@ -101,6 +109,8 @@ impl CallProcedure {
         {
             return Ok(Some(Verdict::UnknownScript(()).into()));
         }
+        let watched = self.call.watched.iter().map(|stamp| &stamp.key);
+        rows.require(declared_keys(self.next_unit(0)).chain(watched))?;
         let no_replies = || Output::from(Verdict::Replies(encode_replies(Vec::new())));
         if self.call.mode() == Mode::Watch {
             let stamps = watch::stamp(&self.call.watched, rows)?;
@@ -118,10 +128,23 @@ impl CallProcedure {
         Ok(None)
     }
 
-    fn begin(&self, turn: u64, input: ProcedureInput) -> Progress {
+    /// The unit after that many commands.
+    fn next_unit(&self, commands: usize) -> &[Prepared] {
+        let rest = &self.steps[commands..];
+        if self.call.mode() == Mode::Transaction { rest } else { &rest[..rest.len().min(1)] }
+    }
+
+    fn begin(
+        &self,
+        rows: &Transaction<'_>,
+        input: ProcedureInput,
+        earlier: Option<Scope>,
+    ) -> Progress {
+        // A script that makes its keys from the time or at random must find them locked now.
+        let continued = earlier.filter(|_| rows.is_continued());
         Progress {
-            turn,
-            scope: scope_of(&self.call, &self.leader, input),
+            turn: rows.turn(),
+            scope: continued.unwrap_or_else(|| scope_of(&self.call, &self.leader, input)),
             input,
             trail: Trail::default(),
             budget: INLINE,
@@ -135,8 +158,8 @@ impl CallProcedure {
 
     fn advance(&self, progress: &mut Progress, rows: &mut Transaction<'_>) -> Result<(), Miss> {
         while !progress.is_finished {
-            let rest = &self.steps[progress.done.replies.len()..];
-            let unit = if self.call.mode() == Mode::Transaction { rest } else { &rest[..1] };
+            let remaining = self.steps.len() - progress.done.replies.len();
+            let unit = self.next_unit(progress.done.replies.len());
             if self.call.reads_pages
                 && let Some(root) = large_string::root_to_read(&unit[0], rows)?
             {
@@ -179,7 +202,7 @@ impl CallProcedure {
                 progress.trail.add(&evaluated);
             }
             progress.add(evaluated);
-            if unit.len() == rest.len() || progress.worker.is_some() {
+            if unit.len() == remaining || progress.worker.is_some() || rows.is_continued() {
                 progress.finish(None);
             } else {
                 progress.scope.settings.context.seed = self.leader.services.for_units().random();

@@ -1,5 +1,5 @@
-//! A unit that runs on a worker, and reads from a snapshot. It asks the shard only for ranges, and
-//! for the rows that the snapshot cannot tell.
+//! A unit that runs on a worker, and reads from a snapshot. It asks the shard only for ranges, for
+//! the number of keys, and for the rows that the snapshot cannot tell.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,6 +36,7 @@ pub enum Read {
     Row(Bytes),
     Scan(Range),
     Page { id: u128, number: u32 },
+    Count,
 }
 
 /// The result of the [`Read`] with the same name.
@@ -44,6 +45,7 @@ pub enum Found {
     Row(Option<Row>),
     Scan(Page),
     Page(Option<Bytes>),
+    Count(u64),
 }
 
 #[derive(Debug)]
@@ -69,7 +71,6 @@ pub struct SlowUnit {
     steps: Vec<Prepared>,
     scope: Scope,
     snapshot: Snapshot,
-    key_count: u64,
     sender: Option<Box<Sender>>,
 }
 
@@ -155,7 +156,6 @@ impl RunningUnit {
             steps: steps.to_vec(),
             scope,
             snapshot: rows.snapshot(),
-            key_count: rows.counts().keys,
             sender,
         };
         Self { worker: leader.services.start_worker(unit), unanswered: None }
@@ -175,6 +175,7 @@ impl RunningUnit {
             Read::Row(key) => Found::Row(rows.get(key)?.cloned()),
             Read::Scan(range) => Found::Scan(rows.scan(range)?.clone()),
             Read::Page { id, number } => Found::Page(rows.get_page(*id, *number)?),
+            Read::Count => Found::Count(rows.count_keys()?),
         };
         self.unanswered = None;
         self.worker.answer(found);
@@ -217,7 +218,10 @@ impl Source for Remote<'_> {
     }
 
     fn count(&mut self) -> Result<u64, Interruption> {
-        Ok(self.unit.key_count)
+        match (self.read)(Read::Count) {
+            Some(Found::Count(keys)) => Ok(keys),
+            _ => Err(Interruption::Unavailable),
+        }
     }
 
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {

@@ -15,7 +15,7 @@ pub(crate) fn stamp(watched: &[Stamp], rows: &mut Transaction<'_>) -> Result<Vec
         stamps.push(Stamp {
             key: key.clone(),
             exists: version.is_some(),
-            version: version.unwrap_or(rows.last_version()),
+            version: version.unwrap_or_else(|| rows.last_version_for(key)),
         });
     }
     Ok(stamps)
@@ -35,6 +35,17 @@ pub(crate) fn is_broken(watched: &[Stamp], rows: &mut Transaction<'_>) -> Result
         }
     }
     // A key that is absent again has no row to compare, so the recent deletions must tell.
+    let elsewhere = watched.iter().filter(|stamp| !stamp.exists && !rows.owns(&stamp.key));
+    let mut misses = Vec::new();
+    for stamp in elsewhere {
+        absent.remove(&stamp.key[..]);
+        match rows.is_deleted_since(&stamp.key, stamp.version) {
+            Ok(true) => return Ok(true),
+            Ok(false) => {}
+            Err(miss) => misses.push(miss),
+        }
+    }
+    misses.into_iter().reduce(Miss::and).map_or(Ok(()), Err)?;
     let Some(first) = absent.values().min() else { return Ok(false) };
     let is_later = |(key, version)| absent.get(key).is_some_and(|stamped| *stamped < version);
     Ok(rows.deleted_since(*first).any(is_later))

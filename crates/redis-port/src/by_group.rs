@@ -18,6 +18,8 @@ use crate::fault::{Fault, malformed};
 use crate::keyless::scripts;
 use request::run_step;
 
+pub(crate) use request::ANY_KEY;
+
 /// Finds a command's script. It takes the arguments, unless it fails.
 pub(crate) async fn prepare(
     db: Db<'_>,

@@ -217,10 +217,7 @@ impl<'a> Db<'a> {
         after: Option<Bytes>,
         rows: Option<u32>,
     ) -> Result<Page, Fault> {
-        let partition = match self.placement {
-            Placement::Single(only) => only,
-            _ => PartitionId(partition as u16),
-        };
+        let partition = self.placement.first_partition().unwrap_or(PartitionId(partition as u16));
         let scan = || {
             let page = request::Scan {
                 partition,
@@ -259,7 +256,8 @@ impl<'a> Db<'a> {
                 |view: &View| view.layout.as_ref().map(|layout| layout.partitions().count());
             let fault = match self.exists(&retry).await {
                 Ok(false) => return self.admit(Right::Read).map(|()| 0),
-                Ok(true) if matches!(self.placement, Placement::Single(_)) => return Ok(1),
+                // One scan reads all ranges in order.
+                Ok(true) if self.placement.first_partition().is_some() => return Ok(1),
                 Ok(true) => match self.with_view(count) {
                     Some(count) => return Ok(count),
                     None => Fault::Unavailable(self.with_view(View::not_ready_because), None),

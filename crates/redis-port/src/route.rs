@@ -27,7 +27,9 @@ pub(crate) fn runs_in_group(
     } else if command.has(Attribute::Publishes) {
         is_in_transaction
     } else if command.has(Attribute::ListsKeys) {
-        is_in_transaction && placement != Placement::Tag
+        // Without locks, a count could miss an acknowledged write that is on its way to a range.
+        let needs_locks = matches!(placement, Placement::Range(_)) && command.name() == "dbsize";
+        is_in_transaction && placement != Placement::Tag || needs_locks
     } else {
         command.has(Attribute::Script) || command.runs_in_database(args, database.number())
     }

@@ -111,11 +111,7 @@ impl Shared {
             let keyspace = view.catalog.by_name(database.keyspace())?.id;
             let storage_id =
                 view.catalog.storage_id(keyspace).filter(|id| view.catalog.has_journals(*id))?;
-            let partition = view
-                .catalog
-                .placement(keyspace)
-                .partition_of(view.layout.as_ref()?.partitions(), key);
-            Some(Feed { keyspace, storage_id, partition })
+            Some(Feed { keyspace, storage_id, partition: view.partition_in(keyspace, key)? })
         })
     }
 

@@ -7,6 +7,7 @@
 //! Queue libraries reconnect after a closed connection, but many exit after an error. So trouble in
 //! the cluster never becomes a reply: the client keeps waiting, or is disconnected.
 
+use std::collections::BTreeSet;
 use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +18,10 @@ use kvorum_redis::{Blocking, Reason, Reply};
 use kvorum_redis_leader::call::Mode;
 use kvorum_redis_leader::unit::kind_of;
 use kvorum_redis_leader::{Database, Prepared};
+use kvorum_ring::Placement;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::request::{ANY_KEY, group_key, run_step};
+use super::request::{group_key, run_step};
 use crate::db::{Db, right_for};
 use crate::fault::{Fault, STOPPING};
 use crate::shared::Shared;
@@ -76,7 +78,7 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
     let waiters = || lock(&client.shared.waiters);
     let blocking_time = blocking.timeout.unwrap_or(Duration::MAX);
     let deadline = blocking.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-    let key = group_key(db, std::slice::from_ref(step), &[])?.unwrap_or(ANY_KEY);
+    group_key(db, std::slice::from_ref(step), &[])?;
     db.authorize(right_for(step.command))?;
     // Before the first attempt, because a push can follow it within the same entry.
     let number = waiters().join(
@@ -100,13 +102,13 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
     }
     while matches!(reply, Reply::Null | Reply::NullArray) {
         client.account.release_overdraft();
-        let feed = db.shared().feed_of(db.database, &key);
+        let feeds = feeds_of(db, step);
         // A reader does not create its database.
-        if feed.is_none() {
+        if feeds.is_empty() {
             sleep(blocking_time.min(WITHOUT_DATABASE)).await;
         }
-        let is_new = waiters().sleep(number, feed);
-        if let Some(feed) = feed.filter(|_| is_new) {
+        let unpolled = waiters().sleep(number, feeds);
+        for feed in unpolled {
             tokio::spawn(follow(Arc::clone(&client.shared), db.database, feed));
         }
         loop {
@@ -147,6 +149,13 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
     }
     place.is_served = !matches!(reply, Reply::Error(_));
     Ok(reply)
+}
+
+/// The journals of a command's keys. Only ranges can have several.
+fn feeds_of(db: Db<'_>, step: &Prepared) -> BTreeSet<Feed> {
+    let has_ranges = matches!(db.shared().placement(db.database), Placement::Range(_));
+    let keys = step.command.keys(&step.args).take(if has_ranges { usize::MAX } else { 1 });
+    keys.filter_map(|key| db.shared().feed_of(db.database, key)).collect()
 }
 
 /// Runs the command once, and waits for that as long as the client would wait for an element.

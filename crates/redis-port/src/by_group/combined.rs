@@ -100,8 +100,15 @@ fn admit(
         {
             return None;
         }
-        Some(Group { database, keyspace, slot: placement.token_of(&key), writes })
+        let range = match placement {
+            Placement::Range(_) => view.partition_in(keyspace, &key),
+            _ => None,
+        };
+        Some(Group { database, keyspace, slot: placement.token_of(&key), range, writes })
     })?;
+    if writes && group.range.is_some_and(|range| client.has_unannounced_outside(range)) {
+        return None;
+    }
     if writes && !client.shared.is_writable(database, group.keyspace) {
         return None;
     }

@@ -26,6 +26,7 @@ use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, VALUE_COPIES, most_keys};
 use crate::fault::{Fault, Retry, malformed};
+use crate::keyless::pubsub;
 use crate::shared::tracking::OwnWrite;
 use crate::shared::workers;
 
@@ -95,6 +96,9 @@ pub(crate) async fn run(
     {
         call.staged = Some(Box::pin(large_string::stage(db, &args[1], &args[position])).await?);
         call.commands[0].args[position] = Bytes::new();
+    }
+    if writes && could_overtake_messages(db, key.as_deref().unwrap_or(&ANY_KEY)) {
+        Box::pin(pubsub::await_messages(db)).await.map_err(Fault::in_preparation)?;
     }
     let mut unconfirmed: Option<Unconfirmed> = None;
     let mut page_reads = 0;
@@ -210,6 +214,18 @@ pub(crate) async fn run(
 pub(crate) async fn run_step(db: Db<'_>, step: &mut Prepared, mode: Mode) -> Result<Reply, Fault> {
     let replies = Box::pin(run(db, std::slice::from_mut(step), mode, &mut Vec::new())).await?;
     replies.and_then(|mut replies| replies.pop()).ok_or_else(malformed)
+}
+
+/// Whether a write goes to another range than the earlier messages of its connection. Subscribers
+/// must get them in order, as they would from one journal.
+fn could_overtake_messages(db: Db<'_>, key: &[u8]) -> bool {
+    if lock(&db.client.unannounced).is_empty()
+        || !matches!(db.shared().placement(db.database), Placement::Range(_))
+    {
+        return false;
+    }
+    let feed = db.shared().feed_of(db.database, key);
+    feed.is_some_and(|feed| db.client.has_unannounced_outside(feed.partition))
 }
 
 /// There is no footprint from a missing database, or from a leader of an earlier version.

@@ -12,7 +12,7 @@ pub(super) enum Lane {
         db: u8,
         key: Bytes,
     },
-    /// The name is a slot, or is empty for a whole database.
+    /// The name is a slot or a partition, or is empty for a whole database.
     Group {
         db: u8,
         name: Bytes,

@@ -8,6 +8,7 @@ use kvorum_ring::Placement;
 
 use super::Dispatcher;
 use super::lane::Lane;
+use crate::by_group::ANY_KEY;
 use crate::by_key;
 use crate::keyless::config;
 use crate::settings::has_journals;
@@ -23,6 +24,13 @@ impl Dispatcher {
         let key_of = |name| Lane::Group { db: self.database, name }.into_key();
         if command.blocking(args).is_some() {
             return Access::Alone;
+        }
+        if let Placement::Range(_) = placement {
+            // A job ends where the journal changes, and the next one waits for it.
+            let key = command.keys(args).next().cloned().unwrap_or(ANY_KEY);
+            let feed = self.server.shared.feed_of(Database::new(self.database), &key);
+            let name = feed.map(|feed| Bytes::copy_from_slice(&feed.partition.0.to_be_bytes()));
+            return Access::Barrier(key_of(name.unwrap_or_default()));
         }
         if placement != Placement::Tag {
             return Access::Barrier(key_of(Bytes::new()));

@@ -85,7 +85,7 @@ pub(crate) async fn publish(db: Db<'_>, commands: &[Resolved]) -> Result<Vec<Rep
 }
 
 /// Waits until the messages of the connection's earlier commands have reached the live nodes.
-async fn await_messages(db: Db<'_>) -> Result<(), Fault> {
+pub(crate) async fn await_messages(db: Db<'_>) -> Result<(), Fault> {
     let mut retry = db.retry();
     let first = || lock(&db.client.unannounced).first().copied();
     while let Some(feed) = first() {

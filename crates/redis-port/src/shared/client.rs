@@ -10,6 +10,7 @@ use kvorum_frontend::{Feed, Link, Principal, Session, lock};
 use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::Database;
 use kvorum_redis_leader::call::{Sender, Stamp};
+use kvorum_ring::PartitionId;
 use tokio::sync::{Notify, oneshot};
 
 use super::caching::Caching;
@@ -115,6 +116,11 @@ impl ClientState {
             user: labels.user.as_deref().unwrap_or_default().to_owned(),
             name: labels.name.clone(),
         })
+    }
+
+    /// Whether messages of its commands may still be on their way from another partition.
+    pub(crate) fn has_unannounced_outside(&self, partition: PartitionId) -> bool {
+        lock(&self.unannounced).iter().any(|feed| feed.partition != partition)
     }
 
     pub(crate) fn counters(&self) -> &RedisCounters {

@@ -16,7 +16,7 @@ use kvorum_node::{
 use kvorum_redis::Reply;
 use kvorum_redis_leader::call::{GroupCall, Mode, Output, Part, Verdict, Words, decode_replies};
 use kvorum_redis_leader::{Database, Resolved};
-use kvorum_ring::Token;
+use kvorum_ring::{PartitionId, Token};
 use prost::Message;
 use tokio::sync::oneshot;
 
@@ -42,6 +42,8 @@ pub(crate) struct Group {
     pub(crate) database: Database,
     pub(crate) keyspace: KeyspaceId,
     pub(crate) slot: Option<Token>,
+    /// With placement `range`, the partition of the journal.
+    pub(crate) range: Option<PartitionId>,
     pub(crate) writes: bool,
 }
 

@@ -54,20 +54,20 @@ impl Cursor {
         let code = match placement {
             _ if self == Self::ZERO => 0,
             Placement::Tag => 1,
-            Placement::Single(_) => 2,
+            Placement::Single(_) | Placement::Range(_) => 2,
             _ => 0,
         };
         Self(self.0 & !(3 << PLACEMENT_SHIFT) | code << PLACEMENT_SHIFT)
     }
 
-    /// The cursor as a script sees it, with placement `single`.
+    /// The cursor as a script sees it, with placement `single` or `range`.
     pub(crate) fn for_script(self) -> u64 {
         OF_SCRIPTS.start + (self.0 >> PARTITION_BITS)
     }
 
     /// A script's cursor as other clients see it, and any other cursor unchanged.
     pub(crate) fn for_clients(self, placement: Placement) -> Self {
-        if matches!(placement, Placement::Single(_)) && OF_SCRIPTS.contains(&self.0) {
+        if placement.first_partition().is_some() && OF_SCRIPTS.contains(&self.0) {
             return Self((self.0 - OF_SCRIPTS.start) << PARTITION_BITS).under(placement);
         }
         self

@@ -95,6 +95,7 @@ impl Tracking {
     pub(crate) fn register(&self, database: Database, footprint: &Footprint) {
         self.invalidate(&footprint.outdated);
         self.invalidate(&footprint.overwritten);
+        self.invalidate(&footprint.elsewhere);
         if footprint.reads.is_empty() {
             return;
         }

@@ -54,8 +54,8 @@ struct Waiter {
     bytes: usize,
     has_tried: bool,
     wake: Arc<Notify>,
-    /// The journal that it waits for, unless an attempt is in flight.
-    sleeps_on: Option<Feed>,
+    /// The journals that it waits for. There are none while an attempt is in flight.
+    sleeps_on: BTreeSet<Feed>,
     /// Whether a change has chosen it since its last attempt began, and whether one did before.
     is_woken: bool,
     was_woken: bool,
@@ -187,7 +187,7 @@ impl Waiters {
             bytes,
             has_tried: false,
             wake,
-            sleeps_on: None,
+            sleeps_on: BTreeSet::new(),
             is_woken: false,
             was_woken: false,
             interruption: None,
@@ -213,7 +213,7 @@ impl Waiters {
             let is_blocked = |other: &&u64| self.blocked.contains_key(&self.all[other].connection);
             let sleeper = ends.into_iter().flatten().find(is_blocked);
             // With a backlog there is enough for all, so a wait for a wake-up only costs time.
-            let is_idle = |other: &Waiter| other.sleeps_on.is_some() && !other.is_woken;
+            let is_idle = |other: &Waiter| !other.sleeps_on.is_empty() && !other.is_woken;
             is_covered &= sleeper.is_some_and(|other| !has_backlog || is_idle(&self.all[other]));
             sleepers.extend(sleeper.copied());
         }
@@ -261,17 +261,18 @@ impl Waiters {
         }
     }
 
-    /// Ends an attempt that has found nothing. Returns whether the journal needs a poll.
-    pub(crate) fn sleep(&mut self, number: u64, feed: Option<Feed>) -> bool {
+    /// Ends an attempt that has found nothing. Returns the journals that need a poll.
+    pub(crate) fn sleep(&mut self, number: u64, feeds: BTreeSet<Feed>) -> Vec<Feed> {
+        let unpolled = feeds.iter().copied().filter(|feed| self.polls.insert(*feed)).collect();
         let waiter = self.get(number);
-        waiter.sleeps_on = feed;
+        let tries_again = waiter.is_woken || feeds.is_empty();
+        waiter.sleeps_on = feeds;
         waiter.was_woken = false;
-        let is_woken = waiter.is_woken;
         self.set_blocked(number);
-        if is_woken || feed.is_none() {
+        if tries_again {
             self.turns.insert(number);
         }
-        feed.is_some_and(|feed| self.polls.insert(feed))
+        unpolled
     }
 
     /// Returns false unless it is the waiter's turn.
@@ -280,7 +281,7 @@ impl Waiters {
             return false;
         }
         let waiter = self.get(number);
-        waiter.sleeps_on = None;
+        waiter.sleeps_on.clear();
         waiter.has_tried = true;
         waiter.was_woken = std::mem::take(&mut waiter.is_woken);
         true
@@ -344,8 +345,8 @@ impl Waiters {
 
     /// Wakes all that may have missed a change of this journal.
     pub(crate) fn wake_all(&mut self, feed: Feed) {
-        let missed =
-            self.all.iter().filter(|(_, waiter)| waiter.sleeps_on.is_none_or(|own| own == feed));
+        let may_miss = |feeds: &BTreeSet<Feed>| feeds.is_empty() || feeds.contains(&feed);
+        let missed = self.all.iter().filter(|(_, waiter)| may_miss(&waiter.sleeps_on));
         for number in missed.map(|(number, _)| *number).collect::<Vec<_>>() {
             self.wake(number);
         }
@@ -357,7 +358,8 @@ impl Waiters {
     }
 
     pub(crate) fn end_poll_if_unused(&mut self, feed: Feed) -> bool {
-        self.all.values().all(|waiter| waiter.sleeps_on != Some(feed)) && self.polls.remove(&feed)
+        let is_used = self.all.values().any(|waiter| waiter.sleeps_on.contains(&feed));
+        !is_used && self.polls.remove(&feed)
     }
 
     fn wake_next(&mut self, key: &Key, line: &Line, count: usize) {
@@ -371,7 +373,7 @@ impl Waiters {
     pub(crate) fn wake(&mut self, number: u64) {
         let waiter = self.get(number);
         waiter.is_woken = true;
-        if waiter.sleeps_on.is_some() {
+        if !waiter.sleeps_on.is_empty() {
             self.turns.insert(number);
             self.announce_turn();
         }

@@ -246,12 +246,16 @@ impl Table {
     /// Takes a write whose changes the feed may or may not have shown. `writer` hears of none.
     pub(super) fn on_write(&mut self, feed: Feed, write: &Footprint, writer: Option<ListenerId>) {
         let versions = write.version_before + 1..=write.version_after;
+        // A second invalidation is harmless, but that of another's write must not be dropped.
+        let owns_versions = !write.shares_versions;
         if let Some(followed) = self.journals.get_mut(&feed)
             && !write.writes.is_empty()
             && followed.seen_version <= write.version_before
             && followed.announced.len() < RECENT_CHANGES
         {
-            followed.announced.insert(*versions.end(), *versions.start());
+            if owns_versions {
+                followed.announced.insert(*versions.end(), *versions.start());
+            }
             let change = |key: &Bytes| Changed { feed, key: key.clone(), version: *versions.end() };
             let changes: Vec<_> = write.writes.iter().map(change).collect();
             for change in &changes {
@@ -260,7 +264,7 @@ impl Table {
             self.broadcast(feed, &changes);
             self.settle();
         }
-        if let Some(writer) = writer {
+        if let Some(writer) = writer.filter(|_| owns_versions) {
             self.listener(writer).skip(feed, &versions);
         }
     }

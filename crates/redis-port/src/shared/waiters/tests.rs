@@ -16,7 +16,7 @@ fn join(waiters: &mut Waiters, command: &str) -> Option<u64> {
 fn block(waiters: &mut Waiters, command: &str) -> FirstAttempt {
     let number = join(waiters, command).unwrap();
     let first = waiters.first_attempt(number);
-    waiters.sleep(number, Some(FEED));
+    waiters.sleep(number, [FEED].into());
     first
 }
 
