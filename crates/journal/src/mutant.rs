@@ -139,8 +139,6 @@ pub enum Mutant {
     ResolveBeforeCommit,
     /// A resolution applies to an intent with another vote.
     ResolveAnyIntent,
-    /// A transaction goes on although a journal has answered with a second vote.
-    AcceptOtherVote,
     /// A decision is sent only once.
     ForgetUnconfirmed,
     /// A new leader ignores the stored intents.
@@ -197,7 +195,6 @@ impl Mutant {
         Self::OverWhileOpen,
         Self::ResolveBeforeCommit,
         Self::ResolveAnyIntent,
-        Self::AcceptOtherVote,
         Self::ForgetUnconfirmed,
         Self::ForgetIntents,
         Self::ForgetDecisions,

@@ -311,7 +311,7 @@ impl Node {
     /// A running node closes its ports too, when it takes over an identity or reopens its store.
     fn try_http(&self, path: &str, header: &str) -> io::Result<String> {
         let mut stream = TcpStream::connect(&self.http)?;
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\n{header}\r\nConnection: close\r\n\r\n")?;
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\n{header}\r\nConnection: close\r\n\r\n")?;
         io::read_to_string(stream)
     }
 

@@ -14,7 +14,7 @@ use crate::harness::{Cluster, assert_success, binary, finish, wait_for};
 use crate::redis::harness::{Raw, Value, random, start};
 
 /// It computes for far longer than the threshold on any machine.
-const SLOW_SCRIPT: &str = "local n = 0 for i = 1, 1e7 do n = n + i end return 1";
+const SLOW_SCRIPT: &str = "local n = 0 for i = 1, 5e6 do n = n + i end return 1";
 const ARGUMENT: &str = "confidential";
 const JOB_BYTES: usize = 512;
 

@@ -34,6 +34,9 @@ const MAX_REPORTED: usize = 20;
 const COMPACT: [&str; 4] =
     ["--hash-max-listpack-value", "9999", "--zset-max-listpack-value", "9999"];
 
+/// They divide the two keys of each type, so that most commands on several keys cross a boundary.
+const BOUNDARIES: [&str; 7] = ["h2", "l2", "p2", "s2", "t2", "x2", "z2"];
+
 /// A command with its arguments.
 type Args = Vec<Bytes>;
 
@@ -42,6 +45,7 @@ enum Placement {
     Key,
     Tag,
     Single,
+    Range,
 }
 
 impl Placement {
@@ -65,6 +69,12 @@ mod long {
     #[ignore = "cargo xtask ci runs it"]
     fn a_single_database_replies_and_notifies_as_redis_does() {
         run_seeds(Placement::Single, 0..2 * Placement::Single.groups().len() as u64);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_database_in_ranges_replies_and_notifies_as_redis_does() {
+        run_seeds(Placement::Range, 0..Placement::Range.groups().len() as u64);
     }
 
     #[test]
@@ -116,6 +126,11 @@ fn run_seeds(placement: Placement, seeds: Range<u64>) {
     }
     let name = format!("{placement:?}").to_lowercase();
     let cluster = start(1, &["--partitions", "4", "--redis-placement", &name]);
+    if placement == Placement::Range {
+        let mut create = vec!["keyspace", "create", "db0", "--mode=strong", "--placement=range"];
+        create.extend(BOUNDARIES.into_iter().flat_map(|key| ["--split-at", key]));
+        cluster.run("n1", &create);
+    }
     let chosen = std::env::var("DIFFERENTIAL_SEEDS").ok().map(|range| {
         let (first, end) = range.split_once("..").expect("the seeds should be FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
@@ -135,10 +150,16 @@ fn run_seeds(placement: Placement, seeds: Range<u64>) {
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
+    if placement == Placement::Range {
+        let crossed = || cluster.nodes[0].metric("kvorum_cross_journal_transactions_total");
+        crate::harness::wait_for("commands have crossed", || (crossed() > 0.0).then_some(()));
+    }
     let untested: Vec<_> =
         data_commands(placement).filter(|name| !succeeded.contains(name)).collect();
     assert!(
-        chosen.is_some() || placement == Placement::Tag || untested.is_empty(),
+        chosen.is_some()
+            || matches!(placement, Placement::Tag | Placement::Range)
+            || untested.is_empty(),
         "these commands never succeeded: {untested:?}"
     );
 }

@@ -16,7 +16,7 @@ pub(super) fn is_comparable(args: &[Bytes], placement: Placement) -> bool {
     let is_refused = match placement {
         Placement::Key => matches!(command.route(args), Route::Refused(_)),
         Placement::Tag => !command.keys(args).all(|key| key.starts_with(TAG.as_bytes())),
-        Placement::Single => false,
+        Placement::Single | Placement::Range => false,
     };
     let waits_long = command
         .blocking(args)

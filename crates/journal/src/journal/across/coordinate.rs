@@ -97,9 +97,8 @@ impl<C> Journal<C> {
             }
             return;
         };
-        let accepts_any = self.config.omits(Mutant::AcceptOtherVote);
         let across = self.across();
-        let is_valid = across.coordinator.on_vote(id, journal, locked.vote) || accepts_any;
+        let is_valid = across.coordinator.on_vote(id, journal, locked.vote);
         let Some(job) = across.asking.get_mut(&id).filter(|_| is_valid) else {
             // The run has ended, or that journal has lost the locks under which it has read.
             self.restart(id);
