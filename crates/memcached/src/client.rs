@@ -27,7 +27,7 @@ const VALUE_COPIES: usize = 5;
 const MAX_COMBINED_BYTES: usize = 128 << 10;
 /// The values that one request returns, unless a single one is larger.
 const MAX_REPLY_BYTES: usize = 2 << 20;
-/// With placement `tag`, the groups that a `get` reads at once.
+/// With placement `tag` or `range`, the groups that a `get` reads at once.
 const CONCURRENT_GROUPS: usize = 8;
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -91,10 +91,9 @@ impl Client {
     async fn run_first(&self, commands: &[Command]) -> Results {
         let count = commands.iter().take_while(|command| !large::must_stage(command)).count();
         let commands = &commands[..count.max(1)];
-        let placement = self.port.placement();
-        let groups = commands.chunk_by(|left, right| {
-            placement.token_of(&left.key) == placement.token_of(&right.key)
-        });
+        let locator = self.port.locator();
+        let groups = commands
+            .chunk_by(|left, right| locator.locate(&left.key) == locator.locate(&right.key));
         // Only plain reads may overtake each other, or run without their result being used.
         let is_harmless = |command: &Command| !command.is_write() && !command.may_win;
         let harmless = groups.clone().take_while(|group| group.iter().all(is_harmless));
@@ -196,7 +195,7 @@ impl Client {
     }
 
     fn group(&self, keyspace: KeyspaceId, command: &Command, writes: bool) -> Group {
-        Group { keyspace, slot: self.port.placement().token_of(&command.key), writes }
+        Group { keyspace, location: self.port.locator().locate(&command.key), writes }
     }
 
     async fn send_alone(

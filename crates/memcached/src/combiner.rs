@@ -26,8 +26,17 @@ pub(crate) struct Combiner {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Group {
     pub(crate) keyspace: KeyspaceId,
-    pub(crate) slot: Option<Token>,
+    pub(crate) location: Location,
     pub(crate) writes: bool,
+}
+
+/// Keys with the same location are in one journal.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Location {
+    /// The keys' token, unless the placement has only one group.
+    Slot(Option<Token>),
+    /// With placement `range`. A call across journals would work, but commit in two phases.
+    Journal(u32),
 }
 
 #[derive(Default)]

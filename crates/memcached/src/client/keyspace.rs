@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvorum_frontend::{Failure, Host, Retry, Right, Target, count};
-use kvorum_journal::Eviction;
+use kvorum_journal::{Eviction, RangeMap};
 use kvorum_node::KeyspaceId;
 use kvorum_node::strong::CacheSettings;
 use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 
 use super::Client;
-use crate::combiner::Combiner;
+use crate::combiner::{Combiner, Location};
 use crate::stats::{Counters, MAX_CONNECTIONS, Report};
 
 /// The limit of a keyspace that the port creates.
@@ -27,6 +27,21 @@ pub(crate) struct Port {
     pub(super) combiners: Vec<Arc<Combiner>>,
     /// The id of the keyspace whose creation this node has waited for.
     writable: AtomicU64,
+}
+
+/// Where the keyspace puts its keys.
+pub(super) struct Locator {
+    placement: Placement,
+    ranges: Option<Arc<RangeMap>>,
+}
+
+impl Locator {
+    pub(super) fn locate(&self, key: &[u8]) -> Location {
+        match &self.ranges {
+            Some(ranges) => Location::Journal(ranges.owner(key)),
+            None => Location::Slot(self.placement.token_of(key)),
+        }
+    }
 }
 
 impl Port {
@@ -45,10 +60,13 @@ impl Port {
         self.host.with_view(|view| Some(view.catalog.by_name(self.target.keyspace)?.id))
     }
 
-    pub(super) fn placement(&self) -> Placement {
+    pub(super) fn locator(&self) -> Locator {
         self.host.with_view(|view| match view.catalog.by_name(self.target.keyspace) {
-            Some(keyspace) => view.catalog.placement(keyspace.id),
-            None => Placement::Single(PartitionId(0)),
+            Some(keyspace) => Locator {
+                placement: view.catalog.placement(keyspace.id),
+                ranges: view.catalog.ranges(keyspace.id).cloned(),
+            },
+            None => Locator { placement: Placement::Single(PartitionId(0)), ranges: None },
         })
     }
 
