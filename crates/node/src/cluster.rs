@@ -16,7 +16,7 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvorum_ring::{PartitionId, Partitions, Placement, Replication};
+use kvorum_ring::{PartitionId, Partitions, Replication};
 
 pub use voters::{Candidate, Voter};
 

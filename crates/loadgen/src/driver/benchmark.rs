@@ -325,8 +325,8 @@ fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), 
 
 /// Placement `key` has no ranges. Scans of partitions can replace them, except for `newest`.
 fn check_unordered(options: &RunOptions, observer: &dyn Observer) -> Result<(), Error> {
-    let remedy = "ranges need a keyspace with placement single or tag; create one with kvctl \
-                  keyspace create NAME --placement single, and select it with -k";
+    let remedy = "ranges need a keyspace with placement single, range or tag; create one with \
+                  kvctl keyspace create NAME --placement single, and select it with -k";
     let name = &options.target.keyspace;
     if options.workload.newest.is_some() {
         return Err(Error::Invalid(format!("cannot run workload newest on {name}: {remedy}")));

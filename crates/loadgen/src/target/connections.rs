@@ -118,9 +118,9 @@ pub(crate) async fn require_journals(
         return Ok(());
     }
     Err(Error::Invalid(format!(
-        "{purpose} needs a strong keyspace with placement single or tag, which {name} is not; \
-         create one with kvctl keyspace create NAME --mode strong --placement single, and select \
-         it with -k"
+        "{purpose} needs a strong keyspace with placement single, range or tag, which {name} is \
+         not; create one with kvctl keyspace create NAME --mode strong --placement single, and \
+         select it with -k"
     )))
 }
 

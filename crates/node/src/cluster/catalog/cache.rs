@@ -114,9 +114,9 @@ impl Catalog {
             self.entries[index].cache = settings.or(self.entries[index].cache);
         } else if settings.is_active() {
             let why = format!(
-                "max-size, eviction and max-value need a strong keyspace with placement `single` \
-                 or `tag`; create one with `--mode strong --placement single`, or convert an \
-                 existing strong one with `kvctl keyspace convert {name} --placement single`"
+                "max-size, eviction and max-value need a strong keyspace with placement `single`, \
+                 `range` or `tag`; create one with `--mode strong --placement single`, or convert \
+                 an existing strong one with `kvctl keyspace convert {name} --placement single`"
             );
             return Err(CatalogError::Placement { name: name.to_owned(), why });
         }

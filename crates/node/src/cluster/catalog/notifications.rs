@@ -61,8 +61,8 @@ impl Catalog {
         let index = self.index_of(name)?;
         if bits != 0 && !self.has_journals(self.keyspaces[index].id) {
             let why = format!(
-                "notifications need a strong keyspace with placement `single` or `tag`; run \
-                 `kvctl keyspace convert {name} --placement single`"
+                "notifications need a strong keyspace with placement `single`, `range` or `tag`; \
+                 run `kvctl keyspace convert {name} --placement single`"
             );
             return Err(CatalogError::Placement { name: name.to_owned(), why });
         }

@@ -127,8 +127,8 @@ impl Catalog {
                 .to_owned()
         };
         Err(format!(
-            "transactions and watches need a strong keyspace with placement `single` or `tag`, \
-             and `{name}` is not one; {remedy}"
+            "transactions and watches need a strong keyspace with placement `single`, `range` or \
+             `tag`, and `{name}` is not one; {remedy}"
         ))
     }
 

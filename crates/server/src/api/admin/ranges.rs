@@ -9,10 +9,11 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use kvorum_frontend::Right;
 use kvorum_journal::{Range, RangeMap};
-use kvorum_node::{ClientOperation, KeyspaceId, MAX_RANGE_JOURNALS, View, ViewMember};
+use kvorum_node::control::ChangeErrorKind;
+use kvorum_node::{ClientOperation, FailureKind, KeyspaceId, MAX_RANGE_JOURNALS, View, ViewMember};
 use kvorum_ring::PartitionId;
 
-use super::{Action, Admin, AdminError};
+use super::{Action, Admin, AdminError, layout_of};
 use crate::api::data;
 
 /// A range, and what is known about it. `admin.proto` describes the fields.
@@ -49,7 +50,12 @@ impl Admin {
         timeout: Duration,
     ) -> Result<Vec<RangeStatus>, AdminError> {
         let view = self.authorize(Action::new("keyspace.ranges", Right::Monitor))?.view();
-        let keyspace = data::keyspace(&view, name)?;
+        // Before the bootstrap, a node cannot know whether the keyspace exists.
+        layout_of(&view)?;
+        let keyspace = data::keyspace(&view, name).map_err(|error| match error.kind {
+            FailureKind::Invalid => AdminError::change(ChangeErrorKind::Missing, error.message),
+            _ => error.into(),
+        })?;
         let Some(map) = view.catalog.ranges(keyspace.id) else {
             return Err(AdminError::invalid(format!(
                 "keyspace `{}` has placement `{}`, and only placement `range` has ranges; see \
