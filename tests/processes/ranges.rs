@@ -1,1 +1,8 @@
 //! Placement `range`: keyspaces whose transactions cross journals.
+
+mod acceptance;
+mod admin;
+mod backup;
+mod reads;
+mod redis;
+mod watch;
