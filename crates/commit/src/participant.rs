@@ -1,5 +1,6 @@
 //! A site's locks, and the requests that wait for them.
 
+use core::cmp::Reverse;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -208,8 +209,12 @@ impl Participant {
 
     /// Wait-die: one that holds locks waits only for younger ones, so no cycle can form.
     fn must_abort(&self, requester: Requester, claim: &Claim) -> bool {
+        // Of two runs with one age, the later counts as older. It then waits until the locks of its
+        // aborted predecessor are gone. If it aborted too, its own would stop the next run.
+        let rank = (requester.age, Reverse(requester.transaction));
+        let is_older = |rival| (self.intents[&rival].age, Reverse(Some(rival))) < rank;
         requester.may_hold_locks
-            && (self.rivals(claim, requester.transaction).any(|rival| rival.age <= requester.age)
+            && (self.rivals(claim, requester.transaction).any(is_older)
                 || self.is_reserved(requester, claim))
     }
 
@@ -220,12 +225,12 @@ impl Participant {
         older.any(|(_, waiting)| waiting.claim.conflicts(claim))
     }
 
-    /// The intents that conflict with a claim. One may come several times.
+    /// The transactions whose intents conflict with a claim. One may come several times.
     fn rivals<'a>(
         &'a self,
         claim: &'a Claim,
         own: Option<TransactionId>,
-    ) -> impl Iterator<Item = &'a Intent> {
+    ) -> impl Iterator<Item = TransactionId> {
         let of_keys = claim.keys.iter().filter_map(|key| self.by_key.get(key));
         let in_spans = claim.spans.iter().flat_map(|span| {
             self.by_key.range::<[u8], _>(span.bounds()).map(|(_, holders)| holders)
@@ -233,10 +238,9 @@ impl Participant {
         let with_spans =
             self.with_spans.iter().filter(|holder| self.intents[holder].claim.conflicts(claim));
         let holders = of_keys.chain(in_spans).flatten().chain(with_spans);
-        holders
-            .filter(move |holder| Some(**holder) != own)
-            .map(|holder| &self.intents[holder])
-            .filter(|intent| intent.claim.mode.excludes(claim.mode))
+        holders.copied().filter(move |holder| {
+            Some(*holder) != own && self.intents[holder].claim.mode.excludes(claim.mode)
+        })
     }
 
     fn not_yet_held(&self, requester: Requester, claim: &Claim) -> Claim {

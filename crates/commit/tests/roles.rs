@@ -51,13 +51,22 @@ fn only_a_younger_holder_of_locks_has_to_abort() {
     let claim = key(Mode::Exclusive, "a");
     site.lock(Requester::first(owner, 5), claim.clone(), NOW);
     assert_eq!(site.wait(Requester::holder(other, 6), &claim), None);
-    assert_eq!(site.wait(Requester::holder(other, 5), &claim), None);
 
     let young = site.wait(Requester::first(other, 9), &claim).unwrap();
     let old = site.wait(Requester::holder(other, 4), &claim).unwrap();
     assert_eq!(site.take_ready(), []);
     site.release(owner);
     assert_eq!(site.take_ready(), [old, young]);
+}
+
+#[test]
+fn a_run_waits_for_the_locks_of_its_predecessor_but_not_of_its_successor() {
+    let [earlier, owner, later] = ids();
+    let mut site = Participant::new(1);
+    let claim = key(Mode::Exclusive, "a");
+    site.lock(Requester::first(owner, 5), claim.clone(), NOW);
+    assert_eq!(site.wait(Requester::holder(earlier, 5), &claim), None);
+    assert!(site.wait(Requester::holder(later, 5), &claim).is_some());
 }
 
 #[test]
