@@ -26,7 +26,7 @@ pub use anchor::ANCHOR_PROTOCOL;
 pub use anchor::ClientAnchor;
 pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
 pub use command::{KeyCommand, Outcome, Updated};
-pub use journal::{CacheStats, FeedPosition, JournalStats};
+pub use journal::{CacheStats, FeedPosition, HeldLock, JournalStats};
 pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;

@@ -64,8 +64,22 @@ pub struct JournalStats {
     pub commits: CommitStats,
     /// How many transactions across journals have locks in them.
     pub intents: u64,
-    /// For how long the oldest of those has had them.
-    pub longest_lock: Duration,
+    /// The locks of the oldest of those.
+    pub oldest_lock: Option<HeldLock>,
+}
+
+/// The locks that a transaction across journals has in one of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HeldLock {
+    /// The keyspace.
+    pub keyspace: KeyspaceId,
+    /// The partition whose keys are locked.
+    pub partition: PartitionId,
+    /// The partition whose journal decides the transaction.
+    pub coordinator: PartitionId,
+    /// For how long this leader has had them.
+    pub age: Duration,
 }
 
 /// A shard's part in a keyspace with a size limit.

@@ -38,7 +38,7 @@ use super::{Action, Gate, Principal};
 use crate::host::clock::Clock;
 use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
-use crate::runtime::monitor::{Monitor, held_up};
+use crate::runtime::monitor::{Monitor, held_up, long_locks};
 use crate::storage::compaction::Compactor;
 
 pub(crate) use backup::Imported;
@@ -227,6 +227,7 @@ impl Admin {
         let node = self.authorize(Action::new("health", Right::Monitor))?;
         let mut health = node.ask(ControlEvent::Health).await?;
         health.warnings.extend(held_up::warnings(&node.view()));
+        health.warnings.extend(long_locks::warnings(&node.view()));
         Ok(health)
     }
 
@@ -284,6 +285,7 @@ impl NodeHandle {
         let snapshot = self.snapshot.borrow().clone();
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
         status.warnings.extend(held_up::warnings(&snapshot.view));
+        status.warnings.extend(long_locks::warnings(&snapshot.view));
         let mut conversion = None;
         if snapshot.view.catalog.conversion().is_some() {
             (_, conversion) = self.ask(ControlEvent::Conversion).await?;

@@ -378,8 +378,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
                 env.spawn(Announce { handle, ticket, number, notices });
             }
             Effect::Io(ticket, Io::Send { journal, request, .. }) => {
-                let partition = PartitionId(journal as u16);
-                env.spawn(AskJournal { handle, ticket, partition, request: Some(request) });
+                env.spawn(AskJournal::new(handle, ticket, PartitionId(journal as u16), request));
             }
             Effect::Io(ticket, Io::ScanEntries(range)) => {
                 env.spawn(Quorum::new(handle, ticket, Io::Scan(range), true));

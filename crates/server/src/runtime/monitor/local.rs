@@ -15,7 +15,7 @@ use tokio::time::MissedTickBehavior;
 use super::events::Events;
 use super::reading::{out_of_sync, read, streaming};
 use super::sampler::Sampler;
-use super::{ask, clients, held_up};
+use super::{ask, clients, held_up, long_locks};
 use crate::host::clock::Clock;
 use crate::host::resident::resident_bytes;
 use crate::peer::credentials::PeerCredentials;
@@ -91,7 +91,8 @@ impl Local {
             self.follow_views(),
             self.announce_load(),
             clients::keep_marking(&self.sources),
-            held_up::keep_announcing(&self.sources)
+            held_up::keep_announcing(&self.sources),
+            long_locks::keep_announcing(&self.sources)
         );
     }
 

@@ -23,14 +23,27 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct AskJournal {
-    pub(super) handle: Handle,
-    pub(super) ticket: Ticket,
-    pub(super) partition: PartitionId,
+    op: Op,
+    handle: Handle,
+    ticket: Ticket,
+    partition: PartitionId,
     /// Until it is sent.
-    pub(super) request: Option<PeerRequest>,
+    request: Option<PeerRequest>,
+    /// In case that no response comes: a message to another shard is dropped if its queue is full.
+    deadline: Duration,
 }
 
 impl AskJournal {
+    pub(super) fn new(
+        handle: Handle,
+        ticket: Ticket,
+        partition: PartitionId,
+        request: PeerRequest,
+    ) -> Self {
+        let request = Some(request);
+        Self { op: Op::UNNAMED, handle, ticket, partition, request, deadline: Duration::MAX }
+    }
+
     fn finish(&self, env: &mut Env<'_>, result: Result<Bytes, RequestError>) {
         env.cx.end();
         let led = env.state.journals.open.get_mut(&self.handle.name);
@@ -75,8 +88,9 @@ impl InFlight<Leader> for AskJournal {
         let request = ClientRequest::new(keyspace, TIMEOUT, ClientOperation::Command(command));
         let message = Body::Forward { op, request: Box::new(request) };
         env.cx.ask(env.cx.me().node, RowVersion::default(), Duration::MAX, message);
-        // A message to another shard is dropped if that one's queue is full.
-        env.cx.wake_at(env.cx.now().elapsed + 2 * TIMEOUT, op);
+        self.op = op;
+        self.deadline = env.cx.now().elapsed + 2 * TIMEOUT;
+        env.cx.wake_at(self.deadline, op);
     }
 
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
@@ -93,6 +107,9 @@ impl InFlight<Leader> for AskJournal {
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
+        if env.cx.now().elapsed < self.deadline {
+            return env.cx.wake_at(self.deadline, self.op);
+        }
         self.fail(env, "its leader did not respond in time");
     }
 }

@@ -5,9 +5,10 @@ use core::time::Duration;
 
 use kvorum_journal::{Mutant, Sleep};
 use kvorum_merkle::Tree;
+use kvorum_ring::PartitionId;
 
 use super::limits::{RETAINED_BYTES, memory_bytes, spare_bytes};
-use super::{Env, Journals, TICK, advance, capacity, close, omits, open};
+use super::{Env, Journals, Led, TICK, advance, capacity, close, omits, open};
 use crate::KeyspaceId;
 use crate::gc::millis;
 use crate::shard::context::Context;
@@ -15,6 +16,7 @@ use crate::shard::leader::election::{
     Destination, campaign, destination, hand_over_if_lagging, has_quorum_up, is_due_to_take_back,
     obstacle_to_leading, take_back,
 };
+use crate::strong::HeldLock;
 
 /// How often a shard looks for journals without a leader, and how many it then opens.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,7 +69,7 @@ pub(crate) fn tick(env: &mut Env<'_>) {
         wake_all(journals);
     }
     let mut longest_flush = Duration::ZERO;
-    let mut longest_lock = Duration::ZERO;
+    let mut locks = Vec::new();
     let awake =
         journals.open.values().filter(|led| !led.sleep.is_some_and(|sleep| lasts(env.cx, sleep)));
     for name in awake.map(|led| led.handle.name).collect::<Vec<_>>() {
@@ -77,16 +79,14 @@ pub(crate) fn tick(env: &mut Env<'_>) {
         led.spare_bytes = spare_bytes(env.cx, name.0);
         led.fastest = None;
         longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
-        for intent in led.journal.intents() {
-            longest_lock = longest_lock.max(now.saturating_sub(intent.since));
-        }
+        locks.extend(oldest_lock(led, now));
         led.sleep = led.journal.sleep().filter(|sleep| lasts(env.cx, *sleep));
     }
     close_unused(env);
     let catalog = &env.cx.view().catalog;
     let journals = &mut env.state.journals;
     journals.stats.longest_flush = longest_flush;
-    journals.stats.longest_lock = longest_lock;
+    journals.stats.oldest_lock = locks.into_iter().max_by_key(|lock| lock.age);
     let has_any = !journals.open.is_empty()
         || catalog.has_strong() && catalog.storage_ids().any(|id| catalog.has_journals(id));
     if !has_any {
@@ -100,6 +100,16 @@ pub(crate) fn tick(env: &mut Env<'_>) {
         journals.links.retain(|(_, id), _| catalog.by_storage_id(*id).is_some());
         survey(env);
     }
+}
+
+fn oldest_lock(led: &Led, now: Duration) -> Option<HeldLock> {
+    let intent = led.journal.intents().min_by_key(|intent| intent.since)?;
+    Some(HeldLock {
+        keyspace: led.owner?.0,
+        partition: led.handle.name.0,
+        coordinator: PartitionId(intent.coordinator as u16),
+        age: now.saturating_sub(intent.since),
+    })
 }
 
 /// Closes sleeping journals: after a while, or the least recently used if too many are open.

@@ -10,6 +10,7 @@ use crate::runtime::load::{Shards, caches};
 pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
     let all: Vec<_> = shards.iter().map(|shard| *shard.journals()).collect();
     let sum = |of: fn(&JournalStats) -> u64| all.iter().map(of).sum::<u64>();
+    let oldest_locks = all.iter().filter_map(|stats| stats.oldest_lock);
     vec![
         Figure::gauge(
             "kvorum_journals",
@@ -68,7 +69,7 @@ pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
         Figure::gauge(
             "kvorum_lock_age",
             "Age of the oldest lock in the journals that this node leads; 0 if there is none",
-            all.iter().map(|stats| stats.longest_lock.as_secs()).max().unwrap_or(0),
+            oldest_locks.map(|lock| lock.age.as_secs()).max().unwrap_or(0),
         )
         .with_unit(Unit::Seconds),
     ]
