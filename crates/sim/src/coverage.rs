@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_journal::CommitStats;
 use kvorum_node::{
     ClientOperation, ClientRequest, Layout, Op, ShardEffect, ShardInput, Situations, StoredKey,
     View,
@@ -91,6 +92,14 @@ pub struct Coverage {
     pub expired_feeds: u64,
     /// Snapshots that were assembled from pages and the feed.
     pub backups: u64,
+    /// With placement `range`, the transactions that have crossed journals, also reads.
+    pub commits_across_journals: u64,
+    /// How often a request has waited for the lock of such a transaction.
+    pub lock_waits: u64,
+    /// How often such a transaction has aborted, and run again.
+    pub transaction_restarts: u64,
+    /// Cuts through all journals at which the accounts were checked.
+    pub cuts: u64,
     /// Keys that a cache has evicted before the faults ended.
     pub evictions: u64,
     /// Switches of a strong keyspace to another placement.
@@ -168,6 +177,8 @@ pub(crate) struct Observer {
     loading: Option<StoredKey>,
     /// The verifications that each shard has reported.
     verified: BTreeMap<usize, u64>,
+    /// What each shard has last reported of its transactions across journals.
+    commits: BTreeMap<usize, CommitStats>,
     /// The number of requests rejected since the last packet arrived.
     pub(crate) rejections: usize,
 }
@@ -229,6 +240,14 @@ impl Observer {
                 u64::from(parts.iter().any(|part| part.crosses_layouts(view)));
             coverage.batches_split += u64::from(shards > 1);
         }
+    }
+
+    /// Observes a shard's totals, which start again with each process.
+    pub(crate) fn commits(&mut self, shard: usize, totals: CommitStats, coverage: &mut Coverage) {
+        let before = self.commits.insert(shard, totals).unwrap_or_default();
+        coverage.commits_across_journals += totals.committed - before.committed;
+        coverage.lock_waits += totals.waits - before.waits;
+        coverage.transaction_restarts += totals.restarts - before.restarts;
     }
 
     /// Ends the effects of the current input.

@@ -102,7 +102,7 @@ struct Options {
         conflicts_with_all = [
             "gc", "gc_scenario", "gc_sabotage",
             "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
-            "journal_sabotage",
+            "journal_sabotage", "ranges",
         ]
     )]
     no_gc: bool,
@@ -169,6 +169,9 @@ struct Options {
     /// Give the strong keyspace journals, and check transactions and feeds (implies --strong)
     #[arg(long, conflicts_with_all = ["mode", "consistency"])]
     journal: bool,
+    /// Give the strong keyspace placement `range`, in several journals (implies --journal)
+    #[arg(long, conflicts_with_all = ["mode", "consistency", "strong_script"])]
+    ranges: bool,
     /// Switch off a rule of journals, such as no-replay (implies --journal)
     #[arg(
         long,
@@ -207,7 +210,7 @@ struct Options {
         conflicts_with_all = [
             "scenario", "nodes", "replication", "consistency", "protocol", "no_gc", "gc_scenario",
             "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
-            "journal_sabotage",
+            "journal_sabotage", "ranges",
         ]
     )]
     placement_scenario: Option<PlacementScenario>,
@@ -333,6 +336,9 @@ impl Options {
         } else if self.journal {
             simulation = simulation.with_journal();
         }
+        if self.ranges {
+            simulation = simulation.with_ranges();
+        }
         if let Some(scenario) = self.placement_scenario {
             simulation = simulation.with_placement_scenario(scenario);
         }
@@ -351,12 +357,19 @@ fn parse_mutant<M: Copy + Debug>(text: &str, all: &[M]) -> Result<M, String> {
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    let has_journals = options.journal || options.journal_sabotage.is_some();
+    let has_journals = options.journal || options.ranges || options.journal_sabotage.is_some();
     if (options.strong || options.strong_sabotage.is_some() || has_journals)
         && options.scenario == Some(Scenario::Blackout)
     {
         eprintln!(
             "kvorum-sim: a blackout loses committed writes; use another scenario with --strong"
+        );
+        return ExitCode::from(2);
+    }
+    if options.ranges && options.strong_scenario.is_some_and(|scenario| !scenario.allows_ranges()) {
+        eprintln!(
+            "kvorum-sim: conversions, rollbacks and slow-leader-disk cannot run with placement \
+             `range`; use another scenario with --ranges"
         );
         return ExitCode::from(2);
     }
@@ -393,6 +406,7 @@ fn replay(simulation: Simulation, options: &Options) -> bool {
     if collects_garbage {
         print_garbage(&outcome.coverage);
     }
+    print_ranges(&outcome.coverage);
     print_outage(outcome.coverage.outage_ms);
     if report.trace_lines > 0 {
         print_line(format_args!(
@@ -486,6 +500,18 @@ fn print_garbage(coverage: &Coverage) {
     ));
 }
 
+fn print_ranges(coverage: &Coverage) {
+    if coverage.commits_across_journals > 0 {
+        print_line(format_args!(
+            "ranges    {} commits across journals, {} lock waits, {} restarts; {} cuts checked",
+            coverage.commits_across_journals,
+            coverage.lock_waits,
+            coverage.transaction_restarts,
+            coverage.cuts
+        ));
+    }
+}
+
 fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
     use kvorum_journal::Mutant;
     [
@@ -493,6 +519,7 @@ fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
         Mutant::OF_HISTORIES,
         Mutant::OF_SHORTCUTS,
         Mutant::OF_CAPACITY,
+        Mutant::OF_RANGES,
         &[Mutant::StepsAwaitOwnDisk, Mutant::SnapshotLacksCommits],
     ]
     .concat()

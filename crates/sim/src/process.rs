@@ -294,6 +294,11 @@ impl Process {
         self.shards.iter().map(|shard| (shard.operations(), shard.overlaid_keys()))
     }
 
+    /// The intents in the journals that it leads.
+    pub(crate) fn intents(&self) -> u64 {
+        self.shards.iter().map(|shard| shard.journals().intents).sum()
+    }
+
     /// Whether the process needs a restart to continue.
     pub(crate) fn has_failed(&self) -> bool {
         self.log_failed
@@ -569,6 +574,9 @@ impl Process {
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
         self.observer.end_turn();
         env.coverage.situations.extend(self.shards[shard].situations());
+        if env.strong.is_some_and(|strong| strong.has_ranges) {
+            self.observer.commits(shard, self.shards[shard].journals().commits, &mut env.coverage);
+        }
         self.submit_gc_effects(shard, env);
         self.check_heard(env);
         if self.probe.take_busy() {

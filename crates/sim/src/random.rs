@@ -61,6 +61,10 @@ pub(crate) enum Purpose {
     Bank,
     /// Redis commands, and their leaders' seeds.
     Redis,
+    /// The scenario that a seed chooses for placement `range`.
+    RangeScenario,
+    /// Its boundaries and journals.
+    RangeShape,
 }
 
 impl Random {

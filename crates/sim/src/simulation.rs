@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use kvorum_node::strong::{CALL_PROTOCOL, CacheSettings, STRONG_PROTOCOL};
 use kvorum_node::{
     BACKUP_PROTOCOL, CURSOR_PROTOCOL, DEFAULT_KEYSPACE, GC_PROTOCOL, KeyspaceId,
-    PLACEMENT_PROTOCOL, PlacementMutant,
+    PLACEMENT_PROTOCOL, PlacementMutant, RANGES_PROTOCOL,
 };
 
 use crate::config::SimConfig;
@@ -233,6 +233,7 @@ impl Simulation {
     /// The newest peer protocol that nodes support at the start.
     pub(crate) fn first_protocol(&self) -> u32 {
         let needed = match self.strong {
+            Some(strong) if strong.has_ranges => RANGES_PROTOCOL,
             Some(strong) if strong.habits(self.config.seed).uses_cache => CacheSettings::PROTOCOL,
             Some(strong) if strong.has_journals => PLACEMENT_PROTOCOL,
             Some(strong) if strong.raises_floors() => BACKUP_PROTOCOL,
@@ -324,6 +325,9 @@ impl Simulation {
         }
         flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {}", name(it))));
         flags.extend(strong.has_journals.then(|| "--journal".to_owned()));
+        if strong.has_ranges {
+            flags.push("--ranges".to_owned());
+        }
         flags.extend(strong.journal_sabotage.map(|bug| format!("--journal-sabotage {bug:?}")));
         flags.extend(strong.redis_sabotage.map(|bug| format!("--redis-sabotage {bug:?}")));
         flags.extend(strong.broadcast_sabotage.map(|bug| format!("--broadcast-sabotage {bug:?}")));

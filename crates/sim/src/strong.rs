@@ -12,6 +12,7 @@ mod journal;
 pub(crate) mod messages;
 mod pages;
 pub(crate) mod procedure;
+mod ranges;
 pub(crate) mod redis;
 pub(crate) mod script;
 pub(crate) mod violation;
@@ -50,6 +51,7 @@ pub struct StrongConfig {
     /// Whether [`StrongScenario::Any`] chose the run's scenarios.
     pub(crate) is_drawn: bool,
     pub(crate) has_journals: bool,
+    pub(crate) has_ranges: bool,
     pub(crate) journal_sabotage: Option<kvorum_journal::Mutant>,
     pub(crate) broadcast_sabotage: Option<kvorum_node::broadcast::BroadcastMutant>,
     pub(crate) redis_sabotage: Option<kvorum_redis_leader::Mutant>,
@@ -105,6 +107,9 @@ pub enum StrongScenario {
     /// The kinds of faults are those of `redis`, and so are the clients of every fifth seed. `any`
     /// does not choose this.
     Cache,
+    /// The keyspace has placement `range`, so transactions cross journals. The seed chooses among
+    /// `redis`, `cache`, `elections` and `any`. `any` does not choose this.
+    Ranges,
 }
 
 /// How the clients of a run behave.
@@ -118,6 +123,7 @@ pub(crate) struct Habits {
     pub(crate) is_patient: bool,
     pub(crate) uses_redis: bool,
     pub(crate) uses_cache: bool,
+    pub(crate) uses_ranges: bool,
 }
 
 impl StrongConfig {
@@ -128,7 +134,8 @@ impl StrongConfig {
         let uses_cache = self.scenario == Some(StrongScenario::Cache);
         let uses_redis =
             self.scenario == Some(StrongScenario::Redis) || uses_cache && seed % 5 == 4;
-        let drawn = Habits { has_calls, is_patient, uses_redis, uses_cache };
+        let uses_ranges = self.has_ranges;
+        let drawn = Habits { has_calls, is_patient, uses_redis, uses_cache, uses_ranges };
         match self.scenario {
             Some(StrongScenario::Calls) => Habits { has_calls: true, ..drawn },
             Some(StrongScenario::Delays | StrongScenario::WideArea) => {
@@ -178,6 +185,9 @@ impl Simulation {
             let mut drawn = self.with_drawn_scenario().with_strong();
             drawn.strong.get_or_insert_default().is_drawn = true;
             return drawn;
+        }
+        if scenario == StrongScenario::Ranges {
+            return self.with_scenario_of_ranges();
         }
         // These consist of gray faults.
         self.gray_faults |= matches!(
@@ -335,7 +345,7 @@ impl StrongScenario {
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),
-            Self::Truncations | Self::VersionFloors | Self::Any => drawn,
+            Self::Truncations | Self::VersionFloors | Self::Any | Self::Ranges => drawn,
         }
     }
 

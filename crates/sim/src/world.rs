@@ -12,6 +12,7 @@ mod mistakes;
 mod operator;
 mod placement;
 mod purge;
+mod ranges;
 mod rollback;
 mod script;
 mod settle;
@@ -164,7 +165,7 @@ impl World {
             clients.use_churn();
         }
         let strong_clients = strong.map(|strong| {
-            let bank = strong.has_journals.then(|| Bank::new(&config, strong.converts()));
+            let bank = strong.has_journals.then(|| Bank::new(&config, strong));
             StrongClients::new(&config, partitions, is_churn, strong.habits(config.seed), bank)
         });
         Self {

@@ -1,6 +1,7 @@
 //! The workload of a keyspace with journals: transfers between accounts, and clients that mirror
 //! the accounts through snapshots, pages and the feed. `clients` sends and retries the requests.
 
+mod auditor;
 mod lease;
 pub(crate) mod ledger;
 
@@ -11,10 +12,12 @@ use kvorum_journal::{Changes, Cursor, Event, Range, Row, Watch};
 use kvorum_node::strong::FeedPosition;
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, RangeRead};
 
+use super::StrongConfig;
 use crate::config::SimConfig;
 use crate::environment::Environment;
 use crate::gc::marks::value;
 use crate::random::{Purpose, Random};
+use auditor::Auditor;
 use ledger::{ACCOUNTS, Ledger, PREFIX, Snapshot, Transfer};
 
 /// The number of the bank's clients. The first keep mirrors, and the others transfer.
@@ -28,6 +31,8 @@ pub(crate) struct Bank {
     /// The largest error of any wall clock.
     max_offset: Duration,
     mirrors: [Option<Mirror>; MIRRORS],
+    /// With ranges, these take the place of the mirrors.
+    auditors: Vec<Auditor>,
 }
 
 pub(super) struct Request {
@@ -56,30 +61,31 @@ impl Mirror {
 }
 
 impl Bank {
-    pub(crate) fn new(config: &SimConfig, is_converted: bool) -> Self {
+    pub(crate) fn new(config: &SimConfig, strong: StrongConfig) -> Self {
         let mut ledger = Ledger::default();
-        ledger.is_converted = is_converted;
+        ledger.is_converted = strong.converts();
         let random = Random::stream(config.seed, Purpose::Bank);
         let max_offset = config.clocks.max_offset();
-        Self { ledger, random, last_id: 0, max_offset, mirrors: Default::default() }
+        let mut auditors = Vec::new();
+        if strong.has_ranges {
+            auditors.resize_with(MIRRORS, || Auditor::new(max_offset));
+        }
+        Self { ledger, random, last_id: 0, max_offset, mirrors: Default::default(), auditors }
     }
 
     /// Draws a client's next request, or `None` if it pauses to fall behind its feed.
     pub(super) fn draw(&mut self, client: usize) -> Option<Request> {
         let random = &mut self.random;
+        if let Some(auditor) = self.auditors.get_mut(client) {
+            return Some(Request { client, operation: auditor.draw(random)?, transfer: None });
+        }
         let Some(mirror) = self.mirrors.get_mut(client) else { return Some(self.transfer(client)) };
         if random.permille(50) {
             *mirror = None;
         }
         let operation = match mirror {
             None if random.permille(300) => ClientOperation::transaction(Snapshot::read(), None),
-            None => {
-                let mut read = RangeRead::default();
-                read.prefix = Bytes::from_static(PREFIX);
-                read.reverse = random.permille(500);
-                read.limit_rows = random.permille(600).then(|| 1 + random.below(3) as u32);
-                ClientOperation::Range(Box::new(read))
-            }
+            None => ClientOperation::Range(Box::new(first_page(random))),
             Some(Mirror { next_page: Some(read), .. }) => {
                 ClientOperation::Range(Box::new(read.clone()))
             }
@@ -117,6 +123,9 @@ impl Bank {
         response: ClientResponse,
         env: &mut Environment,
     ) -> Result<(), String> {
+        if let Some(auditor) = self.auditors.get_mut(request.client) {
+            return auditor.record(invoked, response, &mut self.ledger, env);
+        }
         let mirror = self.mirrors.get_mut(request.client).and_then(Option::take);
         let mirror = match (&request.operation, mirror) {
             (ClientOperation::Range(read), mirror) => add_page(mirror, read, invoked, response),
@@ -186,6 +195,16 @@ impl Bank {
     }
 }
 
+fn first_page(random: &mut Random) -> RangeRead {
+    let mut read = RangeRead::default();
+    read.prefix = Bytes::from_static(PREFIX);
+    read.reverse = random.permille(500);
+    if random.permille(600) {
+        read.limit_rows = Some(1 + random.below(3) as u32);
+    }
+    read
+}
+
 /// Begins or continues a backup. Returns `None` if the storage id has changed meanwhile.
 fn add_page(
     mirror: Option<Mirror>,
@@ -193,20 +212,33 @@ fn add_page(
     invoked: Duration,
     response: ClientResponse,
 ) -> Option<Mirror> {
+    let mut rows = mirror.as_ref().map_or_else(Snapshot::default, |mirror| mirror.rows);
+    let (position, next_page) = take_page(&mut rows, read, response);
+    let mut mirror = mirror.unwrap_or_else(|| Mirror::new(rows, position, invoked));
+    mirror.rows = rows;
+    mirror.torn_until = Some(position.cursor);
+    mirror.next_page = next_page;
+    (mirror.position.storage_id == position.storage_id).then_some(mirror)
+}
+
+/// Copies the rows of a page. Returns its position, and the read of the next page.
+fn take_page(
+    snapshot: &mut Snapshot,
+    read: &RangeRead,
+    response: ClientResponse,
+) -> (FeedPosition, Option<RangeRead>) {
     let ClientResponse::Page { rows, next, position: Some(position), .. } = response else {
         panic!("unexpected response to a range: {response:?}");
     };
-    let mut mirror = mirror.unwrap_or_else(|| Mirror::new(Snapshot::default(), *position, invoked));
     for (key, record) in rows {
         let mut row = Row::new(value(&record).expect("a page has only values"));
         row.version = record.time().to_bits();
-        mirror.rows.set(&key, Some(&row));
+        snapshot.set(&key, Some(&row));
     }
-    mirror.torn_until = Some(position.cursor);
-    mirror.next_page = next.map(|after| {
+    let next_page = next.map(|after| {
         let mut read = read.clone();
         read.after = Some(after);
         read
     });
-    (mirror.position.storage_id == position.storage_id).then_some(mirror)
+    (*position, next_page)
 }

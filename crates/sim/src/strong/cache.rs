@@ -57,6 +57,15 @@ impl Visit {
         ClientOperation::procedure(self.list(), invocation, Some(attempt(self.seed)))
     }
 
+    /// The key that it visits.
+    pub(super) fn key(self) -> Bytes {
+        self.key_at(Random::stream(self.seed, Purpose::Bank).below(KEYS_PER_GROUP)).into()
+    }
+
+    fn key_at(self, index: u64) -> String {
+        format!("cached{index}{{{}}}", self.seed % GROUPS)
+    }
+
     /// The row with a bit for each key of the group that has no expiry.
     pub(super) fn list(self) -> Bytes {
         format!("permanent{{{}}}", self.seed % GROUPS).into()
@@ -67,7 +76,7 @@ impl Procedure for Visit {
     fn run(&mut self, rows: &mut Transaction<'_>, input: ProcedureInput) -> Result<Bytes, Miss> {
         let mut random = Random::stream(self.seed, Purpose::Bank);
         let index = random.below(KEYS_PER_GROUP);
-        let key = format!("cached{index}{{{}}}", self.seed % GROUPS);
+        let key = self.key_at(index);
         let mut permanent = rows.get(&self.list())?.map_or(0, |row| row.value.clone().get_u64());
         if rows.get(key.as_bytes())?.is_none() && permanent & 1 << index != 0 {
             return Ok(format!("{key} is gone, although it had no expiry").into());

@@ -5,8 +5,11 @@ mod responses;
 mod results;
 
 use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_journal::RangeMap;
 use kvorum_node::request::Scan;
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
@@ -50,12 +53,18 @@ const REDIS_CALLS: u16 = 800;
 /// The same for visits to a cache, and for the quotas of its journals.
 const VISITS: u16 = 700;
 const QUOTAS: u16 = 50;
+/// Per-mille share of the pages under placement `range` that are read in order, and not by hash.
+const ORDERED_READS: u16 = 700;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
     pub(crate) keyspace: KeyspaceId,
     /// The keyspace's newest placement.
     pub(crate) placement: Placement,
+    /// Its ranges, if that is `range`.
+    pub(crate) ranges: Option<Arc<RangeMap>>,
+    /// The number of keys that each journal has last reported.
+    pub(crate) counts: BTreeMap<PartitionId, u64>,
     /// Its clients are the last of those that loop.
     pub(crate) bank: Option<Bank>,
     pub(crate) shares: Shares,
@@ -89,6 +98,9 @@ pub(crate) enum Final {
     Scan(PartitionId),
     RedisLog,
     Fill(PartitionId),
+    /// With the storage id.
+    Cut(KeyspaceId, PartitionId),
+    Count(KeyspaceId, PartitionId),
 }
 
 #[derive(Default)]
@@ -142,6 +154,8 @@ enum Query {
     Redis(RedisRequest),
     Visit(Visit),
     Fill(PartitionId),
+    Cut(KeyspaceId, PartitionId),
+    Count(KeyspaceId, PartitionId),
 }
 
 impl Query {
@@ -172,6 +186,8 @@ impl StrongClients {
             history: History::new(config.keys),
             keyspace: config.keyspace(),
             placement: Placement::Key,
+            ranges: None,
+            counts: BTreeMap::new(),
             bank,
             shares: Shares::default(),
             redis: RedisClients::new(config.seed, habits),
@@ -229,6 +245,8 @@ impl StrongClients {
             Final::Read(key) => Query::One(Workload::get(key)),
             Final::Write(key) => Query::One(self.workload.overwrite(key)),
             Final::Fill(partition) => Query::Fill(partition),
+            Final::Cut(storage_id, partition) => Query::Cut(storage_id, partition),
+            Final::Count(storage_id, partition) => Query::Count(storage_id, partition),
             Final::RedisLog => Query::Redis(self.redis.read_all()),
             Final::Scan(partition) => Query::Page(scan(partition, 4096), self.scanned_placement()),
         };
@@ -265,7 +283,10 @@ impl StrongClients {
     }
 
     pub(crate) fn partition_of(&self, key: &[u8]) -> PartitionId {
-        self.placement.partition_of(self.partitions, key)
+        match &self.ranges {
+            Some(ranges) => PartitionId(ranges.owner(key) as u16),
+            None => self.placement.partition_of(self.partitions, key),
+        }
     }
 
     /// The keys of a partition, each with the last version and value that a client saw.
@@ -356,9 +377,11 @@ impl StrongClients {
         }
         if self.habits.uses_cache && !self.habits.uses_redis && self.random.permille(VISITS) {
             let visit = Visit { seed: self.random.next() };
-            if self.placement == Placement::Tag && self.random.permille(QUOTAS) {
+            let has_quotas = matches!(self.placement, Placement::Tag | Placement::Range(_));
+            if has_quotas && self.random.permille(QUOTAS) {
                 self.shares.divide(visit.seed);
-                return Some(Query::Fill(self.partition_of(&visit.list())));
+                let key = if self.ranges.is_some() { visit.key() } else { visit.list() };
+                return Some(Query::Fill(self.partition_of(&key)));
             }
             return Some(Query::Visit(visit));
         }
@@ -367,7 +390,10 @@ impl StrongClients {
             return Some(Query::One(task));
         }
         let after = self.random.permille(200).then(|| name(key));
-        let placement = self.scanned_placement();
+        let mut placement = self.scanned_placement();
+        if self.ranges.is_some() && self.random.permille(ORDERED_READS) {
+            placement = self.placement;
+        }
         let partition = placement.partition_of(self.partitions, &name(key));
         let limit_bytes = self.random.below(400) as u32;
         Some(Query::Page(Scan { after, ..scan(partition, limit_bytes) }, placement))
@@ -438,10 +464,12 @@ impl StrongClients {
             }
             Query::Page(scan, _) => ClientOperation::Scan(scan.clone()),
             Query::Bank(request) => request.operation.clone(),
-            Query::Publish(id) => publish(*id),
+            Query::Publish(id) => publish(*id, self.habits),
             Query::Edit(edit) => edit.operation(),
             Query::Visit(visit) => visit.operation(),
             Query::Fill(partition) => self.shares.operation(self.keyspace, *partition),
+            Query::Cut(storage_id, partition) => ClientOperation::cut(*storage_id, *partition),
+            Query::Count(storage_id, partition) => ClientOperation::count(*storage_id, *partition),
             Query::Redis(request) => request.operation(),
         };
         if let Some(Some(attempt)) = attempt_of(&mut operation) {

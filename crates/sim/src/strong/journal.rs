@@ -57,6 +57,9 @@ impl Simulation {
 
     /// The placement with which the strong keyspace is created.
     pub(crate) fn strong_placement(&self) -> Placement {
+        if let Some(ranges) = self.range_map() {
+            return Placement::Range(PartitionId(ranges.owner(&[]) as u16));
+        }
         let seed = self.config.seed;
         match self.strong.filter(|strong| strong.has_journals).map(|strong| strong.script) {
             None | Some(Some(StrongScript::UnsettledProposal)) => Placement::Key,

@@ -11,12 +11,15 @@ use kvorum_lsm::{Db, TryGet};
 use kvorum_node::strong::{Interpreter, Invocation, Procedure, ProcedureInput};
 use kvorum_node::{Attempt, ClientOperation, Record, StoredKey};
 
+use super::Habits;
 use super::cache::Visit;
 use super::messages::Post;
 use super::pages::{self, Edit};
 
 /// Holds the last message. It is in the bank's group, but outside its range.
 const KEY: &[u8] = b"post{bank}";
+/// With ranges, the key whose journal announces the messages. Most often it does not own [`KEY`].
+const ANNOUNCER_KEY: &[u8] = b"announcer{bank}";
 
 /// The interpreter of one process.
 #[derive(Debug)]
@@ -35,15 +38,20 @@ struct Publish {
     prepared: Option<(Post, u64)>,
 }
 
-pub(super) fn publish(id: u64) -> ClientOperation {
-    invoke(id, id.to_be_bytes().to_vec())
+pub(super) fn publish(id: u64, habits: Habits) -> ClientOperation {
+    let key = if habits.uses_ranges { ANNOUNCER_KEY } else { KEY };
+    invoke_at(key, id, id.to_be_bytes().to_vec())
 }
 
 pub(super) fn invoke(id: u64, input: Vec<u8>) -> ClientOperation {
+    invoke_at(KEY, id, input)
+}
+
+fn invoke_at(key: &'static [u8], id: u64, input: Vec<u8>) -> ClientOperation {
     let mut invocation = Invocation::default();
     invocation.input = input.into();
     invocation.needs_space = true;
-    ClientOperation::procedure(KEY.into(), invocation, Some(attempt(id)))
+    ClientOperation::procedure(key.into(), invocation, Some(attempt(id)))
 }
 
 pub(super) fn attempt(id: u64) -> Attempt {

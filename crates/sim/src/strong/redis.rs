@@ -23,8 +23,8 @@ use order::Order;
 use services::SLOW;
 
 /// All keys are in the bank's group, but outside its range.
-const COUNT: &str = "count{bank}";
-const LOG: &str = "log{bank}";
+pub(super) const COUNT: &str = "count{bank}";
+pub(super) const LOG: &str = "log{bank}";
 /// An id is padded to this length, so that the log soon becomes a tree.
 const ID_BYTES: usize = 100;
 /// The scripts declare no keys, so the leader meets rows that it has not loaded.
@@ -36,6 +36,26 @@ const APPEND: &str = "
 /// Fills a cache so fast that writers wait for eviction, and are overtaken meanwhile.
 const FILL: &str = "
     redis.call('SET', ARGV[2] .. '{bank}', string.rep('x', 1500), 'EX', 10000000)";
+/// With ranges, every other write renames a list with pages between two distant keys, and compares
+/// it with its digest. `KEYS` must find it under exactly one of them.
+const RENAME: &str = "
+    if ARGV[2] % 2 == 0 then
+        local from, to = 'archive{bank}', 'vault{bank}'
+        if redis.call('EXISTS', from) == 0 then from, to = to, from end
+        local function digest(key)
+            return redis.sha1hex(table.concat(redis.call('LRANGE', key, 0, -1)))
+        end
+        if digest(from) ~= (redis.call('GET', 'digest{bank}') or redis.sha1hex('')) then
+            return redis.error_reply(from .. ' differs from its digest')
+        end
+        redis.call('RPUSH', from, string.rep(ARGV[2], 5))
+        redis.call('LTRIM', from, -16, -1)
+        redis.call('SET', 'digest{bank}', digest(from))
+        redis.call('RENAME', from, to)
+        if ARGV[2] % 6 == 0 and #redis.call('KEYS', '[av][ra][cu]*') ~= 1 then
+            return redis.error_reply('the list does not have exactly one key')
+        end
+    end";
 const APPEND_REPLY_BYTES: u64 = 3 * size_of::<Reply>() as u64;
 const READ: &str = "
     local count = redis.call('GET', 'count{bank}') or 0
@@ -47,6 +67,7 @@ pub(crate) struct RedisClients {
     order: Order,
     last_id: u64,
     append_script: Bytes,
+    uses_ranges: bool,
 }
 
 /// One call to the leader.
@@ -79,18 +100,25 @@ impl RedisRequest {
         invocation.input = self.call.encode_to_vec().into();
         invocation.needs_space = self.is_write();
         let attempt = if self.is_write() { Some(attempt(self.attempt)) } else { None };
-        ClientOperation::procedure(LOG.into(), invocation, attempt)
+        ClientOperation::procedure(self.call.key.clone(), invocation, attempt)
     }
 }
 
 impl RedisClients {
     pub(crate) fn new(seed: u64, habits: Habits) -> Self {
-        let prelude = if habits.uses_cache { FILL } else { "" };
+        let prelude = if habits.uses_cache {
+            FILL
+        } else if habits.uses_ranges {
+            RENAME
+        } else {
+            ""
+        };
         Self {
             random: Random::stream(seed, Purpose::Redis),
             order: Order::default(),
             last_id: 0,
             append_script: format!("{prelude}{APPEND}").into(),
+            uses_ranges: habits.uses_ranges,
         }
     }
 
@@ -248,7 +276,11 @@ impl RedisClients {
         self.request(Stage::Append(vec![id]), call)
     }
 
-    fn request(&mut self, stage: Stage, call: GroupCall) -> RedisRequest {
+    fn request(&mut self, stage: Stage, mut call: GroupCall) -> RedisRequest {
+        // The keys are in two journals, which then coordinate against each other.
+        if self.uses_ranges && self.random.permille(500) {
+            call.key = COUNT.into();
+        }
         RedisRequest { call, stage, attempt: self.random.next(), known_length: self.order.length() }
     }
 

@@ -39,6 +39,8 @@ pub enum StrongViolationKind {
     WrongMessages,
     /// A write from after a rollback was undone, or a copy was disputed without any rollback.
     WrongHistory,
+    /// A journal keeps an intent, long after the faults and the requests have ended.
+    LockStays,
 }
 
 impl StrongViolationKind {
@@ -55,6 +57,7 @@ impl StrongViolationKind {
             Self::WrongRows => "rows",
             Self::WrongMessages => "messages",
             Self::WrongHistory => "histories",
+            Self::LockStays => "locks",
         }
     }
 }
@@ -67,6 +70,7 @@ impl fmt::Display for StrongViolation {
                 | StrongViolationKind::WrongRows
                 | StrongViolationKind::WrongMessages
                 | StrongViolationKind::WrongHistory
+                | StrongViolationKind::LockStays
         ) {
             return write!(f, "{}: {}", self.kind.name(), self.account);
         }

@@ -86,7 +86,7 @@ impl World {
     fn collect_fills(&mut self) -> u64 {
         let partitions = match self.strong_run().clients.placement {
             Placement::Single(partition) => vec![partition],
-            _ => self.partitions().collect(),
+            _ => self.range_partitions().unwrap_or_else(|| self.partitions().collect()),
         };
         self.expect_success(partitions.into_iter().map(|id| (0, Final::Fill(id))).collect());
         self.strong_run().clients.shares.fills.values().map(|fill| fill.bytes).sum()

@@ -25,9 +25,11 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(240);
 pub(super) const ROW: u8 = 0;
 const PAGE: u8 = 4;
 const UNOWNED: u8 = 5;
+/// A part of an intent or a decision.
+pub(super) const RECORD: u8 = 7;
 
 /// By register.
-type Rows = BTreeMap<Bytes, Row>;
+pub(super) type Rows = BTreeMap<Bytes, Row>;
 
 impl World {
     /// Tells a running node whether its disk is almost full, as the server does.
@@ -66,7 +68,8 @@ impl World {
                     return Err(format!("{key:?} is stored as {stored:?}, but read as {seen:?}"));
                 }
             }
-            let has_bank = clients.partition_of(PREFIX) == partition;
+            // With ranges, no journal has all accounts. `expect_ranges_intact` checks them.
+            let has_bank = clients.ranges.is_none() && clients.partition_of(PREFIX) == partition;
             let Some(bank) = clients.bank.as_mut().filter(|_| has_bank) else { return Ok(()) };
             let mut accounts = Snapshot::default();
             for (key, row) in rows.iter().filter(|(key, _)| key.starts_with(&Row::register(PREFIX)))
@@ -102,7 +105,7 @@ impl World {
         }
     }
 
-    fn common_rows(&mut self, partition: PartitionId) -> Result<Rows, String> {
+    pub(super) fn common_rows(&mut self, partition: PartitionId) -> Result<Rows, String> {
         let hosts = self.complete_replicas(partition);
         let mut copies: Vec<Rows> =
             hosts.iter().map(|host| self.flushed_rows(*host, partition)).collect();
@@ -116,7 +119,7 @@ impl World {
     fn flushed_rows(&mut self, host: HostIndex, partition: PartitionId) -> Rows {
         let records = self.rows(host, partition).into_iter();
         records
-            .filter(|(key, _)| matches!(key.key()[..], [ROW | PAGE | UNOWNED, ..]))
+            .filter(|(key, _)| matches!(key.key()[..], [ROW | PAGE | UNOWNED | RECORD, ..]))
             .filter_map(|(key, record)| {
                 let row = Row::decode(value(&record)?).expect("a stored row must decode");
                 Some((key.key(), row))

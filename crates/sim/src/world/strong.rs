@@ -71,11 +71,15 @@ impl World {
         let all_know = |world: &mut Self| world.hosts.iter().all(|host| id(host).is_some());
         let placement = self.simulation.strong_placement();
         self.strong_run().clients.placement = placement;
+        let ranges = self.simulation.range_map().map(Arc::new);
+        self.strong_run().clients.ranges.clone_from(&ranges);
         // Retry, because saving the cluster state may fail.
         for ticket in 1..=30 {
             let (name, ttl_ms, pair_bytes) = (Arc::from(KEYSPACE), None, None);
             let mut change = KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes };
-            if placement != Placement::Key {
+            if let Some(ranges) = ranges.clone() {
+                change = KeyspaceChange::PlaceInRanges { create: Box::new(change), ranges };
+            } else if placement != Placement::Key {
                 change = KeyspaceChange::Place { create: Box::new(change), placement };
             }
             if let Host { disk, process: Some(process), .. } = &mut self.hosts[0] {
@@ -229,6 +233,10 @@ impl World {
         if self.is_in(StrongScenario::Cache) {
             self.raise_limit();
         }
+        let range_partitions = self.range_partitions();
+        if range_partitions.is_some() {
+            self.expect_no_intents();
+        }
         self.expect_rows_expired();
         self.await_purge();
         if self.config.repairs {
@@ -256,6 +264,10 @@ impl World {
             self.expect_success(vec![(0, Final::RedisLog)]);
         }
         self.expect_rows_current();
+        if let Some(partitions) = range_partitions {
+            self.expect_ranges_intact(&partitions);
+            self.expect_no_intents();
+        }
         if self.is_in(StrongScenario::Cache) {
             self.expect_eviction();
         }
@@ -288,9 +300,10 @@ impl World {
             Final::Read(key) => Violation::Unreadable { node, key },
             Final::RedisLog => Violation::Unreadable { node, key: 0 },
             Final::Write(key) => Violation::Unwritable { node, key },
-            Final::Scan(PartitionId(partition)) | Final::Fill(PartitionId(partition)) => {
-                Violation::Unscannable { node, partition }
-            }
+            Final::Scan(PartitionId(partition))
+            | Final::Fill(PartitionId(partition))
+            | Final::Cut(_, PartitionId(partition))
+            | Final::Count(_, PartitionId(partition)) => Violation::Unscannable { node, partition },
         }));
     }
 

@@ -1,5 +1,6 @@
 //! Strong keyspaces with journals: transactions, feeds, backups and conversions.
 
+mod ranges;
 mod redis;
 
 use kvorum_journal::Mutant;

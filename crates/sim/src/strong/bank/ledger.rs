@@ -76,6 +76,13 @@ impl Snapshot {
         self.0[usize::from(key[PREFIX.len()] - b'0')] = row.map(|row| (row.version, number(row)));
     }
 
+    /// Takes the rows that a page has found.
+    pub(super) fn add_page(&mut self, page: Self) {
+        for (row, found) in self.0.iter_mut().zip(page.0) {
+            *row = found.or(*row);
+        }
+    }
+
     fn number(&self, index: usize) -> i64 {
         self.0[index].map_or(0, |(_, number)| number)
     }
@@ -148,6 +155,23 @@ impl Ledger {
         let adjacent: Vec<Snapshot> =
             history.range(count - 1..=count + 1).map(|(_, (rows, _))| *rows).collect();
         adjacent.windows(2).try_for_each(|pair| self.check_step(pair[0], pair[1]))
+    }
+
+    /// Checks that no row of a page is older than in a snapshot that was seen before `invoked`.
+    pub(super) fn check_page(
+        &self,
+        storage_id: KeyspaceId,
+        page: Snapshot,
+        invoked: Duration,
+    ) -> Result<(), String> {
+        let history = self.histories.get(&Some(storage_id)).into_iter().flat_map(BTreeMap::values);
+        let Some((known, _)) = history.rev().find(|(_, at)| *at < invoked) else { return Ok(()) };
+        for (found, known_row) in page.0.into_iter().zip(known.0) {
+            if found.is_some() && found < known_row {
+                return Err(format!("a page at {invoked:?} has {page:?}, after {known:?}"));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that exactly one transfer, with a higher version, leads from one snapshot to another.

@@ -79,6 +79,14 @@ impl StrongClients {
                 self.shares.fills.insert(*partition, fill);
                 return self.finish(session, fill.is_complete, env);
             }
+            (Some(response), Query::Cut(..)) => {
+                return self.finish(session, response.into_cut().is_ok(), env);
+            }
+            (Some(response), Query::Count(_, partition)) => {
+                let counts = response.into_counts().expect("it has not failed");
+                self.counts.insert(*partition, counts.keys);
+                return self.finish(session, true, env);
+            }
             (Some(response), Query::Edit(_) | Query::Visit(_)) => {
                 let output = response.into_updated().expect("it has not failed").output;
                 if !output.is_empty() {
