@@ -628,7 +628,7 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
             Command::Hotkeys(hotkeys) => hotkeys.is_filtered = true,
             Command::Bigkeys(BigkeysArgs { only_keyspace, .. })
             | Command::Disk(DiskArgs { only_keyspace, .. }) => {
-                *only_keyspace = Some(args.global.keyspace.clone())
+                *only_keyspace = Some(args.global.keyspace.clone());
             }
             _ => {}
         }

@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Cluster, MEMCACHED, SharedCluster, WAIT_TIMEOUT, assert_success, binary, finish, kvctl,
+    Cluster, MEMCACHED, Node, SharedCluster, WAIT_TIMEOUT, assert_success, binary, finish, kvctl,
     wait_for,
 };
 use crate::placement::{assert_refused, json, run};
@@ -69,9 +69,9 @@ fn ranges_get_different_leaders_and_survive_a_restart() {
         assert_eq!(why["partition"], range["partition"], "{key}");
     }
 
-    cluster.nodes.iter_mut().for_each(|node| node.kill());
-    cluster.nodes.iter_mut().for_each(|node| node.launch());
-    cluster.nodes.iter_mut().for_each(|node| node.wait_until_ready());
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(Node::launch);
+    cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
     cluster.wait_until_up(3);
     assert_eq!(json(&cluster, "keyspace show bank")["ranges"], created["ranges"]);
     assert_eq!(run(&cluster, "get -k bank zoe").trim().len(), 2000);

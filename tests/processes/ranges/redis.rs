@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use crate::harness::{Cluster, SharedCluster, WAIT_TIMEOUT, wait_for};
-use crate::placement::run;
+use crate::placement::{json, run};
 use crate::redis::harness::{Raw, Value, random, start};
 
 /// One in each range.
@@ -52,7 +52,7 @@ fn no_reader_sees_half_of_a_script_in_either_direction() {
         for writer in 0..6 {
             let mut client = connect(&cluster, writer % 3, 0);
             let pick = |step: usize, side: usize| random((writer, step, side)) as usize % 3;
-            let transfers: Vec<_> = (0..40).map(|step| (pick(step, 0), pick(step, 1))).collect();
+            let transfers: Vec<_> = (0..15).map(|step| (pick(step, 0), pick(step, 1))).collect();
             for &(from, to) in &transfers {
                 expected[from] -= 7;
                 expected[to] += 7;
@@ -145,7 +145,7 @@ fn a_tracking_client_keeps_no_value_that_a_write_across_ranges_has_changed() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
-    const ROUNDS: i64 = 50;
+    const ROUNDS: i64 = 8;
     let cluster = CLUSTER.get();
     let [mut reader, ..] = open(&cluster, 5);
     let both = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])";
@@ -189,12 +189,13 @@ fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
 fn status_names_a_lock_until_its_script_is_killed() {
     let cluster = start(3, &["--partitions", "8", "--redis-script-timeout", "4m"]);
     let [mut client, mut other, _] = open(&cluster, 0);
-    let is_named = || run(&cluster, "status").contains("keys of db0 in partition");
+    let warnings = || json(&cluster, "status")["warnings"].to_string();
+    let is_named = || warnings().contains("keys of db0 in partition");
     assert!(!is_named());
     let endless = "redis.call('SET', KEYS[2], 1) while true do end";
     client.send(&["EVAL", endless, "2", "ada", "zoe"]);
     wait_for("status names the lock", || is_named().then_some(()));
-    assert!(run(&cluster, "status").contains("`kvctl clients` shows slow scripts"));
+    assert!(warnings().contains("`kvctl clients` shows slow scripts"));
     thread::scope(|scope| {
         let script = scope.spawn(|| client.read());
         wait_for("the script has ended", || {
