@@ -53,8 +53,6 @@ const REDIS_CALLS: u16 = 800;
 /// The same for visits to a cache, and for the quotas of its journals.
 const VISITS: u16 = 700;
 const QUOTAS: u16 = 50;
-/// Per-mille share of the pages under placement `range` that are read in order, and not by hash.
-const ORDERED_READS: u16 = 700;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -306,9 +304,12 @@ impl StrongClients {
         }
     }
 
-    /// Scans go by hash, as those of old clients do, except under `tag`, which rejects that.
+    /// Scans go by hash, as those of old clients do, except under `tag` and `range`, which reject that.
     fn scanned_placement(&self) -> Placement {
-        if self.placement == Placement::Tag { Placement::Tag } else { Placement::Key }
+        match self.placement {
+            Placement::Tag | Placement::Range(_) => self.placement,
+            _ => Placement::Key,
+        }
     }
 
     /// Whether a session's operation succeeded, or `None` while it is in progress.
@@ -390,10 +391,7 @@ impl StrongClients {
             return Some(Query::One(task));
         }
         let after = self.random.permille(200).then(|| name(key));
-        let mut placement = self.scanned_placement();
-        if self.ranges.is_some() && self.random.permille(ORDERED_READS) {
-            placement = self.placement;
-        }
+        let placement = self.scanned_placement();
         let partition = placement.partition_of(self.partitions, &name(key));
         let limit_bytes = self.random.below(400) as u32;
         Some(Query::Page(Scan { after, ..scan(partition, limit_bytes) }, placement))

@@ -249,7 +249,12 @@ impl World {
             .flat_map(|turn| (0..keys).map(move |key| ((key + turn) % hosts, Final::Read(key))))
             .collect();
         self.expect_success(reads.clone());
-        let partitions = (0..self.config.partitions as u16).map(PartitionId);
+        let partitions: Vec<_> = match self.strong_run().clients.placement {
+            // One scan goes through all ranges.
+            Placement::Range(first) => vec![first],
+            _ => self.partitions().collect(),
+        };
+        let partitions = partitions.into_iter();
         let scans = partitions.flat_map(|it| (0..hosts).map(move |host| (host, Final::Scan(it))));
         self.expect_success(scans.collect());
         self.expect_success((0..keys).map(|key| (key % hosts, Final::Write(key))).collect());
