@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 pub(crate) mod control;
 pub(crate) mod data;
 pub(crate) mod monitor;
+pub(crate) mod opaque;
 pub(crate) mod security;
 
 pub(crate) use kvorum_node::codec::{client, error_text};

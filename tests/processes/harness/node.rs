@@ -311,7 +311,8 @@ impl Node {
     /// A running node closes its ports too, when it takes over an identity or reopens its store.
     fn try_http(&self, path: &str, header: &str) -> io::Result<String> {
         let mut stream = TcpStream::connect(&self.http)?;
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\n{header}\r\nConnection: close\r\n\r\n")?;
+        let headers = format!("Host: localhost\r\n{header}\r\nConnection: close");
+        write!(stream, "GET {path} HTTP/1.1\r\n{headers}\r\n\r\n")?;
         io::read_to_string(stream)
     }
 

@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_frontend::lock;
 use kvorum_node::{StoredKey, View};
-use prost::Message;
 use tokio::sync::watch;
 
 use self::tracker::Tracker;
 use super::control_loop::Snapshot;
+use crate::codec::opaque::{decode_keys, encode_keys};
 use crate::engine::Engine;
 use crate::host::clock::Clock;
 use crate::report::{BigKey, choose_big_keys};
@@ -32,12 +32,6 @@ const CHECKS_PER_TICK: usize = 32;
 /// A tracker for each shard. A shard's thread locks its own once for each batch of writes.
 pub(crate) struct BigKeys(Box<[Mutex<Tracker>]>);
 
-#[derive(Clone, PartialEq, Message)]
-struct SavedKeys {
-    #[prost(bytes = "bytes", repeated, tag = "1")]
-    keys: Vec<Bytes>,
-}
-
 /// What keeps the trackers current.
 pub(crate) struct Upkeep {
     pub(crate) keys: Arc<BigKeys>,
@@ -53,8 +47,8 @@ impl BigKeys {
     pub(crate) fn load(shards: usize, directory: &Path) -> Self {
         let keys = Self((0..shards).map(|_| Mutex::default()).collect());
         let file = bounded_file::read(&directory.join(FILE), MAX_FILE_BYTES).unwrap_or_default();
-        let saved = SavedKeys::decode(&file[..]).unwrap_or_default();
-        for key in saved.keys.into_iter().flat_map(StoredKey::parse) {
+        let saved = decode_keys(&file).unwrap_or_default();
+        for key in saved.into_iter().flat_map(StoredKey::parse) {
             keys.of_shard(usize::from(key.partition().0) % shards).restore(key);
         }
         keys
@@ -82,10 +76,10 @@ impl BigKeys {
         }
     }
 
-    fn to_saved(&self) -> SavedKeys {
+    fn to_saved(&self) -> Vec<Bytes> {
         let mut keys: Vec<_> = self.0.iter().flat_map(|tracker| lock(tracker).names()).collect();
         keys.sort_unstable();
-        SavedKeys { keys }
+        keys
     }
 }
 
@@ -125,7 +119,7 @@ impl Upkeep {
                 && let Some(data_dir) = self.data_dir.clone()
             {
                 may_save_at = now.elapsed + SAVE_INTERVAL;
-                let file = current.encode_to_vec();
+                let file = encode_keys(&current);
                 let write = move || replace_in(&data_dir, FILE, &file);
                 if let Ok(Ok(())) = tokio::task::spawn_blocking(write).await {
                     saved = current;

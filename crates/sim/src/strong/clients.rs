@@ -304,7 +304,7 @@ impl StrongClients {
         }
     }
 
-    /// Scans go by hash, as those of old clients do, except under `tag` and `range`, which reject that.
+    /// Scans go by hash, as those of old clients do, except under `tag` and `range`.
     fn scanned_placement(&self) -> Placement {
         match self.placement {
             Placement::Tag | Placement::Range(_) => self.placement,

@@ -9,11 +9,11 @@ use kvorum_frontend::Right;
 use kvorum_node::strong::Invocation;
 use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId};
 use kvorum_redis::{Entry, Reply, paged};
-use kvorum_redis_leader::call::{GroupCall, Output, Verdict, Words, decode_replies};
-use prost::Message;
+use kvorum_redis_leader::call::{GroupCall, Verdict, Words, decode_replies};
 
 use super::{Admin, AdminError};
 use crate::api::{Action, data};
+use crate::codec::opaque::{decode_output, encode_call};
 use crate::report::{KEY_LABEL_BYTES, StreamGroup, StreamGroups};
 
 /// A database that is held up must not hold up the pages and scrapes that would show it.
@@ -73,10 +73,10 @@ async fn ask_leader(keyspace: KeyspaceId, key: Bytes) -> Option<Queue> {
         ..GroupCall::default()
     };
     let mut invocation = Invocation::default();
-    invocation.input = call.encode_to_vec().into();
+    invocation.input = encode_call(&call);
     let operation = ClientOperation::procedure(key, invocation, None);
     let updated = data::call_internal(keyspace, TIMEOUT, operation).await.into_updated().ok()?;
-    let Verdict::Replies(replies) = Output::decode(updated.output).ok()?.verdict? else {
+    let Verdict::Replies(replies) = decode_output(updated.output)?.verdict? else {
         return None;
     };
     let replies = decode_replies(&replies)?;

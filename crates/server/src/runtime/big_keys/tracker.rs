@@ -13,8 +13,8 @@ use kvorum_journal::Row;
 use kvorum_node::{Catalog, KeyRange, KeyspaceId, Now, Record, StoredKey};
 use kvorum_redis::{Entry, Kind, paged};
 use kvorum_redis_leader::unit::{entry_of, kind_of};
-use prost::Message;
 
+use crate::codec::opaque::decode_row;
 use crate::report::BigKey;
 
 /// Smaller values are not followed, so most writes cost only a comparison and a lookup.
@@ -228,7 +228,7 @@ impl Size {
     fn of(key: &StoredKey, record: &Record, catalog: &Catalog) -> Option<Self> {
         let size = if catalog.has_journals(key.keyspace()) {
             Row::key_of_register(&key.key())?;
-            let row = Row::decode(record.entry()?.value).ok()?;
+            let row = decode_row(record.entry()?.value)?;
             Self::of_entry(row.version, &entry_of(kind_of(&row)?, row))
         } else if catalog.by_storage_id(key.keyspace()).is_none() {
             return None;
