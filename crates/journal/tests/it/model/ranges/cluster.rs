@@ -13,7 +13,7 @@ use prost::Message;
 
 use super::super::{Random, Verdict, check};
 use super::operation::{Counted, LEASE, Observed, Operation, RANGES, counter};
-use super::order::{Finished, check_cuts, serialize};
+use super::order::{Finished, Places, check_cuts, serialize};
 
 const JOURNALS: u32 = 3;
 const CLIENTS: usize = 5;
@@ -283,7 +283,7 @@ impl Cluster {
             self.is_lease_expired |= notice.bytes == LEASE;
             return Ok(());
         }
-        let Counted { range, value, .. } = Message::decode(&notice.bytes[..]).unwrap();
+        let Counted { range, value, .. } = decode(&notice.bytes)?;
         let last = &mut self.announced[range as usize];
         check(value <= *last + 1, "a message overtakes an earlier one")?;
         *last = value.max(*last);
@@ -345,7 +345,7 @@ impl Cluster {
             }
             (Call::Client { client, observed, .. }, Reply::Done) => (client, observed),
             (Call::Client { client, .. }, Reply::Repeated { output, .. }) => {
-                (client, Observed::decode(output).unwrap())
+                (client, decode(&output)?)
             }
             (Call::Client { client, attempt, .. }, Reply::NotRun | Reply::InDoubt) => {
                 let running = self.clients[client].as_mut().expect("it waits for this reply");
@@ -369,9 +369,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// The journal and the place of each increment, by its writer.
-    fn read_feeds(&mut self) -> Result<BTreeMap<u64, Vec<(u32, Cursor)>>, &'static str> {
-        let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    fn read_feeds(&mut self) -> Result<Places, &'static str> {
+        let mut places = Places::new();
         for number in 0..JOURNALS {
             let mut watch = Watch::default();
             watch.from = Some(Cursor::new(1, 0));
@@ -385,7 +384,7 @@ impl Cluster {
                 };
                 for event in changes.events.into_iter().filter(|event| event.key.len() == 1) {
                     let row = event.row.expect("no counter is deleted");
-                    let Counted { writer, .. } = Message::decode(row.value).unwrap();
+                    let Counted { writer, .. } = decode(&row.value)?;
                     places.entry(writer).or_default().push((number, event.cursor));
                 }
                 if watch.from.replace(changes.next) == Some(changes.next) {
@@ -446,4 +445,8 @@ impl Site {
         }
         found
     }
+}
+
+fn decode<M: Message + Default>(encoded: &[u8]) -> Result<M, &'static str> {
+    M::decode(encoded).map_err(|_| "a value, a message or a receipt is malformed")
 }

@@ -14,6 +14,9 @@ pub(super) struct Finished {
     pub(super) observed: Observed,
 }
 
+/// The journal and the place of each increment, by its writer.
+pub(super) type Places = BTreeMap<u64, Vec<(u32, Cursor)>>;
+
 /// Runs them one after another, and returns the final counters.
 pub(super) fn serialize(history: &[Finished]) -> Result<Vec<u64>, &'static str> {
     let mut counters = vec![0; RANGES as usize];
@@ -39,11 +42,7 @@ pub(super) fn serialize(history: &[Finished]) -> Result<Vec<u64>, &'static str> 
     Ok(counters)
 }
 
-/// `places` has the journal and the place of each increment, by its writer.
-pub(super) fn check_cuts(
-    history: &[Finished],
-    places: &BTreeMap<u64, Vec<(u32, Cursor)>>,
-) -> Verdict {
+pub(super) fn check_cuts(history: &[Finished], places: &Places) -> Verdict {
     let cuts = history.iter().map(|finished| &finished.observed.cut);
     for cut in cuts.filter(|cut| !cut.is_empty()) {
         for increments in places.values() {
