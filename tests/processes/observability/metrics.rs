@@ -207,15 +207,16 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     cluster.run("n1", &["keyspace", "create", "cache", "--max-size", "1MB"]);
     let text = wait_for("the keyspaces are measured", || {
         Some(cluster.node("n1").http("/metrics")).filter(|text| {
-            text.contains("kvorum_keyspace_bytes") && text.contains("\nkvorum_cache_used_bytes")
+            let measured = ["keyspace_bytes", "cache_used_bytes", "keyspace_part_bytes"];
+            measured.iter().all(|name| text.contains(&format!("\nkvorum_{name}")))
         })
     });
     let lines = text.lines().filter(|line| is_full(line));
     let exported: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
     // A single node has no peers to compare its clock and data with, or to wait for. It has a
-    // horizon only after its second step, and no certificate. No Redis command has been sent, and
-    // no backup made.
+    // horizon only after its second step, and no certificate. No Redis command has been sent, no
+    // queue named, and no backup made.
     let alone = [
         "kvorum_backup_age_seconds",
         "kvorum_certificate_expiry_timestamp_seconds",
@@ -223,8 +224,13 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
         "kvorum_partition_in_step_seconds",
         "kvorum_gc_held_back",
         "kvorum_gc_horizon_age_seconds",
+        "kvorum_held_up_seconds_total",
+        "kvorum_queue_lag",
+        "kvorum_queue_length",
+        "kvorum_queue_pending",
         "kvorum_redis_commands_total",
         "kvorum_redis_unsupported_commands_total",
+        "kvorum_slow_commands_total",
     ];
     let differing = exported.symmetric_difference(&named);
     let absent: Vec<&String> = differing.filter(|name| !alone.contains(&name.as_str())).collect();

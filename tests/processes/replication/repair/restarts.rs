@@ -11,7 +11,8 @@ use crate::harness::{
 
 const PARTITIONS: f64 = 16.0;
 const VALUE_BYTES: u64 = 4000;
-const DATA_BYTES: u64 = 8_000_000;
+/// Far more than the sample for `kvctl disk`, which reads up to 512 blocks after each start.
+const DATA_BYTES: u64 = 16_000_000;
 const MISSED: usize = 50;
 
 /// Three nodes with incompressible data in their tables, and cursors beyond it.

@@ -36,7 +36,7 @@ pub(super) fn figures(sources: &Sources, view: &View) -> Vec<Figure> {
     let disk = Figure::gauge("kvorum_disk_part", "The parts of the data directory", 0)
         .with_unit(Unit::Bytes)
         .with_label("part", parts.map(|(part, bytes)| (part.to_owned(), bytes)));
-    vec![commands, time, disk]
+    [commands, time, disk].into_iter().filter(|figure| !figure.numbers.is_empty()).collect()
 }
 
 pub(super) fn encode_keyspace_parts(
@@ -48,6 +48,9 @@ pub(super) fn encode_keyspace_parts(
     for (name, parts) in &disk.keyspaces {
         let sum = by_label.entry(totals.label_of(name)).or_default();
         *sum = sum.plus(*parts);
+    }
+    if by_label.is_empty() {
+        return Ok(());
     }
     let help = "The parts of the data directory that belong to a keyspace";
     let unit = Some(&registry::Unit::Bytes);
