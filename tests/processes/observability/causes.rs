@@ -24,9 +24,16 @@ pub(crate) fn connect(cluster: &Cluster, node: &str, name: &str) -> Raw {
     connection
 }
 
+/// Repeats a command that has had no effect, as the first of a database may on a busy machine.
+fn call(connection: &mut Raw, args: &[impl AsRef<[u8]>]) -> Value {
+    wait_for("the command runs", || {
+        Some(connection.call(args)).filter(|reply| !reply.is_retryable())
+    })
+}
+
 /// Pushes jobs that do not compress, and returns the new length.
 pub(crate) fn push_jobs(connection: &mut Raw, queue: &str, count: usize) -> i64 {
-    let mut length = connection.call(&["LLEN", queue]).integer();
+    let mut length = call(connection, &["LLEN", queue]).integer();
     for chunk in Vec::from_iter(0..count).chunks(200) {
         let mut command = vec!["LPUSH".to_owned(), queue.to_owned()];
         for number in chunk {
@@ -36,7 +43,7 @@ pub(crate) fn push_jobs(connection: &mut Raw, queue: &str, count: usize) -> i64 
             }
             command.push(job);
         }
-        length = connection.call(&command).integer();
+        length = call(connection, &command).integer();
     }
     length
 }
