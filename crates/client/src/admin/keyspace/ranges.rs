@@ -74,7 +74,7 @@ impl KeyspaceRange {
 
 impl RangeStatus {
     fn from_wire(status: v1::RangeStatus) -> Self {
-        let v1::RangeStatus { from, to, partition, leader, keys, bytes } = status;
-        Self { range: KeyspaceRange { from, to, partition }, leader, keys, bytes }
+        let v1::RangeStatus { start, end, partition, leader, keys, bytes } = status;
+        Self { range: KeyspaceRange { from: start, to: end, partition }, leader, keys, bytes }
     }
 }

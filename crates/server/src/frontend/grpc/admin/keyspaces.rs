@@ -51,7 +51,7 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
 fn range_to_wire(status: RangeStatus) -> v1::RangeStatus {
     let RangeStatus { range, partition, leader, keys, bytes } = status;
     let partition = partition.0.into();
-    v1::RangeStatus { from: range.start, to: range.end, partition, leader, keys, bytes }
+    v1::RangeStatus { start: range.start, end: range.end, partition, leader, keys, bytes }
 }
 
 pub(super) fn list(admin: &Admin) -> v1::ListKeyspacesResponse {
