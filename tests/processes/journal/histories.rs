@@ -190,6 +190,12 @@ fn lose_and_add_again(command: &str) -> (Cluster, String) {
         cluster.node_mut(name).kill();
     }
     let survivor = others[0];
+    // A survivor that still takes them for up would make them voters again.
+    wait_for("the survivor misses the others", || {
+        let states = cluster.states(survivor)?;
+        let is_gone = |state: &str| ["unreachable", "down"].contains(&state);
+        (states.iter().filter(|(_, state)| is_gone(state)).count() == lost.len()).then_some(())
+    });
     operate(&cluster, survivor, "cluster recover --force");
     for name in &lost {
         operate(&cluster, survivor, &format!("node remove --lost {name} --force"));
