@@ -1,7 +1,7 @@
 //! What several Redis clients see of each other in a database with ranges. The replies to one
 //! client are compared with those of Redis in [`crate::redis`].
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Instant;
 
@@ -33,6 +33,17 @@ fn call(client: &mut Raw, args: &[&str]) -> Value {
     wait_for(args[0], || Some(client.call(args)).filter(|reply| !reply.is_retryable()))
 }
 
+/// Runs a write that returns a number. Returns false if it has timed out, and may have run.
+fn write(client: &mut Raw, args: &[&str]) -> bool {
+    match call(client, args) {
+        Value::Integer(_) => true,
+        reply => {
+            reply.assert_error("indeterminate");
+            false
+        }
+    }
+}
+
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn no_reader_sees_half_of_a_script_in_either_direction() {
@@ -47,6 +58,7 @@ fn no_reader_sees_half_of_a_script_in_either_direction() {
         balances
     };
     let mut expected = [0; 3];
+    let in_doubt = &AtomicI64::new(0);
     thread::scope(|scope| {
         let mut writers = Vec::new();
         for writer in 0..6 {
@@ -61,7 +73,9 @@ fn no_reader_sees_half_of_a_script_in_either_direction() {
                 for (from, to) in transfers {
                     // The second key is not declared.
                     let transfer = ["EVAL", TRANSFER, "1", ACCOUNTS[from], ACCOUNTS[to]];
-                    call(&mut client, &transfer).integer();
+                    if !write(&mut client, &transfer) {
+                        in_doubt.fetch_add(7, Ordering::Relaxed);
+                    }
                 }
             }));
         }
@@ -70,7 +84,9 @@ fn no_reader_sees_half_of_a_script_in_either_direction() {
         }
     });
     expected.reverse();
-    assert_eq!(audit(), expected);
+    for (balance, expected) in audit().into_iter().zip(expected) {
+        assert!((balance - expected).abs() <= in_doubt.load(Ordering::Relaxed), "{balance}");
+    }
 }
 
 #[test]
@@ -158,6 +174,7 @@ fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
     let clients = commands.repeat(3);
     // Each keeps up its load until the slowest has had its rounds.
     let unfinished = AtomicUsize::new(clients.len());
+    let in_doubt = &AtomicI64::new(0);
     let increments: i64 = thread::scope(|scope| {
         let mut threads = Vec::new();
         for (number, command) in clients.into_iter().enumerate() {
@@ -168,7 +185,10 @@ fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
                 let deadline = Instant::now() + WAIT_TIMEOUT;
                 while unfinished.load(Ordering::Relaxed) > 0 {
                     assert!(Instant::now() < deadline, "{command:?} has had {rounds} rounds");
-                    call(&mut client, command).integer();
+                    if !write(&mut client, command) {
+                        in_doubt.fetch_add(2, Ordering::Relaxed);
+                        continue;
+                    }
                     rounds += 1;
                     if rounds == ROUNDS {
                         unfinished.fetch_sub(1, Ordering::Relaxed);
@@ -181,7 +201,8 @@ fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
     });
     let values = call(&mut reader, &["MGET", "ada", "zoe"]);
     let values = values.items().iter().map(|value| value.text().parse::<i64>().unwrap());
-    assert_eq!(values.sum::<i64>(), increments);
+    let surplus = values.sum::<i64>() - increments;
+    assert!((0..=in_doubt.load(Ordering::Relaxed)).contains(&surplus), "{surplus}");
 }
 
 #[test]
