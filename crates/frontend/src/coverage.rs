@@ -2,7 +2,7 @@
 //!
 //! A reply has a position in one journal only. The node asks the others for theirs before it starts
 //! the request, so a watch from there can repeat a change that the request has seen, but misses
-//! none. A request within one journal asks nobody.
+//! none. A request within one journal needs no poll.
 
 use std::sync::{Arc, OnceLock};
 

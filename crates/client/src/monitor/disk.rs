@@ -20,7 +20,7 @@ pub struct DiskUsage {
     pub nodes: Vec<NodeDisk>,
     /// The sum for the node and the keyspace that were asked for.
     pub total: DiskParts,
-    /// That sum over time, the oldest first. It starts anew when one of its nodes does.
+    /// That sum over time, the oldest first. It is reset when one of its nodes restarts.
     pub history: Vec<DiskPoint>,
     /// By the name of a part: what will free it, and when.
     pub freed_by: BTreeMap<String, String>,

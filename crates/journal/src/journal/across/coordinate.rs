@@ -279,7 +279,7 @@ impl<C> Journal<C> {
         let delivered = self.announcer.delivered();
         let now = self.conditions.now;
         let across = self.across();
-        // A decision that is not committed ends with this term, so nobody may act on it. And once a
+        // An uncommitted decision ends with this term, so no participant may apply it. And once a
         // key is unlocked, the notices of its next write must not overtake those of this one.
         for unsent in &mut across.unsent {
             if unsent.version > applied.state.version && !is_early {

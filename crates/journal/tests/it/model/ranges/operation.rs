@@ -163,7 +163,7 @@ impl Operation {
             }
             Self::Move { to } => observed.has_broken_value = !move_value(*to, rows)?,
             Self::Count { .. } => {
-                // The lease may have expired, and then it is missing for good.
+                // The lease may have expired, and is then never written again.
                 let leases = u64::from(rows.get(&LEASE)?.is_some());
                 observed.has_wrong_count = rows.count_keys()? != u64::from(RANGES) + 1 + leases;
             }
