@@ -11,6 +11,7 @@ pub(crate) mod history;
 mod journal;
 pub(crate) mod messages;
 mod pages;
+pub(crate) mod pairs;
 pub(crate) mod procedure;
 mod ranges;
 pub(crate) mod redis;
@@ -108,8 +109,11 @@ pub enum StrongScenario {
     /// does not choose this.
     Cache,
     /// The keyspace has placement `range`, so transactions cross journals. The seed chooses among
-    /// `redis`, `cache`, `elections` and `any`. `any` does not choose this.
+    /// `pairs`, `redis`, `cache`, `elections` and `any`. `any` does not choose this.
     Ranges,
+    /// Patient clients run many short transactions on pairs of ranges, between brief faults. Every
+    /// fourth seed has only an unreliable network. `any` does not choose this.
+    Pairs,
 }
 
 /// How the clients of a run behave.
@@ -124,6 +128,10 @@ pub(crate) struct Habits {
     pub(crate) uses_redis: bool,
     pub(crate) uses_cache: bool,
     pub(crate) uses_ranges: bool,
+    pub(crate) uses_pairs: bool,
+    /// Whether several journals announce one series of messages. That keeps its order only as long
+    /// as no node is given up.
+    pub(crate) shares_announcements: bool,
 }
 
 impl StrongConfig {
@@ -134,11 +142,19 @@ impl StrongConfig {
         let uses_cache = self.scenario == Some(StrongScenario::Cache);
         let uses_redis =
             self.scenario == Some(StrongScenario::Redis) || uses_cache && seed % 5 == 4;
-        let uses_ranges = self.has_ranges;
-        let drawn = Habits { has_calls, is_patient, uses_redis, uses_cache, uses_ranges };
+        let uses_pairs = self.scenario == Some(StrongScenario::Pairs);
+        let drawn = Habits {
+            has_calls,
+            is_patient,
+            uses_redis,
+            uses_cache,
+            uses_ranges: self.has_ranges,
+            uses_pairs,
+            shares_announcements: uses_pairs && has_only_storms(seed),
+        };
         match self.scenario {
             Some(StrongScenario::Calls) => Habits { has_calls: true, ..drawn },
-            Some(StrongScenario::Delays | StrongScenario::WideArea) => {
+            Some(StrongScenario::Delays | StrongScenario::WideArea | StrongScenario::Pairs) => {
                 Habits { is_patient: true, ..drawn }
             }
             _ => drawn,
@@ -207,6 +223,7 @@ impl Simulation {
             | StrongScenario::Cache
             | StrongScenario::Rollbacks
             | StrongScenario::SlowLeaderDisk => simulation.with_journal(),
+            StrongScenario::Pairs => simulation.with_ranges(),
             _ => simulation,
         }
     }
@@ -343,6 +360,14 @@ impl StrongScenario {
                 let faults = FaultRates { mean_gap: Duration::from_secs(2), ..config.faults };
                 SimConfig { mix, faults, ticks: 15_000, slow_disks: false, ..config }
             }
+            Self::Pairs => {
+                let mut faults = FaultRates { storm: 10, ..FaultRates::NONE };
+                if !has_only_storms(drawn.seed) {
+                    faults = FaultRates { crash: 40, cut: 20, pause: 20, ..faults };
+                    faults.mean_gap = Duration::from_millis(800);
+                }
+                SimConfig { faults, clients: 8, ticks: 12_000, ..Self::WideArea.configure(drawn) }
+            }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),
             Self::Truncations | Self::VersionFloors | Self::Any | Self::Ranges => drawn,
@@ -353,6 +378,10 @@ impl StrongScenario {
     pub(crate) fn with_calls(seed: u64) -> Self {
         [Self::HotKey, Self::Elections, Self::Truncations][(seed % 3) as usize]
     }
+}
+
+fn has_only_storms(seed: u64) -> bool {
+    seed % 4 == 3
 }
 
 /// Removes what a strong keyspace does not have, and the faults that its guarantee excludes.

@@ -21,6 +21,7 @@ use super::bank::{self, Bank};
 use super::cache::{Shares, Visit};
 use super::history::History;
 use super::pages::Edit;
+use super::pairs::{Meeting, Tallies};
 use super::procedure::publish;
 use super::redis::{RedisClients, RedisRequest};
 use super::script::step::Action;
@@ -53,6 +54,9 @@ const REDIS_CALLS: u16 = 800;
 /// The same for visits to a cache, and for the quotas of its journals.
 const VISITS: u16 = 700;
 const QUOTAS: u16 = 50;
+/// The same for transactions on pairs of ranges, and for messages beside them.
+const MEETINGS: u16 = 800;
+const SHARED_MESSAGES: u16 = 400;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -67,6 +71,7 @@ pub(crate) struct StrongClients {
     pub(crate) bank: Option<Bank>,
     pub(crate) shares: Shares,
     redis: RedisClients,
+    tallies: Tallies,
     workload: Workload,
     random: Random,
     sessions: Vec<Session>,
@@ -99,6 +104,7 @@ pub(crate) enum Final {
     /// With the storage id.
     Cut(KeyspaceId, PartitionId),
     Count(KeyspaceId, PartitionId),
+    Meeting(Meeting),
 }
 
 #[derive(Default)]
@@ -151,6 +157,7 @@ enum Query {
     Edit(Edit),
     Redis(RedisRequest),
     Visit(Visit),
+    Meeting(Meeting),
     Fill(PartitionId),
     Cut(KeyspaceId, PartitionId),
     Count(KeyspaceId, PartitionId),
@@ -158,16 +165,13 @@ enum Query {
 
 impl Query {
     fn is_writing_transaction(&self) -> bool {
-        if let Self::Redis(request) = self {
-            return request.is_write();
+        match self {
+            Self::Redis(request) => request.is_write(),
+            Self::Meeting(meeting) => meeting.is_write(),
+            Self::Bank(request) => request.transfer.is_some(),
+            Self::Publish(_) | Self::Edit(_) | Self::Visit(_) => true,
+            _ => false,
         }
-        matches!(
-            self,
-            Self::Publish(_)
-                | Self::Edit(_)
-                | Self::Visit(_)
-                | Self::Bank(bank::Request { transfer: Some(_), .. })
-        )
     }
 }
 
@@ -189,6 +193,7 @@ impl StrongClients {
             bank,
             shares: Shares::default(),
             redis: RedisClients::new(config.seed, habits),
+            tallies: Tallies::default(),
             workload: Workload::new(config, is_churn, habits),
             random: Random::stream(config.seed, Purpose::Client),
             sessions: (0..looping).map(|_| Session::default()).collect(),
@@ -245,6 +250,7 @@ impl StrongClients {
             Final::Fill(partition) => Query::Fill(partition),
             Final::Cut(storage_id, partition) => Query::Cut(storage_id, partition),
             Final::Count(storage_id, partition) => Query::Count(storage_id, partition),
+            Final::Meeting(meeting) => Query::Meeting(meeting),
             Final::RedisLog => Query::Redis(self.redis.read_all()),
             Final::Scan(partition) => Query::Page(scan(partition, 4096), self.scanned_placement()),
         };
@@ -373,6 +379,12 @@ impl StrongClients {
             }
             return bank.draw(client).map(Query::Bank);
         }
+        if self.habits.shares_announcements && self.random.permille(SHARED_MESSAGES) {
+            return Some(Query::Publish(env.messages.next_id()));
+        }
+        if self.habits.uses_pairs && self.random.permille(MEETINGS) {
+            return Some(Query::Meeting(Meeting::draw(&mut self.random)));
+        }
         if self.habits.uses_redis && self.random.permille(REDIS_CALLS) {
             return Some(Query::Redis(self.redis.draw()));
         }
@@ -465,6 +477,7 @@ impl StrongClients {
             Query::Publish(id) => publish(*id, self.habits),
             Query::Edit(edit) => edit.operation(),
             Query::Visit(visit) => visit.operation(),
+            Query::Meeting(meeting) => meeting.operation(),
             Query::Fill(partition) => self.shares.operation(self.keyspace, *partition),
             Query::Cut(storage_id, partition) => ClientOperation::cut(*storage_id, *partition),
             Query::Count(storage_id, partition) => ClientOperation::count(*storage_id, *partition),

@@ -83,7 +83,7 @@ impl Simulation {
         if matches!(strong.scenario, Some(StrongScenario::HungDisk | StrongScenario::WideArea)) {
             return Some(config);
         }
-        if strong.scenario == Some(StrongScenario::SlowLeaderDisk) {
+        if matches!(strong.scenario, Some(StrongScenario::SlowLeaderDisk | StrongScenario::Pairs)) {
             config.entry_bytes = 8 << 10;
             return Some(config);
         }

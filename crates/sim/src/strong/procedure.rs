@@ -15,6 +15,7 @@ use super::Habits;
 use super::cache::Visit;
 use super::messages::Post;
 use super::pages::{self, Edit};
+use super::pairs::Meeting;
 
 /// Holds the last message. It is in the bank's group, but outside its range.
 const KEY: &[u8] = b"post{bank}";
@@ -39,7 +40,8 @@ struct Publish {
 }
 
 pub(super) fn publish(id: u64, habits: Habits) -> ClientOperation {
-    let key = if habits.uses_ranges { ANNOUNCER_KEY } else { KEY };
+    let is_at_home = !habits.uses_ranges || habits.shares_announcements && id.is_multiple_of(2);
+    let key = if is_at_home { KEY } else { ANNOUNCER_KEY };
     invoke_at(key, id, id.to_be_bytes().to_vec())
 }
 
@@ -81,6 +83,9 @@ impl Interpreter for Probe {
         }
         if let Some(visit) = Visit::decode(input) {
             return Some((Box::new(visit), Vec::new()));
+        }
+        if let Some(meeting) = Meeting::decode(input) {
+            return Some((Box::new(meeting), Vec::new()));
         }
         let id = input.clone().get_u64();
         let publish =

@@ -50,6 +50,7 @@ impl Simulation {
             0..2 => StrongScenario::Redis,
             2 => StrongScenario::Cache,
             3 => StrongScenario::Elections,
+            4..6 => StrongScenario::Pairs,
             _ => StrongScenario::Any,
         };
         self.with_strong_scenario(scenario).with_ranges()

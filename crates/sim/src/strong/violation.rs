@@ -39,7 +39,7 @@ pub enum StrongViolationKind {
     WrongMessages,
     /// A write from after a rollback was undone, or a copy was disputed without any rollback.
     WrongHistory,
-    /// A journal keeps an intent, long after the faults and the requests have ended.
+    /// A journal keeps an intent, or transactions deadlock, long after the faults have ended.
     LockStays,
 }
 

@@ -10,10 +10,13 @@ use super::journal::{RECORD, ROW};
 use crate::process::Process;
 use crate::strong::bank::ledger::{PREFIX, Snapshot};
 use crate::strong::clients::Final;
+use crate::strong::pairs::Meeting;
 use crate::strong::violation::StrongViolationKind;
 
 /// The time in which an idle cluster must have resolved all intents.
 const RESOLUTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time in which it must have run a dozen conflicting transactions.
+const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl World {
     /// The partitions of the keyspace's journals, if it has ranges.
@@ -28,6 +31,23 @@ impl World {
         if !self.run_until(RESOLUTION_TIMEOUT, |world| intents(world) == 0) {
             let account = format!("{} intents stay in an idle cluster", intents(self));
             self.strong_run().clients.history.report(StrongViolationKind::LockStays, 0, account);
+        }
+    }
+
+    /// Checks that transactions which lock the same keys in opposite orders all succeed at once.
+    /// Under faults, timeouts would break their deadlock unnoticed.
+    pub(super) fn expect_no_deadlock(&mut self) {
+        let run = self.strong.as_mut().expect("the keyspace is strong");
+        let mut sessions = Vec::new();
+        for meeting in Meeting::opposing(&mut run.random) {
+            let request = Final::Meeting(meeting);
+            sessions.push(run.clients.ask(0, request, DEADLOCK_TIMEOUT, &mut self.env));
+        }
+        self.run_until(RESOLUTION_TIMEOUT, |world| world.strong_run().clients.are_idle());
+        let clients = &mut self.strong_run().clients;
+        if sessions.into_iter().any(|session| clients.has_succeeded(session) != Some(true)) {
+            let account = "transactions across journals fail in an intact cluster".to_owned();
+            clients.history.report(StrongViolationKind::LockStays, 0, account);
         }
     }
 

@@ -106,9 +106,11 @@ impl World {
         }
         self.schedule
             .retain(|it| !matches!(it.fault, Fault::RestoredDisk(_)) || it.lasts >= DETECTABLE_AGE);
-        let has_own_workload =
-            self.is_in(StrongScenario::Redis) || self.is_in(StrongScenario::Cache);
+        let has_own_workload = self.is_in(StrongScenario::Redis)
+            || self.is_in(StrongScenario::Cache)
+            || self.is_in(StrongScenario::Pairs);
         if self.is_in(StrongScenario::Elections)
+            || self.is_in(StrongScenario::Pairs)
             || self.is_in(StrongScenario::Delays)
             || has_own_workload && self.config.seed % 3 == 2
             || self.is_in(StrongScenario::VersionFloors) && self.config.seed.is_multiple_of(2)
@@ -268,6 +270,9 @@ impl World {
         if self.simulation.uses_redis() {
             self.expect_success(vec![(0, Final::RedisLog)]);
         }
+        if self.is_in(StrongScenario::Pairs) {
+            self.expect_no_deadlock();
+        }
         self.expect_rows_current();
         if let Some(partitions) = range_partitions {
             self.expect_ranges_intact(&partitions);
@@ -303,7 +308,7 @@ impl World {
         }
         self.violations.extend(missing.into_iter().map(|(node, what)| match what {
             Final::Read(key) => Violation::Unreadable { node, key },
-            Final::RedisLog => Violation::Unreadable { node, key: 0 },
+            Final::RedisLog | Final::Meeting(_) => Violation::Unreadable { node, key: 0 },
             Final::Write(key) => Violation::Unwritable { node, key },
             Final::Scan(PartitionId(partition))
             | Final::Fill(PartitionId(partition))

@@ -74,6 +74,12 @@ impl StrongClients {
                 }
                 return self.finish(session, true, env);
             }
+            (Some(response), Query::Meeting(meeting)) => {
+                let output = response.into_updated().expect("it has not failed").output;
+                let verdict = self.tallies.record(*meeting, output, pending.invoked, env.now);
+                self.judge(verdict.map_err(|why| format!("at {:?}, {why}", env.now)));
+                return self.finish(session, true, env);
+            }
             (Some(response), Query::Fill(partition)) => {
                 let fill = response.into_fill().expect("it has not failed");
                 self.shares.fills.insert(*partition, fill);

@@ -11,6 +11,7 @@ use super::{ChildResult, Env, Handle, JobResult, Leader, schedule};
 use crate::compat::command::decode_outcome;
 use crate::shard::context::NoResponse;
 use crate::shard::context::errors::facts;
+use crate::shard::leader::conditions::allowance;
 use crate::shard::operation::InFlight;
 use crate::strong::KeyCommand;
 use crate::strong::journal::Action;
@@ -20,6 +21,9 @@ use crate::{
 
 /// How long a request may wait for a leader, and for locks. The node's own timeout limits it too.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// A request without a response is sent again after this time, and then after twice as long. Keys
+/// may be locked meanwhile, and a message to another shard is dropped if its queue is full.
+const REPEAT_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct AskJournal {
@@ -27,10 +31,9 @@ pub(super) struct AskJournal {
     handle: Handle,
     ticket: Ticket,
     partition: PartitionId,
-    /// Until it is sent.
-    request: Option<PeerRequest>,
-    /// In case that no response comes: a message to another shard is dropped if its queue is full.
+    request: PeerRequest,
     deadline: Duration,
+    repeat_after: Duration,
 }
 
 impl AskJournal {
@@ -40,8 +43,33 @@ impl AskJournal {
         partition: PartitionId,
         request: PeerRequest,
     ) -> Self {
-        let request = Some(request);
-        Self { op: Op::UNNAMED, handle, ticket, partition, request, deadline: Duration::MAX }
+        Self {
+            op: Op::UNNAMED,
+            handle,
+            ticket,
+            partition,
+            request,
+            deadline: Duration::MAX,
+            repeat_after: REPEAT_AFTER,
+        }
+    }
+
+    /// Sends the request, while earlier copies may still be on their way. The first response counts.
+    fn send(&mut self, env: &mut Env<'_>) {
+        let storage_id = self.handle.name.1;
+        let Some(keyspace) = env.cx.view().catalog.by_storage_id(storage_id).map(|found| found.id)
+        else {
+            return self.fail(env, "the keyspace was dropped or truncated");
+        };
+        let now = env.cx.now().elapsed;
+        let action = Action::Peer(self.request.clone());
+        let command = KeyCommand::on_partition(storage_id, self.partition, action);
+        let request =
+            ClientRequest::new(keyspace, self.deadline - now, ClientOperation::Command(command));
+        let message = Body::Forward { op: self.op, request: Box::new(request) };
+        env.cx.ask(env.cx.me().node, RowVersion::default(), Duration::MAX, message);
+        env.cx.wake_at(self.deadline.min(now + self.repeat_after), self.op);
+        self.repeat_after *= 2;
     }
 
     fn finish(&self, env: &mut Env<'_>, result: Result<Bytes, RequestError>) {
@@ -79,18 +107,10 @@ impl InFlight<Leader> for AskJournal {
     }
 
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
-        let storage_id = self.handle.name.1;
-        let keyspace = env.cx.view().catalog.by_storage_id(storage_id).map(|keyspace| keyspace.id);
-        let Some((keyspace, request)) = keyspace.zip(self.request.take()) else {
-            return self.fail(env, "the keyspace was dropped or truncated");
-        };
-        let command = KeyCommand::on_partition(storage_id, self.partition, Action::Peer(request));
-        let request = ClientRequest::new(keyspace, TIMEOUT, ClientOperation::Command(command));
-        let message = Body::Forward { op, request: Box::new(request) };
-        env.cx.ask(env.cx.me().node, RowVersion::default(), Duration::MAX, message);
         self.op = op;
-        self.deadline = env.cx.now().elapsed + 2 * TIMEOUT;
-        env.cx.wake_at(self.deadline, op);
+        self.deadline = env.cx.now().elapsed + TIMEOUT;
+        self.repeat_after += 4 * allowance(env.cx, self.partition);
+        self.send(env);
     }
 
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
@@ -108,7 +128,7 @@ impl InFlight<Leader> for AskJournal {
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
         if env.cx.now().elapsed < self.deadline {
-            return env.cx.wake_at(self.deadline, self.op);
+            return self.send(env);
         }
         self.fail(env, "its leader did not respond in time");
     }
