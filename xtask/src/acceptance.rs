@@ -59,6 +59,8 @@ enum Part {
     Upgrade,
     /// Runs the other tests in modules named `acceptance`, with optimised programs.
     Tests,
+    /// Runs the tests of placement `single` on `range`, while ranges move all the time.
+    Moves,
     /// Backs up and restores a million pairs, and a gigabyte, with optimised programs.
     Backup,
     /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
@@ -124,6 +126,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         let run = match part {
             Part::Upgrade => upgrade::run,
             Part::Tests => tests,
+            Part::Moves => moves,
             Part::Backup => backup::run,
             Part::Churn => churn::run,
             Part::Large => large::run,

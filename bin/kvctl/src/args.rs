@@ -568,9 +568,9 @@ a node did not respond, and with 5 if one failed or is too old for this command.
   kvctl history export 5f0c9a7be1d24c68 --file old.jsonl
   kvctl history drop 5f0c9a7be1d24c68
 
-A strong keyspace with placement single or tag starts a second history if a
-majority of its replicas loses writes. Nodes never merge two histories: they set
-the outvoted copy aside. These commands need the right admin, and connect to
+A strong keyspace with placement single, range or tag starts a second history if
+a majority of its replicas loses writes. Nodes never merge two histories: they
+set the outvoted copy aside. These commands need the right admin, and connect to
 every node.")]
     History(HistoryCommand),
     /// Print a shell completion script

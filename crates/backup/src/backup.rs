@@ -67,6 +67,8 @@ pub struct KeyspaceInfo {
     pub placement: Placement,
     /// With placement `range`, the first key of each range but the first. Otherwise empty.
     pub boundaries: Vec<Bytes>,
+    /// With placement `range`, the size at which its journals split; 0 if they do not.
+    pub split_size_bytes: Option<u64>,
     /// The replication factor per data centre.
     pub replication: String,
     /// The default read consistency level.
@@ -240,6 +242,7 @@ impl KeyspaceInfo {
             mode: keyspace.mode.clone(),
             placement: keyspace.placement,
             boundaries: keyspace.boundaries.clone(),
+            split_size_bytes: keyspace.split_size_bytes,
             replication: keyspace.replication.clone(),
             read: level(&keyspace.read),
             write: level(&keyspace.write),

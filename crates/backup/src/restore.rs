@@ -103,8 +103,9 @@ struct Step {
     current: Option<Settings>,
     /// Its settings after the restore.
     settings: Settings,
-    /// Where a new keyspace with placement `range` is split.
+    /// Where a new keyspace with placement `range` is split, and at which size it splits further.
     boundaries: Vec<Bytes>,
+    split_size_bytes: Option<u64>,
     /// Whether the target had no key in the restored range.
     is_empty: bool,
     /// The version floor to give it, if it needs one.

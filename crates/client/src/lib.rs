@@ -28,7 +28,7 @@ pub use admin::health::{Health, HealthReport, Hotspot, Problem};
 pub use admin::hints::{HintQueue, Hints};
 pub use admin::keyspace::cache::CacheSettings;
 pub use admin::keyspace::conversion::{Conversion, ConversionStatus};
-pub use admin::keyspace::ranges::{KeyspaceRange, RangeStatus};
+pub use admin::keyspace::ranges::{KeyspaceRange, RangeListing, RangeMove, RangeStatus};
 pub use admin::keyspace::truncate::Truncation;
 pub use admin::keyspace::{
     Keyspace, KeyspaceAlteration, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, NewKeyspace,

@@ -49,7 +49,7 @@ impl Span {
         self.end.as_deref().is_none_or(|end| key < end)
     }
 
-    fn overlaps(&self, other: &Self) -> bool {
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
         let first = core::cmp::max(&self.start, &other.start);
         self.ends_after(first) && other.ends_after(first)
     }

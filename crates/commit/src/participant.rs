@@ -102,6 +102,15 @@ impl Participant {
         self.rivals(claim, own).next().is_some()
     }
 
+    /// Whether some transaction has an exclusive lock on a span that overlaps this one.
+    #[must_use]
+    pub fn has_exclusive_span(&self, span: &Span) -> bool {
+        self.with_spans.iter().any(|holder| {
+            let held = &self.intents[holder].claim;
+            held.mode == Mode::Exclusive && held.spans.iter().any(|own| own.overlaps(span))
+        })
+    }
+
     /// Whether a transaction has locked a key.
     #[must_use]
     pub fn holds(&self, transaction: TransactionId, key: &[u8]) -> bool {

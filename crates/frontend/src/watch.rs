@@ -1,6 +1,7 @@
 //! A watch as any protocol asks for it, and the batches that it encodes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_journal::{Cursor, Event};
@@ -12,6 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::Refusal;
 
+#[derive(Clone)]
 pub struct WatchRequest {
     pub keyspace: String,
     pub keys: Keys,
@@ -31,12 +33,13 @@ pub struct WatchRequest {
 
 /// Turns a batch into the bytes of the stream, always the same ones. An encoding that can be much
 /// larger than the batch yields them in parts.
-pub type Encoder = Box<dyn Fn(Batch) -> Parts + Send + Sync>;
+pub type Encoder = Arc<dyn Fn(Batch) -> Parts + Send + Sync>;
 pub type Parts = Box<dyn Iterator<Item = Vec<u8>> + Send>;
 
 /// The stream in chunks. Its first batch has no events. An error ends it, even within a batch.
 pub type Chunks = mpsc::Receiver<Result<Bytes, WatchError>>;
 
+#[derive(Clone)]
 pub enum Keys {
     One(Bytes),
     Prefix(Bytes),

@@ -9,7 +9,7 @@ use core::time::Duration;
 use prost::Message;
 
 use crate::Transaction;
-pub(crate) use ledger::{Item, Ledger, Segment, Weighed, segment_key};
+pub(crate) use ledger::{Item, Ledger, Segment, Totals, Weighed, segment_key};
 pub use quota::Quota;
 pub(crate) use sketch::Sketch;
 

@@ -45,6 +45,13 @@ impl Extent {
     }
 }
 
+impl Row {
+    /// Whether this hidden row holds pages that wait for their root.
+    pub(crate) fn is_staged(&self) -> bool {
+        self.tag == STAGED
+    }
+}
+
 pub(crate) fn page_key(id: u128, number: u32) -> Bytes {
     [&[Kind::Page as u8][..], &id.to_be_bytes(), &number.to_be_bytes()].concat().into()
 }

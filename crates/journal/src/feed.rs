@@ -1,14 +1,15 @@
 //! The changes of a journal, as its watchers see them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use prost::Message;
 
-use crate::format::Kind;
+use crate::extent::id_of_page;
+use crate::format::{Commit, Kind};
 use crate::log::Logged;
 use crate::table::weight;
-use crate::{Range, Row};
+use crate::{Config, Mutant, Range, RangeMap, Row};
 
 /// A place between two changes. Later places are greater, but one place can have several cursors.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
@@ -49,6 +50,39 @@ pub struct Watch {
     /// Also the changes of the pages whose keys have this prefix, except for their deletion.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub pages: Option<Bytes>,
+    /// Whether it is from the target of a move, which needs only the pages of these keys.
+    #[prost(bool, tag = "6")]
+    pub(crate) is_for_move: bool,
+    /// The keys that the watcher follows in several journals, and those journals.
+    #[prost(message, optional, tag = "7")]
+    pub(crate) all_keys: Option<Range>,
+    #[prost(uint32, repeated, tag = "8")]
+    pub(crate) all_journals: Vec<u32>,
+}
+
+impl Watch {
+    /// Makes the cursor expire if the journal knows that others than these own some of the keys.
+    /// If each of them accepts that once, the watcher misses no change: a later move ends the feeds
+    /// of its range.
+    pub fn require_coverage(&mut self, keys: Range, journals: Vec<u32>) {
+        self.all_keys = Some(keys);
+        self.all_journals = journals;
+    }
+
+    pub(crate) fn is_covered(&self, ranges: &RangeMap) -> bool {
+        let owners = self.all_keys.iter().flat_map(|keys| ranges.journals_of(keys));
+        owners.into_iter().all(|owner| self.all_journals.contains(&owner))
+    }
+
+    /// The extents that the watched keys have in a commit, if other pages are of no interest.
+    fn wanted_extents(&self, commit: &Commit) -> Option<BTreeSet<u128>> {
+        if !self.is_for_move {
+            return None;
+        }
+        let events = commit.changes.iter().filter(|change| change.is_event());
+        let watched = events.filter(|change| self.keys.contains(&change.key[1..]));
+        Some(watched.filter_map(|change| Some(change.row.as_ref()?.extent?.id())).collect())
+    }
 }
 
 /// Committed changes in order, up to the end of a transaction.
@@ -99,26 +133,39 @@ pub(crate) struct Collected {
 }
 
 impl Collected {
-    /// Takes the changes after a cursor, until it has examined `limit_bytes`.
+    /// Takes the changes after a cursor, until it has examined an entry's worth of them. Returns
+    /// `None` if some of the keys have moved.
     pub(crate) fn new<'a>(
         commits: impl Iterator<Item = &'a Logged>,
         from: Cursor,
-        Watch { keys, keys_only, pages, .. }: &Watch,
-        limit_bytes: usize,
-    ) -> Self {
+        watch: &Watch,
+        config: &Config,
+    ) -> Option<Self> {
+        let Watch { keys, keys_only, pages, .. } = watch;
+        let limit_bytes = config.entry_bytes;
         let mut events = Vec::new();
         let mut spliced = VecDeque::new();
         let mut next = from;
         let mut bytes = 0;
         for Logged { first, last, commit, .. } in commits {
             let skipped = if *first == from.position { from.offset as usize } else { 0 };
+            let extents = watch.wanted_extents(commit);
             for (change, offset) in commit.changes.iter().zip(1..).skip(skipped) {
+                // The other changes of those keys are in another feed, which has no order with this.
+                if change.moved.as_ref().is_some_and(|moved| moved.overlaps(keys))
+                    && !config.omits(Mutant::FeedSurvivesMove)
+                {
+                    return None;
+                }
                 let cursor = Cursor::new(*first, offset);
                 let key = change.key.get(1..).unwrap_or_default();
                 let is_page = Kind::Page.holds(&change.key);
                 let is_wanted = if is_page {
                     change.row.is_some()
                         && pages.as_ref().is_some_and(|prefix| key.starts_with(prefix))
+                        && extents.as_ref().is_none_or(|extents| {
+                            id_of_page(&change.key).is_some_and(|id| extents.contains(&id))
+                        })
                 } else {
                     change.is_event() && keys.contains(key)
                 };
@@ -143,7 +190,7 @@ impl Collected {
                     cursor,
                 }));
                 if bytes >= limit_bytes && !change.has_more && pages.is_none() {
-                    return Self { changes: Changes { events, next: cursor }, spliced };
+                    return Some(Self { changes: Changes { events, next: cursor }, spliced });
                 }
             }
             next = Cursor::new(last + 1, 0);
@@ -151,6 +198,6 @@ impl Collected {
                 break;
             }
         }
-        Self { changes: Changes { events, next }, spliced }
+        Some(Self { changes: Changes { events, next }, spliced })
     }
 }

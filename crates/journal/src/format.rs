@@ -8,7 +8,7 @@
 //! page     4 | extent (16) | number (4) a `Row` with only a value and a version
 //! unowned  5 | extent (16)              a `Row` that holds an extent until it is freed
 //! segment  6 | number (8)               a `Row` whose value is a `Segment` of the eviction queue
-//! record   7 | number (4)               a `Row` with a part of an intent or a decision
+//! record   7 | number (4)               a `Row` with a part of an intent, a decision or a move
 //! ```
 
 pub(crate) mod peer;
@@ -19,7 +19,7 @@ use prost::Message;
 use crate::capacity::Ledger;
 use crate::history::Progress;
 use crate::splice::Splice;
-use crate::{Cursor, Extent, Fill};
+use crate::{Cursor, Extent, Fill, Range};
 
 /// A register holds something that no journal has written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -221,12 +221,18 @@ pub(crate) struct Change {
     pub(crate) splice: Option<Box<Splice>>,
     #[prost(bool, tag = "8")]
     pub(crate) is_eviction: bool,
+    /// Whether the row is outside the journal's ranges. It then counts nowhere, and is no event.
+    #[prost(bool, tag = "9")]
+    pub(crate) is_stray: bool,
+    /// Without a register: this range has come or gone, so its feeds end here.
+    #[prost(message, optional, boxed, tag = "10")]
+    pub(crate) moved: Option<Box<Range>>,
 }
 
 impl Change {
     /// Whether the watchers of its key see it.
     pub(crate) fn is_event(&self) -> bool {
-        Kind::Row.holds(&self.key) && !(self.is_expiry && self.row.is_some())
+        Kind::Row.holds(&self.key) && !self.is_stray && !(self.is_expiry && self.row.is_some())
     }
 }
 

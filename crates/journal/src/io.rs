@@ -97,6 +97,8 @@ pub struct Conditions {
     pub limits: Usage,
     /// The limit on its size.
     pub capacity: Capacity,
+    /// The rate at which it may copy a range from another journal; 0 pauses that.
+    pub move_bytes_per_second: u64,
 }
 
 impl Conditions {
@@ -119,6 +121,7 @@ impl Conditions {
             flushes_lazily: false,
             logs_splices: false,
             capacity: Capacity::default(),
+            move_bytes_per_second: u64::MAX,
             limits,
         }
     }

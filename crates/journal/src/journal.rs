@@ -30,7 +30,6 @@ use crate::log::{Reader, Tail};
 use crate::receipts::Receipts;
 use crate::scan::Scan;
 use crate::table::Table;
-use crate::transaction::foreign::Site;
 use crate::{
     Activity, Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range,
     Reply, Request, Row, Ticket, Transaction, Usage, Wait, Watch,
@@ -169,6 +168,7 @@ struct BatchJob<C> {
     /// How often it has waited for a page of an extent.
     page_loads: u32,
     adds_data: bool,
+    home: Option<Bytes>,
     /// The request of another journal, which replaces the evaluator's work.
     peer: Option<Box<Body>>,
     aside: Option<Box<Aside>>,
@@ -182,6 +182,10 @@ enum Chore {
     Eviction,
     /// Drops the locks and the records of transactions across journals that are over.
     Settle,
+    /// Stores what the source of a move has sent, or takes the range over.
+    Move,
+    /// Deletes rows that it does not own.
+    Leftovers,
 }
 
 #[derive(Debug, Default)]
@@ -212,6 +216,7 @@ impl<C> BatchJob<C> {
             ticket: None,
             page_loads: 0,
             adds_data: false,
+            home: None,
             peer: None,
             aside: None,
         }
@@ -292,20 +297,13 @@ impl<C> Journal<C> {
 
     /// Queues a transaction. The caller bounds their number.
     pub fn submit(&mut self, request: Request<C>) {
-        let Request { call, mut keys, range, attempt, limit_bytes, adds_data } = request;
-        if let Some(Site { number, ranges, .. }) = self.across.as_ref().map(|across| &across.site) {
-            keys.retain(|key| ranges.owner(key) == *number);
-            // This journal would find no rows in the range of another.
-            if let Some(range) = range.as_ref().filter(|range| !range.of_pages)
-                && ranges.first_portion(range).journal != *number
-            {
-                return self.reply(Some(call), Reply::NotRun);
-            }
-        }
+        let Request { call, mut keys, range, attempt, limit_bytes, adds_data, home } = request;
+        keys.retain(|key| self.owns(key));
         keys.sort_unstable();
         keys.dedup();
         keys.iter_mut().for_each(|key| *key = Row::register(key));
-        let job = BatchJob { keys, attempt, limit_bytes, adds_data, ..BatchJob::new(Some(call)) };
+        let job =
+            BatchJob { keys, attempt, limit_bytes, adds_data, home, ..BatchJob::new(Some(call)) };
         match range {
             Some(range) => self.ranges.push_back((job, range)),
             None => self.queue.push_back(job),
@@ -324,7 +322,7 @@ impl<C> Journal<C> {
 
     /// Asks for a reply once all that it has committed is announced. The term is not confirmed.
     pub fn await_announcements(&mut self, call: C) {
-        self.announcer.waiting.push((call, None));
+        self.announcer.waiting.push((call, None, Reply::Done));
     }
 
     /// Removes the matching requests that have not been evaluated. Returns whether there was one.
@@ -340,7 +338,7 @@ impl<C> Journal<C> {
         self.pending.retain(|_, pending| !pending.call().is_some_and(&matches));
         self.watchers.retain(|watcher| !matches(&watcher.call));
         self.flush.waiting.retain(|(call, _)| !matches(call));
-        self.announcer.waiting.retain(|(call, _)| !matches(call));
+        self.announcer.waiting.retain(|(call, ..)| !matches(call));
         self.outstanding() < before + releases
     }
 
@@ -417,6 +415,7 @@ impl<C> Journal<C> {
             self.advance_across();
             self.fill_batch(&mut evaluate);
             self.start_census();
+            self.continue_moves();
             self.start_ranges();
             self.start_flush();
         }
@@ -457,9 +456,8 @@ impl<C> Journal<C> {
             .filter_map(|job| job.call)
             .chain(self.pending.into_values().filter_map(Pending::into_call))
             .chain(self.watchers.into_iter().map(|watcher| watcher.call))
-            .chain(
-                self.flush.waiting.into_iter().chain(self.announcer.waiting).map(|(call, _)| call),
-            );
+            .chain(self.flush.waiting.into_iter().map(|(call, _)| call))
+            .chain(self.announcer.waiting.into_iter().map(|(call, ..)| call));
         // No replica has heard of the open batch, so it ends with its writes and its receipts.
         let keeps_replies = self.config.omits(Mutant::AnswerUnsentBatch);
         let unsent =
@@ -516,10 +514,11 @@ impl<C> Journal<C> {
         self.sweep.is_behind && self.state.expiring + self.state.unowned > 0
     }
 
-    /// The same, or whether it has yet to count its rows for a new [`Capacity`](crate::Capacity).
+    /// The same, or whether it has yet to count its rows for a new [`Capacity`](crate::Capacity),
+    /// or to delete those of a range that it does not own.
     #[must_use]
     pub fn has_backlog(&self) -> bool {
-        self.has_expiry_backlog() || self.needs_census()
+        self.has_expiry_backlog() || self.needs_census() || self.has_leftovers()
     }
 
     /// The committed [`Transaction::adoption`].
@@ -571,7 +570,7 @@ impl<C> Journal<C> {
         let read = self.queue.iter().chain(&self.deferred).filter(|job| job.scan.is_some());
         for _ in reading.count() + read.count()..MAX_PAGES {
             let Some((job, range)) = self.ranges.pop_front() else { return };
-            if range.of_pages {
+            if range.of_pages && job.peer.is_none() {
                 self.expect_page_watcher(self.conditions.now);
             }
             self.start_scan(job, self.scan_of(range));

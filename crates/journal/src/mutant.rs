@@ -157,6 +157,32 @@ pub enum Mutant {
     NoticesOvertake,
     /// A count or a cut takes no lock in the other journals.
     CutWithoutLocks,
+    /// The source of a move goes on serving the range, until it gets a hint.
+    KeepGivenRange,
+    /// An attempt runs in a journal that has given its key away.
+    RunAwayFromHome,
+    /// An attempt runs although an earlier owner of its key may have its receipt.
+    AnchorSurvivesMove,
+    /// A journal keeps the rows of a range that it has given away, and copies onto them.
+    KeepLeftovers,
+    /// A move commits without the changes since its last look at the feed.
+    SkipLastChanges,
+    /// Pages move under their old ids.
+    KeepPageIds,
+    /// A value that is renamed into a moving range comes without its pages.
+    SkipRenamedPages,
+    /// The copy of a row expires before its move has committed.
+    ExpireStaged,
+    /// The number of keys does not move with its range.
+    ForgetTotals,
+    /// A move commits while its target is locked for a count or a cut.
+    MovePastCount,
+    /// A new leader ignores the stored map.
+    ForgetOwnership,
+    /// Watchers see the copying and the removal of a range.
+    StrayEvents,
+    /// A feed goes on although some of its keys have moved.
+    FeedSurvivesMove,
 }
 
 impl Mutant {
@@ -204,6 +230,23 @@ impl Mutant {
         Self::MoveOnlyRoot,
         Self::NoticesOvertake,
         Self::CutWithoutLocks,
+    ];
+
+    /// Those that need moves of ranges.
+    pub const OF_MOVES: &[Self] = &[
+        Self::KeepGivenRange,
+        Self::RunAwayFromHome,
+        Self::AnchorSurvivesMove,
+        Self::KeepLeftovers,
+        Self::SkipLastChanges,
+        Self::KeepPageIds,
+        Self::SkipRenamedPages,
+        Self::ExpireStaged,
+        Self::ForgetTotals,
+        Self::MovePastCount,
+        Self::ForgetOwnership,
+        Self::StrayEvents,
+        Self::FeedSurvivesMove,
     ];
 
     /// The mutants that show only after a rollback.

@@ -5,6 +5,7 @@ pub(crate) mod map;
 use core::ops::Bound;
 
 use bytes::Bytes;
+use kvorum_commit::Span;
 use prost::Message;
 
 use crate::format::Kind;
@@ -50,6 +51,15 @@ impl Range {
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
         self.start[..] <= *key && self.end.as_deref().is_none_or(|end| key < end)
+    }
+
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        let first = core::cmp::max(&self.start, &other.start);
+        self.contains(first) && other.contains(first)
+    }
+
+    pub(crate) fn span(&self) -> Span {
+        Span::new(self.start.clone(), self.end.clone())
     }
 
     pub(crate) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {

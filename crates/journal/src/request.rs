@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::format::encode;
 use crate::{Changes, Range};
 
 /// A transaction to run.
@@ -21,6 +22,9 @@ pub struct Request<C> {
     pub limit_bytes: Option<usize>,
     /// Whether it can add data, for [`PeerRequest::adds_data`](crate::PeerRequest::adds_data).
     pub adds_data: bool,
+    /// If journals [share their keys](crate::Journal::share_keys): the key whose owner has to run
+    /// it. All attempts must name the same one.
+    pub home: Option<Bytes>,
 }
 
 impl<C> Request<C> {
@@ -33,6 +37,7 @@ impl<C> Request<C> {
             attempt: None,
             limit_bytes: None,
             adds_data: true,
+            home: None,
         }
     }
 }
@@ -81,7 +86,8 @@ pub enum Reply {
     TooLarge,
     /// The result of a watch.
     Changes(Changes),
-    /// The changes after a watch's cursor are not retained, or it is not from this journal.
+    /// The changes after a watch's cursor are not retained, it is not from this journal, or some
+    /// of its keys have moved.
     CursorExpired,
     /// The journal was closed before the request had any effect.
     NotRun,
@@ -92,4 +98,19 @@ pub enum Reply {
     Full,
     /// The response to another journal, for its [`complete_send`](crate::Journal::complete_send).
     Response(Bytes),
+    /// The request has not run, because this journal is more likely to own its key or its range.
+    Moved(u32),
+}
+
+impl Reply {
+    /// The response to a [`PeerRequest`](crate::PeerRequest); `None` if that has failed.
+    #[must_use]
+    pub fn into_response(self) -> Option<Bytes> {
+        match self {
+            Self::Response(response) => Some(response),
+            Self::Changes(changes) => Some(encode(&changes)),
+            Self::Done | Self::CursorExpired => Some(Bytes::new()),
+            _ => None,
+        }
+    }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::format::{Kind, decode};
 use crate::table::{Table, weight};
-use crate::{Corrupt, Found, Page, PageRow, Range, RangeMap, Row};
+use crate::{Corrupt, Found, Page, PageRow, Portion, Range, RangeMap, Row};
 
 /// How far a scan looks for the deletes that it has to read past.
 const MAX_SKIPPED: usize = 1024;
@@ -19,8 +19,8 @@ pub(crate) struct Scan {
     registers: Range,
     stored: BTreeMap<Bytes, Option<Box<Row>>>,
     resume_after: Option<Bytes>,
-    /// The last key of the journal's own part of the range, if others have more of it.
-    boundary: Option<Bytes>,
+    /// The part of the range that it reads, if journals share the keys.
+    pub(crate) portion: Option<Portion>,
     /// The tables that were flushed since it began, oldest first. It may have missed their rows.
     pub(crate) evicted: Vec<Arc<Table>>,
 }
@@ -32,7 +32,7 @@ impl Scan {
             range,
             stored: BTreeMap::new(),
             resume_after: None,
-            boundary: None,
+            portion: None,
             evicted: Vec::new(),
         }
     }
@@ -43,7 +43,7 @@ impl Scan {
             return Self::new(range.kind(), range);
         };
         let portion = map.first_portion(&range);
-        Self { range, boundary: portion.resume_after, ..Self::new(Kind::Row, portion.range) }
+        Self { range, portion: Some(portion.clone()), ..Self::new(Kind::Row, portion.range) }
     }
 
     /// The registers to read, given the tables that hide some of them.
@@ -79,7 +79,8 @@ impl Scan {
         let rows = rows
             .filter_map(|(key, row)| Some(PageRow { key: key.slice(1..), row: *row? }))
             .collect();
-        let resume_after = cut.last.map(|key| key.slice(1..)).or_else(|| self.boundary.clone());
+        let boundary = || self.portion.as_ref()?.resume_after.clone();
+        let resume_after = cut.last.map(|key| key.slice(1..)).or_else(boundary);
         Page { rows, resume_after, ..Page::default() }
     }
 }

@@ -13,6 +13,7 @@ use self::foreign::{Access, Location, Wants};
 use crate::capacity::Sketch;
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
+use crate::report::Calls;
 use crate::table::{Rows, Table, weight};
 use crate::writes::Writes;
 use crate::{Activity, Cache, Cursor, Fill, Page, Range, Replaced, Row};
@@ -129,6 +130,7 @@ pub struct Transaction<'a> {
     /// Whether no later transaction may share its commit.
     pub(crate) closes_batch: bool,
     pub(crate) is_rolled_back: bool,
+    pub(crate) calls: Calls,
 }
 
 impl Transaction<'_> {

@@ -69,6 +69,9 @@ impl Procedure for Call {
         match all.collect() {
             Ok(pipelines) => {
                 evaluator.finish();
+                for command in self.commands() {
+                    rows.note_call([&command.key]);
+                }
                 Ok(Output { pipelines }.encode_to_vec().into())
             }
             // The rows are usually in memory. If one is not, all others are loaded with it.

@@ -39,7 +39,7 @@ pub use cluster::catalog::{
     Alteration, Catalog, CatalogChange, CatalogError, Conversion, ConversionPhase,
     DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME, KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange,
     KeyspaceMode, MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, PLACEMENT_PROTOCOL,
-    RANGES_PROTOCOL, Secret, Settings,
+    RANGES_PROTOCOL, Secret, Settings, UNSPLIT_LABEL,
 };
 pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use cluster::layout::{

@@ -50,6 +50,7 @@ impl ClientRequest {
             }
             ClientOperation::Scan(_) if let Placement::Single(only) = placement() => Some(only),
             ClientOperation::Scan(scan) => Some(scan.partition),
+            ClientOperation::Command(KeyCommand { journal: Some(chosen), .. }) => Some(*chosen),
             ClientOperation::Command(KeyCommand {
                 command: Command::Partition(command), ..
             }) => command.partition.try_into().ok().map(PartitionId),
@@ -204,6 +205,8 @@ pub struct RangeRead {
     /// Whether to read a journal's pages instead of its keys. With [`Placement::Range`], only
     /// such a read heeds the id in `partition`. The others go by key, one range at a time.
     pub of_pages: bool,
+    /// With `of_pages`: a key whose owner has to serve the read, in case that it has moved.
+    pub pages_of: Option<Bytes>,
 }
 
 impl RangeRead {

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use kvorum_journal::Row;
+use kvorum_node::strong::ProcedureInput;
 use kvorum_redis::{Outcome, Reply};
+use kvorum_ring::Placement;
 use prost::{Enumeration, Message, Oneof};
 
 use crate::footprint::Footprint;
@@ -129,6 +131,9 @@ pub struct Output {
     pub reply_bytes: u64,
     #[prost(bool, tag = "8")]
     pub has_messages: bool,
+    /// With ranges, the partition that has run the call. The caller's map may name another.
+    #[prost(uint32, optional, tag = "16")]
+    pub journal: Option<u32>,
     #[prost(message, repeated, tag = "9")]
     pub stamps: Vec<Stamp>,
     /// The arguments for the later attempts of a blocking command, if they differ.
@@ -181,6 +186,14 @@ pub(crate) fn encode_replies(replies: Vec<Reply>) -> Bytes {
 pub fn decode_replies(encoded: &Bytes) -> Option<Vec<Reply>> {
     match Outcome::decode(encoded) {
         Ok(Outcome::Replies(replies)) => Some(replies),
+        _ => None,
+    }
+}
+
+/// For [`Output::journal`].
+pub(crate) fn journal_of(input: &ProcedureInput) -> Option<u32> {
+    match input.placement {
+        Placement::Range(_) => Some(input.partition.0.into()),
         _ => None,
     }
 }

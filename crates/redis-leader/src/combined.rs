@@ -12,9 +12,9 @@ use kvorum_node::strong::{Procedure, ProcedureInput};
 use kvorum_redis::{Attribute, Budget, Reply};
 use prost::Message;
 
-use crate::call::{GroupCall, Output, Verdict, encode_replies};
+use crate::call::{GroupCall, Output, Verdict, encode_replies, journal_of};
 use crate::footprint::Trail;
-use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, scope_of};
+use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, note_call, scope_of};
 use crate::slow_unit::UnitEnd;
 use crate::tier::weight;
 use crate::unit::{Evaluated, Scope};
@@ -198,6 +198,7 @@ impl CombinedProcedure {
             pipeline.rest.start += 1;
             pipeline.answered += 1;
             pipeline.seed = None;
+            note_call(std::slice::from_ref(step), &evaluated, rows);
             if !evaluated.writes.is_empty() || !evaluated.messages.is_empty() {
                 progress.done.push((index, evaluated));
                 progress.apply(progress.done.len() - 1, rows);
@@ -236,6 +237,7 @@ impl Progress {
         Output {
             answered: self.pipelines.iter().map(|pipeline| pipeline.answered).collect(),
             has_messages: self.done.iter().any(|(_, evaluated)| !evaluated.messages.is_empty()),
+            journal: journal_of(&self.input),
             ..Verdict::Replies(encode_replies(self.replies.into_iter().flatten().collect())).into()
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::call::{GroupCall, Mode};
 use crate::command::Prepared;
+use crate::declared_keys;
 use crate::services::Leader;
 use crate::slow_unit::UnitEnd;
 use crate::tier::Tier;
@@ -95,6 +96,11 @@ pub(crate) fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
     for message in &evaluated.messages {
         rows.announce(message.clone());
     }
+}
+
+/// Tells the journal which keys a unit has used together. A script may not have declared all.
+pub(crate) fn note_call(unit: &[Prepared], evaluated: &Evaluated, rows: &mut Transaction<'_>) {
+    rows.note_call(declared_keys(unit).chain(evaluated.writes.iter().map(|(key, _)| key)));
 }
 
 /// The rows as the shard thread has them.

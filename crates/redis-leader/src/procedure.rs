@@ -12,10 +12,10 @@ use kvorum_node::strong::{Procedure, ProcedureInput};
 use kvorum_redis::{Attribute, Budget, Error, Exhausted, Interruption};
 use prost::Message;
 
-use crate::call::{GroupCall, Mode, Output, Verdict, encode_replies};
+use crate::call::{GroupCall, Mode, Output, Verdict, encode_replies, journal_of};
 use crate::command::Prepared;
 use crate::footprint::Trail;
-use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, scope_of};
+use crate::inline::{self, MAX_MISSES, Place, STEPS_PER_BYTE, apply, note_call, scope_of};
 use crate::services::{Leader, Mutant};
 use crate::slow_unit::{RunningUnit, UnitEnd};
 use crate::tier::weight;
@@ -149,7 +149,7 @@ impl CallProcedure {
             trail: Trail::default(),
             budget: INLINE,
             done: Evaluated::default(),
-            output: Output::default(),
+            output: Output { journal: journal_of(&input), ..Output::default() },
             is_finished: false,
             misses: 0,
             worker: None,
@@ -198,6 +198,7 @@ impl CallProcedure {
                 break;
             }
             apply(&evaluated, rows);
+            note_call(unit, &evaluated, rows);
             if self.call.wants_footprint {
                 progress.trail.add(&evaluated);
             }

@@ -19,10 +19,11 @@ import { nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { partitions } from "./partitions.js";
 import { refresh } from "./poll.js";
+import { ranges } from "./ranges.js";
 import { empty, note } from "./widgets.js";
 
 const PAGES = [
-  overview, nodes, partitions, keyspaces, hotKeys, bigKeys, clients, disk, events, key,
+  overview, nodes, partitions, keyspaces, ranges, hotKeys, bigKeys, clients, disk, events, key,
 ];
 
 function route() {

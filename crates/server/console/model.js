@@ -22,6 +22,7 @@ const noData = () => ({
   bigkeys: null,
   clients: null,
   disk: null,
+  ranges: null,
   /** When `cluster` arrived, on the browser's clock. */
   updatedAt: null,
   /** Why the last poll failed, and why the current page's own request did. */

@@ -14,6 +14,7 @@ mod identity;
 mod observer;
 mod principal;
 pub(crate) mod quotas;
+pub(crate) mod ranges;
 mod refusal;
 mod request;
 mod server_access;

@@ -98,6 +98,8 @@ pub struct Coverage {
     pub lock_waits: u64,
     /// How often such a transaction has aborted, and run again.
     pub transaction_restarts: u64,
+    /// The ranges that have changed their journal.
+    pub range_moves: u64,
     /// Cuts through all journals at which the accounts were checked.
     pub cuts: u64,
     /// Keys that a cache has evicted before the faults ended.
@@ -246,6 +248,7 @@ impl Observer {
     pub(crate) fn commits(&mut self, shard: usize, totals: CommitStats, coverage: &mut Coverage) {
         let before = self.commits.insert(shard, totals).unwrap_or_default();
         coverage.commits_across_journals += totals.committed - before.committed;
+        coverage.range_moves += totals.moves - before.moves;
         coverage.lock_waits += totals.waits - before.waits;
         coverage.transaction_restarts += totals.restarts - before.restarts;
     }

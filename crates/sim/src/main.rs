@@ -102,7 +102,7 @@ struct Options {
         conflicts_with_all = [
             "gc", "gc_scenario", "gc_sabotage",
             "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
-            "journal_sabotage", "ranges",
+            "journal_sabotage", "ranges", "moves",
         ]
     )]
     no_gc: bool,
@@ -172,6 +172,9 @@ struct Options {
     /// Give the strong keyspace placement `range`, in several journals (implies --journal)
     #[arg(long, conflicts_with_all = ["mode", "consistency", "strong_script"])]
     ranges: bool,
+    /// Move random ranges between those journals (implies --ranges)
+    #[arg(long, conflicts_with_all = ["mode", "consistency", "strong_script"])]
+    moves: bool,
     /// Switch off a rule of journals, such as no-replay (implies --journal)
     #[arg(
         long,
@@ -210,7 +213,7 @@ struct Options {
         conflicts_with_all = [
             "scenario", "nodes", "replication", "consistency", "protocol", "no_gc", "gc_scenario",
             "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
-            "journal_sabotage", "ranges",
+            "journal_sabotage", "ranges", "moves",
         ]
     )]
     placement_scenario: Option<PlacementScenario>,
@@ -336,7 +339,9 @@ impl Options {
         } else if self.journal {
             simulation = simulation.with_journal();
         }
-        if self.ranges {
+        if self.moves {
+            simulation = simulation.with_moves();
+        } else if self.ranges {
             simulation = simulation.with_ranges();
         }
         if let Some(scenario) = self.placement_scenario {
@@ -357,7 +362,8 @@ fn parse_mutant<M: Copy + Debug>(text: &str, all: &[M]) -> Result<M, String> {
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    let has_journals = options.journal || options.ranges || options.journal_sabotage.is_some();
+    let has_ranges = options.ranges || options.moves;
+    let has_journals = options.journal || has_ranges || options.journal_sabotage.is_some();
     if (options.strong || options.strong_sabotage.is_some() || has_journals)
         && options.scenario == Some(Scenario::Blackout)
     {
@@ -366,7 +372,7 @@ fn main() -> ExitCode {
         );
         return ExitCode::from(2);
     }
-    if options.ranges && options.strong_scenario.is_some_and(|scenario| !scenario.allows_ranges()) {
+    if has_ranges && options.strong_scenario.is_some_and(|scenario| !scenario.allows_ranges()) {
         eprintln!(
             "kvorum-sim: conversions, rollbacks and slow-leader-disk cannot run with placement \
              `range`; use another scenario with --ranges"
@@ -503,10 +509,12 @@ fn print_garbage(coverage: &Coverage) {
 fn print_ranges(coverage: &Coverage) {
     if coverage.commits_across_journals > 0 {
         print_line(format_args!(
-            "ranges    {} commits across journals, {} lock waits, {} restarts; {} cuts checked",
+            "ranges    {} commits across journals, {} lock waits, {} restarts, {} moves; {} cuts \
+             checked",
             coverage.commits_across_journals,
             coverage.lock_waits,
             coverage.transaction_restarts,
+            coverage.range_moves,
             coverage.cuts
         ));
     }
@@ -520,6 +528,7 @@ fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
         Mutant::OF_SHORTCUTS,
         Mutant::OF_CAPACITY,
         Mutant::OF_RANGES,
+        Mutant::OF_MOVES,
         &[Mutant::StepsAwaitOwnDisk, Mutant::SnapshotLacksCommits],
     ]
     .concat()

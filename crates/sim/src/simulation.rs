@@ -325,7 +325,9 @@ impl Simulation {
         }
         flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {}", name(it))));
         flags.extend(strong.has_journals.then(|| "--journal".to_owned()));
-        if strong.has_ranges {
+        if strong.has_moves {
+            flags.push("--moves".to_owned());
+        } else if strong.has_ranges {
             flags.push("--ranges".to_owned());
         }
         flags.extend(strong.journal_sabotage.map(|bug| format!("--journal-sabotage {bug:?}")));

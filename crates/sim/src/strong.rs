@@ -13,7 +13,7 @@ pub(crate) mod messages;
 mod pages;
 pub(crate) mod pairs;
 pub(crate) mod procedure;
-mod ranges;
+pub(crate) mod ranges;
 pub(crate) mod redis;
 pub(crate) mod script;
 pub(crate) mod violation;
@@ -53,6 +53,7 @@ pub struct StrongConfig {
     pub(crate) is_drawn: bool,
     pub(crate) has_journals: bool,
     pub(crate) has_ranges: bool,
+    pub(crate) has_moves: bool,
     pub(crate) journal_sabotage: Option<kvorum_journal::Mutant>,
     pub(crate) broadcast_sabotage: Option<kvorum_node::broadcast::BroadcastMutant>,
     pub(crate) redis_sabotage: Option<kvorum_redis_leader::Mutant>,
@@ -109,10 +110,12 @@ pub enum StrongScenario {
     /// does not choose this.
     Cache,
     /// The keyspace has placement `range`, so transactions cross journals. The seed chooses among
-    /// `pairs`, `redis`, `cache`, `elections` and `any`. `any` does not choose this.
+    /// `pairs`, `redis`, `cache`, `elections` and `any`. In half of the runs, ranges move. `any`
+    /// does not choose this.
     Ranges,
-    /// Patient clients run many short transactions on pairs of ranges, between brief faults. Every
-    /// fourth seed has only an unreliable network. `any` does not choose this.
+    /// Patient clients run many short transactions on pairs of ranges, between brief faults and
+    /// moves of the leaders. Every fourth seed has only an unreliable network. `any` does not choose
+    /// this.
     Pairs,
 }
 
@@ -159,6 +162,12 @@ impl StrongConfig {
             }
             _ => drawn,
         }
+    }
+
+    /// Whether an operator moves the leaders between two data centres.
+    pub(crate) fn moves_leaders(self, seed: u64) -> bool {
+        self.scenario == Some(StrongScenario::Centres)
+            || self.scenario == Some(StrongScenario::Pairs) && !has_only_storms(seed)
     }
 
     /// Whether an operator raises the keyspace's version floor.
@@ -361,12 +370,13 @@ impl StrongScenario {
                 SimConfig { mix, faults, ticks: 15_000, slow_disks: false, ..config }
             }
             Self::Pairs => {
-                let mut faults = FaultRates { storm: 10, ..FaultRates::NONE };
+                let mean_gap = Duration::from_millis(1500);
+                let mut faults = FaultRates { storm: 10, mean_gap, ..FaultRates::NONE };
                 if !has_only_storms(drawn.seed) {
-                    faults = FaultRates { crash: 40, cut: 20, pause: 20, ..faults };
-                    faults.mean_gap = Duration::from_millis(800);
+                    faults = FaultRates { crash: 20, cut: 10, pause: 10, ..faults };
                 }
-                SimConfig { faults, clients: 8, ticks: 12_000, ..Self::WideArea.configure(drawn) }
+                let config = SimConfig { centres: 2, ..drawn }.with_replication(3, 4);
+                SimConfig { faults, clients: 8, ticks: 12_000, ..Self::WideArea.configure(config) }
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),

@@ -9,6 +9,7 @@ mod growth;
 mod heal;
 mod journal;
 mod mistakes;
+mod moves;
 mod operator;
 mod placement;
 mod purge;
@@ -489,6 +490,7 @@ impl World {
             Event::GcBegins(trouble) => self.begin_gc_fault(trouble),
             Event::GcEnds(id) => self.end_gc_fault(id),
             Event::Released(event) => self.handle(*event),
+            Event::MoveRange => self.move_range(),
             Event::ChangeLimit => self.change_limit(),
             Event::RaiseFloor => self.submit_floor_raise(),
             Event::RaisingFloor { host, ticket } => self.poll_floor_raise(host, ticket),

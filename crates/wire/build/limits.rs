@@ -16,6 +16,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("TruncateKeyspacesRequest.names", 1000),
     ("Ranges.split_at", 1 << 16),
     ("Ranges.partitions", 1 << 16),
+    ("Ranges.versions", 1 << 16),
     ("LeaveNodes.names", 1 << 12),
     ("Rights.read", 1000),
     ("Rights.write", 1000),

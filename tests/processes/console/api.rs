@@ -19,11 +19,12 @@ use crate::harness::{
 };
 
 const SMALL: [&str; 6] = ["--partitions", "16", "--shards", "2", "--engine", "memory"];
-const STATUS: [&str; 6] = [
+const STATUS: [&str; 7] = [
     "/api/cluster",
     "/api/partitions",
     "/api/hotkeys",
     "/api/bigkeys",
+    "/api/ranges",
     "/api/clients",
     "/api/disk",
 ];

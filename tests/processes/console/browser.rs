@@ -14,13 +14,14 @@ use crate::harness::Cluster;
 use chromium::Chromium;
 
 const FLAGS: [&str; 6] = ["--engine", "memory", "--partitions", "16", "--console", "data"];
-const PAGES: [&str; 10] = [
+const PAGES: [&str; 11] = [
     "",
     "nodes",
     "partitions",
     "keyspaces",
     "hotkeys",
     "bigkeys",
+    "ranges",
     "clients",
     "disk",
     "events",

@@ -112,6 +112,16 @@ impl Cluster {
         self.nodes.push(Node::start(self.directory.path(), &name, flags, self.network.as_ref()));
     }
 
+    /// Restarts the nodes, so that they move ranges all the time.
+    pub(crate) fn move_ranges_at_random(&mut self) {
+        for node in &mut self.nodes {
+            node.variables.push((super::node::RANDOM_MOVES, "1".to_owned()));
+            node.stop();
+            node.restart();
+        }
+        self.wait_until_up(self.nodes.len());
+    }
+
     /// Waits until every running node is ready and sees `nodes` members up.
     pub(crate) fn wait_until_up(&self, nodes: usize) {
         for node in self.nodes.iter().filter(|node| node.process.is_some()) {

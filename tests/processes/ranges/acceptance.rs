@@ -30,7 +30,7 @@ fn transfers_keep_the_total_and_leave_no_lock_while_nodes_fail() {
     let mut cluster = Cluster::behind(&network, NODES.len(), &["--partitions", "32"]);
     let splits = BOUNDARIES.map(|key| format!("--split-at {key}")).join(" ");
     run(&cluster, &format!("keyspace create bank --mode strong --placement range {splits}"));
-    let kvbench = start_transfers(&cluster);
+    let kvbench = start_transfers(&cluster, 64);
     let accounts = wait_for("the accounts are open", || {
         let listed = cluster.kvctl("n1", &["scan", "-k", "bank"]).stdout;
         let listed = String::from_utf8(listed).unwrap();
@@ -82,16 +82,17 @@ fn transfers_keep_the_total_and_leave_no_lock_while_nodes_fail() {
     }
 }
 
-fn start_transfers(cluster: &Cluster) -> Process {
+pub(super) fn start_transfers(cluster: &Cluster, clients: usize) -> Process {
     let endpoints: Vec<_> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
     let mut command = binary("kvbench");
-    let flags = "verify -k bank --mode transfer --clients 64 --duration 30m --timeout 20s -o json";
+    let flags = "verify -k bank --mode transfer --duration 30m --timeout 20s -o json";
     command.args(flags.split(' ')).args(["-e", &endpoints.join(",")]);
+    command.args(["--clients", &clients.to_string()]);
     Process::start("kvbench", command)
 }
 
 /// Ends the transfers, and returns the verdict of their audits.
-fn stop(kvbench: Process) -> Value {
+pub(super) fn stop(kvbench: Process) -> Value {
     kvbench.signal(Signal::INT);
     let mut text = String::new();
     while !text.ends_with("}\n") {

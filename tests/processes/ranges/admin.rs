@@ -21,15 +21,15 @@ static CLUSTER: SharedCluster = SharedCluster::new(|| {
     start(3, &[&flags[..], &MEMCACHED].concat())
 });
 
-fn ranges(cluster: &Cluster, keyspace: &str) -> Vec<Value> {
+pub(super) fn ranges(cluster: &Cluster, keyspace: &str) -> Vec<Value> {
     json(cluster, &format!("keyspace ranges {keyspace}"))["ranges"].as_array().unwrap().clone()
 }
 
-fn column(ranges: &[Value], field: &str) -> Value {
+pub(super) fn column(ranges: &[Value], field: &str) -> Value {
     ranges.iter().map(|range| range[field].clone()).collect()
 }
 
-fn distinct(ranges: &[Value], field: &str) -> usize {
+pub(super) fn distinct(ranges: &[Value], field: &str) -> usize {
     ranges.iter().map(|range| range[field].to_string()).collect::<BTreeSet<_>>().len()
 }
 
@@ -105,10 +105,11 @@ fn ranges_beyond_the_partitions_share_journals_and_the_console_lists_them_in_ord
     run(&cluster, &format!("keyspace create many {RANGE}{splits}"));
     let listed = ranges(&cluster, "many");
     assert_eq!((listed.len(), distinct(&listed, "partition")), (20, 8));
-    assert!(listed.iter().all(|range| range["keys"].is_null()), "{listed:?}");
 
     let keys: Vec<_> = (100..350).map(|number| format!("k{number}")).collect();
     import(&cluster, "many", &keys, "v");
+    let counts = ranges(&cluster, "many").into_iter().map(|range| range["keys"].as_u64().unwrap());
+    assert_eq!(counts.collect::<Vec<_>>(), [[10; 19].as_slice(), &[60]].concat());
     require_tool("curl");
     let mut seen = Vec::new();
     let mut cursor = String::new();

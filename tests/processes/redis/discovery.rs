@@ -97,7 +97,7 @@ fn the_shares_of_a_spread_database_add_up() {
     let mut cluster = start(4, &DISCOVERY);
     let mut client = Raw::connect(&cluster.nodes[0].redis);
     client.pipeline(&Vec::from_iter((0..100).map(|key| format!("SET {key} v"))));
-    let advice = "kvctl keyspace convert db0 --placement tag";
+    let advice = "kvctl keyspace convert db0 --placement range";
     assert!(
         cluster
             .run("n1", &["layout", "plan", "-o", "json", "set", "n4", "--weight", "200"])

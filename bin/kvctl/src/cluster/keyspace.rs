@@ -14,7 +14,7 @@ pub(crate) use args::KeyspaceCommand;
 use crate::KVCTL;
 use crate::cluster::centres::fetch_majority_warning;
 use crate::output::ask;
-use crate::output::{Align, Cell, Table, print, print_json, quoted};
+use crate::output::{Align, Cell, Table, print, print_json, quoted, size};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(), Failure> {
@@ -76,6 +76,8 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
             print_one(target, found.ok_or_else(missing)?)
         }
         KeyspaceCommand::Ranges { name } => ranges::run(target, &name).await,
+        KeyspaceCommand::Split(args) => ranges::split(target, args).await,
+        KeyspaceCommand::Merge(args) => ranges::merge(target, args).await,
         KeyspaceCommand::Alter(alter) => {
             let altered = target
                 .client
@@ -210,6 +212,11 @@ fn lines(description: &KeyspaceDescription) -> String {
     );
     if !description.ranges.is_empty() {
         text += &format!("ranges       {}\n", description.ranges.len());
+    }
+    match description.split_size_bytes {
+        None => {}
+        Some(0) => text += "split-size   off\n",
+        Some(bytes) => text += &format!("split-size   {}\n", size(bytes)),
     }
     let cache = &description.cache;
     let eviction = cache.eviction.as_deref().unwrap_or("none");

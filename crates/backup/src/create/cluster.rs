@@ -112,7 +112,7 @@ fn has_unknown_notifications(description: &KeyspaceDescription) -> bool {
         && description.notifications.is_none()
 }
 
-fn journals_of(description: &KeyspaceDescription) -> Vec<Journal> {
+pub(super) fn journals_of(description: &KeyspaceDescription) -> Vec<Journal> {
     let ranges = description.ranges.iter();
     let starts: BTreeMap<_, _> = ranges.map(|range| (range.partition, &range.from)).collect();
     starts.into_iter().map(|(partition, key)| Journal { partition, key: key.clone() }).collect()
@@ -126,6 +126,7 @@ fn settings(description: KeyspaceDescription) -> Keyspace {
         mode: keyspace.mode,
         placement: description.placement,
         boundaries: description.ranges.into_iter().filter_map(|range| range.to).collect(),
+        split_size_bytes: description.split_size_bytes,
         replication: keyspace.replication,
         read: keyspace.read.map(|level| level.to_string()),
         write: keyspace.write.map(|level| level.to_string()),

@@ -111,9 +111,11 @@ pub(super) async fn back_up<S: Source>(
             Ok::<_, Error>([rows, pages])
         });
         // A failed feed must not cancel the scan, which may be uploading a shared pack.
-        match tokio::try_join!(scanned, Box::pin(feed).map(Ok::<_, Error>))? {
-            (_, Err(Error::FellBehind { .. })) if restarts < MAX_RESTARTS => restarts += 1,
-            (scanned, feed) => return Box::pin(feed?.apply(context, base, scanned)).await,
+        let both = tokio::try_join!(scanned, Box::pin(feed).map(Ok::<_, Error>));
+        match both.and_then(|(scanned, feed)| Ok((scanned, feed?))) {
+            Err(Error::FellBehind { .. }) if restarts < MAX_RESTARTS => restarts += 1,
+            Err(error) => return Err(error),
+            Ok((scanned, feed)) => return Box::pin(feed.apply(context, base, scanned)).await,
         }
     }
 }

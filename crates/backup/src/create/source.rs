@@ -21,6 +21,8 @@ use crate::{Error, lock, placement};
 
 /// Limits of the search for all partitions without a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const LISTING_TRIES: u32 = 50;
+const LISTING_PAUSE: Duration = Duration::from_millis(100);
 const CONCURRENT_PROBES: usize = 32;
 
 /// The data to back up. Tests replace the cluster with a model.
@@ -115,7 +117,7 @@ pub(super) struct Cluster {
     /// By keyspace id. A strong keyspace has no level.
     keyspaces: BTreeMap<u32, (Client, Option<Level>, Placement)>,
     /// These two by the id of a keyspace with placement `range`.
-    journals: BTreeMap<u32, Vec<Journal>>,
+    journals: Mutex<BTreeMap<u32, Vec<Journal>>>,
     page_merges: Mutex<BTreeMap<u32, PageMerge>>,
 }
 
@@ -132,7 +134,7 @@ impl Cluster {
             client: client.clone(),
             version: described.version,
             keyspaces,
-            journals: described.journals.clone(),
+            journals: Mutex::new(described.journals.clone()),
             page_merges: Mutex::default(),
         }
     }
@@ -147,15 +149,34 @@ impl Cluster {
         // A scan that starts again must not use what was read before its feed began.
         let running = lock(&self.page_merges).remove(&part.keyspace).filter(|_| after.is_some());
         let mut merge = running.unwrap_or_else(|| PageMerge::new(journals, after.as_ref()));
-        let read = |key, after| self.scan(part, after, ScanOptions::new().pages_of(key));
+        let read = async |key: Bytes, after| {
+            let journal = journals.iter().find(|journal| journal.key == key);
+            let expected = journal.map(|journal| journal.partition);
+            let page = self.scan(part, after, ScanOptions::new().pages_of(key)).await?;
+            // The key has moved, and has led to the pages of another journal.
+            if page.snapshot.as_ref().is_some_and(|at| !at.partitions().eq(expected)) {
+                return Err(self.fell_behind(part.keyspace));
+            }
+            Ok(page)
+        };
         let page = merge.next(read).await?;
         lock(&self.page_merges).insert(part.keyspace, merge);
         Ok(page)
     }
 
+    fn journals_of(&self, keyspace: u32) -> Option<Vec<Journal>> {
+        lock(&self.journals).get(&keyspace).cloned()
+    }
+
+    fn fell_behind(&self, keyspace: u32) -> Error {
+        let (client, _, placement) = &self.keyspaces[&keyspace];
+        let partition = placement::nth(*placement, 0);
+        Error::FellBehind { keyspace: client.keyspace_name().into(), partition }
+    }
+
     /// Where a watch with these options starts.
     async fn start_of(&self, keyspace: u32, options: WatchOptions) -> Result<WatchCursor, Error> {
-        let (client, _, placement) = &self.keyspaces[&keyspace];
+        let (client, ..) = &self.keyspaces[&keyspace];
         let name = client.keyspace_name();
         let opened = retrying(|| async {
             match client.watch(options.clone()).await {
@@ -166,10 +187,7 @@ impl Cluster {
         let action = format!("read the positions of the journals of keyspace `{name}`");
         match opened.await.map_err(|error| Error::cluster(action, error))? {
             Some(watch) => Ok(watch.cursor().clone()),
-            None => {
-                let partition = placement::nth(*placement, 0);
-                Err(Error::FellBehind { keyspace: name.into(), partition })
-            }
+            None => Err(self.fell_behind(keyspace)),
         }
     }
 
@@ -227,9 +245,9 @@ impl Source for Cluster {
         with_values: bool,
     ) -> Result<Page<Self::Position>, Error> {
         if part.is_pages
-            && let Some(journals) = self.journals.get(&part.keyspace)
+            && let Some(journals) = self.journals_of(part.keyspace)
         {
-            return Box::pin(self.merged_pages(part, journals, after)).await;
+            return Box::pin(self.merged_pages(part, &journals, after)).await;
         }
         let options = ScanOptions::new();
         self.scan(part, after, if with_values { options } else { options.keys_only() }).await
@@ -264,7 +282,20 @@ impl Source for Cluster {
 
     async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<WatchCursor>, Error> {
         let (_, _, Placement::Range(_)) = &self.keyspaces[&keyspace] else { return Ok(None) };
-        Ok(Some(self.start_of(keyspace, WatchOptions::new().keys_only()).await?))
+        // A later move ends the feed. The pages have to come from the same journals as that, which
+        // the node that lists them may learn a moment later.
+        for _ in 0..LISTING_TRIES {
+            let start = self.start_of(keyspace, WatchOptions::new().keys_only()).await?;
+            let listed = cluster::keyspaces(&self.client).await?.keyspaces;
+            let own = listed.iter().find(|description| description.keyspace.id == keyspace);
+            let journals = own.map(cluster::journals_of).unwrap_or_default();
+            if start.partitions().eq(journals.iter().map(|journal| journal.partition)) {
+                lock(&self.journals).insert(keyspace, journals);
+                return Ok(Some(start));
+            }
+            tokio::time::sleep(LISTING_PAUSE).await;
+        }
+        Err(self.fell_behind(keyspace))
     }
 
     async fn cut(&self, keyspace: u32) -> Result<WatchCursor, Error> {
@@ -313,7 +344,8 @@ impl Source for Cluster {
         if !is_transient(&source) {
             return Error::Cluster { action, source };
         }
-        let journals = self.journals.get(&keyspace);
+        let journals = self.journals_of(keyspace);
+        let journals = journals.as_ref();
         let probe = |index| async move {
             let mut partition = placement::nth(*placement, index);
             let options = ScanOptions::new().level(*level).keys_only().timeout(PROBE_TIMEOUT);

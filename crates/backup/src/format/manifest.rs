@@ -50,6 +50,9 @@ pub(crate) struct Keyspace {
     /// With placement `range`, the first key of each range but the first.
     #[serde(default, with = "boundaries", skip_serializing_if = "Vec::is_empty")]
     pub(crate) boundaries: Vec<Bytes>,
+    /// With placement `range`; 0 is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) split_size_bytes: Option<u64>,
     pub(crate) replication: String,
     pub(crate) read: Option<String>,
     pub(crate) write: Option<String>,

@@ -185,7 +185,8 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             ..Job::clone(&job)
         });
         let boundaries = source.boundaries.clone();
-        Ok((Step { job, current, settings, boundaries, is_empty, floor }, report))
+        let split_size_bytes = source.split_size_bytes;
+        Ok((Step { job, current, settings, boundaries, split_size_bytes, is_empty, floor }, report))
     }
 
     fn is_source_cluster(&self) -> bool {
@@ -266,8 +267,8 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                 "notifications" if saved.notifications.is_none() => continue,
                 "max-size" | "eviction" | "max-value" if saved.cache.eviction.is_none() => continue,
                 "notifications" | "max-size" | "eviction" | "max-value" => {
-                    "they need a strong keyspace with placement single or tag, on nodes later than \
-                     0.2.0"
+                    "they need a strong keyspace with placement single, range or tag, on nodes \
+                     later than 0.2.0"
                         .to_owned()
                 }
                 _ if replicas == 1 => "the cluster keeps only one replica".to_owned(),

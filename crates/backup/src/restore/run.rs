@@ -174,6 +174,9 @@ impl Step {
                 for boundary in &self.boundaries {
                     new = new.split_at(boundary.clone());
                 }
+                if let Some(bytes) = self.split_size_bytes {
+                    new = new.split_size_bytes(bytes);
+                }
                 ("create", retrying(|| client.admin().create_keyspace(&new)).await)
             }
         };

@@ -93,6 +93,8 @@ pub struct KeyspaceDescription {
     pub placement: Placement,
     /// With placement `range`, its ranges in the order of their keys. Otherwise empty.
     pub ranges: Vec<KeyspaceRange>,
+    /// With placement `range`, the size at which a journal gives a range away; 0 if none does.
+    pub split_size_bytes: Option<u64>,
     /// Redis's `notify-keyspace-events`; empty for none. `None` unless the keyspace is strong with
     /// a placement other than `key`, or if the responding node is too old to report it.
     pub notifications: Option<String>,
@@ -148,6 +150,12 @@ impl NewKeyspace {
     /// ```
     pub fn split_at(mut self, key: impl Into<Bytes>) -> NewKeyspace {
         self.keyspace.ranges.get_or_insert_default().split_at.push(key.into());
+        self
+    }
+
+    /// See [`KeyspaceAlteration::split_size_bytes`]; by default 1 GiB.
+    pub fn split_size_bytes(mut self, bytes: u64) -> NewKeyspace {
+        self.keyspace.split_size_bytes = Some(bytes);
         self
     }
 
@@ -288,6 +296,13 @@ impl KeyspaceAlteration {
         self.field("notify_keyspace_events")
     }
 
+    /// With placement `range`, sets the size at which a journal gives a range away. With 0, no range
+    /// moves by itself.
+    pub fn split_size_bytes(mut self, bytes: u64) -> KeyspaceAlteration {
+        self.keyspace.split_size_bytes = Some(bytes);
+        self.field("split_size_bytes")
+    }
+
     /// Changes the size limit and eviction.
     pub fn cache(mut self, settings: CacheSettings) -> KeyspaceAlteration {
         self.fields.extend(settings.apply(&mut self.keyspace));
@@ -426,6 +441,7 @@ impl From<v1::Keyspace> for KeyspaceDescription {
         let notifications = keyspace.notify_keyspace_events.clone();
         let cache = CacheSettings::of(&keyspace);
         let ranges = keyspace.ranges.as_ref().map(KeyspaceRange::all_of).unwrap_or_default();
+        let split_size_bytes = keyspace.split_size_bytes;
         let keyspace = keyspace.into();
         KeyspaceDescription {
             keyspace,
@@ -433,6 +449,7 @@ impl From<v1::Keyspace> for KeyspaceDescription {
             version_floor,
             placement,
             ranges,
+            split_size_bytes,
             notifications,
             cache,
         }
@@ -448,6 +465,7 @@ impl From<Keyspace> for KeyspaceDescription {
             version_floor: 0,
             placement: Placement::Key,
             ranges: Vec::new(),
+            split_size_bytes: None,
             notifications: None,
             cache: CacheSettings::default(),
         }

@@ -182,6 +182,8 @@ impl serde::Serialize for KeyspaceDescription {
             #[serde(skip_serializing_if = "<[_]>::is_empty")]
             ranges: &'a [KeyspaceRange],
             #[serde(skip_serializing_if = "Option::is_none")]
+            split_size_bytes: Option<u64>,
+            #[serde(skip_serializing_if = "Option::is_none")]
             notifications: &'a Option<String>,
             #[serde(skip_serializing_if = "Option::is_none")]
             max_size_bytes: Option<u64>,
@@ -204,6 +206,7 @@ impl serde::Serialize for KeyspaceDescription {
             placement,
             partition,
             ranges: &self.ranges,
+            split_size_bytes: self.split_size_bytes,
             notifications,
             max_size_bytes: cache.max_size_bytes,
             eviction: &cache.eviction,

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::{Serialize, Serializer};
 
 use super::keys::text;
-use crate::{KeyspaceRange, RangeStatus};
+use crate::{KeyspaceRange, RangeListing, RangeMove, RangeStatus};
 
 #[derive(Serialize)]
 struct Bounds<'a> {
@@ -25,6 +25,22 @@ struct Status<'a> {
     leader: &'a Option<String>,
     keys: Option<u64>,
     bytes: Option<u64>,
+    calls_per_second: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct Move<'a> {
+    #[serde(flatten)]
+    range: &'a KeyspaceRange,
+    target: u32,
+    keys: u64,
+    bytes: u64,
+}
+
+#[derive(Serialize)]
+struct Listing<'a> {
+    ranges: &'a [RangeStatus],
+    moves: &'a [RangeMove],
 }
 
 impl Serialize for KeyspaceRange {
@@ -39,7 +55,20 @@ impl Serialize for KeyspaceRange {
 
 impl Serialize for RangeStatus {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { range, leader, keys, bytes } = self;
-        Status { range, leader, keys: *keys, bytes: *bytes }.serialize(serializer)
+        let Self { ref range, ref leader, keys, bytes, calls_per_second } = *self;
+        Status { range, leader, keys, bytes, calls_per_second }.serialize(serializer)
+    }
+}
+
+impl Serialize for RangeMove {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { ref range, target, keys, bytes } = *self;
+        Move { range, target, keys, bytes }.serialize(serializer)
+    }
+}
+
+impl Serialize for RangeListing {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Listing { ranges: &self.ranges, moves: &self.moves }.serialize(serializer)
     }
 }

@@ -236,7 +236,11 @@ mod tests {
     async fn a_request_goes_to_the_range_in_which_it_starts() {
         let mut topology = topology();
         let placement = Placement::Range(kvorum_ring::PartitionId(1));
-        let ranges = Ranges { split_at: vec!["g".into(), "p".into()], partitions: vec![1, 0, 1] };
+        let ranges = Ranges {
+            split_at: vec!["g".into(), "p".into()],
+            partitions: vec![1, 0, 1],
+            versions: Vec::new(),
+        };
         topology.placements.insert("range".into(), placement.to_number());
         topology.ranges.insert("range".into(), ranges);
         let table = table(topology, None).unwrap();

@@ -2,6 +2,7 @@
 //! only the `id`, which moves a client's cursor without giving it an event.
 
 use std::iter;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
@@ -44,7 +45,7 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Answer, ApiError> {
         is_partial: false,
         keys_only,
         pages: None,
-        encode: Box::new(move |batch| encode(batch, keys_only)),
+        encode: Arc::new(move |batch| encode(batch, keys_only)),
     };
     let events = EventStream::new(call.principal.watch(request).await?, limit);
     let chunks =

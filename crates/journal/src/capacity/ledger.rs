@@ -84,6 +84,39 @@ impl Weighed {
     }
 }
 
+/// The rows of a range that moves, as both journals count them.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Totals {
+    #[prost(uint64, tag = "1")]
+    pub(crate) keys: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) expiring_keys: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) expiring_bytes: u64,
+}
+
+impl Totals {
+    pub(crate) fn add(&mut self, row: Weighed) {
+        self.keys += 1;
+        self.bytes += row.bytes;
+        if row.has_expiry {
+            self.expiring_keys += 1;
+            self.expiring_bytes += row.bytes;
+        }
+    }
+
+    pub(crate) fn remove(&mut self, row: Weighed) {
+        self.keys = self.keys.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(row.bytes);
+        if row.has_expiry {
+            self.expiring_keys = self.expiring_keys.saturating_sub(1);
+            self.expiring_bytes = self.expiring_bytes.saturating_sub(row.bytes);
+        }
+    }
+}
+
 pub(crate) fn segment_key(number: u64) -> Bytes {
     Kind::Segment.key(&number.to_be_bytes())
 }
@@ -115,6 +148,17 @@ impl Ledger {
             self.fill.evictable_keys = self.fill.evictable_keys.saturating_sub(1);
             self.fill.evictable_bytes = self.fill.evictable_bytes.saturating_sub(row.bytes);
         }
+    }
+
+    pub(crate) fn remove_range(&mut self, rows: Totals) {
+        let (keys, bytes) = match self.policy() {
+            Eviction::None => (0, 0),
+            Eviction::Lru => (rows.keys, rows.bytes),
+            Eviction::VolatileLru => (rows.expiring_keys, rows.expiring_bytes),
+        };
+        self.fill.bytes = self.fill.bytes.saturating_sub(rows.bytes);
+        self.fill.evictable_keys = self.fill.evictable_keys.saturating_sub(keys);
+        self.fill.evictable_bytes = self.fill.evictable_bytes.saturating_sub(bytes);
     }
 
     /// Counts a new segment, and returns its register.

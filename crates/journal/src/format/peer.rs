@@ -5,12 +5,15 @@ use kvorum_commit::{Mode, Requester, Resolution, TransactionId, Vote};
 use prost::{Message, Oneof};
 
 use super::Change;
-use crate::{Cursor, Page, PageRow, Range};
+use crate::capacity::Totals;
+use crate::range::map::Assignment;
+use crate::{Cursor, Page, PageRow, Range, Watch};
 
-/// A request from one journal to another. It is a protobuf message, and may arrive several times.
+/// A request to a journal from another, or from whoever moves their ranges. It is a protobuf
+/// message, and may arrive several times.
 #[derive(Clone, PartialEq, Message)]
 pub struct PeerRequest {
-    #[prost(oneof = "Body", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub(crate) body: Option<Body>,
 }
 
@@ -36,6 +39,41 @@ pub(crate) enum Body {
     /// Asks for a response once all committed notices are delivered.
     #[prost(message, tag = "4")]
     AwaitNotices(()),
+    /// From the target of a move.
+    #[prost(message, tag = "5")]
+    Read(Box<CopyRequest>),
+    /// The same. Its response is a [`Changes`](crate::Changes), and empty after a gap.
+    #[prost(message, tag = "6")]
+    Follow(Box<Watch>),
+    /// Its response is a [`RangeReport`](crate::RangeReport).
+    #[prost(message, tag = "7")]
+    Report(Box<ReportRequest>),
+    /// Its response is a [`Sizes`](crate::Sizes).
+    #[prost(message, tag = "8")]
+    Measure(Range),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CopyRequest {
+    /// The range that is being moved.
+    #[prost(message, required, tag = "1")]
+    pub(crate) moving: Range,
+    /// The rows or pages to read, whether they are locked or have expired.
+    #[prost(message, required, tag = "2")]
+    pub(crate) part: Range,
+    #[prost(uint32, tag = "3")]
+    pub(crate) target: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReportRequest {
+    #[prost(bool, tag = "1")]
+    pub(crate) wants_samples: bool,
+    /// A range to take over, and the journal that has it.
+    #[prost(message, optional, tag = "2")]
+    pub(crate) pull: Option<Range>,
+    #[prost(uint32, tag = "3")]
+    pub(crate) source: u32,
 }
 
 impl Body {
@@ -43,7 +81,7 @@ impl Body {
         match self {
             Self::Lock(request) => Some(request.transaction),
             Self::Resolve(resolution) => Some(resolution.transaction),
-            Self::Inquire(_) | Self::AwaitNotices(()) => None,
+            _ => None,
         }
     }
 }
@@ -99,6 +137,9 @@ pub(crate) struct Wanted {
     /// Also the deletes of `keys` after this version.
     #[prost(fixed64, optional, tag = "5")]
     pub(crate) deleted_since: Option<u64>,
+    /// A lock on a range that is about to move, and the recent deletes in it.
+    #[prost(message, optional, tag = "6")]
+    pub(crate) handover: Option<Range>,
 }
 
 impl Wanted {
@@ -126,6 +167,17 @@ pub(crate) struct Resolved {
     /// Only their registers and rows count.
     #[prost(message, repeated, tag = "2")]
     pub(crate) changes: Vec<Change>,
+    #[prost(message, optional, boxed, tag = "3")]
+    pub(crate) handover: Option<Box<Handover>>,
+}
+
+/// Tells the source of a move that the coordinator owns the range now.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Handover {
+    #[prost(message, required, tag = "1")]
+    pub(crate) range: Range,
+    #[prost(message, required, tag = "2")]
+    pub(crate) totals: Totals,
 }
 
 /// Each field answers one kind of request.
@@ -139,6 +191,12 @@ pub(crate) struct PeerResponse {
     pub(crate) has_stood: bool,
     #[prost(message, repeated, tag = "3")]
     pub(crate) over: Vec<TransactionId>,
+    /// The responder's map: if it lacks some of the keys, or has locked all that it has.
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) ranges: Vec<Assignment>,
+    /// For a [`CopyRequest`].
+    #[prost(message, optional, tag = "5")]
+    pub(crate) page: Option<Page>,
 }
 
 /// What was [`Wanted`], as it stays while it is locked.

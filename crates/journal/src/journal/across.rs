@@ -9,11 +9,21 @@
 //! | `coordinate` | asks for locks, commits, and sends the resolutions |
 //! | `participate` | answers other journals, and asks them about old intents |
 //! | `waiting` | keeps the jobs that have met a lock |
-//! | `records` | stores intents and decisions |
+//! | `records` | stores intents, decisions and the state of moves |
+//! | `ownership` | keeps the map, and turns away what belongs to others |
+//! | `incoming` | takes a range over from another journal |
+//! | `staging` | stores the rows and pages of that range |
+//! | `holds` | puts a handover off while pages are being copied |
+//! | `leftovers` | deletes the rows that it does not own |
 
 mod coordinate;
+mod holds;
+mod incoming;
+mod leftovers;
+mod ownership;
 mod participate;
 mod records;
+mod staging;
 mod waiting;
 
 use core::time::Duration;
@@ -26,9 +36,13 @@ use kvorum_commit::{Claim, Coordinator, Mode, Participant, TransactionId, Waiter
 use super::{BatchJob, Journal, Pending};
 use crate::format::peer::{Body, PeerResponse, Wanted};
 use crate::format::{Kind, decode};
+use crate::report::{Calls, Sampler};
 use crate::transaction::foreign::{Access, Foreign, Site};
-use crate::{Io, PeerRequest, Range, RangeMap, Ticket};
+use crate::{Io, PeerRequest, Portion, Range, RangeMap, Ticket};
 use coordinate::Unsent;
+use holds::Holds;
+use incoming::{Incoming, Question};
+use leftovers::Leftovers;
 use records::Records;
 
 pub(super) use participate::prepare_lock;
@@ -44,6 +58,8 @@ pub struct CommitStats {
     pub waits: u64,
     /// How often a transaction that it coordinates has given up its locks, and started again.
     pub restarts: u64,
+    /// The ranges that it has taken over.
+    pub moves: u64,
 }
 
 impl core::ops::AddAssign for CommitStats {
@@ -51,6 +67,7 @@ impl core::ops::AddAssign for CommitStats {
         self.committed += more.committed;
         self.waits += more.waits;
         self.restarts += more.restarts;
+        self.moves += more.moves;
     }
 }
 
@@ -86,6 +103,14 @@ pub(super) struct Across<C> {
     /// Orders the ages within a millisecond.
     arrivals: u64,
     stats: CommitStats,
+    sampler: Sampler,
+    /// What others know of the ranges, until it can be merged into the map.
+    hints: Option<Arc<RangeMap>>,
+    incoming: Option<Incoming>,
+    leftovers: Leftovers,
+    holds: Holds,
+    /// The targets of outgoing moves, and when each has last read.
+    targets: BTreeMap<u32, Duration>,
 }
 
 /// What a job keeps once it has stepped aside.
@@ -108,6 +133,8 @@ pub(super) struct Aside {
 pub(super) struct Run {
     id: TransactionId,
     foreign: Arc<Foreign>,
+    /// The last map that `foreign` was known to fit.
+    ranges: Arc<RangeMap>,
     /// How often it has asked for rows, and for pages.
     key_rounds: u32,
     page_rounds: u32,
@@ -117,13 +144,15 @@ pub(super) struct Run {
 /// A request to another journal.
 #[derive(Debug)]
 pub(super) enum Asked {
-    Lock(TransactionId, Wanted),
+    Lock(TransactionId, Box<Wanted>, Option<Portion>),
     Notices(TransactionId),
     /// The release of a transaction that has only read, whose reply depends on the response.
     Confirmation(TransactionId),
     Release,
     Resolution(TransactionId),
     Inquiry,
+    /// To the source of the incoming move.
+    Source(Question),
 }
 
 impl<C> Across<C> {
@@ -139,7 +168,9 @@ impl<C> Across<C> {
     pub(super) fn is_at_rest(&self) -> bool {
         self.site.locks.intents().next().is_none()
             && self.coordinator.is_idle()
-            && self.records.is_empty()
+            && !self.records.has_transactions()
+            && self.incoming.is_none()
+            && self.leftovers.ranges.is_empty()
     }
 }
 
@@ -159,7 +190,10 @@ impl<C> BatchJob<C> {
 
 impl<C> Journal<C> {
     /// Makes it one of several journals that share the keys. Any of them takes any transaction,
-    /// and uses [`Io::Send`] if that needs others. All must have the same map, in all terms.
+    /// and uses [`Io::Send`] if that needs others.
+    ///
+    /// All must begin with the same map. Once ranges have [moved](PeerRequest::pull), it may also
+    /// be [merged](RangeMap::merged) with any of their reports.
     ///
     /// # Panics
     /// Its recovery has ended.
@@ -180,26 +214,36 @@ impl<C> Journal<C> {
             nothing: Arc::default(),
             arrivals: 0,
             stats: CommitStats::default(),
+            sampler: Sampler::default(),
+            hints: None,
+            incoming: None,
+            leftovers: Leftovers::default(),
+            holds: Holds::default(),
+            targets: BTreeMap::new(),
         }));
     }
 
-    /// Takes the [response](crate::Reply::Response) to an [`Io::Send`], or `None` if that has
+    /// Takes the [response](crate::Reply::into_response) to an [`Io::Send`], or `None` if that has
     /// failed. Returns the request that fails for that reason, and has had no effect.
     pub fn complete_send(&mut self, ticket: Ticket, response: Option<Bytes>) -> Option<C> {
         let Some(Pending::Peer(journal, asked)) = self.pending.remove(&ticket) else { return None };
+        if let Asked::Source(question) = *asked {
+            self.on_source_response(question, response);
+            return None;
+        }
         let response: Option<PeerResponse> = response.and_then(|bytes| decode(bytes).ok());
         match (*asked, response) {
-            (Asked::Lock(id, wanted), Some(response)) => {
-                self.on_lock_response(id, journal, wanted, response);
+            (Asked::Lock(id, wanted, portion), Some(response)) => {
+                self.on_lock_response(id, journal, *wanted, portion, response);
             }
             (Asked::Notices(id), Some(_)) => self.on_notices_delivered(id, journal),
-            (Asked::Lock(id, _) | Asked::Notices(id), None) => return self.give_up(id)?.call,
+            (Asked::Lock(id, ..) | Asked::Notices(id), None) => return self.give_up(id)?.call,
             (Asked::Confirmation(id), response) => {
                 self.on_confirmation(id, response.is_some_and(|response| response.has_stood));
             }
             (Asked::Resolution(id), response) => self.on_resolved(id, journal, response.is_some()),
             (Asked::Inquiry, response) => self.on_inquired(journal, response.unwrap_or_default()),
-            (Asked::Release, _) => {}
+            (Asked::Release | Asked::Source(_), _) => {}
         }
         None
     }
@@ -220,12 +264,33 @@ impl<C> Journal<C> {
         if self.across.is_none() {
             return;
         }
+        self.adopt_hints();
         // A job may be busy at the front of the queue, and must not be overtaken.
         let ready = self.take_ready();
         self.queue.extend(ready);
         self.send_resolutions();
         self.inquire();
         self.start_settling();
+        self.queue_move();
+    }
+
+    /// Starts the reads that follow on the jobs of this turn.
+    pub(super) fn continue_moves(&mut self) {
+        if self.across.is_some() {
+            self.start_deleting_leftovers();
+            self.ask_source();
+        }
+    }
+
+    pub(super) fn begin_sample(&self) -> Calls {
+        let sampler = self.across.as_ref().map(|across| &across.sampler);
+        sampler.map(|sampler| sampler.begin(self.conditions.now)).unwrap_or_default()
+    }
+
+    pub(super) fn end_sample(&mut self, calls: Calls) {
+        if let Some(across) = &mut self.across {
+            across.sampler.add(calls, self.conditions.now);
+        }
     }
 
     /// Removes the matching jobs that have stepped aside, and ends the runs of those in a queue.

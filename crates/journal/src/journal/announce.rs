@@ -11,8 +11,8 @@ pub(super) struct Announcer<C> {
     started: Option<u64>,
     /// The positions of those that are not delivered yet.
     pub(super) running: BTreeSet<u64>,
-    /// Requests, with the position that they wait for.
-    pub(super) waiting: Vec<(C, Option<u64>)>,
+    /// Requests, with the position that they wait for, and their reply.
+    pub(super) waiting: Vec<(C, Option<u64>, Reply)>,
 }
 
 impl<C> Default for Announcer<C> {
@@ -47,9 +47,9 @@ impl<C> Journal<C> {
             self.start(Io::Announce { number, notices }, Pending::Announce(position));
         }
         let delivered = self.announcer.delivered();
-        let done = self.announcer.waiting.extract_if(.., |(_, position)| {
+        let done = self.announcer.waiting.extract_if(.., |(_, position, _)| {
             *position.get_or_insert(self.applied.position) <= delivered
         });
-        self.effects.extend(done.map(|(call, _)| Effect::Reply(call, Reply::Done)));
+        self.effects.extend(done.map(|(call, _, reply)| Effect::Reply(call, reply)));
     }
 }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::{BatchJob, Chore, Journal};
-use crate::capacity::{Item, Ledger, Segment, Sketch, Weighed};
+use crate::capacity::{Item, Ledger, Segment, Sketch, Totals, Weighed};
 use crate::format::{Change, Kind, encode};
 use crate::range::successor;
 use crate::scan::Scan;
@@ -47,6 +47,36 @@ impl<C> Journal<C> {
         }
         ledger.policy = policy;
         ledger.settings_version = capacity.version;
+        self.restart_census();
+    }
+
+    /// Counts the rows of a range that this journal has taken over.
+    pub(super) fn add_range(&mut self, rows: Totals) {
+        self.state.keys += rows.keys;
+        self.state.expiring += rows.expiring_keys;
+        match self.state.ledger.as_mut().filter(|ledger| ledger.policy.is_some()) {
+            None => {}
+            Some(ledger) if ledger.fill.is_complete && ledger.policy() == Eviction::None => {
+                ledger.fill.bytes += rows.bytes;
+            }
+            // The rows have to join the queue, or the census has passed some of them.
+            Some(_) => self.restart_census(),
+        }
+    }
+
+    /// The opposite, for a range that it has given away.
+    pub(super) fn remove_range(&mut self, rows: Totals) {
+        self.state.keys = self.state.keys.saturating_sub(rows.keys);
+        self.state.expiring = self.state.expiring.saturating_sub(rows.expiring_keys);
+        match self.state.ledger.as_mut().filter(|ledger| ledger.policy.is_some()) {
+            None => {}
+            Some(ledger) if ledger.fill.is_complete => ledger.remove_range(rows),
+            Some(_) => self.restart_census(),
+        }
+    }
+
+    fn restart_census(&mut self) {
+        let ledger = self.state.ledger.as_mut().expect("a census has a ledger");
         ledger.since = self.state.version;
         ledger.fill = Fill {
             is_complete: self.state.keys == 0,
@@ -134,7 +164,8 @@ impl<C> Journal<C> {
         if !self.needs_census() || start != Some(&self.census.next_key) {
             return;
         }
-        let page = self.page(job);
+        let mut page = self.page(job);
+        page.rows.retain(|found| self.owns(&found.key));
         self.begin_chore();
         let ledger = self.state.ledger.as_mut().expect("a census has a ledger");
         for PageRow { key, row } in page.rows {

@@ -117,7 +117,8 @@ impl<C> Journal<C> {
         let commit = &mut self.sent.commit;
         self.state.unix_ms = self.conditions.unix_ms;
         self.state.announcements += u64::from(!commit.notices.is_empty());
-        let last_event = commit.changes.iter().rposition(Change::is_event);
+        let last_event =
+            commit.changes.iter().rposition(|change| change.is_event() || change.moved.is_some());
         if last_event.is_some() || self.state.quiet_from.is_none() {
             let offset = last_event.map_or(0, |index| index as u32 + 1);
             self.state.quiet_from = Some(Cursor::new(self.position + 1, offset));

@@ -20,6 +20,8 @@ use crate::{
 const JOB_BYTES: usize = 64;
 /// A page's earlier images in a batch take memory, but no room in its entry.
 const REWRITE_DIVISOR: usize = 16;
+/// The sweep leaves an expired copy of a row alone for this long, until its owner's delete comes.
+const STRAY_SWEEP_MS: u64 = 1000;
 
 pub(super) type Evaluator<'a, C> = dyn FnMut(&mut C, &mut Transaction<'_>) -> Result<(), Miss> + 'a;
 
@@ -43,7 +45,7 @@ impl<C> Journal<C> {
         assert!(!self.batch.is_loading && !self.batch.is_closed, "only an open batch takes jobs");
         if let Some(watch) = &job.watch {
             let next = watch.from.unwrap_or(self.cursor());
-            let reply = if next <= self.cursor() {
+            let reply = if next <= self.cursor() && self.is_covered(watch) {
                 Reply::Changes(Changes { events: Vec::new(), next })
             } else {
                 Reply::CursorExpired
@@ -78,11 +80,17 @@ impl<C> Journal<C> {
                     self.settle();
                     None
                 }
+                Chore::Move => self.run_move(job),
+                Chore::Leftovers => {
+                    self.delete_leftovers(&job);
+                    None
+                }
             };
             return unfinished.map(|job| (job, Need::Rows(Vec::new())));
         }
         let job = self.admit_peer(job)?;
-        let mut job = self.admit(job)?;
+        let job = self.admit(job)?;
+        let mut job = self.check_ownership(job)?;
         if self.has_read_too_much(&job) {
             return self.answer(job, Reply::TooLarge);
         }
@@ -107,7 +115,9 @@ impl<C> Journal<C> {
                         continue;
                     }
                     Some(Some(row)) if Kind::Row.holds(key) && row.is_expired(job.expired_ms) => {
-                        if !self.is_locked(key) {
+                        if self.is_stray(key) {
+                            // The key has moved since the job was queued, and its owner decides.
+                        } else if !self.is_locked(key) {
                             self.expire(key.clone(), row.clone());
                         } else if !self.access(&job).is_some_and(|access| access.holds(&key[1..])) {
                             // Expiry is a write, and the holder of the lock has seen the row.
@@ -196,7 +206,7 @@ impl<C> Journal<C> {
         None
     }
 
-    fn cursor(&self) -> Cursor {
+    pub(super) fn cursor(&self) -> Cursor {
         let offset = if self.config.omits(Mutant::WaitFromNow) {
             u32::MAX
         } else {
@@ -285,8 +295,10 @@ impl<C> Journal<C> {
             read_bytes,
             closes_batch: false,
             is_rolled_back: false,
+            calls: self.begin_sample(),
         };
         let mut grantable = None;
+        let mut handover = None;
         let result = match job.peer.as_deref() {
             Some(Body::Lock(request)) => {
                 prepare_lock(request, &mut transaction).and_then(|prepared| {
@@ -296,7 +308,7 @@ impl<C> Journal<C> {
                 })
             }
             Some(Body::Resolve(resolution)) => {
-                transaction.resolve(resolution);
+                handover = transaction.resolve(resolution);
                 Ok(())
             }
             _ => evaluate(&mut call, &mut transaction),
@@ -321,6 +333,7 @@ impl<C> Journal<C> {
             activity,
             is_exempt,
             closes_batch,
+            calls,
             ..
         } = transaction;
         let Earlier { cached, read_here: claim, .. } = earlier;
@@ -407,6 +420,10 @@ impl<C> Journal<C> {
                 Impact::Final { old } => {
                     if Kind::Row.holds(&change.key) {
                         self.tally(&change.key, old, change.row.as_deref_mut());
+                    } else if let Some(key) = job.home.as_ref()
+                        && Kind::Unowned.holds(&change.key)
+                    {
+                        self.note_upload(key, &change);
                     }
                     self.record(old.is_some(), change);
                 }
@@ -419,9 +436,15 @@ impl<C> Journal<C> {
         result?;
         self.batch.is_closed |= closes_batch;
         self.decide(job, foreign, version);
+        self.end_sample(calls);
         Ok(match (job.peer.as_deref(), grantable) {
             (Some(Body::Lock(request)), Some(grantable)) => self.grant(request, grantable),
-            (Some(Body::Resolve(resolution)), _) => self.end_resolution(resolution),
+            (Some(Body::Resolve(resolution)), _) => {
+                if let Some(handover) = handover {
+                    self.give_away(*handover, resolution.transaction.coordinator(), version);
+                }
+                self.end_resolution(resolution)
+            }
             _ => Reply::Done,
         })
     }
@@ -440,7 +463,9 @@ impl<C> Journal<C> {
         let recount = |count: &mut u64, before: bool, after: bool| {
             *count = (*count + u64::from(after)).saturating_sub(before.into());
         };
-        if Kind::Row.holds(&change.key) {
+        if change.is_stray {
+            change.is_stray = !self.config.omits(Mutant::StrayEvents);
+        } else if Kind::Row.holds(&change.key) {
             recount(&mut state.keys, existed, change.row.is_some());
             recount(
                 &mut state.expiring,
@@ -453,8 +478,11 @@ impl<C> Journal<C> {
         if let Some(row) = &mut change.row {
             // A sweep never looks behind its position, so a new item of the expiry index goes after
             // that, even if the row has expired already.
-            let earliest_ms =
+            let mut earliest_ms =
                 if self.config.omits(Mutant::DueBehindSweep) { 0 } else { state.swept_ms + 1 };
+            if change.is_stray && change.is_expiry {
+                earliest_ms = earliest_ms.max(self.conditions.unix_ms) + STRAY_SWEEP_MS;
+            }
             let kept_ms = change.old_due_ms.filter(|_| !change.is_expiry).unwrap_or(u64::MAX);
             row.due_ms = row.expires_at_ms.map(|at_ms| at_ms.max(earliest_ms).min(kept_ms));
             self.sweep.due_ms = self.sweep.due_ms.min(row.due_ms.unwrap_or(u64::MAX));

@@ -177,6 +177,9 @@ impl<C> Journal<C> {
     fn standing(&self, ledger: &Ledger, candidate: &Candidate) -> Standing {
         let Item { register, queued } = &candidate.item;
         let Some(row) = lookup(self.layers(), register).flatten() else { return Standing::Void };
+        if self.is_stray(register) {
+            return Standing::Void;
+        }
         // The item may be older than the policy, or than the row. A key that has lost its expiry
         // since then may hold the only copy of its data.
         let is_valid = candidate.version > ledger.since

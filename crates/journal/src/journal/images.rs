@@ -26,6 +26,11 @@ pub(super) struct Images {
 impl<C> Journal<C> {
     /// Logs pages whole for a while from `now`, because a feed with pages is likely to start here.
     pub fn expect_page_watcher(&mut self, now: Duration) {
+        self.log_images(now);
+        self.hold_moves(now);
+    }
+
+    pub(super) fn log_images(&mut self, now: Duration) {
         self.images_until = now + self.config.retention / RETENTION_DIVISOR;
     }
 

@@ -95,6 +95,9 @@ impl<C> Journal<C> {
     /// Judges the changes of a transaction. One that does not grow the journal always runs.
     pub(super) fn admit_growth(&mut self, changes: &[(Impact, Change)]) -> Admission {
         let Some((before, max_bytes)) = self.enforced() else { return Admission::Run };
+        if max_bytes == u64::MAX {
+            return Admission::Run;
+        }
         let mut after = *before;
         let mut largest_evictable = 0;
         let mut staged_bytes = 0;

@@ -30,8 +30,13 @@ impl<C> Journal<C> {
     }
 
     fn serve(&mut self, mut watcher: Watcher<C>) {
-        if watcher.watch.pages.is_some() {
+        if watcher.watch.is_for_move {
+            self.log_images(self.conditions.now);
+        } else if watcher.watch.pages.is_some() {
             self.expect_page_watcher(self.conditions.now);
+        }
+        if !self.is_covered(&watcher.watch) {
+            return self.reply(Some(watcher.call), Reply::CursorExpired);
         }
         let end = self.applied.position + 1;
         let waited =
@@ -61,7 +66,7 @@ impl<C> Journal<C> {
             // Watchers see only committed changes. If some after the cursor are trimmed, the cursor
             // expires, so a feed never has a gap.
             let collected = self.tail.since(from.position).map(|commits| {
-                Collected::new(commits.chain(&batch), from, &watcher.watch, self.config.entry_bytes)
+                Collected::new(commits.chain(&batch), from, &watcher.watch, &self.config)
             });
             let Some(collected) = collected else {
                 if from.position <= self.head.trimmed.position {
@@ -69,6 +74,9 @@ impl<C> Journal<C> {
                 }
                 let reader = self.reader_from(from.position);
                 return self.start(self.read_entries(&reader), Pending::Feed(watcher, reader));
+            };
+            let Some(collected) = collected else {
+                return self.reply(Some(watcher.call), Reply::CursorExpired);
             };
             let changes = &collected.changes;
             if !changes.events.is_empty() || changes.next.position < end {
@@ -102,9 +110,10 @@ impl<C> Journal<C> {
                 self.start(self.read_entries(&reader), Pending::Feed(watcher, reader));
             }
             Some((commits, from)) => {
-                let collected =
-                    Collected::new(commits.iter(), from, &watcher.watch, self.config.entry_bytes);
-                self.send_changes(watcher.call, collected);
+                match Collected::new(commits.iter(), from, &watcher.watch, &self.config) {
+                    Some(collected) => self.send_changes(watcher.call, collected),
+                    None => self.reply(Some(watcher.call), Reply::CursorExpired),
+                }
             }
         }
         Ok(())
@@ -153,12 +162,24 @@ impl<C> Journal<C> {
         // for a new anchor.
         let is_indexed = anchor >= Some(self.receipts.forgotten_version)
             || job.searched >= Some(self.receipts.forgotten_position);
-        if is_indexed || anchor.is_none() && !is_retry || self.config.omits(Mutant::IgnoreAnchor) {
+        // Receipts do not move. An attempt that has run in an earlier owner of its key has a version
+        // above its anchor, and the move has a still higher one.
+        let arrival = self.arrival_of(&job);
+        let may_have_run_elsewhere = anchor.is_some_and(|anchor| anchor < arrival)
+            && !self.config.omits(Mutant::AnchorSurvivesMove);
+        if is_indexed && !may_have_run_elsewhere
+            || anchor.is_none() && !is_retry
+            || self.config.omits(Mutant::IgnoreAnchor)
+        {
             return Some(job);
         }
         self.end_run(&mut job);
         if !is_retry {
-            self.reply(job.call, Reply::StaleAnchor(self.state.version));
+            self.reply(job.call, Reply::StaleAnchor(self.state.version.max(arrival)));
+            return None;
+        }
+        if is_indexed {
+            self.reply(job.call, Reply::Unknown);
             return None;
         }
         let head = &self.head;

@@ -122,10 +122,12 @@ impl<C> Journal<C> {
         let expired_ms = self.conditions.expired_ms;
         for key in keys {
             if let Some(row) = lookup(self.layers(), &key).flatten().cloned() {
-                // The holder of a lock has seen the row, so it stays until a later sweep.
-                if row.is_expired(expired_ms) && !self.is_locked(&key) {
+                if self.is_stray(&key) {
+                    self.sweep_stray(key, row);
+                } else if row.is_expired(expired_ms) && !self.is_locked(&key) {
                     self.expire(key, row);
                 } else {
+                    // The holder of a lock has seen the row, so it stays until a later sweep.
                     self.reschedule(key, row.due_ms, Some(row));
                 }
             }

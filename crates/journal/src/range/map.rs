@@ -3,14 +3,28 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use prost::Message;
 
 use crate::{Page, Range};
 
 /// Divides all keys into ranges, each of which belongs to one journal. A number names a journal.
+///
+/// Each range has the version of its last move. Those of a key rise, so maps of any age can be
+/// [merged](Self::merged), in any order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeMap {
-    /// The first key of each range, and its journal. The first range starts with the empty key.
-    ranges: Vec<(Bytes, u32)>,
+    /// The first range starts with the empty key.
+    ranges: Vec<Assignment>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Assignment {
+    #[prost(bytes = "bytes", tag = "1")]
+    start: Bytes,
+    #[prost(uint32, tag = "2")]
+    journal: u32,
+    #[prost(uint64, tag = "3")]
+    version: u64,
 }
 
 /// The part of a [`Range`] that is read first, and that one journal owns.
@@ -33,42 +47,132 @@ impl RangeMap {
     /// empty one, rise, and have at most [`Self::MAX_KEY_BYTES`].
     #[must_use]
     pub fn new(ranges: Vec<(Bytes, u32)>) -> Option<Self> {
-        let is_valid = ranges.first()?.0.is_empty()
-            && ranges.is_sorted_by(|(left, _), (right, _)| left < right)
-            && ranges.iter().all(|(start, _)| start.len() <= Self::MAX_KEY_BYTES);
-        if is_valid { Some(Self { ranges }) } else { None }
+        let assign = |(start, journal)| Assignment { start, journal, version: 0 };
+        Self::from_assignments(ranges.into_iter().map(assign).collect())
+    }
+
+    pub(crate) fn from_assignments(mut ranges: Vec<Assignment>) -> Option<Self> {
+        let is_valid = ranges.first()?.start.is_empty()
+            && ranges.is_sorted_by(|left, right| left.start < right.start)
+            && ranges.iter().all(|range| range.start.len() <= Self::MAX_KEY_BYTES);
+        if !is_valid {
+            return None;
+        }
+        // A key may share the buffer of a large message, which the map would keep alive.
+        for range in &mut ranges {
+            range.start = Bytes::copy_from_slice(&range.start);
+        }
+        Some(Self { ranges })
+    }
+
+    pub(crate) fn assignments(&self) -> Vec<Assignment> {
+        self.ranges.clone()
+    }
+
+    /// Replaces the versions of the ranges, in order. Those without one get 0, as if they had never
+    /// moved.
+    #[must_use]
+    pub fn with_versions(mut self, versions: &[u64]) -> Self {
+        for (index, range) in self.ranges.iter_mut().enumerate() {
+            range.version = versions.get(index).copied().unwrap_or(0);
+        }
+        self
+    }
+
+    /// The versions of the ranges, in order.
+    pub fn versions(&self) -> impl Iterator<Item = u64> {
+        self.ranges.iter().map(|range| range.version)
     }
 
     /// The journal that owns a key.
     #[must_use]
     pub fn owner(&self, key: &[u8]) -> u32 {
-        self.ranges[self.index_of(key)].1
+        self.ranges[self.index_of(key)].journal
+    }
+
+    /// The version at which a key has come to its journal, or a later one.
+    pub(crate) fn version_of(&self, key: &[u8]) -> u64 {
+        self.ranges[self.index_of(key)].version
+    }
+
+    /// The range that has a key.
+    #[must_use]
+    pub fn range_of(&self, key: &[u8]) -> Range {
+        self.bounds(self.index_of(key))
     }
 
     /// The ranges in order, each with its journal.
     pub fn ranges(&self) -> impl Iterator<Item = (Range, u32)> {
-        (0..self.ranges.len()).map(|index| (self.bounds(index), self.ranges[index].1))
+        (0..self.ranges.len()).map(|index| (self.bounds(index), self.ranges[index].journal))
     }
 
     /// All journals.
     #[must_use]
     pub fn journals(&self) -> BTreeSet<u32> {
-        self.ranges.iter().map(|(_, journal)| *journal).collect()
-    }
-
-    /// Whether a journal owns any range.
-    #[must_use]
-    pub fn has_journal(&self, journal: u32) -> bool {
-        self.ranges.iter().any(|(_, owner)| *owner == journal)
+        self.ranges.iter().map(|range| range.journal).collect()
     }
 
     /// The journals that own some keys of a range.
     #[must_use]
     pub fn journals_of(&self, range: &Range) -> BTreeSet<u32> {
         let first = self.index_of(&range.start);
-        let is_reached = |start: &Bytes| range.end.as_ref().is_none_or(|end| start < end);
-        let later = self.ranges[first + 1..].iter().take_while(|(start, _)| is_reached(start));
-        later.chain([&self.ranges[first]]).map(|(_, journal)| *journal).collect()
+        let later = self.ranges[first + 1..].iter().take_while(|next| range.contains(&next.start));
+        later.chain([&self.ranges[first]]).map(|range| range.journal).collect()
+    }
+
+    /// Whether a journal owns all keys of a range.
+    pub(crate) fn owns_all(&self, journal: u32, range: &Range) -> bool {
+        self.journals_of(range) == [journal].into()
+    }
+
+    /// This map with the later moves that another one knows of; `None` if there are none.
+    #[must_use]
+    pub fn merged(&self, other: &Self) -> Option<Self> {
+        let starts: BTreeSet<&Bytes> =
+            self.ranges.iter().chain(&other.ranges).map(|range| &range.start).collect();
+        let mut ranges: Vec<Assignment> = Vec::new();
+        let mut has_news = false;
+        for start in starts {
+            let mut newest = &self.ranges[self.index_of(start)];
+            let others = &other.ranges[other.index_of(start)];
+            if others.version > newest.version {
+                newest = others;
+                has_news = true;
+            }
+            let Assignment { journal, version, .. } = *newest;
+            if ranges.last().is_none_or(|last| (last.journal, last.version) != (journal, version)) {
+                ranges.push(Assignment { start: start.clone(), journal, version });
+            }
+        }
+        if has_news { Some(Self { ranges }) } else { None }
+    }
+
+    /// Like [`Self::merged`], except for the keys that a journal has in either map.
+    pub(crate) fn with_hints_for_others(&self, journal: u32, other: &Self) -> Self {
+        let starts: BTreeSet<&Bytes> =
+            self.ranges.iter().chain(&other.ranges).map(|range| &range.start).collect();
+        let mut hints = Self { ranges: Vec::new() };
+        for start in starts {
+            let mut hint = other.ranges[other.index_of(start)].clone();
+            if hint.journal == journal || self.owner(start) == journal {
+                hint.version = 0;
+            }
+            hints.ranges.push(Assignment { start: start.clone(), ..hint });
+        }
+        self.merged(&hints).unwrap_or_else(|| self.clone())
+    }
+
+    /// This map after a move.
+    pub(crate) fn with_move(&self, moved: &Range, journal: u32, version: u64) -> Self {
+        let unknown = |start| Assignment { start, journal, version: 0 };
+        let mut ranges = Vec::new();
+        if !moved.start.is_empty() {
+            ranges.push(unknown(Bytes::new()));
+        }
+        ranges.push(Assignment { start: moved.start.clone(), journal, version });
+        ranges.extend(moved.end.clone().map(unknown));
+        let news = Self::from_assignments(ranges).expect("a move begins only with valid bounds");
+        self.merged(&news).unwrap_or_else(|| self.clone())
     }
 
     /// Where the next page of a range comes from.
@@ -79,10 +183,10 @@ impl RangeMap {
         let index;
         if range.reverse {
             index = match &range.end {
-                Some(end) => self.ranges.partition_point(|(start, _)| start < end).max(1) - 1,
+                Some(end) => self.ranges.partition_point(|next| next.start < *end).max(1) - 1,
                 None => self.ranges.len() - 1,
             };
-            let boundary = &self.ranges[index].0;
+            let boundary = &self.ranges[index].start;
             if *boundary > range.start {
                 part.start = boundary.clone();
                 resume_after = Some(boundary.clone());
@@ -98,27 +202,34 @@ impl RangeMap {
                 resume_after = Some(last_key_before(&boundary));
                 part.end = Some(boundary);
             }
-            part.start = part.start.max(self.ranges[index].0.clone());
+            part.start = part.start.max(self.ranges[index].start.clone());
         }
-        Portion { journal: self.ranges[index].1, range: part, resume_after }
+        Portion { journal: self.ranges[index].journal, range: part, resume_after }
     }
 
     /// The keys that the first page of a range has looked at.
     pub(crate) fn covered_by(&self, range: &Range, page: &Page) -> Range {
-        let mut covered = self.first_portion(range).range;
+        self.first_portion(range).covered_by(page)
+    }
+
+    fn index_of(&self, key: &[u8]) -> usize {
+        self.ranges.partition_point(|range| range.start[..] <= *key) - 1
+    }
+
+    fn bounds(&self, index: usize) -> Range {
+        let end = self.ranges.get(index + 1).map(|next| next.start.clone());
+        Range { start: self.ranges[index].start.clone(), end, ..Range::default() }
+    }
+}
+
+impl Portion {
+    /// The keys that its first page has looked at.
+    pub(crate) fn covered_by(self, page: &Page) -> Range {
+        let mut covered = self.range;
         if let Some(last) = &page.resume_after {
             covered.stop_after(last);
         }
         covered
-    }
-
-    fn index_of(&self, key: &[u8]) -> usize {
-        self.ranges.partition_point(|(start, _)| start[..] <= *key) - 1
-    }
-
-    fn bounds(&self, index: usize) -> Range {
-        let end = self.ranges.get(index + 1).map(|(start, _)| start.clone());
-        Range { start: self.ranges[index].0.clone(), end, ..Range::default() }
     }
 }
 

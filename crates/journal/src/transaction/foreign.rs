@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_commit::{Claim, Mode, Participant, Span, TransactionId};
+use kvorum_commit::{Claim, Mode, Participant, TransactionId};
 
 use super::{Miss, Need};
 use crate::extent::id_of_page;
 use crate::format::Kind;
 use crate::format::peer::{Locked, Summary, Wanted};
 use crate::table::weight;
-use crate::{Mutant, Page, Range, RangeMap, Row};
+use crate::{Mutant, Page, Portion, Range, RangeMap, Row};
 
 /// What an evaluation needs of other journals, by their numbers.
 pub(crate) type Wants = BTreeMap<u32, Wanted>;
@@ -30,8 +30,9 @@ pub(crate) struct Site {
 pub(crate) struct Foreign {
     /// Rows and pages, by register.
     rows: BTreeMap<Bytes, Option<Row>>,
-    /// The ranges whose rows are all here.
-    covered: Vec<Range>,
+    /// The keys that were asked for, and the ranges whose rows are all here, with their journals.
+    keys: Vec<(Bytes, u32)>,
+    covered: Vec<(Range, u32)>,
     /// The first page of each range that was asked for.
     pub(super) pages: Vec<(Range, Page)>,
     pub(crate) extents: BTreeMap<u128, ForeignExtent>,
@@ -72,8 +73,15 @@ pub(crate) enum Location<'a> {
 }
 
 impl Foreign {
-    /// Takes a journal's response.
-    pub(crate) fn add(&mut self, ranges: &RangeMap, journal: u32, wanted: Wanted, locked: Locked) {
+    /// Takes a journal's response. It was asked only for a `portion` of the wanted range.
+    pub(crate) fn add(
+        &mut self,
+        journal: u32,
+        wanted: Wanted,
+        portion: Option<Portion>,
+        locked: Locked,
+    ) {
+        self.keys.extend(wanted.keys.iter().map(|key| (key.clone(), journal)));
         if let Some(since) = wanted.deleted_since {
             for key in &wanted.keys {
                 self.deletes.insert(key.clone(), LastDelete { since, version: 0 });
@@ -91,11 +99,13 @@ impl Foreign {
         for found in locked.found {
             self.insert(journal, found.key, found.row);
         }
-        if let Some((range, page)) = wanted.range.zip(locked.page) {
+        if let (Some(range), Some(portion), Some(mut page)) = (wanted.range, portion, locked.page) {
             for found in &page.rows {
                 self.insert(journal, Row::register(&found.key), found.row.clone());
             }
-            self.covered.push(ranges.covered_by(&range, &page));
+            let boundary = portion.resume_after.clone();
+            self.covered.push((portion.covered_by(&page), journal));
+            page.resume_after = page.resume_after.or(boundary);
             self.pages.push((range, page));
         }
         if wanted.is_whole {
@@ -110,6 +120,12 @@ impl Foreign {
             self.extents.insert(extent.id(), ForeignExtent { journal, count: extent.count });
         }
         self.rows.insert(register, Some(row));
+    }
+
+    /// Whether a map has all that was read in the journals that have locked it.
+    pub(crate) fn fits(&self, ranges: &RangeMap) -> bool {
+        self.keys.iter().all(|(key, journal)| ranges.owner(key) == *journal)
+            && self.covered.iter().all(|(range, journal)| ranges.owns_all(*journal, range))
     }
 
     /// The lowest version that the transaction may get. Each key's versions then rise.
@@ -137,7 +153,7 @@ impl<'a> Access<'a> {
             if let Some(row) = self.foreign.rows.get(register) {
                 return Ok(Location::Foreign(row.as_ref()));
             }
-            if self.foreign.covered.iter().any(|range| range.contains(&key)) {
+            if self.foreign.covered.iter().any(|(range, _)| range.contains(&key)) {
                 return Ok(Location::Foreign(None));
             }
             return Err(Miss::wanting(owner, Wanted { keys: vec![key], ..Wanted::default() }));
@@ -171,7 +187,7 @@ impl<'a> Access<'a> {
 
     /// Checks that no other transaction may be writing within a range of this journal.
     pub(crate) fn check_span(self, range: Range) -> Result<(), Miss> {
-        let claim = Claim::of_span(Mode::Shared, Span::new(range.start, range.end));
+        let claim = Claim::of_span(Mode::Shared, range.span());
         if self.site.locks.conflicts(&claim, self.own) && !self.omits(Mutant::ScanPastLock) {
             return Err(Miss::locked(claim));
         }

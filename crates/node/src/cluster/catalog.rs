@@ -29,7 +29,7 @@ pub use cache::CacheSettings;
 pub use change::KeyspaceChange;
 pub use placement::{Conversion, ConversionPhase, PLACEMENT_PROTOCOL};
 pub(crate) use ranges::range_remedy;
-pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, RANGES_PROTOCOL};
+pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, RANGES_PROTOCOL, UNSPLIT_LABEL};
 pub use strong::KeyspaceMode;
 pub(crate) use version_floors::check_version_floor;
 
@@ -149,6 +149,8 @@ struct Entry {
     version_floor: u64,
     placement: Placement,
     ranges: Option<Arc<kvorum_journal::RangeMap>>,
+    /// `None` is the default, and 0 is off.
+    split_bytes: Option<u64>,
     context_id: Option<KeyspaceId>,
     expired_ms: u64,
     /// `None` if the default for its name applies.

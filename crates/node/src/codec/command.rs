@@ -4,6 +4,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 use kvorum_wire::internal::v1;
 use prost::Message;
@@ -20,7 +21,7 @@ use crate::strong::{Condition, Expiry, Invocation, KeyCommand, Outcome, Update};
 use crate::{ClientOperation, ClientRequest, KeyspaceId, Record};
 
 pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1::Command {
-    let KeyCommand { key, command, attempt, hops } = command;
+    let KeyCommand { key, command, attempt, hops, journal } = command;
     let action = match command {
         Command::Read => Action::Read(v1::Nothing {}),
         Command::Inspect(transaction) => Action::Inspect(transaction.encode_to_vec().into()),
@@ -37,7 +38,15 @@ pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1
         }),
     };
     let attempt = attempt.map(attempt_to_wire);
-    v1::Command { keyspace, timeout_ms, key, attempt, hops: hops.into(), action: Some(action) }
+    v1::Command {
+        keyspace,
+        timeout_ms,
+        key,
+        attempt,
+        hops: hops.into(),
+        journal: journal.map(|partition| partition.0.into()),
+        action: Some(action),
+    }
 }
 
 pub(super) fn from_wire(wire: v1::Command) -> Result<ClientRequest, BadFrame> {
@@ -57,6 +66,7 @@ pub(super) fn from_wire(wire: v1::Command) -> Result<ClientRequest, BadFrame> {
         command,
         attempt: wire.attempt.map(attempt_from_wire),
         hops: narrow(wire.hops, "hop")?,
+        journal: wire.journal.map(|id| narrow(id, "partition").map(PartitionId)).transpose()?,
     });
     let timeout = Duration::from_millis(wire.timeout_ms.into());
     Ok(ClientRequest::new(KeyspaceId(wire.keyspace), timeout, operation))

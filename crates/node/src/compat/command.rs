@@ -32,7 +32,9 @@ pub(super) fn is_command(context: &[u8]) -> bool {
     context.get(start) == Some(&MARKER)
 }
 
-pub(super) fn encode(KeyCommand { key, command, attempt, hops }: &KeyCommand) -> ClientOperation {
+pub(super) fn encode(
+    KeyCommand { key, command, attempt, hops, .. }: &KeyCommand,
+) -> ClientOperation {
     let mut context = Vec::with_capacity(64);
     if let Some(anchor) = command.anchor().filter(|anchor| !anchor.is_legacy) {
         context.push(ANCHOR_MARKER);
@@ -131,7 +133,7 @@ fn command_in(operation: &ClientOperation) -> Option<KeyCommand> {
         (Command::Update(update), Some(anchor)) => Command::Anchored(update, anchor),
         _ => return None,
     };
-    Some(KeyCommand { key: key.clone(), command, attempt: *attempt, hops })
+    Some(KeyCommand { key: key.clone(), command, attempt: *attempt, hops, journal: None })
 }
 
 pub(super) fn encode_outcome(outcome: Outcome) -> ClientResponse {

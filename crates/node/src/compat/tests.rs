@@ -42,8 +42,10 @@ fn commands() -> Vec<Command> {
 fn a_command_survives_as_an_operation() {
     let attempt = Some(Attempt { id: 4, retried_after_ms: Some(5), first_asked: None });
     for command in commands() {
-        let typed =
-            ClientOperation::Command(KeyCommand { key: "k".into(), command, attempt, hops: 2 });
+        let typed = ClientOperation::Command(KeyCommand {
+            hops: 2,
+            ..KeyCommand::new("k".into(), command, attempt)
+        });
         let request = ClientRequest::new(KeyspaceId(9), Default::default(), typed.clone());
         let request = Request::from_typed(request);
         assert!(is_update(&request.operation));

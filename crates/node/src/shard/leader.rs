@@ -159,7 +159,7 @@ pub(crate) fn start_strong(
             page,
         ));
     }
-    let KeyCommand { key, command, mut attempt, hops } = KeyCommand::of(request)
+    let KeyCommand { key, command, mut attempt, hops, .. } = KeyCommand::of(request)
         .ok_or_else(|| invalid("a strong keyspace takes no causal context; omit it"))?;
     // A peer has checked the protocol itself, and may have learnt of the switch before this node.
     if !matches!(origin, Origin::Peer(_)) {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_register::Ballot;
+use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 use prost::Message;
 
@@ -26,6 +27,8 @@ pub struct KeyCommand {
     pub attempt: Option<Attempt>,
     /// The number of nodes that have forwarded it.
     pub(crate) hops: u8,
+    /// With placement `range`, the partition that the sender has chosen. Maps differ after a move.
+    pub(crate) journal: Option<PartitionId>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -178,7 +181,7 @@ impl KeyCommand {
     }
 
     pub(crate) fn new(key: Bytes, command: Command, attempt: Option<Attempt>) -> Self {
-        Self { key, command, attempt, hops: 0 }
+        Self { key, command, attempt, hops: 0, journal: None }
     }
 }
 

@@ -191,6 +191,9 @@ pub(crate) struct PageRequest {
     /// For a conversion: the page ends as `NeedsJournal` if placement `key` cannot hold a value.
     #[prost(bool, tag = "6")]
     pub(crate) for_key_placement: bool,
+    /// For pages in a keyspace with ranges: a key of their journal.
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub(crate) home: Option<Bytes>,
 }
 
 #[derive(Message)]
@@ -246,6 +249,16 @@ impl ClientOperation {
         Self::Command(KeyCommand::on_partition(storage_id, partition, action))
     }
 
+    /// Sends a request about ranges to a journal of a keyspace with placement `range`.
+    #[must_use]
+    pub fn ask_journal(
+        storage_id: KeyspaceId,
+        partition: PartitionId,
+        request: PeerRequest,
+    ) -> Self {
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Action::Peer(request)))
+    }
+
     /// Waits until the messages of a journal's commits have reached the live nodes.
     #[must_use]
     pub fn await_messages(storage_id: KeyspaceId, partition: PartitionId) -> Self {
@@ -284,6 +297,15 @@ impl ClientResponse {
     /// # Errors
     /// The request has failed, and can be repeated.
     pub fn into_fill(self) -> Result<Fill, RequestError> {
+        decode_output(self.into_outcome()?.output)
+    }
+
+    /// Interprets the response to [`ClientOperation::ask_journal`], as the type that its request
+    /// names.
+    ///
+    /// # Errors
+    /// The request has failed, and can be repeated.
+    pub fn into_answer<T: Message + Default>(self) -> Result<T, RequestError> {
         decode_output(self.into_outcome()?.output)
     }
 

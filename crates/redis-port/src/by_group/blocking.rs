@@ -30,6 +30,10 @@ use crate::shared::waiters::FirstAttempt;
 /// How often a poll checks that it still has waiters.
 const LINGER: Duration = Duration::from_secs(1);
 const WITHOUT_DATABASE: Duration = Duration::from_millis(100);
+/// With ranges, a waiter checks after this time that its keys have not moved, and then less often.
+/// A move wakes it, but this node may learn of the new journal only a moment later.
+const FIRST_MOVE_CHECK: Duration = Duration::from_millis(50);
+const LAST_MOVE_CHECK: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(10);
 
 const WHILE_UNAVAILABLE: Duration = Duration::from_millis(100);
@@ -107,7 +111,8 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
         if feeds.is_empty() {
             sleep(blocking_time.min(WITHOUT_DATABASE)).await;
         }
-        let unpolled = waiters().sleep(number, feeds);
+        let unpolled = waiters().sleep(number, feeds.clone());
+        let mut check_after = FIRST_MOVE_CHECK;
         for feed in unpolled {
             tokio::spawn(follow(Arc::clone(&client.shared), db.database, feed));
         }
@@ -129,9 +134,18 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
             if waiters().begin_attempt(number) {
                 break;
             }
-            match deadline.filter(|_| !is_late) {
-                Some(deadline) => drop(timeout_at(deadline, client.wake.notified()).await),
+            let mut until = deadline.filter(|_| !is_late);
+            if has_ranges(db) {
+                let next_check = Instant::now() + check_after;
+                until = Some(until.map_or(next_check, |until| until.min(next_check)));
+                check_after = LAST_MOVE_CHECK.min(2 * check_after);
+            }
+            match until {
+                Some(until) => drop(timeout_at(until, client.wake.notified()).await),
                 None => client.wake.notified().await,
+            }
+            if has_ranges(db) && feeds_of(db, step) != feeds {
+                waiters().wake(number);
             }
         }
         // The connection submits the request before its task runs again.
@@ -153,9 +167,12 @@ async fn wait(db: Db<'_>, step: &mut Prepared, blocking: Blocking) -> Result<Rep
 
 /// The journals of a command's keys. Only ranges can have several.
 fn feeds_of(db: Db<'_>, step: &Prepared) -> BTreeSet<Feed> {
-    let has_ranges = matches!(db.shared().placement(db.database), Placement::Range(_));
-    let keys = step.command.keys(&step.args).take(if has_ranges { usize::MAX } else { 1 });
+    let keys = step.command.keys(&step.args).take(if has_ranges(db) { usize::MAX } else { 1 });
     keys.filter_map(|key| db.shared().feed_of(db.database, key)).collect()
+}
+
+fn has_ranges(db: Db<'_>) -> bool {
+    matches!(db.shared().placement(db.database), Placement::Range(_))
 }
 
 /// Runs the command once, and waits for that as long as the client would wait for an element.

@@ -135,7 +135,8 @@ fn admit(
 
 impl Joined {
     pub(crate) fn poll(&mut self, client: &ClientState, cx: &mut Context<'_>) -> Poll<Ending> {
-        let Ok(Returned { result, rest, has_messages }) = ready!(self.returned.poll_unpin(cx))
+        let Ok(Returned { result, rest, has_messages, journal }) =
+            ready!(self.returned.poll_unpin(cx))
         else {
             unreachable!("the task of a procedure outlasts the connections of its thread");
         };
@@ -146,7 +147,7 @@ impl Joined {
                 if has_messages
                     && let Some(feed) = client.shared.feed_of(self.pipeline.database, &self.key)
                 {
-                    lock(&client.unannounced).insert(feed);
+                    client.note_messages(feed, journal);
                 }
                 Ending::Done(JobResult::partial(replies, rest), Outcome::Rejected)
             }

@@ -149,7 +149,7 @@ pub(crate) async fn run(
                 if output.has_messages
                     && let Some(feed) = db.shared().feed_of(db.database, &call.key)
                 {
-                    lock(&db.client.unannounced).insert(feed);
+                    db.client.note_messages(feed, output.journal);
                 }
                 if call.wants_footprint {
                     note_footprint(db, steps, output.footprint, own_write);

@@ -123,6 +123,12 @@ impl ClientState {
         lock(&self.unannounced).iter().any(|feed| feed.partition != partition)
     }
 
+    /// Notes a write with messages. After a move, another journal than `feed` may have run it.
+    pub(crate) fn note_messages(&self, feed: Feed, journal: Option<u32>) {
+        let partition = journal.map_or(feed.partition, |journal| PartitionId(journal as u16));
+        lock(&self.unannounced).insert(Feed { partition, ..feed });
+    }
+
     pub(crate) fn counters(&self) -> &RedisCounters {
         self.shared.usage.of_shard(self.shard)
     }

@@ -65,6 +65,7 @@ pub(crate) struct Returned {
     /// The commands without a reply.
     pub(crate) rest: Vec<Resolved>,
     pub(crate) has_messages: bool,
+    pub(crate) journal: Option<u32>,
 }
 
 #[derive(Default)]
@@ -194,8 +195,12 @@ impl Combined {
             let own: Vec<_> = replies.by_ref().take(*count as usize).collect();
             let mut rest = pipeline.commands;
             rest.drain(..own.len());
-            let _ =
-                sender.send(Returned { result: Ok(own), rest, has_messages: output.has_messages });
+            let _ = sender.send(Returned {
+                result: Ok(own),
+                rest,
+                has_messages: output.has_messages,
+                journal: output.journal,
+            });
         }
     }
 
@@ -205,6 +210,7 @@ impl Combined {
                 result: Err(Box::new(error.clone())),
                 rest: pipeline.commands,
                 has_messages: false,
+                journal: None,
             });
         }
     }

@@ -46,7 +46,7 @@ pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
 pub(crate) use paged::PagedValue;
 pub(crate) use queues::Queue;
-pub(crate) use ranges::RangeStatus;
+pub(crate) use ranges::{Goal, RangeStatus};
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
 pub(crate) use viewer::{KeyPage, Reader, Viewer};
@@ -138,6 +138,7 @@ pub(crate) struct NodeHandle {
     pub(crate) stopped: watch::Receiver<bool>,
     /// The setting `redis-placement`, which imports follow even without a Redis port.
     pub(crate) database_placement: Option<Placement>,
+    pub(crate) busy_threads: super::ranges::BusyThreads,
     /// The protocols by name. They start after this handle, and hold it.
     pub(crate) services: OnceLock<BTreeMap<&'static str, Weak<dyn Service>>>,
 }
@@ -228,6 +229,7 @@ impl Admin {
         let mut health = node.ask(ControlEvent::Health).await?;
         health.warnings.extend(held_up::warnings(&node.view()));
         health.warnings.extend(long_locks::warnings(&node.view()));
+        health.warnings.extend(super::ranges::warnings(&node.view()));
         Ok(health)
     }
 
@@ -286,6 +288,7 @@ impl NodeHandle {
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
         status.warnings.extend(held_up::warnings(&snapshot.view));
         status.warnings.extend(long_locks::warnings(&snapshot.view));
+        status.warnings.extend(super::ranges::warnings(&snapshot.view));
         let mut conversion = None;
         if snapshot.view.catalog.conversion().is_some() {
             (_, conversion) = self.ask(ControlEvent::Conversion).await?;

@@ -38,10 +38,13 @@ pub(crate) async fn keep_within_limits(node: Arc<NodeHandle>) {
         let mut interval = IDLE_INTERVAL;
         for (max_bytes, feeds) in limited_keyspaces(&node.view()) {
             let Some(&Feed { storage_id, .. }) = feeds.first() else { continue };
+            // With ranges, journals come and go.
+            let heard = earlier.remove(&storage_id).unwrap_or_default();
+            let heard: BTreeMap<_, _> =
+                heard.into_iter().map(|share| (share.feed, share)).collect();
             let unheard = |feed| Share { feed, fill: Fill::default(), quota: None };
-            let mut shares = earlier
-                .remove(&storage_id)
-                .unwrap_or_else(|| feeds.into_iter().map(unheard).collect());
+            let share_of = |feed| heard.get(&feed).copied().unwrap_or_else(|| unheard(feed));
+            let mut shares: Vec<_> = feeds.into_iter().map(share_of).collect();
             if balance(max_bytes, &mut shares).await {
                 interval = BUSY_INTERVAL;
             }
@@ -51,15 +54,18 @@ pub(crate) async fn keep_within_limits(node: Arc<NodeHandle>) {
     }
 }
 
-/// The limits and journals of the keyspaces that this node is responsible for.
-fn limited_keyspaces(view: &View) -> Vec<(u64, Vec<Feed>)> {
+pub(super) fn is_first_member(view: &View) -> bool {
     let members = view.layout.iter().flat_map(|layout| layout.members());
     let is_up =
         |id: &NodeId| *id == view.me || view.members.get(id).is_some_and(ViewMember::is_usable);
-    let first = members.map(|member| member.id).find(is_up);
+    members.map(|member| member.id).find(is_up) == Some(view.me)
+}
+
+/// The limits and journals of the keyspaces that this node is responsible for.
+fn limited_keyspaces(view: &View) -> Vec<(u64, Vec<Feed>)> {
     let mut limited = Vec::new();
     for keyspace in view.catalog.keyspaces() {
-        if first == Some(view.me)
+        if is_first_member(view)
             && has_several_journals(&view.catalog, keyspace.id)
             && let Some(max_bytes) = view.catalog.cache(keyspace.id).limit_bytes()
         {

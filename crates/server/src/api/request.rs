@@ -85,6 +85,7 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
                 && let Some((_, partition)) = &mut range.partition
             {
                 *partition = partition_of_pages(view, keyspace, request.pages_of.as_deref())?;
+                range.pages_of = request.pages_of;
             }
         }
     }

@@ -45,6 +45,8 @@ const OPENING_POLLS: usize = 16;
 const HEARTBEAT: Duration = Duration::from_secs(2);
 /// How long a client may first take for a chunk, while other watches wait for memory.
 const PATIENCE: Duration = Duration::from_millis(250);
+/// For how long a new watch waits for this node to learn of a move.
+const MAP_LAG: Duration = Duration::from_secs(3);
 /// A stream is handed to its transport in parts of this size.
 pub(crate) const CHUNK_BYTES: usize = 16 << 10;
 
@@ -158,6 +160,13 @@ fn feeds_of(
     let mut feeds: Vec<_> = partitions.into_iter().map(with_cursor).collect();
     feeds.retain(|(_, from)| from.is_some() || !request.is_partial);
     if feeds.is_empty() || request.from.is_some() && feeds.iter().any(|(_, from)| from.is_none()) {
+        // The cursor may have covered the keys before they moved.
+        if catalog
+            .ranges(keyspace)
+            .is_some_and(|ranges| ranges.versions().any(|version| version > 0))
+        {
+            return Err(WatchError::Expired);
+        }
         let why = if catalog.ranges(keyspace).is_some() {
             "the cursor does not cover the watched keys; watch only the ranges that it came from, \
              or pass the cursor of a scan of all these keys"
@@ -182,6 +191,8 @@ struct Watch {
     keys: Range,
     keys_only: bool,
     pages: Option<Bytes>,
+    /// Whether it asks idle journals for pages too, which keeps their ranges in place.
+    holds_moves: bool,
     encode: Encoder,
     cursor: WatchCursor,
     /// The positions at which partitions end.
@@ -193,13 +204,28 @@ struct Watch {
 }
 
 impl Watch {
-    async fn open(principal: Principal, mut request: WatchRequest) -> Result<Self, WatchError> {
+    async fn open(principal: Principal, request: WatchRequest) -> Result<Self, WatchError> {
+        let give_up = Instant::now() + MAP_LAG;
+        loop {
+            match Self::try_open(principal.clone(), request.clone()).await {
+                // It has no cursor that could expire, so this node has yet to learn of a move.
+                Err(WatchError::Expired)
+                    if request.from.is_none()
+                        && request.until.is_none()
+                        && Instant::now() < give_up =>
+                {
+                    sleep(MAP_LAG / 100).await;
+                }
+                opened => return opened,
+            }
+        }
+    }
+
+    async fn try_open(principal: Principal, mut request: WatchRequest) -> Result<Self, WatchError> {
         let mut feeds = data::with_view(|view| feeds_of(&request, view))?;
         let (first, _) = feeds[0];
-        if request.from_cut
-            && request.from.is_none()
-            && data::with_view(|view| view.catalog.ranges(first.keyspace).is_some())
-        {
+        let has_ranges = data::with_view(|view| view.catalog.ranges(first.keyspace).is_some());
+        if request.from_cut && request.from.is_none() && has_ranges {
             request.from = Some(positions::cut(first).await?);
             feeds = data::with_view(|view| feeds_of(&request, view))?;
         }
@@ -210,8 +236,14 @@ impl Watch {
         WATCHES.set(WATCHES.get() + 1);
         SUBSCRIPTIONS.set(SUBSCRIPTIONS.get() + feeds.len());
         principal.gate().watches.fetch_add(1, Ordering::Relaxed);
+        let mut check = kvorum_journal::Watch::default();
+        if has_ranges && !request.is_partial {
+            let journals = feeds.iter().map(|(feed, _)| feed.partition.0.into()).collect();
+            check.require_coverage(range_of(&request.keys), journals);
+        }
         let mut watch = Self {
             principal,
+            holds_moves: has_ranges && request.pages.is_some(),
             keys: range_of(&request.keys),
             keys_only: request.keys_only,
             pages: request.pages,
@@ -222,8 +254,10 @@ impl Watch {
             partitions: feeds.len(),
         };
         for wave in feeds.chunks(OPENING_POLLS) {
-            let polls: Vec<_> =
-                wave.iter().map(|(feed, from)| feed::subscribe(*feed, *from)).collect();
+            let polls: Vec<_> = wave
+                .iter()
+                .map(|(feed, from)| feed::subscribe(*feed, *from, check.clone()))
+                .collect();
             for subscription in try_join_all(polls).await? {
                 watch.follow(subscription, true);
             }
@@ -238,6 +272,7 @@ impl Watch {
             // The shared poll takes seconds to report entries without events. An end in the future
             // must wait for it nevertheless, or this would be a busy loop.
             Some(_) if has_advanced => Box::pin(future::ready(subscription)),
+            _ if self.holds_moves => Box::pin(subscription.ready_within(HEARTBEAT)),
             _ => Box::pin(subscription.ready()),
         });
     }

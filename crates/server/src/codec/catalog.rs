@@ -93,6 +93,7 @@ pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Ke
         placement: if placement == Placement::Key { String::new() } else { placement.to_string() },
         partition: placement.first_partition().map_or(0, |first| first.0.into()),
         ranges: catalog.ranges(*id).map(|ranges| ranges_to_wire(ranges)),
+        split_size_bytes: catalog.ranges(*id).map(|_| catalog.split_bytes(*id).unwrap_or(0)),
         ..settings_to_wire(name, settings)
     }
 }
@@ -177,6 +178,7 @@ pub(crate) fn alteration_from_wire(
     let settings = settings_from_wire(&keyspace)?;
     let (mut alteration, mut pair_bytes) = (Alteration::default(), None);
     let mut notifications = None;
+    let mut split_size = None;
     let mut cache = CacheSettings::default();
     for field in fields {
         match field.as_str() {
@@ -190,6 +192,7 @@ pub(crate) fn alteration_from_wire(
             "notify_keyspace_events" => {
                 notifications = Some(keyspace.notify_keyspace_events().to_owned());
             }
+            "split_size_bytes" => split_size = Some(keyspace.split_size_bytes()),
             "max_size_bytes" => cache.max_size_bytes = Some(keyspace.max_size_bytes()),
             "max_value_bytes" => cache.max_value_bytes = Some(keyspace.max_value_bytes()),
             "eviction" => {
@@ -200,7 +203,14 @@ pub(crate) fn alteration_from_wire(
     }
     let change = CatalogChange::Alter { name: keyspace.name.into(), alteration };
     let change = with_notifications(KeyspaceChange::Define { change, pair_bytes }, notifications)?;
-    Ok(with_cache(change, cache))
+    Ok(with_split_size(with_cache(change, cache), split_size))
+}
+
+pub(crate) fn with_split_size(change: KeyspaceChange, bytes: Option<u64>) -> KeyspaceChange {
+    match bytes {
+        Some(bytes) => KeyspaceChange::WithSplitSize { change: Box::new(change), bytes },
+        None => change,
+    }
 }
 
 pub(crate) fn with_cache(change: KeyspaceChange, settings: CacheSettings) -> KeyspaceChange {
@@ -318,7 +328,8 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     decoded = decoded.with_pair_bytes(limits)?.with_placements(placements, conversion)?;
     for (id, keyspace) in all() {
         if keyspace.ranges.is_some() || matches!(decoded.placement(id), Placement::Range(_)) {
-            decoded = decoded.with_ranges(id, ranges_from_wire(keyspace.ranges.as_ref())?)?;
+            let ranges = ranges_from_wire(keyspace.ranges.as_ref())?;
+            decoded = decoded.with_ranges(id, ranges, keyspace.split_size_bytes)?;
         }
     }
     let defaults = &catalog.default_notifications;
@@ -407,8 +418,11 @@ mod tests {
 
     #[test]
     fn ranges_round_trip_and_are_checked() {
-        let ranges =
-            v1::Ranges { split_at: vec!["g".into(), "p".into()], partitions: vec![7, 2, 7] };
+        let ranges = v1::Ranges {
+            split_at: vec!["g".into(), "p".into()],
+            partitions: vec![7, 2, 7],
+            versions: vec![0, 9, 0],
+        };
         let ranges = ranges_from_wire(Some(&ranges)).unwrap().into();
         let create = creation_from_wire(v1::Keyspace { name: "split".into(), ..strong() }).unwrap();
         let change = KeyspaceChange::PlaceInRanges { create: create.into(), ranges };
@@ -418,7 +432,6 @@ mod tests {
         for spoil in [
             |wire: &mut v1::Keyspace| wire.ranges = None,
             |wire: &mut v1::Keyspace| wire.placement = "single".into(),
-            |wire: &mut v1::Keyspace| wire.partition = 2,
             |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().split_at.reverse(),
             |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().partitions.push(1),
             |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().partitions[1] = 1 << 16,

@@ -11,7 +11,7 @@ use tokio::sync::{Barrier, mpsc};
 
 use super::server::ServerError;
 use crate::api::admin::NodeHandle;
-use crate::api::quotas;
+use crate::api::{quotas, ranges};
 use crate::frontend::grpc;
 use crate::frontend::peer::{self, PeerService};
 use crate::frontend::protocol::{self, RunningProtocol};
@@ -123,7 +123,9 @@ async fn run_services(index: ShardIndex, services: Services, connections: Connec
     let process = peer_service.process;
     if index == ShardIndex(0) {
         tokio::spawn(quotas::keep_within_limits(Arc::clone(&node)));
+        tokio::spawn(ranges::keep_spread(Arc::clone(&node)));
     }
+    tokio::spawn(ranges::watch_thread(Arc::clone(&node), index));
     let guests = protocols.iter().filter_map(|running| running.service.http2_guest()).collect();
     let grpc = grpc::serve(connections.clients, Arc::clone(&stalls), node, process, guests);
     let mut client_tasks = vec![tokio::spawn(grpc)];

@@ -91,6 +91,8 @@ pub(crate) enum Event {
     RaiseFloor,
     /// An operator changes the size limit or the eviction policy.
     ChangeLimit,
+    /// An operator moves a range.
+    MoveRange,
     /// The node that was asked checks whether the raise with this ticket is complete.
     RaisingFloor { host: HostIndex, ticket: u64 },
 }
@@ -172,6 +174,7 @@ impl Event {
             | Self::MoveLeaders
             | Self::RaiseFloor
             | Self::ChangeLimit
+            | Self::MoveRange
             | Self::GrayBegins(_)
             | Self::Upgrade { .. } => None,
             Self::Convert | Self::AbortConversion => None,

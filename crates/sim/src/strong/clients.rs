@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_journal::RangeMap;
+use kvorum_journal::{PeerRequest, RangeMap, RangeReport};
 use kvorum_node::request::Scan;
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
@@ -17,6 +17,7 @@ use kvorum_node::{
 };
 use kvorum_ring::{PartitionId, Partitions};
 
+use super::Habits;
 use super::bank::{self, Bank};
 use super::cache::{Shares, Visit};
 use super::history::History;
@@ -27,7 +28,6 @@ use super::redis::{RedisClients, RedisRequest};
 use super::script::step::Action;
 use super::violation::StrongViolationKind;
 use super::workload::{Task, Workload, name};
-use super::{Habits, StrongConfig};
 use crate::client::{DISCONNECT_DELAY, RESPONSE_GRACE, refused};
 use crate::config::SimConfig;
 use crate::config::retries::Retries;
@@ -67,6 +67,8 @@ pub(crate) struct StrongClients {
     pub(crate) ranges: Option<Arc<RangeMap>>,
     /// The number of keys that each journal has last reported.
     pub(crate) counts: BTreeMap<PartitionId, u64>,
+    /// What each has last reported about its ranges, by storage id.
+    pub(crate) reports: BTreeMap<(KeyspaceId, PartitionId), RangeReport>,
     /// Its clients are the last of those that loop.
     pub(crate) bank: Option<Bank>,
     pub(crate) shares: Shares,
@@ -161,6 +163,7 @@ enum Query {
     Fill(PartitionId),
     Cut(KeyspaceId, PartitionId),
     Count(KeyspaceId, PartitionId),
+    Report((KeyspaceId, PartitionId), PeerRequest),
 }
 
 impl Query {
@@ -190,6 +193,7 @@ impl StrongClients {
             placement: Placement::Key,
             ranges: None,
             counts: BTreeMap::new(),
+            reports: BTreeMap::new(),
             bank,
             shares: Shares::default(),
             redis: RedisClients::new(config.seed, habits),
@@ -257,6 +261,19 @@ impl StrongClients {
         self.sessions.push(Session::default());
         self.begin(self.sessions.len() - 1, host, query, timeout, env);
         self.sessions.len() - 1
+    }
+
+    /// The same for a request whose response is a [`RangeReport`].
+    pub(crate) fn ask_journal(
+        &mut self,
+        host: HostIndex,
+        journal: (KeyspaceId, PartitionId),
+        request: PeerRequest,
+        timeout: Duration,
+        env: &mut Environment,
+    ) {
+        self.sessions.push(Session::default());
+        self.begin(self.sessions.len() - 1, host, Query::Report(journal, request), timeout, env);
     }
 
     /// Sends a script's request from a new client, and returns its session.
@@ -369,8 +386,10 @@ impl StrongClients {
             if self.habits.uses_redis {
                 return bank.draw(client).map(Query::Bank);
             }
-            // Messages have no order across the two journals of a conversion.
-            if !env.strong.is_some_and(StrongConfig::converts) && self.random.permille(PROCEDURES) {
+            // Under faults, messages have no order across the journals of a conversion or a move.
+            let changes_journals =
+                env.strong.is_some_and(|strong| strong.converts() || strong.has_moves);
+            if !changes_journals && self.random.permille(PROCEDURES) {
                 return Some(Query::Publish(env.messages.next_id()));
             }
             if self.random.permille(EDITS) {
@@ -481,6 +500,9 @@ impl StrongClients {
             Query::Fill(partition) => self.shares.operation(self.keyspace, *partition),
             Query::Cut(storage_id, partition) => ClientOperation::cut(*storage_id, *partition),
             Query::Count(storage_id, partition) => ClientOperation::count(*storage_id, *partition),
+            Query::Report((storage_id, partition), request) => {
+                ClientOperation::ask_journal(*storage_id, *partition, request.clone())
+            }
             Query::Redis(request) => request.operation(),
         };
         if let Some(Some(attempt)) = attempt_of(&mut operation) {

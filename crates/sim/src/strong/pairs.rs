@@ -127,7 +127,8 @@ impl Tallies {
                 if later.any(|(_, (_, seen_at))| *seen_at < invoked) {
                     return Err(format!("a request at {invoked:?} finds the stale {tally:?}"));
                 }
-                let (writer, _) = self.known.entry((pair, tally.count)).or_insert((tally.writer, now));
+                let (writer, _) =
+                    self.known.entry((pair, tally.count)).or_insert((tally.writer, now));
                 let count = self.counts_by_writer.entry(tally.writer).or_insert(tally.count);
                 if *writer != tally.writer || *count != tally.count {
                     return Err(format!("{tally:?} of {pair:?} was undone, or has run twice"));

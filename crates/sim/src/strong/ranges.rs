@@ -1,7 +1,7 @@
 //! Runs with placement `range`: which scenarios have it, and where its boundaries are.
 
 use bytes::Bytes;
-use kvorum_journal::RangeMap;
+use kvorum_journal::{Range, RangeMap};
 
 use super::StrongScenario;
 use super::redis::{COUNT, LOG};
@@ -44,16 +44,26 @@ impl Simulation {
         simulation
     }
 
+    /// Like [`with_ranges`](Self::with_ranges), with an operator who moves random ranges.
+    #[must_use]
+    pub fn with_moves(self) -> Self {
+        let mut simulation = self.with_ranges();
+        simulation.strong.get_or_insert_default().has_moves = true;
+        simulation
+    }
+
     /// The run that [`StrongScenario::Ranges`] chooses.
     pub(super) fn with_scenario_of_ranges(self) -> Self {
-        let scenario = match Random::stream(self.config.seed, Purpose::RangeScenario).below(8) {
+        let mut random = Random::stream(self.config.seed, Purpose::RangeScenario);
+        let scenario = match random.below(8) {
             0..2 => StrongScenario::Redis,
             2 => StrongScenario::Cache,
             3 => StrongScenario::Elections,
             4..6 => StrongScenario::Pairs,
             _ => StrongScenario::Any,
         };
-        self.with_strong_scenario(scenario).with_ranges()
+        let simulation = self.with_strong_scenario(scenario);
+        if random.permille(500) { simulation.with_moves() } else { simulation.with_ranges() }
     }
 
     /// The ranges of the strong keyspace, if it has any.
@@ -87,6 +97,18 @@ impl StrongScenario {
     pub fn allows_ranges(self) -> bool {
         !matches!(self, Self::Conversions | Self::SlowLeaderDisk | Self::Rollbacks)
     }
+}
+
+/// Draws a part of one range, next to keys that are used together.
+pub(crate) fn draw_moving_range(ranges: &RangeMap, random: &mut Random) -> Range {
+    let key = Bytes::from(BOUNDARIES[random.index(BOUNDARIES.len())].0);
+    let mut range = ranges.range_of(&key);
+    match random.below(3) {
+        0 => range.start = key,
+        1 if range.start < key => range.end = Some(key),
+        _ => {}
+    }
+    range
 }
 
 /// Draws ranges of which no neighbours share a journal.

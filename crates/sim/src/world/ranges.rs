@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use kvorum_journal::Row;
 use kvorum_ring::PartitionId;
+use prost::Message;
 
 use super::World;
 use super::journal::{RECORD, ROW};
@@ -17,6 +18,19 @@ use crate::strong::violation::StrongViolationKind;
 const RESOLUTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time in which it must have run a dozen conflicting transactions.
 const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The value of a register with a record.
+#[derive(Message)]
+struct Record {
+    /// Set for the map, which a journal keeps after its first move.
+    #[prost(message, optional, tag = "4")]
+    ownership: Option<()>,
+}
+
+fn is_temporary(register: &[u8], row: &Row) -> bool {
+    register[0] == RECORD
+        && !Record::decode(&row.value[..]).is_ok_and(|record| record.ownership.is_some())
+}
 
 impl World {
     /// The partitions of the keyspace's journals, if it has ranges.
@@ -62,7 +76,7 @@ impl World {
         }
         self.await_rows(|world, partition, rows| {
             let clients = &world.strong_run().clients;
-            if let Some(record) = rows.iter().find(|(register, _)| register[0] == RECORD) {
+            if let Some(record) = rows.iter().find(|(register, row)| is_temporary(register, row)) {
                 return Err(format!("journal {partition} keeps the intent or decision {record:?}"));
             }
             let mut stored = 0;

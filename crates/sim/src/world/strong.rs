@@ -98,6 +98,9 @@ impl World {
     /// Removes the excluded faults from the schedule, and starts the truncations. A fifth of the
     /// seeds have a few.
     pub(super) fn prepare_strong_faults(&mut self) {
+        if self.has_moves() {
+            self.env.after(Duration::from_millis(500), Event::MoveRange);
+        }
         if self.is_in(StrongScenario::HungDisk)
             || self.is_in(StrongScenario::WideArea)
             || self.is_in(StrongScenario::SlowLeaderDisk)
@@ -133,7 +136,7 @@ impl World {
         if self.is_in(StrongScenario::Cache) {
             self.env.after(Duration::from_secs(1), Event::ChangeLimit);
         }
-        if self.is_in(StrongScenario::Centres) {
+        if self.env.strong.is_some_and(|strong| strong.moves_leaders(self.config.seed)) {
             self.env.after(Duration::from_secs(1), Event::MoveLeaders);
         }
     }
@@ -234,6 +237,9 @@ impl World {
         self.follow_truncations();
         if self.is_in(StrongScenario::Cache) {
             self.raise_limit();
+        }
+        if self.has_moves() {
+            self.finish_moves();
         }
         let range_partitions = self.range_partitions();
         if range_partitions.is_some() {

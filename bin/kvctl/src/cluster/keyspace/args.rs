@@ -42,11 +42,10 @@ single keeps all keys in one partition, so on one replica set. A strong keyspace
 with tag or single also has kvctl txn and kvctl watch. It can be a cache:
 --max-size, --eviction and --max-value make strong and single the defaults.
 
-range offers all that a strong keyspace with single does, and spreads it: each
---split-at starts a range of keys with its own journal, led by another node as
-far as there are any. Work within one range costs what it costs with single.
-Work across ranges is atomic too, and takes about three commits. The ranges
-cannot be changed later.
+range offers all that a strong keyspace with single does, and spreads it: ranges
+of keys move to journals on other nodes as the keyspace grows. Each --split-at
+starts one in advance. Work within one range costs what it costs with single.
+Work across ranges is atomic too, and takes about three commits.
 
 --sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
 fallback nodes are used instead. Writes stay available during failures, but
@@ -79,14 +78,33 @@ Exits with 1 if the keyspace does not exist.")]
   kvctl keyspace ranges shop -o json
 
 A range has the keys from FROM up to, but not including, TO. LEADER is its first
-replica that is up. SIZE estimates the disk space for one copy, and can be 30
-seconds old. KEYS and SIZE are unknown for ranges that share a journal.
+replica that is up. SIZE counts keys and values, and 64 bytes for each. It and
+KEYS can be unknown for large ranges that share a journal. Moves in progress
+follow the table.
 
 Exits with 1 if the keyspace does not exist.")]
     Ranges {
         /// Keyspace name
         name: String,
     },
+    /// Move the keys from KEY to the end of their range to another journal
+    #[command(after_help = "Examples:
+  kvctl keyspace split db0 session:
+  kvctl keyspace split shop m -o json
+
+Needs placement range. Requests go on, and those for these keys pause for a
+moment at the end. Shows the progress, and then lists the ranges. The nodes do
+the work, so Ctrl-C stops only the waiting: repeat the command to watch again.")]
+    Split(BoundaryArgs),
+    /// Join the range that begins at KEY to the one before
+    #[command(after_help = "Examples:
+  kvctl keyspace merge db0 session:
+
+Works like kvctl keyspace split. A journal that exceeds --split-size afterwards
+is split again.
+
+Exits with 1 if no range begins at KEY.")]
+    Merge(BoundaryArgs),
     /// Change the settings of a keyspace, except its mode and placement
     #[command(after_help = "Examples:
   kvctl keyspace alter sessions --ttl 1h
@@ -100,20 +118,25 @@ Exits with 1 if the keyspace does not exist.")]
   kvctl keyspace alter ledger --sloppy           use fallback nodes if necessary
   kvctl keyspace alter db0 --notifications Ex    publish expired keys
   kvctl keyspace alter db1 --max-size 500MB --eviction lru
+  kvctl keyspace alter db0 --split-size 256MiB   for placement range
 
 A new TTL or --max-pair applies only to values written afterwards. For --strict
 and --sloppy, see kvctl keyspace create --help.")]
     Alter(AlterArgs),
-    /// Change the placement of a keyspace, which rejects writes meanwhile
+    /// Change the placement of a keyspace
     #[command(after_help = "Examples:
+  kvctl keyspace convert db0 --placement range   let it spread by itself
   kvctl keyspace convert posts --placement tag
   kvctl keyspace convert log --placement single --yes -o json
   kvctl keyspace convert posts --abort           keep the old placement
 
-Says for about how long writes will be rejected and what will stop working, and
-asks for confirmation on a terminal, unless --yes is given. Reads go on. All
-nodes must be up, with disk space for a second copy of the keyspace. One
-keyspace is converted at a time.
+From single to range, nothing is copied, and writes go on. There is no way
+back.
+
+Any other conversion copies the keyspace, and rejects its writes meanwhile.
+Reads go on. All nodes must be up, with disk space for a second copy. One
+keyspace is converted at a time. kvctl says how long it will take and what will
+stop working, and asks for confirmation on a terminal, unless --yes is given.
 
 Shows the progress, and prints the keyspace once it accepts writes again. The
 nodes do the work, so Ctrl-C stops only the waiting: repeat the command to watch
@@ -194,6 +217,14 @@ pub(crate) struct CreateArgs {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct BoundaryArgs {
+    /// Keyspace name
+    pub(crate) name: String,
+    /// The first key of the range
+    pub(crate) key: OsString,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct AlterArgs {
     /// Keyspace name
     pub(crate) name: String,
@@ -252,6 +283,10 @@ pub(crate) struct AlterSettings {
     /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_value: Option<u64>,
+    /// With placement range, the size at which a journal gives a range away; `off` also ends splits
+    /// by load
+    #[arg(long, value_name = "SIZE|off", value_parser = size_or_off)]
+    pub(crate) split_size: Option<u64>,
     /// Redis keyspace notifications, as in notify-keyspace-events; '' switches them off
     #[arg(long, value_name = "FLAGS")]
     pub(crate) notifications: Option<String>,
@@ -336,6 +371,16 @@ fn size_or_none(text: &str) -> Result<u64, String> {
         .map_err(|_| "expected a size such as 64MiB, or `none`".to_owned())
 }
 
+/// Returns 0 for `off`.
+fn size_or_off(text: &str) -> Result<u64, String> {
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(0);
+    }
+    let size = text.parse::<bytesize::ByteSize>().ok().map(|size| size.as_u64());
+    size.filter(|bytes| *bytes > 0)
+        .ok_or_else(|| "expected a size such as 1GiB, or `off`".to_owned())
+}
+
 /// The aliases are the names in Redis.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum EvictionArg {
@@ -398,6 +443,9 @@ impl AlterSettings {
         }
         if let Some(SizeOrDefault(bytes)) = self.max_pair {
             alteration = alteration.max_pair_bytes(bytes);
+        }
+        if let Some(bytes) = self.split_size {
+            alteration = alteration.split_size_bytes(bytes);
         }
         if let Some(flags) = self.notifications {
             alteration = alteration.notifications(flags);

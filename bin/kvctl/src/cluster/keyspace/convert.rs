@@ -38,11 +38,15 @@ pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failur
     } else if conversion.keyspace.placement.name() == placement {
         KVCTL.complain(&format!("{name} already has placement {placement}"));
     } else {
-        KVCTL.complain(&format!(
-            "writes to {name} will be rejected for about {}, while {} are copied; reads go on",
-            age(conversion.duration.as_millis() as u64),
-            size(conversion.bytes)
-        ));
+        if placement == "range" {
+            KVCTL.complain(&format!("nothing is copied, and {name} goes on serving all requests"));
+        } else {
+            KVCTL.complain(&format!(
+                "writes to {name} will be rejected for about {}, while {} are copied; reads go on",
+                age(conversion.duration.as_millis() as u64),
+                size(conversion.bytes)
+            ));
+        }
         for consequence in consequences::of(&conversion.keyspace, &placement) {
             KVCTL.complain(&format!("note: {consequence}"));
         }

@@ -1,5 +1,7 @@
 //! The ranges of a keyspace with placement `range`.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use kvorum_wire::internal::v1;
 use kvorum_wire::internal::v1::keyspaces_client::KeyspacesClient;
@@ -9,6 +11,9 @@ use crate::compat::error_text::recognise_older_node;
 use crate::convert::timeout_ms;
 use crate::transport::channel::Channel;
 use crate::{Admin, Error};
+
+/// For how long a node works on a move before it reports the progress.
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The keys with `from <= key < to`, which are in one journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,20 +36,45 @@ pub struct RangeStatus {
     /// The name of the partition's first replica that is up, which is its preferred leader.
     pub leader: Option<String>,
     /// The number of keys, including expired ones that are not deleted yet. `None` if its journal
-    /// has not responded, or has further ranges.
+    /// has not responded, or has several ranges that were too large to read in time.
     pub keys: Option<u64>,
-    /// An estimate of the disk space for one copy of its live data, up to 30 seconds old. `None` if
-    /// no replica has measured it, or if its journal has further ranges.
+    /// Their size, as the split size counts it.
     pub bytes: Option<u64>,
+    /// The recent rate of its commands and transactions.
+    pub calls_per_second: Option<u64>,
+}
+
+/// A range that is being copied to another journal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RangeMove {
+    /// Its bounds, and the partition that still has it.
+    pub range: KeyspaceRange,
+    /// The partition that will have it.
+    pub target: u32,
+    /// The number of keys that are copied.
+    pub keys: u64,
+    /// Their size.
+    pub bytes: u64,
+}
+
+/// The ranges of a keyspace.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RangeListing {
+    /// In the order of their keys.
+    pub ranges: Vec<RangeStatus>,
+    /// The moves in progress.
+    pub moves: Vec<RangeMove>,
 }
 
 impl Admin<'_> {
-    /// Returns the ranges of a keyspace in the order of their keys. Needs the right `monitor`.
+    /// Lists the ranges of a keyspace. Needs the right `monitor`.
     ///
     /// # Errors
     /// As [`Admin::status`]; [`Error::NotFound`] if the keyspace does not exist, and
     /// [`Error::Invalid`] unless it has placement `range`.
-    pub async fn ranges(self, keyspace: &str) -> Result<Vec<RangeStatus>, Error> {
+    pub async fn ranges(self, keyspace: &str) -> Result<RangeListing, Error> {
         let core = self.client.core();
         let timeout = core.config.timeout;
         // The node must give up on a silent journal before the client gives up on the node.
@@ -54,7 +84,86 @@ impl Admin<'_> {
             async move |mut node: KeyspacesClient<Channel>| node.list_ranges(request.clone()).await;
         let answer = calls::ask_on(&core.routes, timeout, KeyspacesClient::new, call).await;
         let (_, response) = answer.map_err(recognise_older_node)?;
-        Ok(response.ranges.into_iter().map(RangeStatus::from_wire).collect())
+        Ok(RangeListing {
+            ranges: response.ranges.into_iter().map(RangeStatus::from_wire).collect(),
+            moves: response.moves.into_iter().map(RangeMove::from_wire).collect(),
+        })
+    }
+
+    /// Moves the keys from `key` to the end of their range to another journal, and waits for that.
+    /// Requests go on meanwhile. It does nothing if a range begins at `key` already.
+    ///
+    /// `progress` is called every second or so, with `None` while the move waits for another one.
+    /// If the future is dropped, the nodes finish a move that has begun.
+    ///
+    /// # Errors
+    /// As [`Admin::ranges`], but it needs the right `manage`. It can be repeated after any error.
+    pub async fn split_range(
+        self,
+        keyspace: &str,
+        key: impl Into<Bytes>,
+        progress: impl FnMut(Option<&RangeMove>),
+    ) -> Result<(), Error> {
+        let request = v1::MoveRangeRequest {
+            keyspace: keyspace.into(),
+            key: key.into(),
+            ..Default::default()
+        };
+        self.move_range(request, progress).await
+    }
+
+    /// Like [`Admin::split_range`], but joins the range that begins at `key` to the one before. It
+    /// does nothing if none begins there.
+    ///
+    /// # Errors
+    /// As [`Admin::split_range`].
+    pub async fn merge_range(
+        self,
+        keyspace: &str,
+        key: impl Into<Bytes>,
+        progress: impl FnMut(Option<&RangeMove>),
+    ) -> Result<(), Error> {
+        let request = v1::MoveRangeRequest {
+            keyspace: keyspace.into(),
+            key: key.into(),
+            merge: true,
+            timeout_ms: 0,
+        };
+        self.move_range(request, progress).await
+    }
+
+    async fn move_range(
+        self,
+        mut request: v1::MoveRangeRequest,
+        mut progress: impl FnMut(Option<&RangeMove>),
+    ) -> Result<(), Error> {
+        let core = self.client.core();
+        request.timeout_ms = timeout_ms(POLL_TIMEOUT);
+        let timeout = core.config.timeout + 4 * POLL_TIMEOUT;
+        loop {
+            let request = request.clone();
+            let call = async move |mut node: KeyspacesClient<Channel>| {
+                node.move_range(request.clone()).await
+            };
+            let answer = calls::ask_on(&core.routes, timeout, KeyspacesClient::new, call).await;
+            let (_, response) = answer.map_err(recognise_older_node)?;
+            if response.done {
+                return Ok(());
+            }
+            progress(response.progress.map(RangeMove::from_wire).as_ref());
+        }
+    }
+}
+
+impl RangeMove {
+    fn from_wire(running: v1::RangeMove) -> Self {
+        let v1::RangeMove { start, end, source, target, keys, bytes } = running;
+        Self {
+            range: KeyspaceRange { from: start, to: end, partition: source },
+            target,
+            keys,
+            bytes,
+        }
     }
 }
 
@@ -74,7 +183,14 @@ impl KeyspaceRange {
 
 impl RangeStatus {
     fn from_wire(status: v1::RangeStatus) -> Self {
-        let v1::RangeStatus { start, end, partition, leader, keys, bytes } = status;
-        Self { range: KeyspaceRange { from: start, to: end, partition }, leader, keys, bytes }
+        let v1::RangeStatus { start, end, partition, leader, keys, bytes, calls_per_second } =
+            status;
+        Self {
+            range: KeyspaceRange { from: start, to: end, partition },
+            leader,
+            keys,
+            bytes,
+            calls_per_second,
+        }
     }
 }

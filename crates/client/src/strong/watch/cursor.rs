@@ -34,6 +34,11 @@ impl WatchCursor {
         }
     }
 
+    /// The partitions whose changes it covers, in ascending order.
+    pub fn partitions(&self) -> impl Iterator<Item = u32> {
+        self.positions.keys().copied()
+    }
+
     pub(crate) fn from_wire(wire: v1::WatchCursor) -> WatchCursor {
         let positions = wire.positions.iter().map(|at| (at.partition, (at.entry, at.offset)));
         WatchCursor { storage_id: wire.storage_id, positions: positions.collect() }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_commit::{Claim, Mode, Requester, Resolution, TransactionId};
 
+use super::records::Subject;
 use super::{Asked, Run};
 use crate::extent::{id_of_page, number_of_page, pages_around};
 use crate::format::encode;
@@ -14,7 +15,7 @@ use crate::format::peer::{Body, LockRequest, PeerResponse, Resolved, Wanted};
 use crate::journal::{BatchJob, Journal};
 use crate::transaction::across::ForeignWrites;
 use crate::transaction::foreign::Wants;
-use crate::{Mutant, Range, Reply};
+use crate::{Mutant, Portion, Range, Reply};
 
 /// The pause before a resolution is sent again.
 const RESEND_AFTER: Duration = Duration::from_millis(50);
@@ -44,10 +45,12 @@ impl<C> Journal<C> {
         let load_keys = self.config.load_keys as u32;
         let aside = self.step_aside(&mut job);
         let across = self.across();
+        let ranges = Arc::clone(&across.site.ranges);
         let mut is_first = aside.run.is_none() && wants.len() == 1;
         let run = aside.run.get_or_insert_with(|| Run {
             id: across.coordinator.begin(),
             foreign: Arc::default(),
+            ranges: Arc::clone(&ranges),
             key_rounds: 0,
             page_rounds: 0,
             unanswered: 0,
@@ -66,6 +69,9 @@ impl<C> Journal<C> {
         run.page_rounds += u32::from(wants.values().any(|wanted| !wanted.pages.is_empty()));
         for (journal, mut wanted) in wants {
             read_ahead(run, &mut wanted, load_keys);
+            // That journal may know other boundaries. It must not read what this one places elsewhere.
+            let portion = wanted.range.as_ref().map(|range| ranges.first_portion(range));
+            let range = portion.as_ref().map(|portion| portion.range.clone());
             let request = LockRequest {
                 transaction: id,
                 age: aside.age,
@@ -73,9 +79,13 @@ impl<C> Journal<C> {
                 is_exclusive: aside.mode == Mode::Exclusive,
                 adds_data: adds_data && aside.mode == Mode::Exclusive,
                 limit_bytes: limit_bytes as u64,
-                wanted: wanted.clone(),
+                wanted: Wanted { range, ..wanted.clone() },
             };
-            self.send(journal, Body::Lock(Box::new(request)), Asked::Lock(id, wanted));
+            self.send(
+                journal,
+                Body::Lock(Box::new(request)),
+                Asked::Lock(id, Box::new(wanted), portion),
+            );
         }
         self.across().asking.insert(id, job);
     }
@@ -85,9 +95,15 @@ impl<C> Journal<C> {
         id: TransactionId,
         journal: u32,
         wanted: Wanted,
+        portion: Option<Portion>,
         response: PeerResponse,
     ) {
+        // A count goes on to the journals that the locked ones name, until it has met all owners.
+        let has_map = self.learn(response.ranges);
         let Some(locked) = response.locked else {
+            if has_map {
+                return self.restart(id);
+            }
             // The next run begins where this one was refused. Since it has no locks then, it may
             // wait there for its turn. Pages are valid only under the lock on their row.
             if let Some(job) = self.give_up(id) {
@@ -108,7 +124,7 @@ impl<C> Journal<C> {
             return;
         };
         let foreign = Arc::make_mut(&mut run_of(job).foreign);
-        foreign.add(&across.site.ranges, journal, wanted, *locked);
+        foreign.add(journal, wanted, portion, *locked);
         self.on_answer(id);
     }
 
@@ -185,17 +201,28 @@ impl<C> Journal<C> {
             return;
         };
         let Some(Run { id, .. }) = aside.run.take() else { return };
-        let mut encoded: BTreeMap<u32, Bytes> = BTreeMap::new();
+        let mut shares = BTreeMap::new();
         for (journal, share) in writes.by_journal {
-            encoded.insert(journal, encode(&Resolved { version, changes: share.changes }));
+            let resolved = Resolved { version, changes: share.changes, handover: None };
+            shares.insert(journal, encode(&resolved));
         }
+        self.across().stats.committed += 1;
+        self.log_decision(id, shares, version);
+    }
+
+    /// Commits a run with the open batch, which must have at least its version.
+    pub(super) fn log_decision(
+        &mut self,
+        id: TransactionId,
+        shares: BTreeMap<u32, Bytes>,
+        version: u64,
+    ) {
         let across = self.across();
-        let decision = across.coordinator.commit(id, encoded);
+        let decision = across.coordinator.commit(id, shares);
         across.site.locks.release(id);
-        across.stats.committed += 1;
         if let Some(record) = decision.record {
             across.unsent.push_back(Unsent { id, version, position: None });
-            self.store_record(id, &record);
+            self.store_record(Subject::Transaction(id), &record);
         }
         for release in decision.releases {
             self.release(release);

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use kvorum_commit::{Claim, Resolution, Span, TransactionId};
 
 use super::Asked;
+use super::records::Subject;
 use crate::format::peer::{
-    Body, LockRequest, Locked, PeerResponse, Resolved, Summary, Transactions,
+    Body, Handover, LockRequest, Locked, PeerResponse, Resolved, Summary, Transactions,
 };
 use crate::format::{Change, Kind, decode, encode};
 use crate::journal::{BatchJob, Chore, Journal};
-use crate::{Miss, Mutant, PageRow, PeerRequest, Reply, Row, Transaction};
+use crate::{Miss, Mutant, Page, PageRow, PeerRequest, Reply, Row, Sizes, Transaction, Watch};
 
 /// The coordinator of an intent is asked about it after this time, and then at shorter intervals.
 /// That affects only how soon the keys of a failed transaction are free.
@@ -20,6 +21,8 @@ const OVERDUE_AFTER: Duration = Duration::from_millis(400);
 const INQUIRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The records of finished decisions are deleted together, at most this often.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
+/// The most recent deletes that go with a range, so that its handover stays short.
+const MAX_MOVED_DELETES: usize = 256;
 
 /// A request for locks that may be granted, with the response.
 #[derive(Debug)]
@@ -29,8 +32,7 @@ pub(crate) struct Grantable {
 }
 
 impl<C> Journal<C> {
-    /// Queues the request of another journal. It ends with a [`Reply::Response`], or like a
-    /// transaction that has not run. [`Reply::Done`] stands for an empty response.
+    /// Queues the request of another journal. Pass its reply to [`Reply::into_response`].
     ///
     /// The evaluator sees a request for locks once its rows are read, and can refuse it with
     /// [`Transaction::roll_back`]. It sees no other.
@@ -39,9 +41,13 @@ impl<C> Journal<C> {
             return self.reply(Some(call), Reply::NotRun);
         };
         let mut job = BatchJob::new(None);
+        let mut range = None;
         match &body {
             Body::AwaitNotices(()) => return self.await_announcements(call),
-            Body::Inquire(_) => {}
+            Body::Follow(watch) => return self.watch(call, Watch::clone(watch)),
+            Body::Inquire(_) | Body::Report(_) => {}
+            Body::Read(request) => range = Some(request.part.clone()),
+            Body::Measure(measured) => range = Some(measured.clone()),
             Body::Lock(request) => {
                 let rows = request.wanted.keys.iter().map(|key| Row::register(key));
                 let pages = request.wanted.pages.iter().filter(|page| Kind::Page.holds(page));
@@ -51,7 +57,11 @@ impl<C> Journal<C> {
             // The coordinator has checked all limits. Half a transaction would be corruption.
             Body::Resolve(_) => job.limit_bytes = Some(usize::MAX),
         }
-        self.queue.push_back(BatchJob { call: Some(call), peer: Some(Box::new(body)), ..job });
+        let job = BatchJob { call: Some(call), peer: Some(Box::new(body)), ..job };
+        match range {
+            Some(range) => self.ranges.push_back((job, range)),
+            None => self.queue.push_back(job),
+        }
     }
 
     /// Answers the requests that need no rows, and returns the others.
@@ -83,6 +93,28 @@ impl<C> Journal<C> {
                 }
                 self.unlock(resolution.transaction);
             }
+            Some(Body::Lock(request)) if !self.owns_wanted(&request.wanted) => {
+                response.ranges = self.map().assignments();
+            }
+            // The target of the move tries again later.
+            Some(Body::Lock(request))
+                if request.wanted.handover.as_ref().is_some_and(|range| self.is_held(range)) => {}
+            Some(Body::Read(request)) if self.owns_all(&request.moving) => {
+                response.page = Some(Page { cursor: self.cursor(), ..self.page(&job) });
+                let now = self.conditions.now;
+                self.across().targets.insert(request.target, now);
+            }
+            Some(Body::Read(_)) => response.ranges = self.map().assignments(),
+            Some(Body::Report(request)) => {
+                let report = self.report(request);
+                return self.answer(job, Reply::Response(encode(&report)));
+            }
+            Some(Body::Measure(_)) => {
+                let mut page = self.page(&job);
+                page.rows.retain(|found| self.owns(&found.key));
+                let sizes = Sizes::of(page, self.config.paged_bytes);
+                return self.answer(job, Reply::Response(encode(&sizes)));
+            }
             _ => return Some(job),
         }
         self.answer(job, Reply::Response(encode(&response)))
@@ -103,14 +135,23 @@ impl<C> Journal<C> {
         let now = self.conditions.now;
         let grant = self.across().site.locks.lock(request.requester(), claim, now);
         if let Some(record) = grant.record {
-            self.store_record(request.transaction, &record);
+            self.store_record(Subject::Transaction(request.transaction), &record);
+        }
+        if request.wanted.handover.is_some() {
+            // Others may soon know the new owner. A successor must go by this map until it has
+            // resolved the intent.
+            self.store_ownership();
         }
         locked.vote = grant.vote;
         locked.summary.is_full = self.is_full();
         locked.summary.has_notices = !(self.announcer.running.is_empty()
             && self.sent.commit.notices.is_empty()
             && self.batch.commit.notices.is_empty());
-        let response = PeerResponse { locked: Some(Box::new(locked)), ..PeerResponse::default() };
+        let mut response =
+            PeerResponse { locked: Some(Box::new(locked)), ..PeerResponse::default() };
+        if request.wanted.is_whole {
+            response.ranges = self.map().assignments();
+        }
         Reply::Response(encode(&response))
     }
 
@@ -122,7 +163,7 @@ impl<C> Journal<C> {
 
     fn unlock(&mut self, id: TransactionId) {
         self.across().site.locks.release(id);
-        self.delete_record(id);
+        self.delete_record(Subject::Transaction(id));
     }
 
     /// Asks the coordinators of old intents whether their transactions are over. An intent is never
@@ -188,11 +229,14 @@ pub(in crate::journal) fn prepare_lock(
     if wanted.is_whole && !access.site.mutant.is_some_and(|rule| rule == Mutant::CutWithoutLocks) {
         claim.add_span(Span::default());
     }
+    if let Some(range) = &wanted.handover {
+        claim.add_span(range.span());
+    }
     let mut locked = Locked::default();
     if let Some(range) = &wanted.range {
         let page = rows.scan(range)?.clone();
         let covered = access.site.ranges.covered_by(range, &page);
-        claim.add_span(Span::new(covered.start, covered.end));
+        claim.add_span(covered.span());
         locked.page = Some(page);
     }
     if !access.site.locks.may_lock(request.requester(), &claim) {
@@ -215,6 +259,14 @@ pub(in crate::journal) fn prepare_lock(
             locked.deletes.push(Change { key, version, ..Change::default() });
         }
     }
+    if let Some(range) = &wanted.handover {
+        // Whoever waits for an absent key to stay so has to ask the new owner.
+        let deletes = rows.deleted_since(1).filter(|(key, _)| range.contains(key));
+        for (key, version) in deletes.take(MAX_MOVED_DELETES) {
+            let key = Bytes::copy_from_slice(key);
+            locked.deletes.push(Change { key, version, ..Change::default() });
+        }
+    }
     locked.summary = Summary {
         last_version: rows.last_version(),
         next_version: rows.version(),
@@ -227,10 +279,12 @@ pub(in crate::journal) fn prepare_lock(
 
 impl Transaction<'_> {
     /// Writes this journal's share of a transaction, with the version that it has everywhere.
-    pub(in crate::journal) fn resolve(&mut self, resolution: &Resolution) {
+    /// That of a move has no rows.
+    pub(in crate::journal) fn resolve(&mut self, resolution: &Resolution) -> Option<Box<Handover>> {
         // Only a journal has encoded it. If not, nothing can be applied, and the keys must not
         // stay locked for that.
-        let Resolved { version, changes } = decode(resolution.writes.clone()).unwrap_or_default();
+        let Resolved { version, changes, handover } =
+            decode(resolution.writes.clone()).unwrap_or_default();
         self.version = version;
         self.is_exempt = true;
         for Change { key, row, .. } in changes {
@@ -238,5 +292,6 @@ impl Transaction<'_> {
                 self.writes.insert(key, row);
             }
         }
+        handover
     }
 }

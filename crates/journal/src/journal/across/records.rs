@@ -1,4 +1,4 @@
-//! Stores the records of intents and decisions, in registers that are flushed like rows.
+//! Stores the records of intents, decisions and moves, in registers that are flushed like rows.
 //!
 //! The registers are numbered, and the lowest free one is used again. So a busy journal leaves no
 //! tombstones, and a flush writes each only once.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kvorum_commit::{Coordinator, Participant, TransactionId};
-use prost::Message;
+use prost::{Message, Oneof};
 
 use super::Unsent;
 use crate::format::{Change, Kind, decode, encode};
@@ -19,17 +19,30 @@ use crate::{Corrupt, Found, Io, Mutant, Range, Row};
 #[derive(Debug, Default)]
 pub(super) struct Records {
     /// The registers of each record, in order.
-    numbers: BTreeMap<TransactionId, Vec<u32>>,
+    numbers: BTreeMap<Subject, Vec<u32>>,
     /// The unused numbers below `end`. All from there on are unused.
     free: BTreeSet<u32>,
     end: u32,
 }
 
+/// What a record is about.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Oneof)]
+pub(super) enum Subject {
+    #[prost(message, tag = "1")]
+    Transaction(TransactionId),
+    /// The map, and the leftovers of moves.
+    #[prost(message, tag = "4")]
+    Ownership(()),
+    /// The progress of the incoming move.
+    #[prost(message, tag = "5")]
+    Incoming(()),
+}
+
 /// The value of such a register. A large record takes several.
 #[derive(Message)]
 struct Part {
-    #[prost(message, required, tag = "1")]
-    transaction: TransactionId,
+    #[prost(oneof = "Subject", tags = "1, 4, 5")]
+    subject: Option<Subject>,
     #[prost(uint32, tag = "2")]
     index: u32,
     #[prost(bytes = "bytes", tag = "3")]
@@ -45,8 +58,8 @@ pub(in crate::journal) struct Recovery {
 }
 
 impl Records {
-    pub(super) fn is_empty(&self) -> bool {
-        self.numbers.is_empty()
+    pub(super) fn has_transactions(&self) -> bool {
+        matches!(self.numbers.keys().next(), Some(Subject::Transaction(_)))
     }
 
     fn allocate(&mut self) -> u32 {
@@ -62,23 +75,23 @@ fn register(number: u32) -> Bytes {
 }
 
 impl<C> Journal<C> {
-    /// Adds a transaction's record to the open batch, in place of an earlier one.
-    pub(super) fn store_record(&mut self, id: TransactionId, record: &Bytes) {
-        self.delete_record(id);
+    /// Adds a record to the open batch, in place of an earlier one.
+    pub(super) fn store_record(&mut self, subject: Subject, record: &Bytes) {
+        self.delete_record(subject);
         self.begin_chore();
         let mut numbers = Vec::new();
         for (chunk, index) in record.chunks(self.config.entry_bytes).zip(0..) {
             let number = self.across().records.allocate();
-            let part = Part { transaction: id, index, bytes: record.slice_ref(chunk) };
+            let part = Part { subject: Some(subject), index, bytes: record.slice_ref(chunk) };
             let row = Some(Box::new(Row::new(encode(&part))));
             self.record(false, Change { key: register(number), row, ..Change::default() });
             numbers.push(number);
         }
-        self.across().records.numbers.insert(id, numbers);
+        self.across().records.numbers.insert(subject, numbers);
     }
 
-    pub(super) fn delete_record(&mut self, id: TransactionId) {
-        let Some(numbers) = self.across().records.numbers.remove(&id) else { return };
+    pub(super) fn delete_record(&mut self, subject: Subject) {
+        let Some(numbers) = self.across().records.numbers.remove(&subject) else { return };
         self.begin_chore();
         for number in numbers {
             self.across().records.free.insert(number);
@@ -124,8 +137,6 @@ impl<C> Journal<C> {
     }
 
     fn restore(&mut self, epoch: u64, stored: BTreeMap<Bytes, Row>) -> Result<(), Corrupt> {
-        let now = self.conditions.now;
-        let config = self.config;
         let across = self.across();
         across.site.locks = Participant::new(epoch);
         across.coordinator = Coordinator::new(across.site.number, epoch);
@@ -133,31 +144,42 @@ impl<C> Journal<C> {
         let mut parts = BTreeMap::new();
         for (register, row) in stored {
             let number = register.last_chunk().copied().map_or(0, u32::from_be_bytes);
-            let Part { transaction, index, bytes } = decode(row.value)?;
+            let Part { subject, index, bytes } = decode(row.value)?;
+            let subject = subject.ok_or_else(|| Corrupt("a record has no subject".to_owned()))?;
             across.records.free.extend(across.records.end..number);
             across.records.end = number + 1;
-            parts.insert((transaction, index), (number, bytes));
+            parts.insert((subject, index), (number, bytes));
         }
-        let mut records: BTreeMap<TransactionId, Vec<u8>> = BTreeMap::new();
-        for ((id, _), (number, bytes)) in parts {
-            across.records.numbers.entry(id).or_default().push(number);
-            records.entry(id).or_default().extend_from_slice(&bytes);
+        let mut records: BTreeMap<Subject, Vec<u8>> = BTreeMap::new();
+        for ((subject, _), (number, bytes)) in parts {
+            across.records.numbers.entry(subject).or_default().push(number);
+            records.entry(subject).or_default().extend_from_slice(&bytes);
         }
-
-        for (id, record) in records {
-            let is_decision = id.coordinator() == across.site.number;
-            let rule = if is_decision { Mutant::ForgetDecisions } else { Mutant::ForgetIntents };
-            let restored = if config.omits(rule) {
-                across.finished.push(id);
-                Ok(())
-            } else if is_decision {
-                across.unsent.push_back(Unsent { id, version: 0, position: None });
-                across.coordinator.restore(record.into())
-            } else {
-                across.site.locks.restore(record.into(), now)
-            };
-            restored.map_err(|error| Corrupt(error.to_string()))?;
+        for (subject, record) in records {
+            match subject {
+                Subject::Transaction(id) => self.restore_transaction(id, record.into())?,
+                Subject::Ownership(()) => self.restore_ownership(record.into())?,
+                Subject::Incoming(()) => self.restore_incoming(record.into())?,
+            }
         }
         Ok(())
+    }
+
+    fn restore_transaction(&mut self, id: TransactionId, record: Bytes) -> Result<(), Corrupt> {
+        let now = self.conditions.now;
+        let config = self.config;
+        let across = self.across();
+        let is_decision = id.coordinator() == across.site.number;
+        let rule = if is_decision { Mutant::ForgetDecisions } else { Mutant::ForgetIntents };
+        let restored = if config.omits(rule) {
+            across.finished.push(id);
+            Ok(())
+        } else if is_decision {
+            across.unsent.push_back(Unsent { id, version: 0, position: None });
+            across.coordinator.restore(record)
+        } else {
+            across.site.locks.restore(record, now)
+        };
+        restored.map_err(|error| Corrupt(error.to_string()))
     }
 }

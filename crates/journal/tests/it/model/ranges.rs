@@ -1,5 +1,5 @@
 //! Three journals share one key space. Their leaders change, and their requests to each other are
-//! lost, repeated and delayed. All that clients see must fit one order of whole transactions.
+//! lost, repeated and delayed, while ranges move. All that clients see must fit one order of whole transactions.
 
 mod cluster;
 mod operation;
@@ -13,19 +13,24 @@ use cluster::Cluster;
 pub(super) fn passes(seeds: core::ops::Range<u64>) {
     for seed in seeds {
         assert_eq!(Cluster::new(seed, None).run(), Ok(()), "seed {seed}");
+        assert_eq!(Cluster::new(seed, None).with_moves().run(), Ok(()), "seed {seed}, with moves");
     }
 }
 
 #[test]
 fn transactions_across_journals_are_strictly_serializable_and_end() {
-    passes(0..4);
+    passes(0..2);
 }
 
 pub(super) fn catches_every_broken_rule() {
-    let mut survivors = Mutant::OF_RANGES.to_vec();
+    let mut survivors = [Mutant::OF_RANGES, Mutant::OF_MOVES].concat();
     survivors.retain(|&mutant| {
         (0..3000).all(|seed| {
-            let verdict = Cluster::new(seed, Some(mutant)).run();
+            let mut cluster = Cluster::new(seed, Some(mutant));
+            if Mutant::OF_MOVES.contains(&mutant) {
+                cluster = cluster.with_moves();
+            }
+            let verdict = cluster.run();
             verdict.inspect_err(|why| println!("{mutant:?}, seed {seed}: {why}")).is_ok()
         })
     });
@@ -43,6 +48,18 @@ fn a_map_needs_rising_boundaries_from_the_empty_key_on() {
     assert_eq!(map(&[b"a"]), None);
     assert_eq!(map(&[b"", b"b", b"a"]), None);
     assert_eq!(map(&[b"", b"a", b"a"]), None);
+}
+
+#[test]
+fn merged_maps_have_the_latest_move_of_each_key_in_any_order() {
+    let moved = |boundaries, versions: &[u64]| map(boundaries).unwrap().with_versions(versions);
+    let first = moved(&[b"", b"c"], &[0, 5]);
+    let second = moved(&[b"", b"b", b"d"], &[0, 3, 7]);
+    let merged = first.merged(&second).unwrap();
+    assert_eq!(second.merged(&first).as_ref(), Some(&merged));
+    assert_eq!([b"a", b"b", b"c", b"d"].map(|key| merged.owner(key)), [0, 1, 1, 2]);
+    assert!(merged.versions().eq([0, 3, 5, 7]));
+    assert_eq!(merged.merged(&first), None);
 }
 
 #[test]

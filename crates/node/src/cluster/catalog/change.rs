@@ -61,8 +61,22 @@ pub enum KeyspaceChange {
         /// Its ranges, with the numbers of their partitions.
         ranges: Arc<RangeMap>,
     },
+    /// Merges a journal's map into that of its keyspace. A no-op unless it has later moves.
+    RecordMoves {
+        /// The journal's storage id.
+        storage_id: KeyspaceId,
+        /// Its map.
+        ranges: Arc<RangeMap>,
+    },
+    /// Creates or alters a keyspace, and sets its [split size](Catalog::split_bytes).
+    WithSplitSize {
+        /// The creation or alteration.
+        change: Box<Self>,
+        /// The new size; 0 is off.
+        bytes: u64,
+    },
     /// Starts a [`Conversion`](super::Conversion). A no-op if the keyspace has that kind of
-    /// placement, or is getting it.
+    /// placement, or is getting it. One from `single` to `range` is complete at once.
     Convert {
         /// The keyspace's name.
         name: Arc<str>,
@@ -134,9 +148,11 @@ impl KeyspaceChange {
             Self::SetDefaultNotifications { .. } => {
                 Some(("a default for notifications", INTERPRETER_PROTOCOL))
             }
-            Self::Place { placement: Placement::Range(_), .. } | Self::PlaceInRanges { .. } => {
-                Some(("placement `range`", RANGES_PROTOCOL))
-            }
+            Self::Place { placement: Placement::Range(_), .. }
+            | Self::Convert { placement: Placement::Range(_), .. }
+            | Self::PlaceInRanges { .. }
+            | Self::RecordMoves { .. }
+            | Self::WithSplitSize { .. } => Some(("placement `range`", RANGES_PROTOCOL)),
             Self::Place { .. } | Self::Convert { .. } | Self::AbortConversion { .. } => {
                 Some(("a placement", PLACEMENT_PROTOCOL))
             }
@@ -176,6 +192,12 @@ impl Catalog {
             KeyspaceChange::Place { create, placement } => self.place(create, *placement),
             KeyspaceChange::PlaceInRanges { create, ranges } => {
                 self.place_in_ranges(create, ranges)
+            }
+            KeyspaceChange::RecordMoves { storage_id, ranges } => {
+                self.record_moves(*storage_id, ranges)
+            }
+            KeyspaceChange::WithSplitSize { change, bytes } => {
+                self.apply_with_split_size(change, *bytes)
             }
             KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
             KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
@@ -229,7 +251,12 @@ impl Catalog {
             let index = self.index_of(name)?;
             next.end_copy(self.keyspaces[index].id);
             next.storage.renew(self.keyspaces[index].id);
-            next.entries[index].context_id = None;
+            let entry = &mut next.entries[index];
+            entry.context_id = None;
+            // The new journals begin with this map, and their moves with new versions.
+            if let Some(ranges) = &mut entry.ranges {
+                *ranges = Arc::new(RangeMap::clone(ranges).with_versions(&[]));
+            }
         }
         Ok((next, self.keyspaces[first].clone()))
     }

@@ -175,11 +175,28 @@ impl Catalog {
         let Placement::Single(partition) = self.placement(keyspace) else { return None };
         let name = &self.by_id(keyspace)?.name;
         let nodes = layout.members().iter().filter(|member| member.weight > 0).count();
-        (nodes > layout.wanted(partition).len()).then(|| {
+        if nodes <= layout.wanted(partition).len() {
+            return None;
+        }
+        Some(format!(
+            "more nodes do not help `{name}`, because placement `single` uses one replica set and \
+             one thread; {}",
+            self.remedy_for_single(keyspace)?
+        ))
+    }
+
+    /// How a `single` keyspace can be spread. Only a strong one can have ranges.
+    pub(crate) fn remedy_for_single(&self, keyspace: KeyspaceId) -> Option<String> {
+        let name = &self.by_id(keyspace)?.name;
+        Some(if self.is_strong(keyspace) {
             format!(
-                "more nodes do not help `{name}`, because placement `single` uses one replica set \
-                 and one thread; if each range or transaction fits in a {{tag}}, spread it with \
-                 `kvctl keyspace convert {name} --placement tag`"
+                "spread it with `kvctl keyspace convert {name} --placement range`, which copies \
+                 nothing and keeps it atomic"
+            )
+        } else {
+            format!(
+                "if each range or transaction fits in a {{tag}}, spread it with `kvctl keyspace \
+                 convert {name} --placement tag`"
             )
         })
     }
@@ -300,10 +317,27 @@ impl Catalog {
             return Ok((self.clone(), keyspace));
         }
 
-        if matches!(placement, Placement::Range(_)) || self.ranges(keyspace.id).is_some() {
-            let why = "placement `range` is chosen when a keyspace is created, and cannot be \
-                       converted; copy the keys with `kvctl export` and `kvctl import`";
+        if self.ranges(keyspace.id).is_some() {
+            let why = "placement `range` cannot be converted; `kvctl keyspace merge` joins its ranges, \
+                       and `kvctl export` and `kvctl import` copy its keys";
             return Err(refusal(name, why));
+        }
+        if let Placement::Range(_) = placement {
+            return match self.placement(keyspace.id) {
+                _ if !self.is_strong(keyspace.id) => {
+                    Err(refusal(name, "placement `range` needs a strong keyspace"))
+                }
+                Placement::Single(only) if goal.is_none() => {
+                    Ok((self.with_one_range(self.index_of(name)?, only), keyspace))
+                }
+                _ => {
+                    let why = format!(
+                        "only placement `single` can be converted to `range`; run `kvctl keyspace \
+                         convert {name} --placement single` first"
+                    );
+                    Err(refusal(name, &why))
+                }
+            };
         }
         if placement == Placement::Key && self.cache(keyspace.id).limit_bytes().is_some() {
             let why = format!(

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvorum_journal::{Range, RangeMap};
 use kvorum_ring::{PartitionId, Placement};
 
@@ -14,6 +15,12 @@ pub const RANGES_PROTOCOL: u32 = 15;
 pub const MAX_RANGES: usize = 1024;
 /// The most journals that own the ranges of one keyspace.
 pub const MAX_RANGE_JOURNALS: usize = 64;
+/// The gossip label that names the journals which cannot be split although they should be. Each
+/// word begins with `KEYSPACE_ID:PARTITION:`.
+#[doc(hidden)]
+pub const UNSPLIT_LABEL: &str = "unsplit";
+const DEFAULT_SPLIT_BYTES: u64 = 1 << 30;
+const MIN_SPLIT_BYTES: u64 = 64 << 10;
 /// Limits on the boundaries of all keyspaces together, because a catalog travels in one message.
 const MAX_CATALOG_BOUNDARIES: usize = 16_384;
 const MAX_CATALOG_BOUNDARY_BYTES: usize = 1 << 20;
@@ -23,6 +30,14 @@ impl Catalog {
     #[must_use]
     pub fn ranges(&self, id: KeyspaceId) -> Option<&Arc<RangeMap>> {
         self.entry(id)?.ranges.as_ref()
+    }
+
+    /// The size at which a journal of a keyspace with placement `range` gives a range away; `None`
+    /// if no range moves by itself.
+    #[must_use]
+    pub fn split_bytes(&self, id: KeyspaceId) -> Option<u64> {
+        let entry = self.entry(id).filter(|entry| entry.ranges.is_some())?;
+        Some(entry.split_bytes.unwrap_or(DEFAULT_SPLIT_BYTES)).filter(|bytes| *bytes > 0)
     }
 
     /// With placement `range`, the partition whose journal owns a key.
@@ -40,9 +55,7 @@ impl Catalog {
     pub fn uses_partition(&self, id: KeyspaceId, partition: PartitionId) -> bool {
         match self.placement_of_storage(id) {
             Placement::Single(only) => only == partition,
-            Placement::Range(_) => {
-                self.ranges(id).is_some_and(|ranges| ranges.has_journal(partition.0.into()))
-            }
+            // The map names the target of a move only afterwards.
             _ => true,
         }
     }
@@ -60,29 +73,106 @@ impl Catalog {
     }
 
     /// Explains how to spread a `range` keyspace whose load is in one journal, if the layout has
-    /// nodes that this journal cannot use.
+    /// nodes that this journal cannot use, and it does not split by itself.
     pub(crate) fn range_warning(&self, keyspace: KeyspaceId, layout: &Layout) -> Option<String> {
         let partition = self.placement(keyspace).first_partition()?;
         let nodes = layout.members().iter().filter(|member| member.weight > 0).count();
-        if nodes <= layout.wanted(partition).len() {
+        if nodes <= layout.wanted(partition).len() || self.split_bytes(keyspace).is_some() {
             return None;
         }
         Some(range_remedy(&self.by_id(keyspace)?.name))
     }
 
-    /// Adds the received or stored ranges of a keyspace, after [`Self::with_placements`].
+    /// Adds the received or stored ranges of a keyspace, after [`Self::with_placements`]. A
+    /// split size of 0 is off, and `None` the default.
     ///
     /// # Errors
     ///
     /// Fails if they do not fit its placement.
-    pub fn with_ranges(mut self, id: KeyspaceId, ranges: RangeMap) -> Result<Self, CatalogError> {
+    pub fn with_ranges(
+        mut self,
+        id: KeyspaceId,
+        ranges: RangeMap,
+        split_bytes: Option<u64>,
+    ) -> Result<Self, CatalogError> {
         let invalid = || CatalogError::Unfit { what: "the ranges do not fit the placement" };
         let index = self.index_of_id(id).ok_or_else(invalid)?;
-        if self.entries[index].placement != placement_of(&ranges)? {
+        let entry = &mut self.entries[index];
+        if !matches!(entry.placement, Placement::Range(_)) {
             return Err(invalid());
         }
-        self.entries[index].ranges = Some(Arc::new(ranges));
+        check_partitions(&ranges)?;
+        entry.ranges = Some(Arc::new(ranges));
+        entry.split_bytes = split_bytes.filter(|bytes| *bytes != DEFAULT_SPLIT_BYTES);
         Ok(self)
+    }
+
+    /// Why a keyspace cannot take a move that adds two boundaries and a journal, if it cannot. Moves
+    /// that run at the same time may still pass the limits by a little.
+    #[must_use]
+    pub fn obstacle_to_splitting(&self, id: KeyspaceId) -> Option<&'static str> {
+        if self.ranges(id)?.ranges().count() + 2 > MAX_RANGES {
+            Some("it has reached the limit of 1,024 ranges")
+        } else if !self.has_room_for_ranges() {
+            Some("all keyspaces together have reached 16,384 boundaries, or 1 MiB of them")
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn record_moves(
+        &self,
+        storage_id: KeyspaceId,
+        reported: &RangeMap,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        // The journals of a later storage id have begun with the map of that moment.
+        let keyspace = self.by_storage_id(storage_id).cloned();
+        let (Some(keyspace), Some(ranges)) = (keyspace, self.ranges(storage_id)) else {
+            return Err(CatalogError::Unfit {
+                what: "the keyspace of a move was truncated or dropped",
+            });
+        };
+        check_partitions(reported)?;
+        let Some(merged) = ranges.merged(reported) else { return Ok((self.clone(), keyspace)) };
+        let mut next = self.at(self.version + 1);
+        next.entries[self.index_of(&keyspace.name)?].ranges = Some(Arc::new(merged));
+        Ok((next, keyspace))
+    }
+
+    pub(super) fn apply_with_split_size(
+        &self,
+        change: &KeyspaceChange,
+        bytes: u64,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let (mut next, keyspace) = self.apply(change)?;
+        let name = keyspace.name.to_string();
+        let why = if next.ranges(keyspace.id).is_none() {
+            format!(
+                "only placement `range` has a split size; run `kvctl keyspace convert {name} --placement range` first"
+            )
+        } else if (1..MIN_SPLIT_BYTES).contains(&bytes) {
+            format!(
+                "split-size must be at least 64 KiB, not {bytes} bytes; give it a unit, as in 1GiB"
+            )
+        } else {
+            if next.split_bytes(keyspace.id).unwrap_or(0) != bytes {
+                let index = next.index_of(&name)?;
+                next.entries[index].split_bytes =
+                    Some(bytes).filter(|bytes| *bytes != DEFAULT_SPLIT_BYTES);
+                next.version = self.version + 1;
+            }
+            return Ok((next, keyspace));
+        };
+        Err(CatalogError::Placement { name, why })
+    }
+
+    /// The next version, in which the journal of a `single` keyspace owns its only range.
+    pub(super) fn with_one_range(&self, index: usize, partition: PartitionId) -> Self {
+        let whole = RangeMap::new(vec![(Bytes::new(), partition.0.into())]);
+        let mut next = self.at(self.version + 1);
+        next.entries[index].placement = Placement::Range(partition);
+        next.entries[index].ranges = Some(Arc::new(whole.expect("one range has all keys")));
+        next
     }
 
     pub(super) fn place_in_ranges(
@@ -97,7 +187,9 @@ impl Catalog {
         }
         let index = next.index_of(&keyspace.name)?;
         let stored = next.entries[index].ranges.get_or_insert_with(|| Arc::clone(ranges));
-        if !stored.ranges().map(|(range, _)| range).eq(ranges.ranges().map(|(range, _)| range)) {
+        let has_moved = stored.versions().any(|version| version > 0);
+        let bounds = |map: &RangeMap| map.ranges().map(|(range, _)| range).collect::<Vec<_>>();
+        if !has_moved && bounds(stored) != bounds(ranges) {
             return Err(CatalogError::Exists { name: keyspace.name.to_string() });
         }
         if !next.has_room_for_ranges() {
@@ -126,19 +218,24 @@ impl Catalog {
 pub(crate) fn range_remedy(keyspace: &str) -> String {
     format!(
         "a range uses one replica set and one thread; see `kvctl keyspace ranges {keyspace}`, and \
-         copy the keys into a keyspace whose `--split-at` divides that range"
+         divide it with `kvctl keyspace split {keyspace} KEY`, or with `--split-size`"
     )
 }
 
+/// The placement of a new keyspace. It keeps that partition when its first range moves.
 fn placement_of(ranges: &RangeMap) -> Result<Placement, CatalogError> {
-    let journals = ranges.journals();
-    if ranges.ranges().count() > MAX_RANGES || journals.len() > MAX_RANGE_JOURNALS {
+    if ranges.ranges().count() > MAX_RANGES || ranges.journals().len() > MAX_RANGE_JOURNALS {
         return Err(CatalogError::Unfit {
             what: "at most 1,024 ranges in 64 journals are allowed",
         });
     }
-    if journals.last() > Some(&u16::MAX.into()) {
+    check_partitions(ranges)?;
+    Ok(Placement::Range(PartitionId(ranges.owner(&[]) as u16)))
+}
+
+fn check_partitions(ranges: &RangeMap) -> Result<(), CatalogError> {
+    if ranges.journals().last() > Some(&u16::MAX.into()) {
         return Err(CatalogError::Unfit { what: "a placement names no partition" });
     }
-    Ok(Placement::Range(PartitionId(ranges.owner(&[]) as u16)))
+    Ok(())
 }

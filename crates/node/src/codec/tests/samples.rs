@@ -263,6 +263,7 @@ pub(super) fn typed(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
             command,
             attempt: draws.pick(&attempts),
             hops: draws.byte(),
+            journal: [None, Some(kvorum_ring::PartitionId(7))][usize::from(draws.byte() % 2)],
         });
         let timeout = Duration::from_millis(draws.number() >> 32);
         let request = Box::new(ClientRequest::new(keyspace, timeout, operation));

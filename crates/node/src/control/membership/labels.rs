@@ -15,7 +15,7 @@ impl Membership {
         self.gossip.set(format!("{PREFIX}{name}"), text.as_bytes()).unwrap_or(false)
     }
 
-    pub(super) fn labels(&self) -> BTreeMap<NodeId, BTreeMap<Arc<str>, Arc<str>>> {
+    pub(in crate::control) fn labels(&self) -> BTreeMap<NodeId, BTreeMap<Arc<str>, Arc<str>>> {
         let mut labels = BTreeMap::<_, BTreeMap<_, _>>::new();
         for member in self.gossip.members() {
             for (key, value) in member.record().metadata() {

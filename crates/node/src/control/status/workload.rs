@@ -9,7 +9,7 @@ use super::skew::MIN_BYTES;
 use crate::cluster::catalog::range_remedy;
 use crate::control::imbalance::{FACTOR, relative_to_shares};
 use crate::control::{PartitionUsage, UsageUnit};
-use crate::{KeyspaceId, Layout, NodeId};
+use crate::{Catalog, KeyspaceId, Layout, NodeId, UNSPLIT_LABEL};
 
 /// Requests are sampled, so a lower rate says little about their partitions.
 const MIN_REQUESTS: f64 = 20.0;
@@ -95,6 +95,17 @@ impl Inspector<'_> {
         workloads
     }
 
+    /// Whether a journal gives ranges away by itself, so that another node can relieve it.
+    fn will_split(&self, catalog: &Catalog, keyspace: KeyspaceId, partition: PartitionId) -> bool {
+        let journal = format!("{}:{}:", keyspace.0, partition.0);
+        let labels = self.topo.members.labels();
+        let live = labels.iter().filter(|(member, _)| self.topo.members.is_live(**member));
+        let unsplit = live.filter_map(|(_, labels)| labels.get(UNSPLIT_LABEL));
+        let is_stuck =
+            unsplit.flat_map(|text| text.split(' ')).any(|word| word.starts_with(&journal));
+        catalog.split_bytes(keyspace).is_some() && !is_stuck
+    }
+
     pub(super) fn hotspots(&self) -> Vec<Hotspot> {
         let Some(current) = self.topo.current() else { return Vec::new() };
         let Some(layout) = &current.layout else { return Vec::new() };
@@ -112,6 +123,9 @@ impl Inspector<'_> {
             }
             for ((partition, id), amount) in spread.largest {
                 let Some(keyspace) = current.catalog.by_id(id) else { continue };
+                if self.will_split(&current.catalog, id, partition) {
+                    continue;
+                }
                 let keyspace = &keyspace.name;
                 for index in layout.holders(partition).into_iter().map(usize::from) {
                     let permille = (1000.0 * amount / loads[index]) as u32;
@@ -123,7 +137,7 @@ impl Inspector<'_> {
                         "partition {} of keyspace `{keyspace}` has {}% of {node}'s {noun}; {}",
                         partition.0,
                         permille / 10,
-                        remedy(keyspace, current.catalog.placement(id))
+                        remedy(&current.catalog, id, keyspace)
                     );
                     let keyspace = keyspace.to_string();
                     hotspots.push(Hotspot { node, unit, keyspace, partition, permille, message });
@@ -220,11 +234,11 @@ impl Inspector<'_> {
     }
 }
 
-fn remedy(keyspace: &str, placement: Placement) -> String {
-    match placement {
+fn remedy(catalog: &Catalog, id: KeyspaceId, keyspace: &str) -> String {
+    match catalog.placement(id) {
         Placement::Single(_) => format!(
-            "placement `single` uses one replica set and one thread, so use larger machines, or \
-             see `kvctl keyspace convert {keyspace} --placement tag`"
+            "placement `single` uses one replica set and one thread, so use larger machines, or {}",
+            catalog.remedy_for_single(id).unwrap_or_default()
         ),
         Placement::Range(_) => range_remedy(keyspace),
         Placement::Tag => "spread its keys over more tags; see `kvctl hotkeys`".to_owned(),

@@ -37,6 +37,7 @@ impl<'a> PackedCall<'a> {
             command: Command::Anchored(Update::Call { call: ref input, needs_space }, anchor),
             attempt: Some(Attempt { id, retried_after_ms: None, first_asked: None }),
             hops,
+            journal: None,
         }) = request.operation
         else {
             return None;
@@ -78,6 +79,7 @@ pub(super) fn take_request(
         command: Command::Anchored(update, anchor),
         attempt: Some(Attempt { id, retried_after_ms: None, first_asked: None }),
         hops,
+        journal: None,
     };
     Ok(ClientRequest::new(key.keyspace(), Duration::MAX, ClientOperation::Command(command)))
 }

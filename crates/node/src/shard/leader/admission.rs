@@ -14,14 +14,19 @@ use crate::{Cause, ClientOperation, ClientRequest, FailureKind, KeyspaceId, Requ
 
 pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {
     let ClientOperation::Command(command) = &request.operation else { return Ok(()) };
-    if let Command::Partition(_) = command.command {
+    let names_partition = matches!(command.command, Command::Partition(_));
+    if names_partition || command.journal.is_some() {
         let exists = request
             .partition(cx.view())
             .zip(cx.view().layout.as_ref())
             .is_some_and(|(id, layout)| layout.partitions().contains(id));
-        return exists.then_some(()).ok_or_else(|| {
-            RequestError::new(FailureKind::Invalid, "the cursor is not from this cluster")
-        });
+        if !exists {
+            let why = "the cursor is not from this cluster";
+            return Err(RequestError::new(FailureKind::Invalid, why));
+        }
+    }
+    if names_partition {
+        return Ok(());
     }
     let transaction = command.command.transaction();
     let root = match command.update() {
@@ -129,6 +134,7 @@ pub(super) fn page_request(operation: &ClientOperation) -> Option<Action> {
                 range,
                 keys_only: read.keys_only,
                 with_roots: read.with_roots,
+                home: read.pages_of.clone(),
                 ..PageRequest::default()
             }
         }

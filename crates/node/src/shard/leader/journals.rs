@@ -39,7 +39,7 @@ use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey
 use announce::Announce;
 use call::JournalCall;
 use evaluate::Evaluator;
-use limits::{account, limits, spare_bytes};
+use limits::{account, limits, move_rate, spare_bytes};
 use link::Chain;
 use peer::AskJournal;
 use quorum::{Fastest, Quorum};
@@ -213,7 +213,7 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
             Some(sleep) => Journal::wake(config(env.cx, name), sleep),
             None => Journal::new(config(env.cx, name)),
         };
-        if let Some(ranges) = catalog.ranges(name.1).filter(|ranges| ranges.journals().len() > 1) {
+        if let Some(ranges) = catalog.ranges(name.1) {
             journal.share_keys(name.0.0.into(), Arc::clone(ranges));
         }
         Box::new(Led {
@@ -325,6 +325,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
     conditions.capacity = capacity::capacity(env.cx, storage_id);
+    conditions.move_bytes_per_second = if evaluator.has_space { move_rate(env.cx) } else { 0 };
     let Journals { open, stats, unfinished, sweepers, busy_until, activity, .. } =
         &mut env.state.journals;
     let Some(led) = open.get_mut(&name) else { return };
@@ -357,7 +358,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         &mut effects,
     );
     let recent = led.journal.take_activity();
-    if let Some((keyspace, _)) = led.owner.filter(|_| conditions.capacity.max_bytes.is_some()) {
+    if let Some((keyspace, _)) = led.owner.filter(|_| capacity::has_limit(env.cx, storage_id)) {
         capacity::add_activity(activity.entry(keyspace).or_default(), recent);
     }
     stats.commits += led.journal.take_commit_stats();

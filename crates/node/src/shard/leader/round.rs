@@ -63,7 +63,9 @@ pub(crate) enum JobResult {
     Done(Result<Outcome, RequestError>),
     /// The command had no effect, and can be routed again.
     NotRun,
-    /// The same, but this node cannot run it.
+    /// The same, but its key has moved to the journal of this partition.
+    Moved(PartitionId),
+    /// It had no effect, and this node cannot run it.
     Declined(RequestError),
     /// The term ended after the update was proposed.
     Unresolved(Box<Unresolved>),

@@ -6,6 +6,7 @@
 
 use core::time::Duration;
 
+use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Timestamp;
 
 use super::batch::below_floor;
@@ -29,7 +30,7 @@ use crate::strong::journal::Action;
 use crate::strong::update::{Status, Unapplied};
 use crate::{
     Attempt, Body, ClientOperation, ClientRequest, FailureKind, KeyspaceId, NodeId, Op,
-    RequestError, Situation, StoredKey, TraceEvent,
+    RequestError, RowVersion, Situation, StoredKey, TraceEvent,
 };
 
 /// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
@@ -72,6 +73,8 @@ enum Stage {
     /// In the queue of this key, or in its current round.
     Queued(StoredKey),
     Forwarded(NodeId),
+    /// Handed to this node's shard for another journal, which now routes it.
+    Redirected,
 }
 
 impl Route {
@@ -140,9 +143,14 @@ impl Route {
                 catalog.storage_id(*keyspace) == Some(storage_id)
                     && catalog.has_journals(storage_id)
             }
+            // A conversion to `range` leaves all keys in their journal.
+            _ if let Placement::Range(first) = catalog.placement(*keyspace) => {
+                [Placement::Range(first), Placement::Single(first)]
+                    .contains(&self.request.placement)
+            }
             _ => catalog.placement(*keyspace) == self.request.placement,
         };
-        if is_in_place && cx.owns(*partition) {
+        if is_in_place && (cx.owns(*partition) || catalog.ranges(storage_id).is_some()) {
             return Ok(());
         }
         Err(RequestError::new(
@@ -288,6 +296,35 @@ impl Route {
         cx.restart();
     }
 
+    /// Sends a command that has not run to the journal of another partition. It keeps its attempt
+    /// and its anchor, so that journal can tell whether it may run.
+    fn redirect(&mut self, cx: &mut Context, partition: PartitionId) {
+        let (mut command, attempt) = self.command(cx);
+        if let Command::Partition(named) = &mut command {
+            named.partition = partition.0.into();
+        }
+        let key = self.request.key.clone();
+        let command = KeyCommand { key, command, attempt, hops: 0, journal: Some(partition) };
+        let timeout = self.request.deadline.saturating_sub(cx.now().elapsed);
+        let request =
+            ClientRequest::new(self.request.keyspace, timeout, ClientOperation::Command(command));
+        let message = Body::Forward { op: self.op, request: Box::new(request) };
+        cx.ask(cx.me().node, RowVersion::default(), Duration::MAX, message);
+        self.stage = Stage::Redirected;
+        self.wake(cx, Duration::MAX);
+    }
+
+    fn on_redirected(&mut self, cx: &mut Context, mut result: Result<Outcome, RequestError>) {
+        // After a rejection, another replica would take this journal over, and could do no better.
+        if let Err(failure) = &mut result
+            && failure.kind == FailureKind::Rejected
+            && self.request.hops > 0
+        {
+            failure.kind = FailureKind::Overloaded;
+        }
+        self.on_outcome(cx, result);
+    }
+
     fn on_outcome(&mut self, cx: &mut Context, result: Result<Outcome, RequestError>) {
         match (self.unresolved.take(), result) {
             (None, Ok(Outcome { status: Status::StaleAnchor, version, .. })) => {
@@ -371,6 +408,10 @@ impl InFlight<Leader> for Route {
         if env.cx.now().elapsed >= deadline {
             return self.fail_without_leader(env.cx);
         }
+        // The thread that has chosen this shard had another map.
+        if !env.cx.owns(partition) {
+            return self.redirect(env.cx, partition);
+        }
         if !has_quorum_up(env, partition) {
             return self.fail(env.cx, too_few_replicas(env.cx, &self.request));
         }
@@ -410,8 +451,9 @@ impl InFlight<Leader> for Route {
                 let timeout = shorten_timeout(deadline.saturating_sub(env.cx.now().elapsed));
                 // The receiver shortens it again, and so may a relay.
                 self.forward_expires_at = env.cx.now().elapsed + (timeout - timeout / 8);
-                let command =
-                    KeyCommand { key: self.request.key.clone(), command, attempt, hops: hops + 1 };
+                let journal = env.cx.view().catalog.ranges(storage_id).map(|_| partition);
+                let key = self.request.key.clone();
+                let command = KeyCommand { key, command, attempt, hops: hops + 1, journal };
                 let request =
                     ClientRequest::new(keyspace, timeout, ClientOperation::Command(command));
                 let message = Body::Forward { op, request: Box::new(request) };
@@ -456,6 +498,7 @@ impl InFlight<Leader> for Route {
             }
             ChildResult::Job(JobResult::Done(result)) => self.on_outcome(env.cx, result),
             ChildResult::Job(JobResult::NotRun) => env.cx.restart(),
+            ChildResult::Job(JobResult::Moved(partition)) => self.redirect(env.cx, partition),
             ChildResult::Job(JobResult::Declined(why)) => {
                 self.decline(env.cx, env.cx.me().node, why);
             }
@@ -473,6 +516,9 @@ impl InFlight<Leader> for Route {
 
     fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
         let Body::ForwardReply { response, .. } = response else { return };
+        if matches!(self.stage, Stage::Redirected) {
+            return self.on_redirected(env.cx, decode_outcome(response).into_outcome());
+        }
         if !self.waits_for(from) {
             return;
         }
@@ -499,6 +545,9 @@ impl InFlight<Leader> for Route {
 
     fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, why: NoResponse) {
         match why {
+            NoResponse::Rejected(failure) if matches!(self.stage, Stage::Redirected) => {
+                self.on_redirected(env.cx, Err(failure));
+            }
             _ if !self.waits_for(from) => {}
             NoResponse::Rejected(failure) if failure.kind == FailureKind::Rejected => {
                 self.decline(env.cx, from, failure);
@@ -538,6 +587,13 @@ impl InFlight<Leader> for Route {
                     self.give_up(env.cx, "too few replicas responded in time");
                 }
             }
+            Stage::Redirected if is_late => {
+                self.give_up(
+                    env.cx,
+                    "the key has moved, and its new leader did not respond in time",
+                );
+            }
+            Stage::Redirected => self.wake(env.cx, Duration::MAX),
             &Stage::Forwarded(node) if is_late => {
                 env.cx.report_failed(node);
                 let name = env.cx.view().name_of(node);

@@ -49,6 +49,7 @@ impl Admin {
         while let KeyspaceChange::Place { create: inner, .. }
         | KeyspaceChange::PlaceInRanges { create: inner, .. }
         | KeyspaceChange::WithNotifications { change: inner, .. }
+        | KeyspaceChange::WithSplitSize { change: inner, .. }
         | KeyspaceChange::WithCache { change: inner, .. } = innermost
         {
             innermost = inner;
@@ -87,7 +88,9 @@ impl Admin {
     /// What must follow an alteration that turns a database's notifications off. The catalog keeps
     /// "off" only beside a default, so a later `CONFIG SET` would otherwise turn them on again.
     fn opt_out_of_notifications(&self, change: &KeyspaceChange) -> Option<KeyspaceChange> {
-        if let KeyspaceChange::WithCache { change, .. } = change {
+        if let KeyspaceChange::WithCache { change, .. }
+        | KeyspaceChange::WithSplitSize { change, .. } = change
+        {
             return self.opt_out_of_notifications(change);
         }
         let view = self.view();
@@ -169,7 +172,7 @@ impl NodeHandle {
     }
 
     /// Proposes a change to the voters, and waits briefly until all live members have it.
-    pub(super) async fn propose(
+    pub(in crate::api) async fn propose(
         &self,
         proposal: Proposal,
         timeout: Duration,
@@ -182,7 +185,7 @@ impl NodeHandle {
     }
 
     /// Proposes a change to the voters, and waits for their decision.
-    pub(super) async fn decide(
+    pub(in crate::api) async fn decide(
         &self,
         proposal: Proposal,
         timeout: Duration,

@@ -111,6 +111,9 @@ impl NodeHandle {
         let view = self.view();
         let layout = layout_of(&view)?;
         let KeyspaceChange::Convert { name, placement } = change else { return Ok(0) };
+        if let Placement::Range(_) = placement {
+            return Ok(0);
+        }
         if !view.catalog.apply(change).is_ok_and(|(next, _)| next != *view.catalog) {
             return Ok(0);
         }

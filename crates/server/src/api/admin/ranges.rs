@@ -1,6 +1,7 @@
-//! Chooses the journals of a new keyspace with placement `range`, and reports on existing ones.
+//! Chooses the journals of a new keyspace with placement `range`, reports on its ranges, and moves
+//! them for an operator.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,19 +11,39 @@ use futures_util::future::join_all;
 use kvorum_frontend::Right;
 use kvorum_journal::{Range, RangeMap};
 use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{ClientOperation, FailureKind, KeyspaceId, MAX_RANGE_JOURNALS, View, ViewMember};
+use kvorum_node::{FailureKind, MAX_RANGE_JOURNALS, View, ViewMember};
 use kvorum_ring::PartitionId;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Action, Admin, AdminError, layout_of};
+use super::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::api::data;
+use crate::api::ranges::{Journals, Move, MoveState, Nodes, Survey};
+
+/// The pause before a move that could not begin is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The most that is read of a journal to find the sizes of its ranges.
+const MAX_MEASURED_BYTES: u64 = 256 << 20;
+
+pub(crate) struct RangeListing {
+    pub(crate) ranges: Vec<RangeStatus>,
+    pub(crate) moves: Vec<Move>,
+}
 
 /// A range, and what is known about it. `admin.proto` describes the fields.
 pub(crate) struct RangeStatus {
     pub(crate) range: Range,
-    pub(crate) partition: PartitionId,
+    pub(crate) partition: u32,
     pub(crate) leader: Option<String>,
     pub(crate) keys: Option<u64>,
     pub(crate) bytes: Option<u64>,
+    pub(crate) calls_per_second: Option<u64>,
+}
+
+/// What an operator wants at a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Goal {
+    Split,
+    Merge,
 }
 
 impl Admin {
@@ -48,76 +69,155 @@ impl Admin {
         &self,
         name: &str,
         timeout: Duration,
-    ) -> Result<Vec<RangeStatus>, AdminError> {
+    ) -> Result<RangeListing, AdminError> {
+        let deadline = Instant::now() + timeout;
         let view = self.authorize(Action::new("keyspace.ranges", Right::Monitor))?.view();
-        // Before the bootstrap, a node cannot know whether the keyspace exists.
-        layout_of(&view)?;
-        let keyspace = data::keyspace(&view, name).map_err(|error| match error.kind {
-            FailureKind::Invalid => AdminError::change(ChangeErrorKind::Missing, error.message),
-            _ => error.into(),
-        })?;
-        let Some(map) = view.catalog.ranges(keyspace.id) else {
-            return Err(AdminError::invalid(format!(
-                "keyspace `{}` has placement `{}`, and only placement `range` has ranges; see \
-                 `kvctl keyspace create --help`",
-                keyspace.name,
-                view.catalog.placement(keyspace.id)
-            )));
-        };
-        let (keys, bytes) = tokio::join!(
-            count_keys(&view, keyspace.id, timeout / 2),
-            self.live_bytes(&keyspace.name, timeout / 2)
-        );
-
-        let mut ranges_of_journal = BTreeMap::new();
-        for (_, journal) in map.ranges() {
-            *ranges_of_journal.entry(journal).or_insert(0) += 1;
-        }
-        let mut ranges = Vec::new();
-        for (range, journal) in map.ranges() {
-            let partition = PartitionId(journal as u16);
-            let leader = preferred_leader(&view, partition);
-            let mut status = RangeStatus { range, partition, leader, keys: None, bytes: None };
-            // A journal knows only its totals.
-            if ranges_of_journal[&journal] == 1 {
-                status.keys = keys.get(&partition).copied();
-                status.bytes = bytes.get(&journal).copied();
-            }
-            ranges.push(status);
-        }
-        Ok(ranges)
+        let survey = journals_of(&view, name)?.survey(true, timeout / 2).await;
+        let described = survey.ranges.journals().into_iter();
+        let described = described.map(|journal| describe(&view, &survey, journal, deadline));
+        let mut ranges: Vec<_> = join_all(described).await.into_iter().flatten().collect();
+        ranges.sort_by(|left, right| left.range.start.cmp(&right.range.start));
+        Ok(RangeListing { ranges, moves: survey.moves().collect() })
     }
 
-    /// The largest size that a replica reports for each journal, because some may be behind.
-    async fn live_bytes(&self, keyspace: &str, timeout: Duration) -> BTreeMap<u32, u64> {
-        let mut largest = BTreeMap::new();
-        let Ok(Ok(disk)) = tokio::time::timeout(timeout, self.disk(None, None)).await else {
-            return largest;
-        };
-        for journal in disk.content.nodes.iter().flat_map(|node| &node.journals) {
-            if journal.keyspace == keyspace {
-                let bytes = largest.entry(journal.partition).or_default();
-                *bytes = journal.live.max(*bytes);
+    /// Begins or continues the move that a goal needs, and waits for it up to half the timeout.
+    pub(crate) async fn move_range(
+        &self,
+        name: &str,
+        goal: Goal,
+        key: Bytes,
+        timeout: Duration,
+    ) -> Result<MoveState, AdminError> {
+        let deadline = Instant::now() + timeout / 2;
+        let verb = if goal == Goal::Split { "keyspace.split" } else { "keyspace.merge" };
+        self.administer(Action::new(verb, Right::Manage).on_keyspace(name), async |node| {
+            if key.is_empty() || key.len() > RangeMap::MAX_KEY_BYTES {
+                let why = format!("a boundary has 1 to 1,024 bytes, and this has {}", key.len());
+                return Err(AdminError::invalid(why));
             }
-        }
-        largest
+            loop {
+                let state = node.pursue(name, goal, &key, deadline).await?;
+                if !matches!(state, MoveState::NotRunning) || Instant::now() >= deadline {
+                    return Ok(state);
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+        })
+        .await
     }
 }
 
-async fn count_keys(
+impl NodeHandle {
+    async fn pursue(
+        &self,
+        name: &str,
+        goal: Goal,
+        key: &Bytes,
+        deadline: Instant,
+    ) -> Result<MoveState, AdminError> {
+        let view = self.view();
+        let journals = journals_of(&view, name)?;
+        let survey = journals.survey(false, deadline - Instant::now()).await;
+        let mut moved = survey.ranges.range_of(key);
+        moved.start = key.clone();
+        let mut before = Range::default();
+        before.end = Some(key.clone());
+        before.reverse = true;
+        let previous = survey.ranges.first_portion(&before).journal;
+        let source = survey.ranges.owner(key);
+        if !survey.reports.contains_key(&source) {
+            let why = format!("partition {source} does not respond; see `kvctl status`");
+            return Err(AdminError::change(ChangeErrorKind::Refused, why));
+        }
+        if (source == previous) == (goal == Goal::Merge) {
+            journals.publish(self, &survey.ranges).await?;
+            return Ok(MoveState::Done);
+        }
+        let planned = match survey.moves().find(|running| running.source == source) {
+            Some(running) if running.range.start == *key => running,
+            Some(_) => return Ok(MoveState::NotRunning),
+            None if goal == Goal::Merge => Move::new(moved, source, previous),
+            None => {
+                let refuse = |why| {
+                    let why = format!("cannot split keyspace `{name}`: {why}");
+                    AdminError::change(ChangeErrorKind::Refused, why)
+                };
+                if let Some(obstacle) = view.catalog.obstacle_to_splitting(journals.keyspace) {
+                    return Err(refuse(format!("{obstacle}; merge some ranges first")));
+                }
+                let nodes = Nodes::of(&view, &survey);
+                let target = nodes.for_data().or_else(|| survey.smallest_except(source));
+                let none = "no other partition has all its replicas up; see `kvctl status`";
+                Move::new(moved, source, target.ok_or_else(|| refuse(none.to_owned()))?)
+            }
+        };
+        // Its result may not be the goal yet, if it was begun for another.
+        match journals.run(self, planned, deadline).await {
+            MoveState::Done => {
+                Box::pin(self.pursue(name, goal, key, deadline + RETRY_PAUSE * 10)).await
+            }
+            state => Ok(state),
+        }
+    }
+}
+
+fn journals_of(view: &View, name: &str) -> Result<Journals, AdminError> {
+    // Before the bootstrap, a node cannot know whether the keyspace exists.
+    layout_of(view)?;
+    let keyspace = data::keyspace(view, name).map_err(|error| match error.kind {
+        FailureKind::Invalid => AdminError::change(ChangeErrorKind::Missing, error.message),
+        _ => error.into(),
+    })?;
+    Journals::of(view, keyspace.id).ok_or_else(|| {
+        AdminError::invalid(format!(
+            "keyspace `{}` has placement `{}`, and only placement `range` has ranges; see `kvctl \
+             keyspace convert --help`",
+            keyspace.name,
+            view.catalog.placement(keyspace.id)
+        ))
+    })
+}
+
+/// The ranges of one journal. It knows only its totals, so all ranges but the last are read.
+async fn describe(
     view: &View,
-    keyspace: KeyspaceId,
-    timeout: Duration,
-) -> BTreeMap<PartitionId, u64> {
-    let storage_id = view.catalog.storage_id(keyspace).unwrap_or(keyspace);
-    let count = async |partition| {
-        let operation = ClientOperation::count(storage_id, partition);
-        let counts = data::call_internal(keyspace, timeout, operation).await.into_counts().ok()?;
-        Some((partition, counts.keys))
-    };
-    let requests: Vec<_> =
-        view.catalog.chosen_partitions(keyspace).into_iter().map(count).collect();
-    join_all(requests).await.into_iter().flatten().collect()
+    survey: &Survey,
+    journal: u32,
+    deadline: Instant,
+) -> Vec<RangeStatus> {
+    let report = survey.reports.get(&journal);
+    let ranges = survey.ranges_of(journal);
+    let mut keys_left = report.map(|report| report.keys);
+    let mut bytes_left = report.and_then(|report| report.bytes);
+    let mut statuses = Vec::new();
+    for (index, range) in ranges.iter().enumerate() {
+        let mut keys = keys_left;
+        let mut bytes = bytes_left;
+        if index + 1 < ranges.len() && keys_left.is_some() {
+            let sizes = survey.journals.measure(journal, range, MAX_MEASURED_BYTES);
+            let sizes = timeout_at(deadline, sizes).await.ok().flatten();
+            let whole = sizes.filter(|sizes| sizes.resume_after.is_none());
+            keys = whole.as_ref().map(|sizes| sizes.buckets.iter().map(|bucket| bucket.keys).sum());
+            bytes = whole.map(|sizes| sizes.buckets.iter().map(|bucket| bucket.bytes).sum());
+            keys_left = keys_left.zip(keys).map(|(all, these)| all.saturating_sub(these));
+            bytes_left = bytes_left.zip(bytes).map(|(all, these)| all.saturating_sub(these));
+        }
+        let calls_per_second = report.map(|report| {
+            let calls = report.samples.iter().filter_map(|sample| sample.keys.first());
+            let owned = calls.filter(|key| survey.ranges.owner(key) == journal);
+            let within = owned.clone().filter(|key| range.contains(key)).count() as u64;
+            report.calls_per_second * within / (owned.count() as u64).max(1)
+        });
+        statuses.push(RangeStatus {
+            range: range.clone(),
+            partition: journal,
+            leader: preferred_leader(view, PartitionId(journal as u16)),
+            keys,
+            bytes,
+            calls_per_second,
+        });
+    }
+    statuses
 }
 
 fn preferred_leader(view: &View, partition: PartitionId) -> Option<String> {

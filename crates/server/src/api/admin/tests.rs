@@ -9,6 +9,7 @@ use kvorum_node::{CatalogChange, ClientOperation, NodeId, Phase};
 use super::watch_status::feed;
 use super::*;
 use crate::api::fixtures::{principal, token, view, with_user};
+use crate::api::ranges::BusyThreads;
 
 /// A mock control plane that has published `last` events and retains the latest three.
 struct Control {
@@ -48,6 +49,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
     let name = "n1".to_owned();
     let node = NodeHandle {
         name,
+        busy_threads: BusyThreads::default(),
         gate: Gate::new(
             snapshot.clone(),
             Clock::start(),

@@ -11,7 +11,7 @@ use kvorum_frontend::Feed;
 use kvorum_journal::{Changes, Cursor, Event, Range, Watch};
 use kvorum_node::{ClientOperation, FailureKind};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::WatchError;
 use crate::api::data;
@@ -42,12 +42,16 @@ thread_local! {
 }
 
 /// Follows the changes after a cursor, which the leader checks first, or else from now on.
+/// `check` is the request for that, without a cursor or keys.
 pub(super) async fn subscribe(
     feed: Feed,
     from: Option<Cursor>,
+    mut check: Watch,
 ) -> Result<Subscription, WatchError> {
-    // No key is empty, so this returns no events.
-    let checked = poll(feed, from, &Range::of_key(Bytes::new()), 0, false).await?;
+    check.from = from;
+    // An empty range has no events, and no move ends its feed.
+    check.keys.end = Some(Bytes::new());
+    let checked = send(feed, check).await?;
     let buffer = SHARED.with_borrow_mut(|shared| {
         let sender = shared.entry(feed).or_insert_with(|| {
             let sender = watch::Sender::new(Buffer::default());
@@ -158,6 +162,12 @@ impl Subscription {
         let cursor = self.cursor;
         let _ = self.buffer.wait_for(|buffer| buffer.end > cursor || buffer.error.is_some()).await;
         self
+    }
+
+    /// The same, but for no longer than `patience`.
+    pub(super) async fn ready_within(self, patience: Duration) -> Self {
+        let copy = Self { buffer: self.buffer.clone(), ..self };
+        timeout(patience, copy.ready()).await.unwrap_or(self)
     }
 
     /// The next events, and the cursor after them.

@@ -14,20 +14,20 @@ pub(crate) fn ranges_to_wire(ranges: &RangeMap) -> v1::Ranges {
     v1::Ranges {
         split_at: ranges.ranges().skip(1).map(|(range, _)| range.start).collect(),
         partitions: ranges.ranges().map(|(_, journal)| journal).collect(),
+        versions: ranges.versions().collect(),
     }
 }
 
 /// Decodes the ranges of a catalog, which a keyspace with placement `range` must have.
 pub(super) fn ranges_from_wire(ranges: Option<&v1::Ranges>) -> Result<RangeMap, CatalogError> {
     let invalid = || CatalogError::Unfit { what: "the ranges of a keyspace are invalid" };
-    let v1::Ranges { split_at, partitions } = ranges.ok_or_else(invalid)?;
+    let v1::Ranges { split_at, partitions, versions } = ranges.ok_or_else(invalid)?;
     if partitions.len() != split_at.len() + 1 {
         return Err(invalid());
     }
-    // The copies let go of the message's buffer, which the catalog would otherwise keep.
-    let boundaries = split_at.iter().map(|key| Bytes::copy_from_slice(key));
-    let starts = iter::once(Bytes::new()).chain(boundaries);
-    RangeMap::new(starts.zip(partitions.iter().copied()).collect()).ok_or_else(invalid)
+    let starts = iter::once(Bytes::new()).chain(split_at.iter().cloned());
+    let ranges = RangeMap::new(starts.zip(partitions.iter().copied()).collect());
+    Ok(ranges.ok_or_else(invalid)?.with_versions(versions))
 }
 
 /// Decodes the boundaries that a request asks for.

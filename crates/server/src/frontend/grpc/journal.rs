@@ -1,6 +1,7 @@
 //! Transactions and watches in protobuf.
 
 use std::iter;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_frontend::coverage::Coverage;
@@ -129,9 +130,9 @@ pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest,
     }
     let has_pages = request.pages.is_some();
     let encode: Encoder = if request.split {
-        Box::new(move |batch| Box::new(iter::once(encode_split(batch, has_pages))))
+        Arc::new(move |batch| Box::new(iter::once(encode_split(batch, has_pages))))
     } else {
-        Box::new(|batch| Box::new(iter::once(encode_whole(batch))))
+        Arc::new(|batch| Box::new(iter::once(encode_whole(batch))))
     };
     Ok(WatchRequest {
         encode,

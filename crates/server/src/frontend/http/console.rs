@@ -14,6 +14,7 @@ mod keys;
 mod large;
 mod partitions;
 mod query;
+mod ranges;
 mod shards;
 mod shared;
 mod statistics;
@@ -71,6 +72,7 @@ enum Endpoint {
     BigKeys,
     Clients,
     Disk,
+    Ranges,
     Key,
     Trace,
     Value,
@@ -78,7 +80,7 @@ enum Endpoint {
 }
 
 /// Each path under `/api/`, and what it requires.
-const ENDPOINTS: [(&str, Endpoint, Action<'static>); 11] = [
+const ENDPOINTS: [(&str, Endpoint, Action<'static>); 12] = [
     ("whoami", Endpoint::WhoAmI, Viewer::IDENTIFY),
     ("cluster", Endpoint::Cluster, Viewer::MONITOR),
     ("partitions", Endpoint::Partitions, Viewer::MONITOR),
@@ -86,6 +88,7 @@ const ENDPOINTS: [(&str, Endpoint, Action<'static>); 11] = [
     ("bigkeys", Endpoint::BigKeys, Viewer::MONITOR),
     ("clients", Endpoint::Clients, Viewer::MONITOR),
     ("disk", Endpoint::Disk, Viewer::MONITOR),
+    ("ranges", Endpoint::Ranges, Viewer::MONITOR),
     ("key", Endpoint::Key, Viewer::BROWSE),
     ("trace", Endpoint::Trace, Viewer::BROWSE),
     ("value", Endpoint::Value, Viewer::BROWSE),
@@ -141,6 +144,7 @@ impl Console {
             Endpoint::BigKeys => causes::big_keys(&self.shards, viewer).await?,
             Endpoint::Clients => causes::clients(&viewer).await?,
             Endpoint::Disk => causes::disk(&viewer, query).await?,
+            Endpoint::Ranges => ranges::ranges(&viewer, query).await?,
             Endpoint::Key => key::describe(&self.shards, &viewer, query).await?,
             Endpoint::Trace => to_bytes(&key::trace(&self.shards, &viewer, query).await?),
             Endpoint::Keys => to_bytes(&keys::page(&self.shards, &viewer, query).await?),

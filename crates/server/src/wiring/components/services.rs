@@ -11,6 +11,7 @@ use tokio::sync::Barrier;
 
 use super::Parts;
 use crate::api::admin::NodeHandle;
+use crate::api::ranges::BusyThreads;
 use crate::api::{Gate, Listeners, Observer, ProtocolHost};
 use crate::config::Validated;
 use crate::engine::EngineKind;
@@ -84,6 +85,7 @@ fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
         ),
         stopped: parts.stopping.subscribe(),
         database_placement: parts.settings.database_placement(),
+        busy_threads: BusyThreads::default(),
         services: OnceLock::new(),
     })
 }

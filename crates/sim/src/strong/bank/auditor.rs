@@ -121,6 +121,13 @@ impl Auditor {
                 if positions.iter().any(|position| position.storage_id != audit.storage_id) {
                     return Ok(());
                 }
+                // A journal that has given all its ranges away is in no cut.
+                let is_cut = |feed| positions.iter().any(|position| position.partition == feed);
+                if env.strong.is_some_and(|strong| strong.has_moves)
+                    && !audit.feeds.keys().copied().all(is_cut)
+                {
+                    return Ok(());
+                }
                 audit.approach(&positions, invoked)?;
                 audit
             }

@@ -85,6 +85,10 @@ impl StrongClients {
                 self.shares.fills.insert(*partition, fill);
                 return self.finish(session, fill.is_complete, env);
             }
+            (Some(response), Query::Report(journal, _)) => {
+                self.reports.insert(*journal, response.into_answer().expect("it has not failed"));
+                return self.finish(session, true, env);
+            }
             (Some(response), Query::Cut(..)) => {
                 return self.finish(session, response.into_cut().is_ok(), env);
             }

@@ -4,6 +4,12 @@ use kvorum_client::{KeyspaceDescription, Placement};
 
 /// Says what stops working when the keyspace gets the placement `to`, which differs from its own.
 pub(super) fn of(description: &KeyspaceDescription, to: &str) -> Vec<&'static str> {
+    if to == "range" {
+        return vec![
+            "a watch will be in order only within each range, and will expire when its keys move",
+            "placement range cannot be converted again",
+        ];
+    }
     let from = description.placement;
     let is_spread_by_tag = matches!(from, Placement::Single(_)) && to == "tag";
     let mut notes = Vec::new();
@@ -34,7 +40,7 @@ pub(super) fn of(description: &KeyspaceDescription, to: &str) -> Vec<&'static st
         notes.push(
             "MULTI, scripts and commands such as LMOVE and BRPOP will fail with CROSSSLOT if they \
              use several keys without a common {tag}; most job queue libraries do, and need \
-             placement single",
+             placement single or range",
         );
     }
     if to == "key" {

@@ -1,5 +1,7 @@
 //! The journals, the network between them, and their clients.
 
+mod moves;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use prost::Message;
 use super::super::{Random, Verdict, check};
 use super::operation::{Counted, LEASE, Observed, Operation, RANGES, counter};
 use super::order::{Finished, Places, check_cuts, serialize};
+use moves::Moves;
 
 const JOURNALS: u32 = 3;
 const CLIENTS: usize = 5;
@@ -23,9 +26,18 @@ const CALM_STEPS: u64 = 20_000;
 
 #[derive(Clone, Debug)]
 enum Call {
-    Client { client: usize, id: u64, attempt: u32, operation: Operation, observed: Observed },
+    Client {
+        client: usize,
+        id: u64,
+        attempt: u32,
+        operation: Operation,
+        observed: Observed,
+    },
     Peer(Sender),
     Watch,
+    /// From the operator of moves, and from its watcher of a journal.
+    Report,
+    Follow(u32),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -58,8 +70,18 @@ struct Running {
     attempt: u32,
     anchor: u64,
     is_sent: bool,
+    route: Route,
     /// Whether the lease was announced as expired when it began.
     follows_expiry: bool,
+}
+
+/// Where a client sends its next attempt.
+#[derive(Clone, Copy)]
+enum Route {
+    ByMap,
+    Redirected(u32),
+    /// Its outcome is unknown after a move, so it asks each journal for the receipt.
+    Searching(u32),
 }
 
 pub(super) struct Cluster {
@@ -79,6 +101,7 @@ pub(super) struct Cluster {
     announced: Vec<u64>,
     is_lease_expired: bool,
     changes: Option<kvorum_journal::Changes>,
+    moves: Option<Moves>,
 }
 
 impl Cluster {
@@ -105,6 +128,7 @@ impl Cluster {
             announced: vec![0; RANGES as usize],
             is_lease_expired: false,
             changes: None,
+            moves: None,
         };
         for number in 0..JOURNALS {
             cluster.sites.push(Site {
@@ -129,6 +153,7 @@ impl Cluster {
                 self.begin(client, operation);
             }
             self.inject_fault()?;
+            self.operate_moves();
             self.advance(true)?;
         }
         self.settle()?;
@@ -138,6 +163,9 @@ impl Cluster {
         self.settle()?;
         let counters = serialize(&self.history)?;
         check(counters == self.announced, "a message is lost")?;
+        if self.moves.is_some() {
+            return self.check_moves();
+        }
         let places = self.read_feeds()?;
         check_cuts(&self.history, &places)
     }
@@ -150,13 +178,16 @@ impl Cluster {
 
     fn begin(&mut self, client: usize, operation: Operation) {
         self.last_id += 1;
+        // An anchor may be ahead of all clocks.
+        let anchor = if self.random.percent(50) { (self.step + 1100) << 8 } else { 0 };
         self.clients[client] = Some(Running {
             id: self.last_id,
             operation,
             began: self.step,
             attempt: 0,
-            anchor: 0,
+            anchor,
             is_sent: false,
+            route: Route::ByMap,
             follows_expiry: self.is_lease_expired,
         });
     }
@@ -169,6 +200,7 @@ impl Cluster {
                 site.journal.intents().next().is_some()
                     || !site.io.is_empty()
                     || !site.announcements.is_empty()
+                    || site.journal.has_backlog()
             };
             if self.clients.iter().all(Option::is_none) && !self.sites.iter().any(is_busy) {
                 return Ok(());
@@ -254,7 +286,20 @@ impl Cluster {
                 sent.is_retry = attempt > 1;
                 request.attempt = Some(sent);
             }
-            self.sites[self.ranges.owner(&operation.first_key()) as usize].journal.submit(request);
+            request.home = Some(operation.first_key());
+            let journal = match running.route {
+                Route::ByMap => self.ranges.owner(&operation.first_key()),
+                Route::Redirected(journal) => journal,
+                Route::Searching(journal) => {
+                    request.home = None;
+                    request.attempt.as_mut().expect("only an attempt is unknown").anchor = None;
+                    journal
+                }
+            };
+            if let Route::Redirected(_) = running.route {
+                running.route = Route::ByMap;
+            }
+            self.sites[journal as usize].journal.submit(request);
         }
     }
 
@@ -331,16 +376,34 @@ impl Cluster {
     fn on_reply(&mut self, call: Call, reply: Reply, is_faulty: bool) -> Verdict {
         let (client, observed) = match (call, reply) {
             (Call::Peer(sender), reply) => {
-                let response = match reply {
-                    Reply::Response(response) => Some(response),
-                    Reply::Done => Some(Bytes::new()),
-                    _ => None,
-                };
+                let response = reply.into_response();
                 self.post(Packet::Response { sender, response }, is_faulty);
                 return Ok(());
             }
             (Call::Watch, Reply::Changes(changes)) => {
                 self.changes = Some(changes);
+                return Ok(());
+            }
+            (Call::Report, reply) => return self.on_report(reply),
+            (Call::Follow(journal), reply) => return self.on_feed(journal, reply),
+            (Call::Client { client, .. }, Reply::Moved(journal)) => {
+                let running = self.clients[client].as_mut().expect("it waits for this reply");
+                running.attempt -= 1;
+                running.is_sent = false;
+                running.route = Route::Redirected(journal);
+                return Ok(());
+            }
+            (Call::Client { client, .. }, Reply::Unknown) if self.moves.is_some() => {
+                let running = self.clients[client].as_mut().expect("it waits for this reply");
+                running.is_sent = false;
+                running.route = match running.route {
+                    Route::Searching(last) if last + 1 == JOURNALS => {
+                        running.attempt = 0;
+                        Route::ByMap
+                    }
+                    Route::Searching(last) => Route::Searching(last + 1),
+                    _ => Route::Searching(0),
+                };
                 return Ok(());
             }
             (Call::Client { client, observed, .. }, Reply::Done) => (client, observed),
@@ -402,6 +465,9 @@ impl Site {
         // The leaders' clocks differ.
         conditions.min_version = (step + 500 * u64::from(number)) << 8;
         conditions.announces_expiry = true;
+        conditions.move_bytes_per_second = [u64::MAX, 100_000, 2000][number as usize];
+        // The sizes are counted, and have to move with their ranges.
+        conditions.capacity.max_bytes = Some(u64::MAX);
         let evaluate = |call: &mut Call, rows: &mut Transaction<'_>| {
             if let Call::Client { id, operation, observed, .. } = call {
                 *observed = operation.evaluate(*id, step, rows)?;

@@ -12,14 +12,14 @@ use super::super::Random;
 pub(super) const RANGES: u32 = 6;
 pub(super) const LEASE: Bytes = Bytes::from_static(b"b~lease");
 const LEASE_MS: u64 = 700;
-const PAGES: u32 = 5;
+pub(super) const PAGES: u32 = 5;
 
 /// The first key of a range, which holds its counter.
 pub(super) fn counter(range: u32) -> Bytes {
     vec![b'a' + range as u8].into()
 }
 
-fn shelf(range: u32) -> Bytes {
+pub(super) fn shelf(range: u32) -> Bytes {
     [&counter(range)[..], b"-shelf"].concat().into()
 }
 

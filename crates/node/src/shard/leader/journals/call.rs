@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use kvorum_journal::{Attempt, Journal, Reply, Request, Row};
 use kvorum_register::Ballot;
-use kvorum_ring::Token;
+use kvorum_ring::{PartitionId, Token};
 use kvorum_vclock::Timestamp;
 use prost::Message;
 
@@ -100,6 +100,9 @@ pub(super) fn submit(
     });
     let JournalCall { job, key, procedure, .. } = &mut request.call;
     request.adds_data = job.command.needs_space();
+    if job.command.action().is_none() {
+        request.home = Some(key.clone());
+    }
     match job.command.action() {
         Some(Action::Peer(received)) => {
             let received = received.clone();
@@ -123,6 +126,7 @@ pub(super) fn submit(
                 journal.expect_page_watcher(now);
             }
             request.range = Some(page.range.clone());
+            request.home.clone_from(&page.home);
         }
         None if let Some(invocation) = job.command.procedure() => {
             if let Some(interpreter) = interpreter
@@ -211,6 +215,7 @@ impl JournalCall {
                 Ok(Outcome::unchanged(Status::Unapplied(Unapplied::CursorExpired), None))
             }
             (Reply::NotRun, _) => return JobResult::NotRun,
+            (Reply::Moved(journal), _) => return JobResult::Moved(PartitionId(journal as u16)),
             _ => return JobResult::InDoubt,
         };
         JobResult::Done(result.map(|outcome| Outcome { replicas, ..outcome }))

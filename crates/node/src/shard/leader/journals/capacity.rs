@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_journal::{Activity, Capacity};
+use kvorum_journal::{Activity, Capacity, Eviction};
 use kvorum_ring::Placement;
 
 use super::Journals;
@@ -13,6 +13,10 @@ use crate::{Cause, FailureKind, KeyspaceId, RequestError};
 /// With placement `tag` or `range`, many journals may evict at once.
 const TAG_STEP_BYTES: usize = 64 << 10;
 
+pub(super) fn has_limit(cx: &Context, id: KeyspaceId) -> bool {
+    cx.view().catalog.cache(id).limit_bytes().is_some()
+}
+
 pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
     let catalog = &cx.view().catalog;
     let settings = catalog.cache(storage_id);
@@ -21,6 +25,11 @@ pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
     capacity.max_bytes = settings.limit_bytes();
     capacity.eviction = settings.eviction.unwrap_or_default();
     if capacity.max_bytes.is_none() {
+        // A journal with ranges counts its size, which decides when it is split.
+        if catalog.ranges(storage_id).is_some() {
+            capacity.max_bytes = Some(u64::MAX);
+            capacity.eviction = Eviction::None;
+        }
         return capacity;
     }
     // The source of a conversion must not change, and its target must take every row.
@@ -65,6 +74,7 @@ pub(super) fn stats(journals: &Journals) -> BTreeMap<KeyspaceId, CacheStats> {
     }
     for led in journals.open.values() {
         if let Some((keyspace, _)) = led.owner
+            && journals.activity.contains_key(&keyspace)
             && let Some(fill) = led.journal.fill()
         {
             caches.entry(keyspace).or_default().bytes += fill.bytes;

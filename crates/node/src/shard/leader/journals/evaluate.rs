@@ -173,7 +173,10 @@ impl<'a> Evaluator<'a> {
         }
         match (job.command.update(), job.command.action()) {
             (Some(Update::Stage(staging)), _) => self.stage(staging, rows),
-            (Some(update), _) => self.update(key, update, rows),
+            (Some(update), _) => {
+                rows.note_call([&*key]);
+                self.update(key, update, rows)
+            }
             (_, Some(Action::Page(request))) => self.page(request, rows),
             (_, Some(Action::Count(()))) => {
                 Ok(Receipt::new(Status::Applied, rows.counts().encode_to_vec()))
@@ -182,7 +185,7 @@ impl<'a> Evaluator<'a> {
                 let (partition, storage_id) = self.name;
                 let mut cursors = rows.cut()?;
                 if cursors.len() == 1 {
-                    // A journal that has all keys does not know its partition.
+                    // A journal without ranges does not know its partition.
                     cursors = cursors.into_values().map(|at| (partition.0.into(), at)).collect();
                 }
                 let output = CutOutput { storage_id: storage_id.0, cursors };
@@ -203,6 +206,7 @@ impl<'a> Evaluator<'a> {
                 Err(indeterminate("the keyspace was converted meanwhile").into())
             }
             _ => {
+                rows.note_call([&*key]);
                 let found = self.get(key, rows)?;
                 rows.count_lookups(found.is_some().into(), found.is_none().into());
                 Ok(Receipt { found, ..Receipt::default() })
@@ -339,6 +343,7 @@ impl<'a> Evaluator<'a> {
     ) -> Result<Receipt, Stop> {
         let (partition, storage_id) = self.name;
         rows.require(transaction.keys())?;
+        rows.note_call(transaction.keys());
         let mut results = Results {
             succeeded: true,
             rows: Vec::new(),

@@ -55,3 +55,9 @@ pub(super) fn spare_bytes(cx: &Context, partition: PartitionId) -> u64 {
         .map(|replica| view.label(replica.id, MEMORY_LABEL)?.parse::<u32>().ok());
     announced.min().flatten().map_or(0, u64::from)
 }
+
+/// A range is copied at the rate of rebalancing.
+pub(super) fn move_rate(cx: &Context) -> u64 {
+    let limits = cx.limits();
+    limits.transfer_rate.or(limits.repair_rate).unwrap_or(limits.pull_bytes_per_second).max(1)
+}

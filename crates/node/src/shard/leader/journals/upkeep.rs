@@ -43,6 +43,11 @@ pub(crate) fn adopt_view(env: &mut Env<'_>) {
     journals.activity.retain(|keyspace, _| has_limit(*keyspace));
     // A closed journal has to count its rows for a new limit.
     journals.asleep.retain(|(_, storage_id), _| !has_limit(*storage_id));
+    for (name, led) in &mut journals.open {
+        if let Some(ranges) = catalog.ranges(name.1) {
+            led.journal.learn_ranges(ranges);
+        }
+    }
     wake_all(journals);
     tick(env);
 }
@@ -123,7 +128,7 @@ fn close_unused(env: &mut Env<'_>) {
         .filter(|led| excess > 0 || is_unused(led.used_at))
         .filter(|led| led.usage.retained_bytes <= MAX_CLOSED_BYTES)
         // A cache would forget which keys are in use, and be missing from the statistics.
-        .filter(|led| led.journal.fill().is_none())
+        .filter(|led| !capacity::has_limit(env.cx, led.handle.name.1))
         .filter_map(|led| Some((led.used_at, led.handle.name, led.sleep?)))
         .collect();
     sleeping.sort_by_key(|(used_at, ..)| *used_at);

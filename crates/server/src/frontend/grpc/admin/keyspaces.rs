@@ -1,5 +1,6 @@
 //! Keyspace requests and responses in protobuf.
 
+use kvorum_journal::Range;
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout};
 use kvorum_redis::Notifications;
@@ -9,11 +10,12 @@ use tonic::{Request, Response, Status};
 
 use super::status::conversion_to_wire;
 use super::{AdminService, timeout};
-use crate::api::admin::{Admin, AdminError, RangeStatus};
+use crate::api::admin::{Admin, AdminError, Goal, RangeStatus};
+use crate::api::ranges::{Move, MoveState};
 use crate::codec::catalog::ranges::boundaries_from_wire;
 use crate::codec::catalog::{
     BadCatalog, alteration_from_wire, cache_from_wire, cache_to_wire, creation_from_wire,
-    keyspace_to_wire, placement_from_wire, with_cache, with_notifications,
+    keyspace_to_wire, placement_from_wire, with_cache, with_notifications, with_split_size,
 };
 
 #[tonic::async_trait]
@@ -42,16 +44,39 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
     ) -> Result<Response<v1::ListRangesResponse>, Status> {
         let admin = self.admin(&request);
         let v1::ListRangesRequest { keyspace, timeout_ms } = request.into_inner();
-        let ranges = admin.ranges(&keyspace, timeout(timeout_ms)).await?;
-        let ranges = ranges.into_iter().map(range_to_wire).collect();
-        Ok(Response::new(v1::ListRangesResponse { ranges }))
+        let listing = admin.ranges(&keyspace, timeout(timeout_ms)).await?;
+        let ranges = listing.ranges.into_iter().map(range_to_wire).collect();
+        let moves = listing.moves.into_iter().map(move_to_wire).collect();
+        Ok(Response::new(v1::ListRangesResponse { ranges, moves }))
+    }
+
+    async fn move_range(
+        &self,
+        request: Request<v1::MoveRangeRequest>,
+    ) -> Result<Response<v1::MoveRangeResponse>, Status> {
+        let admin = self.admin(&request);
+        let v1::MoveRangeRequest { keyspace, key, merge, timeout_ms } = request.into_inner();
+        let goal = if merge { Goal::Merge } else { Goal::Split };
+        let state = admin.move_range(&keyspace, goal, key, timeout(timeout_ms)).await?;
+        Ok(Response::new(match state {
+            MoveState::Done => v1::MoveRangeResponse { done: true, progress: None },
+            MoveState::NotRunning => v1::MoveRangeResponse::default(),
+            MoveState::Running(running) => {
+                v1::MoveRangeResponse { done: false, progress: Some(move_to_wire(running)) }
+            }
+        }))
     }
 }
 
 fn range_to_wire(status: RangeStatus) -> v1::RangeStatus {
-    let RangeStatus { range, partition, leader, keys, bytes } = status;
-    let partition = partition.0.into();
-    v1::RangeStatus { start: range.start, end: range.end, partition, leader, keys, bytes }
+    let RangeStatus { range, partition, leader, keys, bytes, calls_per_second } = status;
+    let Range { start, end, .. } = range;
+    v1::RangeStatus { start, end, partition, leader, keys, bytes, calls_per_second }
+}
+
+fn move_to_wire(running: Move) -> v1::RangeMove {
+    let Move { range, source, target, keys, bytes } = running;
+    v1::RangeMove { start: range.start, end: range.end, source, target, keys, bytes }
 }
 
 pub(super) fn list(admin: &Admin) -> v1::ListKeyspacesResponse {
@@ -97,14 +122,15 @@ pub(super) async fn create(
         _ if boundaries.is_empty() => None,
         _ => return Err(BadCatalog::BoundariesWithoutRanges.into()),
     };
+    let split_size = keyspace.split_size_bytes;
     let mut change = creation_from_wire(keyspace)?;
     if let Some(ranges) = ranges {
         change = KeyspaceChange::PlaceInRanges { create: Box::new(change), ranges };
     } else if placement != Placement::Key {
         change = KeyspaceChange::Place { create: Box::new(change), placement };
     }
-    apply(admin, with_cache(with_notifications(change, notifications)?, cache), request.timeout_ms)
-        .await
+    let change = with_cache(with_notifications(change, notifications)?, cache);
+    apply(admin, with_split_size(change, split_size), request.timeout_ms).await
 }
 
 async fn convert(
@@ -113,7 +139,9 @@ async fn convert(
 ) -> Result<v1::ConvertKeyspaceResponse, AdminError> {
     let v1::ConvertKeyspaceRequest { name, placement, abort, dry_run, timeout_ms } = request;
     if !abort && placement.is_empty() {
-        return Err(AdminError::invalid("specify the new placement: `key`, `tag` or `single`"));
+        return Err(AdminError::invalid(
+            "specify the new placement: `key`, `tag`, `single` or `range`",
+        ));
     }
     let goal = if abort { None } else { Some(new_placement(admin, &name, &placement)?) };
     let report = if dry_run {

@@ -37,6 +37,7 @@ const FILES: &[(&str, &[u8])] = embed![
     "overview.js",
     "partitions.js",
     "poll.js",
+    "ranges.js",
     "replicas.js",
     "shell.js",
     "theme.js",

@@ -62,6 +62,11 @@ pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
             sum(|stats| stats.commits.restarts),
         ),
         Figure::counter(
+            "kvorum_range_moves",
+            "Ranges that journals on this node have taken over from others",
+            sum(|stats| stats.commits.moves),
+        ),
+        Figure::counter(
             "kvorum_lock_waits",
             "How often a request has waited for a lock of such a transaction",
             sum(|stats| stats.commits.waits),

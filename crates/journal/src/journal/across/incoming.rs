@@ -1,0 +1,440 @@
+//! The target of a move copies the range, follows the source's feed until it is close behind, and
+//! then takes the range over in a transaction that it coordinates.
+//!
+//! It has one request to the source at a time, and stores each response before the next request.
+//! So nothing can arrive late, and a new leader goes on from the stored progress.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use kvorum_commit::{Claim, Mode, TransactionId};
+use prost::Message;
+
+use super::Asked;
+use super::records::Subject;
+use super::staging::{Step, steps_of_changes, steps_of_pages, steps_of_rows};
+use crate::capacity::Totals;
+use crate::extent::page_key;
+use crate::format::peer::{
+    Body, CopyRequest, Handover, LockRequest, PeerResponse, Resolved, Summary, Wanted,
+};
+use crate::format::{decode, encode};
+use crate::journal::{BatchJob, Chore, Journal};
+use crate::{Changes, Corrupt, Cursor, Extent, IncomingMove, Mutant, Range, RangeMap, Watch};
+
+/// The pause after a request has failed, or the handover was refused.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// How far copying may get ahead of its rate, because an idle journal advances only this often.
+const BURST: Duration = Duration::from_millis(100);
+/// The copy is close behind if it has caught up with this many requests.
+const CLOSE_POLLS: u32 = 2;
+/// With this many values that lack their pages, the feed has to wait.
+const MAX_UNFINISHED: usize = 256;
+
+/// What is stored of a move, together with the rows that it describes.
+#[derive(Clone, Message)]
+pub(super) struct Progress {
+    #[prost(message, required, tag = "1")]
+    pub(super) range: Range,
+    #[prost(uint32, tag = "2")]
+    source: u32,
+    /// The first key that is not read yet; `None` once all are.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub(super) next_key: Option<Bytes>,
+    /// The keys that are read have all changes up to here, and possibly later ones.
+    #[prost(message, optional, tag = "4")]
+    pub(super) cursor: Option<Cursor>,
+    #[prost(message, repeated, tag = "5")]
+    pub(super) unfinished: Vec<Unfinished>,
+    #[prost(message, required, tag = "6")]
+    pub(super) totals: Totals,
+}
+
+/// A copied row that lacks some of its pages.
+#[derive(Clone, Message)]
+pub(super) struct Unfinished {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) key: Bytes,
+    /// Its id at the source, and the number of pages that are read.
+    #[prost(message, required, tag = "2")]
+    pub(super) read: Extent,
+}
+
+#[derive(Debug)]
+pub(super) struct Incoming {
+    pub(super) progress: Progress,
+    phase: Phase,
+    /// What is left to store of the last response.
+    pub(super) steps: VecDeque<Step>,
+    /// The latest instant at which the source has read or locked anything for this move.
+    read_at: Cursor,
+    /// The requests for changes since then.
+    polls: u32,
+    lock: Option<Lock>,
+    retry_at: Duration,
+    /// When the rate allows what has been read.
+    paid_at: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Idle,
+    Asking,
+    /// This needs a place in a batch.
+    Due(Task),
+    Queued(Task),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Task {
+    Store,
+    GiveUp,
+}
+
+/// The lock on the range at the source.
+#[derive(Clone, Copy, Debug)]
+struct Lock {
+    transaction: TransactionId,
+    summary: Summary,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(in crate::journal) enum Question {
+    Rows,
+    Pages,
+    Position,
+    Changes,
+    Lock(TransactionId),
+    Notices,
+}
+
+impl Incoming {
+    fn new(progress: Progress) -> Self {
+        Self {
+            progress,
+            phase: Phase::Idle,
+            steps: VecDeque::new(),
+            read_at: Cursor::default(),
+            polls: u32::MAX,
+            lock: None,
+            retry_at: Duration::ZERO,
+            paid_at: Duration::ZERO,
+        }
+    }
+
+    pub(super) fn describe(&self) -> IncomingMove {
+        let Progress { range, source, totals, .. } = &self.progress;
+        IncomingMove {
+            range: range.clone(),
+            source: *source,
+            keys: totals.keys,
+            bytes: totals.bytes,
+        }
+    }
+
+    /// The next request that brings the copy closer to the source; `None` if it is close enough.
+    fn next_read(&self, target: u32) -> Option<(Question, Body)> {
+        let Progress { range, next_key, cursor, unfinished, .. } = &self.progress;
+        let read = |part| Body::Read(Box::new(CopyRequest { moving: range.clone(), part, target }));
+        if cursor.is_some_and(|cursor| cursor < self.read_at) && unfinished.len() < MAX_UNFINISHED {
+            let watch = Watch {
+                from: *cursor,
+                keys: Range { end: next_key.clone().or(range.end.clone()), ..range.clone() },
+                pages: Some(Bytes::new()),
+                is_for_move: true,
+                ..Watch::default()
+            };
+            return Some((Question::Changes, Body::Follow(Box::new(watch))));
+        }
+        if let Some(Unfinished { read: extent, .. }) = unfinished.last() {
+            let start = page_key(extent.id(), extent.count).slice(1..);
+            let end = Some(page_key(extent.id(), u32::MAX).slice(1..));
+            return Some((
+                Question::Pages,
+                read(Range { start, end, of_pages: true, ..Range::default() }),
+            ));
+        }
+        if let Some(start) = next_key.clone() {
+            return Some((Question::Rows, read(Range { start, ..range.clone() })));
+        }
+        if self.lock.is_none() && self.polls > CLOSE_POLLS {
+            let nothing = Range { end: Some(range.start.clone()), ..range.clone() };
+            return Some((Question::Position, read(nothing)));
+        }
+        None
+    }
+
+    fn note_read(&mut self, at: Cursor) {
+        self.read_at = self.read_at.max(at);
+        self.polls = 0;
+    }
+}
+
+impl<C> Journal<C> {
+    /// Adds the start of a move to the open batch, unless the journal cannot take the range now.
+    pub(super) fn begin_move(&mut self, range: &Range, source: u32) {
+        let mut bounds = range.end.iter().chain([&range.start]);
+        let is_valid =
+            range.contains(&range.start) && bounds.all(|key| key.len() <= RangeMap::MAX_KEY_BYTES);
+        let across = self.across();
+        let number = across.site.number;
+        let owns_some = across.site.ranges.journals_of(range).contains(&number);
+        if !is_valid || owns_some || source == number || across.incoming.is_some() {
+            return;
+        }
+        let next_key = Some(range.start.clone());
+        let progress = Progress { range: range.clone(), source, next_key, ..Progress::default() };
+        across.incoming = Some(Incoming::new(progress));
+        // Rows from an earlier time would bring deleted keys back.
+        self.add_leftovers(range.clone());
+        self.store_ownership();
+        self.store_progress();
+    }
+
+    pub(super) fn restore_incoming(&mut self, record: Bytes) -> Result<(), Corrupt> {
+        self.across().incoming = Some(Incoming::new(decode(record)?));
+        Ok(())
+    }
+
+    pub(super) fn is_staged(&self, key: &[u8]) -> bool {
+        let Some(across) = &self.across else { return false };
+        let is_leftover = across.leftovers.ranges.iter().any(|range| range.contains(key));
+        !is_leftover
+            && across
+                .incoming
+                .as_ref()
+                .is_some_and(|incoming| incoming.progress.range.contains(key))
+    }
+
+    pub(super) fn incoming(&mut self) -> &mut Incoming {
+        self.across().incoming.as_mut().expect("a move ends only in its own chore")
+    }
+
+    pub(super) fn ask_source(&mut self) {
+        let now = self.conditions.now;
+        let is_paused = self.conditions.move_bytes_per_second == 0;
+        let skips_last_changes = self.config.omits(Mutant::SkipLastChanges);
+        let across = self.across();
+        let Some(incoming) = &mut across.incoming else { return };
+        let Progress { range, source, .. } = &incoming.progress;
+        let source = *source;
+        let has_leftovers = across.leftovers.ranges.iter().any(|other| other.overlaps(range));
+        if incoming.phase != Phase::Idle || now < incoming.retry_at || has_leftovers {
+            return;
+        }
+        // The copy is exact once it has the changes up to the lock, because none can follow.
+        let read = incoming
+            .next_read(across.site.number)
+            .filter(|_| !(skips_last_changes && incoming.lock.is_some()));
+        let (question, body) = match (read, incoming.lock) {
+            (Some(_), None) if is_paused => return,
+            (Some((Question::Rows | Question::Pages, _)), None)
+                if incoming.paid_at > now + BURST =>
+            {
+                return;
+            }
+            (Some(read), _) => read,
+            (None, None) if now < across.holds.until => return,
+            (None, None) => self.lock_request(),
+            (None, Some(_)) => (Question::Notices, Body::AwaitNotices(())),
+        };
+        self.incoming().phase = Phase::Asking;
+        self.send(source, body, Asked::Source(question));
+    }
+
+    fn lock_request(&mut self) -> (Question, Body) {
+        let handover = Some(self.incoming().progress.range.clone());
+        // It holds no lock here, so it may wait for any at the source.
+        let request = LockRequest {
+            transaction: self.across().coordinator.begin(),
+            age: self.next_age(),
+            is_first: true,
+            is_exclusive: true,
+            adds_data: false,
+            limit_bytes: u64::MAX,
+            wanted: Wanted { handover, ..Wanted::default() },
+        };
+        (Question::Lock(request.transaction), Body::Lock(Box::new(request)))
+    }
+
+    pub(super) fn on_source_response(&mut self, question: Question, response: Option<Bytes>) {
+        let next = response.and_then(|response| self.take_response(question, response));
+        if let Some(phase) = next {
+            self.incoming().phase = phase;
+            return;
+        }
+        if let Question::Lock(transaction) = question {
+            self.abort(transaction);
+        }
+        self.retry_later();
+    }
+
+    /// Returns what to do next; `None` if the request has failed.
+    fn take_response(&mut self, question: Question, response: Bytes) -> Option<Phase> {
+        if let Question::Changes = question {
+            if response.is_empty() {
+                return Some(Phase::Due(Task::GiveUp));
+            }
+            let changes: Changes = decode(response).ok()?;
+            let incoming = self.incoming();
+            incoming.polls = incoming.polls.saturating_add(1);
+            incoming.steps = steps_of_changes(changes);
+            return Some(Phase::Due(Task::Store));
+        }
+        let response_bytes = response.len() as u64;
+        let PeerResponse { locked, ranges, page, .. } = decode(response).ok()?;
+        if self.learn(ranges) {
+            if let Question::Lock(transaction) = question {
+                self.abort(transaction);
+            }
+            return Some(Phase::Due(Task::GiveUp));
+        }
+        let now = self.conditions.now;
+        let rate = self.conditions.move_bytes_per_second.max(1);
+        let across = self.across();
+        let incoming = across.incoming.as_mut().expect("a move ends only in its own chore");
+        incoming.paid_at =
+            incoming.paid_at.max(now) + Duration::from_micros(response_bytes * 1_000_000 / rate);
+        match question {
+            Question::Lock(transaction) => {
+                let locked = locked?;
+                let source = incoming.progress.source;
+                let is_open = across.coordinator.on_vote(transaction, source, locked.vote);
+                assert!(is_open, "the lock of a move is asked for once");
+                incoming.note_read(locked.summary.cursor);
+                incoming.lock = Some(Lock { transaction, summary: locked.summary });
+                incoming.steps.extend(locked.deletes.into_iter().map(Step::Deleted));
+            }
+            Question::Notices => incoming.lock.as_mut()?.summary.has_notices = false,
+            Question::Position | Question::Changes => incoming.note_read(page?.cursor),
+            Question::Rows => {
+                let page = page?;
+                incoming.note_read(page.cursor);
+                incoming.progress.cursor.get_or_insert(page.cursor);
+                incoming.steps = steps_of_rows(page);
+            }
+            Question::Pages => {
+                let page = page?;
+                incoming.note_read(page.cursor);
+                incoming.steps = steps_of_pages(incoming.progress.unfinished.last()?, page);
+            }
+        }
+        Some(Phase::Due(Task::Store))
+    }
+
+    /// Frees the range at the source, if it is locked.
+    fn retry_later(&mut self) {
+        let retry_at = self.conditions.now + RETRY_AFTER;
+        let incoming = self.incoming();
+        incoming.phase = Phase::Idle;
+        incoming.retry_at = retry_at;
+        incoming.polls = u32::MAX;
+        if let Some(lock) = incoming.lock.take() {
+            self.abort(lock.transaction);
+        }
+    }
+
+    pub(super) fn queue_move(&mut self) {
+        if let Some(incoming) = &mut self.across().incoming
+            && let Phase::Due(task) = incoming.phase
+        {
+            incoming.phase = Phase::Queued(task);
+            self.queue.push_back(BatchJob::of_chore(Chore::Move));
+        }
+    }
+
+    /// Returns the job if it has to load rows first.
+    pub(in crate::journal) fn run_move(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
+        if self.incoming().phase == Phase::Queued(Task::GiveUp) {
+            self.retry_later();
+            let range = self.end_move().range;
+            self.add_leftovers(range);
+            self.store_ownership();
+            return None;
+        }
+        // A cursor alone is not worth an entry. Two journals that copy from each other would keep
+        // each other busy with those.
+        let steps = &self.incoming().steps;
+        let has_news = !matches!(steps.front(), Some(Step::EndOfChanges(_)));
+        let count = steps.len();
+        job.keys = self.store_steps();
+        if has_news && self.incoming().steps.len() < count {
+            self.store_progress();
+        }
+        if !job.keys.is_empty() {
+            self.batch.has_jobs |= self.batch.bytes > 0;
+            return Some(job);
+        }
+        if !self.incoming().steps.is_empty() {
+            self.queue.push_back(job);
+            return None;
+        }
+        let may_overtake = self.config.omits(Mutant::NoticesOvertake);
+        let skips_last_changes = self.config.omits(Mutant::SkipLastChanges);
+        let number = self.across().site.number;
+        let incoming = self.incoming();
+        incoming.phase = Phase::Idle;
+        // The notices of a key must keep their order, so those of the source go first.
+        if let Some(lock) = incoming.lock.filter(|lock| !lock.summary.has_notices || may_overtake)
+            && (incoming.next_read(number).is_none() || skips_last_changes)
+        {
+            self.take_over(lock);
+        }
+        None
+    }
+
+    fn take_over(&mut self, lock: Lock) {
+        let claim = Claim::of_span(Mode::Exclusive, self.incoming().progress.range.span());
+        // A count that has locked this journal, and waits for the source, would miss the range.
+        if self.across().site.locks.conflicts(&claim, None)
+            && !self.config.omits(Mutant::MovePastCount)
+        {
+            return self.retry_later();
+        }
+        let Progress { range, source, totals, .. } = self.end_move();
+        // The move comes after all that the source has done, and after all earlier moves.
+        let after_moves = self.map().versions().max().map_or(0, |version| version + 1);
+        let version = self.next_version().max(lock.summary.next_version).max(after_moves);
+        self.state.version = version;
+        if !self.config.omits(Mutant::ForgetTotals) {
+            self.add_range(totals);
+        }
+        let handover = Some(Box::new(Handover { range: range.clone(), totals }));
+        let resolved = encode(&Resolved { version, changes: Vec::new(), handover });
+        self.log_decision(lock.transaction, [(source, resolved)].into(), version);
+        let number = self.across().site.number;
+        let joined = self.with_own_neighbours(&range);
+        let ranges = self.map().with_move(&joined, number, version);
+        self.change_owner(range, ranges);
+        self.across().stats.moves += 1;
+    }
+
+    /// Extends a range by the adjacent ones of this journal, so that the map does not grow with
+    /// each move. One that may be leaving must keep its version, which is below that of its move.
+    fn with_own_neighbours(&mut self, range: &Range) -> Range {
+        let site = &self.across().site;
+        let mut joined = range.clone();
+        for (own, journal) in site.ranges.ranges() {
+            if journal != site.number || site.locks.has_exclusive_span(&own.span()) {
+                continue;
+            }
+            if own.end.as_ref() == Some(&range.start) {
+                joined.start = own.start;
+            } else if range.end.as_ref() == Some(&own.start) {
+                joined.end = own.end;
+            }
+        }
+        joined
+    }
+
+    fn end_move(&mut self) -> Progress {
+        self.delete_record(Subject::Incoming(()));
+        self.across().incoming.take().expect("a move ends once").progress
+    }
+
+    fn store_progress(&mut self) {
+        let record = encode(&self.incoming().progress);
+        self.store_record(Subject::Incoming(()), &record);
+    }
+}

@@ -1,0 +1,100 @@
+//! Deletes the *stray* rows of ranges that a journal does not own: those that it has given away, and
+//! the copies for a move that has failed. No request and no feed sees them.
+
+use bytes::Bytes;
+
+use crate::format::{Change, Kind};
+use crate::journal::{BatchJob, Chore, Journal};
+use crate::range::successor;
+use crate::scan::Scan;
+use crate::writes::disown;
+use crate::{Mutant, PageRow, Range, Row};
+
+/// The version of such a delete. It is below that of any transaction, which must not notice it.
+const UNNOTICED_VERSION: u64 = 1;
+
+#[derive(Debug, Default)]
+pub(super) struct Leftovers {
+    /// The last is deleted first. Only its end is stored, so a new leader looks at all of it again.
+    pub(super) ranges: Vec<Range>,
+    is_running: bool,
+}
+
+impl<C> Journal<C> {
+    pub(in crate::journal) fn has_leftovers(&self) -> bool {
+        self.across.as_ref().is_some_and(|across| !across.leftovers.ranges.is_empty())
+    }
+
+    /// The caller has to store the ownership.
+    pub(super) fn add_leftovers(&mut self, range: Range) {
+        if !self.config.omits(Mutant::KeepLeftovers) {
+            self.across().leftovers.ranges.push(range);
+        }
+    }
+
+    pub(super) fn start_deleting_leftovers(&mut self) {
+        let may_start = self.conditions.may_sweep_backlog;
+        let limit = Some(self.config.load_keys as u32);
+        let leftovers = &mut self.across().leftovers;
+        let Some(range) = leftovers.ranges.last().filter(|_| may_start && !leftovers.is_running)
+        else {
+            return;
+        };
+        let scan = Scan::new(Kind::Row, Range { limit, ..range.clone() });
+        leftovers.is_running = true;
+        self.start_scan(BatchJob::of_chore(Chore::Leftovers), scan);
+    }
+
+    pub(in crate::journal) fn delete_leftovers(&mut self, job: &BatchJob<C>) {
+        let scanned = &job.scan.as_ref().expect("this chore has a scan").range;
+        let leftovers = &mut self.across().leftovers;
+        leftovers.is_running = false;
+        let is_scanned = |range: &Range| range.start == scanned.start && range.end == scanned.end;
+        let index = leftovers.ranges.iter().rposition(is_scanned).expect("only this removes one");
+        let page = self.page(job);
+        for PageRow { key, row } in page.rows {
+            if !self.owns(&key) {
+                self.delete_stray(Row::register(&key), &row, UNNOTICED_VERSION);
+            }
+        }
+        let ranges = &mut self.across().leftovers.ranges;
+        match page.resume_after {
+            Some(last) => ranges[index].start = successor(&last),
+            None => {
+                ranges.remove(index);
+                self.store_ownership();
+            }
+        }
+    }
+
+    /// Handles a stray row that is due in the expiry index.
+    pub(in crate::journal) fn sweep_stray(&mut self, register: Bytes, row: Row) {
+        // Only the owner decides that a row has expired. Its clock may be slower, and a command may
+        // still extend the row there, or some of its pages.
+        if self.is_staged(&register[1..]) && !self.config.omits(Mutant::ExpireStaged) {
+            self.begin_chore();
+            let change = Change {
+                key: register,
+                old_due_ms: row.due_ms,
+                row: Some(Box::new(row)),
+                is_expiry: true,
+                is_stray: true,
+                ..Change::default()
+            };
+            return self.record(true, change);
+        }
+        self.delete_stray(register, &row, UNNOTICED_VERSION);
+    }
+
+    pub(super) fn delete_stray(&mut self, register: Bytes, row: &Row, version: u64) {
+        self.begin_chore();
+        let old_due_ms = row.due_ms;
+        self.record(
+            true,
+            Change { key: register, version, old_due_ms, is_stray: true, ..Change::default() },
+        );
+        if let Some(extent) = row.pages() {
+            self.record(false, disown(extent));
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! A journal's map. It is exact for the journal's own ranges, because those change only with its
+//! own commits. For all others it is a hint, which the journal that it names can correct.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvorum_commit::{Claim, Mode, Span};
+use prost::Message;
+
+use super::records::Subject;
+use crate::format::peer::{Handover, ReportRequest, Wanted};
+use crate::format::{Change, Kind, decode, encode};
+use crate::journal::{BatchJob, Journal};
+use crate::range::map::Assignment;
+use crate::{Corrupt, Mutant, Range, RangeMap, RangeReport, Reply, Watch};
+
+/// For how long a report names a journal that has copied from this one.
+const TARGET_MEMORY: Duration = Duration::from_secs(10);
+
+#[derive(Message)]
+struct OwnershipRecord {
+    #[prost(message, repeated, tag = "1")]
+    ranges: Vec<Assignment>,
+    #[prost(message, repeated, tag = "2")]
+    leftovers: Vec<Range>,
+}
+
+impl<C> Journal<C> {
+    /// Takes a map that may know of later moves than this journal.
+    pub fn learn_ranges(&mut self, ranges: &Arc<RangeMap>) {
+        let Some(across) = &mut self.across else { return };
+        across.hints = match across.hints.take() {
+            Some(earlier) => Some(earlier.merged(ranges).map_or(earlier, Arc::new)),
+            None => Some(Arc::clone(ranges)),
+        };
+    }
+
+    /// The same for the map in a response. Returns whether there is one.
+    pub(super) fn learn(&mut self, ranges: Vec<Assignment>) -> bool {
+        let Some(ranges) = RangeMap::from_assignments(ranges) else { return false };
+        self.learn_ranges(&Arc::new(ranges));
+        true
+    }
+
+    pub(super) fn adopt_hints(&mut self) {
+        let across = self.across();
+        let Some(hints) = across.hints.take() else { return };
+        let site = &across.site;
+        let Some(merged) = site.ranges.merged(&hints) else { return };
+        let changes_own = site.ranges.ranges().chain(merged.ranges()).any(|(range, journal)| {
+            journal == site.number
+                && !(site.ranges.owns_all(journal, &range) && merged.owns_all(journal, &range))
+        });
+        // A range leaves together with its counts, so that has to wait for the resolution. Without
+        // such an intent, this journal has lost commits, and must not dispute what others know.
+        if changes_own && site.locks.has_exclusive_span(&Span::default()) {
+            across.site.ranges = Arc::new(site.ranges.with_hints_for_others(site.number, &merged));
+            across.hints = Some(hints);
+            return;
+        }
+        across.site.ranges = Arc::new(merged);
+        if changes_own {
+            self.next_turn();
+        }
+    }
+
+    pub(super) fn map(&self) -> &RangeMap {
+        &self.across.as_ref().expect("only a journal with ranges has a map").site.ranges
+    }
+
+    pub(in crate::journal) fn owns(&self, key: &[u8]) -> bool {
+        self.across
+            .as_ref()
+            .is_none_or(|across| across.site.ranges.owner(key) == across.site.number)
+    }
+
+    pub(super) fn owns_all(&self, range: &Range) -> bool {
+        self.across
+            .as_ref()
+            .is_none_or(|across| across.site.ranges.owns_all(across.site.number, range))
+    }
+
+    /// Whether a register has a row of a range that it does not own.
+    pub(in crate::journal) fn is_stray(&self, register: &[u8]) -> bool {
+        Kind::Row.holds(register) && !self.owns(&register[1..])
+    }
+
+    pub(super) fn owns_wanted(&self, wanted: &Wanted) -> bool {
+        let number = self.across.as_ref().map(|across| across.site.number);
+        let is_first_owner = |range| Some(self.map().first_portion(range).journal) == number;
+        wanted.keys.iter().all(|key| self.owns(key))
+            && wanted.range.iter().all(is_first_owner)
+            && wanted.handover.iter().all(|range| self.owns_all(range))
+    }
+
+    pub(in crate::journal) fn is_covered(&self, watch: &Watch) -> bool {
+        self.across.as_ref().is_none_or(|across| watch.is_covered(&across.site.ranges))
+    }
+
+    /// The version at which a job's key has come to this journal; 0 if it is elsewhere.
+    pub(in crate::journal) fn arrival_of(&self, job: &BatchJob<C>) -> u64 {
+        match (&self.across, &job.home) {
+            (Some(across), Some(home)) if self.owns(home) => across.site.ranges.version_of(home),
+            _ => 0,
+        }
+    }
+
+    /// Returns the job if it can be evaluated here, without what moves have made void.
+    pub(in crate::journal) fn check_ownership(
+        &mut self,
+        mut job: BatchJob<C>,
+    ) -> Option<BatchJob<C>> {
+        let Some(across) = &self.across else { return Some(job) };
+        let site = &across.site;
+        let mut owner = site.number;
+        if let Some(home) =
+            job.home.as_ref().filter(|_| !self.config.omits(Mutant::RunAwayFromHome))
+        {
+            owner = site.ranges.owner(home);
+            // The move may have committed. A receipt here would be above its version, so a retry
+            // would run again at the new owner.
+            if job.attempt.is_some()
+                && site.locks.is_locked(home, Mode::Shared, job.transaction())
+                && site.locks.has_exclusive_span(&Range::of_key(home.clone()).span())
+            {
+                let claim = Claim::of_key(Mode::Shared, home.clone());
+                self.wait_for_locks(job, claim);
+                return None;
+            }
+        }
+
+        let mut own_range = job.aside.as_ref().and_then(|aside| aside.range.clone());
+        let mut has_outdated_scan = false;
+        if let Some(scan) = job.scan.as_ref().filter(|scan| scan.portion.is_some()) {
+            let portion = site.ranges.first_portion(&scan.range);
+            has_outdated_scan = portion.journal != site.number || scan.portion != Some(portion);
+            if job.ticket.is_none() {
+                own_range = Some(scan.range.clone());
+            }
+        }
+        if let Some(range) = own_range.as_ref().filter(|range| !range.of_pages) {
+            owner = site.ranges.first_portion(range).journal;
+        }
+        if owner != site.number {
+            self.end_run(&mut job);
+            // The sender takes this for the journal of its last write, so it has not waited for the
+            // messages of that. Those of this one must not overtake them.
+            match job.call {
+                Some(call) if job.attempt.is_some() && !self.announcer.running.is_empty() => {
+                    self.announcer.waiting.push((call, None, Reply::Moved(owner)));
+                }
+                call => self.reply(call, Reply::Moved(owner)),
+            }
+            return None;
+        }
+
+        let ranges = Arc::clone(&site.ranges);
+        if has_outdated_scan {
+            job.ticket = None;
+            self.step_aside(&mut job).range = own_range;
+        }
+        // Its writes go to the journals that the map names, which must be those with its locks.
+        if let Some(run) = job.aside.as_mut().and_then(|aside| aside.run.as_mut())
+            && !Arc::ptr_eq(&run.ranges, &ranges)
+        {
+            if run.foreign.fits(&ranges) {
+                run.ranges = ranges;
+            } else {
+                self.end_run(&mut job);
+                self.next_turn();
+            }
+        }
+        Some(job)
+    }
+
+    /// Gives a range to the journal that has committed its move.
+    pub(in crate::journal) fn give_away(&mut self, handover: Handover, target: u32, version: u64) {
+        let Handover { range, totals } = handover;
+        self.begin_chore();
+        self.state.version = self.state.version.max(version);
+        if !self.config.omits(Mutant::ForgetTotals) {
+            self.remove_range(totals);
+        }
+        self.add_leftovers(range.clone());
+        let mut ranges = self.map().with_move(&range, target, version);
+        if self.config.omits(Mutant::KeepGivenRange) {
+            ranges = self.map().clone();
+        }
+        self.change_owner(range, ranges);
+    }
+
+    /// Adds a new map to the open batch, and ends the feeds of the range that has moved.
+    pub(super) fn change_owner(&mut self, moved: Range, ranges: RangeMap) {
+        self.across().site.ranges = Arc::new(ranges);
+        self.batch
+            .commit
+            .changes
+            .push(Change { moved: Some(Box::new(moved)), ..Change::default() });
+        self.store_ownership();
+    }
+
+    pub(super) fn store_ownership(&mut self) {
+        let ranges = self.map().assignments();
+        let leftovers = self.across().leftovers.ranges.clone();
+        self.store_record(Subject::Ownership(()), &encode(&OwnershipRecord { ranges, leftovers }));
+    }
+
+    pub(super) fn restore_ownership(&mut self, record: Bytes) -> Result<(), Corrupt> {
+        let OwnershipRecord { ranges, leftovers } = decode(record)?;
+        let stored = RangeMap::from_assignments(ranges);
+        let stored = stored.ok_or_else(|| Corrupt("the ranges are out of order".to_owned()))?;
+        if !self.config.omits(Mutant::ForgetOwnership) {
+            let given = core::mem::replace(&mut self.across().site.ranges, Arc::new(stored));
+            self.learn_ranges(&given);
+        }
+        self.across().leftovers.ranges = leftovers;
+        Ok(())
+    }
+
+    /// Starts the move that a request asks for, and describes the state after that.
+    pub(super) fn report(&mut self, request: &ReportRequest) -> RangeReport {
+        if let Some(range) = &request.pull {
+            self.begin_move(range, request.source);
+        }
+        let mut report = RangeReport {
+            ranges: self.map().assignments(),
+            keys: self.state.keys,
+            bytes: self.fill().filter(|fill| fill.is_complete).map(|fill| fill.bytes),
+            has_leftovers: self.has_leftovers(),
+            ..RangeReport::default()
+        };
+        let now = self.conditions.now;
+        let across = self.across();
+        report.calls_per_second = across.sampler.calls_per_second(now);
+        across.targets.retain(|_, read_at| now < *read_at + TARGET_MEMORY);
+        report.targets.extend(across.targets.keys());
+        report.incoming = across.incoming.as_ref().map(super::Incoming::describe);
+        if request.wants_samples {
+            report.samples.extend(across.sampler.samples.iter().cloned());
+        }
+        report
+    }
+}

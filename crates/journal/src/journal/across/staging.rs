@@ -1,0 +1,244 @@
+//! Stores the rows and pages of an incoming range, as stray rows.
+//!
+//! A read can be ahead of the feed, and a new leader repeats a part of the feed. A row may thus
+//! fall back for a while. It is right again once the feed has passed the last read.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+
+use super::incoming::Unfinished;
+use crate::capacity::Weighed;
+use crate::extent::{id_of_page, number_of_page, page_key};
+use crate::format::{Change, Kind};
+use crate::journal::Journal;
+use crate::range::successor;
+use crate::transaction::lookup;
+use crate::writes::disown;
+use crate::{Changes, Cursor, Event, Extent, Mutant, Page, PageRow, Row};
+
+/// The most old rows that one load asks for. Each may be large.
+const LOAD_ROWS: usize = 64;
+/// Spreads the high half of an extent's id over its fingerprint.
+const ID_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// A part of a response. The journal can commit between any two.
+#[derive(Debug)]
+pub(super) enum Step {
+    /// A row from a scan, which has no older copy.
+    Scanned(PageRow),
+    /// The end of such a page, and the last key that it covers.
+    EndOfRows(Option<Bytes>),
+    Changed {
+        event: Event,
+        has_all_pages: bool,
+    },
+    EndOfChanges(Cursor),
+    /// A page of the value that has this id at the source.
+    Page {
+        key: Bytes,
+        id: u128,
+        number: u32,
+        page: Row,
+    },
+    /// The number of pages that are read of the last unfinished value, unless that are all.
+    EndOfPages(Option<u32>),
+    /// A recent delete of a key, with its version.
+    Deleted(Change),
+}
+
+impl Step {
+    /// The key whose older copy it needs.
+    fn key(&self) -> Option<&Bytes> {
+        match self {
+            Self::Changed { event, .. } => Some(&event.key),
+            Self::Page { key, .. } | Self::Deleted(Change { key, .. }) => Some(key),
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn steps_of_rows(page: Page) -> VecDeque<Step> {
+    page.rows.into_iter().map(Step::Scanned).chain([Step::EndOfRows(page.resume_after)]).collect()
+}
+
+pub(super) fn steps_of_pages(value: &Unfinished, found: Page) -> VecDeque<Step> {
+    let mut steps = VecDeque::new();
+    for PageRow { key, row: page } in found.rows {
+        let number = number_of_page(&key).unwrap_or(u32::MAX);
+        steps.push_back(Step::Page { key: value.key.clone(), id: value.read.id(), number, page });
+    }
+    let last = found.resume_after.and_then(|last| number_of_page(&last));
+    steps.push_back(Step::EndOfPages(last.and_then(|last| last.checked_add(1))));
+    steps
+}
+
+/// The rows come first, so each page goes to the key that has its value in the end.
+pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
+    let (pages, rows): (Vec<_>, Vec<_>) =
+        changes.events.into_iter().partition(|event| event.is_page);
+    let mut owners: BTreeMap<u128, Bytes> = BTreeMap::new();
+    for event in &rows {
+        if let Some(extent) = event.row.as_ref().and_then(|row| row.extent) {
+            owners.insert(extent.id(), event.key.clone());
+        }
+    }
+    let mut page_steps = Vec::new();
+    let mut numbers: BTreeMap<u128, BTreeSet<u32>> = BTreeMap::new();
+    for Event { key, row, .. } in pages {
+        if let Some(id) = id_of_page(&Kind::Page.key(&key))
+            && let (Some(owner), Some(number), Some(page)) =
+                (owners.get(&id), number_of_page(&key), row)
+        {
+            numbers.entry(id).or_default().insert(number);
+            page_steps.push(Step::Page { key: owner.clone(), id, number, page });
+        }
+    }
+    let mut steps = VecDeque::new();
+    for event in rows {
+        let has_all_pages = event.row.as_ref().and_then(Row::pages).is_some_and(|extent| {
+            let sent = numbers.get(&extent.id());
+            sent.is_some_and(|sent| sent.range(..extent.count).count() == extent.count as usize)
+        });
+        steps.push_back(Step::Changed { event, has_all_pages });
+    }
+    steps.extend(page_steps);
+    steps.push_back(Step::EndOfChanges(changes.next));
+    steps
+}
+
+/// The high half of the id of an extent's copy. It tells which extent that is a copy of.
+fn fingerprint(id: u128) -> u64 {
+    ((id >> 64) as u64).wrapping_mul(ID_MULTIPLIER) ^ id as u64
+}
+
+impl<C> Journal<C> {
+    /// Adds steps to the open batch, until that is full. Returns the registers to load, if the next
+    /// one needs any.
+    pub(super) fn store_steps(&mut self) -> Vec<Bytes> {
+        while let Some(step) = self.incoming().steps.pop_front() {
+            if let Some(register) = step.key().map(|key| Row::register(key))
+                && !self.try_load(&register)
+            {
+                let steps = &mut self.incoming().steps;
+                steps.push_front(step);
+                let keys = steps.iter().take(LOAD_ROWS).filter_map(Step::key);
+                return keys.map(|key| Row::register(key)).collect();
+            }
+            self.store_step(step);
+            if self.batch.bytes >= self.config.entry_bytes {
+                break;
+            }
+        }
+        Vec::new()
+    }
+
+    fn store_step(&mut self, step: Step) {
+        let old = step.key().and_then(|key| lookup(self.layers(), &Row::register(key))?).cloned();
+        match step {
+            Step::Scanned(PageRow { key, row }) => {
+                self.incoming().progress.next_key = Some(successor(&key));
+                self.stage_row(&key, None, row, false);
+            }
+            Step::EndOfRows(last) => {
+                self.incoming().progress.next_key = last.as_deref().map(successor);
+            }
+            Step::Changed { event: Event { key, row: Some(row), .. }, has_all_pages } => {
+                let skips_pages = self.config.omits(Mutant::SkipRenamedPages);
+                self.stage_row(&key, old, row, has_all_pages || skips_pages);
+            }
+            Step::Changed { event: Event { key, version, .. }, .. } => {
+                if let Some(old) = &old {
+                    self.forget_staged(&key, old, None);
+                }
+                self.delete_stray(Row::register(&key), &old.unwrap_or_default(), version);
+            }
+            Step::EndOfChanges(next) => self.incoming().progress.cursor = Some(next),
+            Step::Page { id, number, page, .. } => {
+                // Otherwise the key has another value by now, or a later change brings this page.
+                let extent = old.and_then(|root| root.extent);
+                if let Some(copy) =
+                    extent.filter(|copy| self.is_copy_of(*copy, id) && number < copy.count)
+                {
+                    self.begin_chore();
+                    let row = Some(Box::new(page));
+                    self.record(
+                        false,
+                        Change { key: page_key(copy.id(), number), row, ..Change::default() },
+                    );
+                }
+            }
+            Step::EndOfPages(read) => {
+                let unfinished = &mut self.incoming().progress.unfinished;
+                match (read, unfinished.last_mut()) {
+                    (Some(count), Some(value)) => value.read.count = count,
+                    _ => drop(unfinished.pop()),
+                }
+            }
+            Step::Deleted(Change { key, version, .. }) => {
+                if old.is_none() {
+                    self.delete_stray(Row::register(&key), &Row::default(), version);
+                }
+            }
+        }
+    }
+
+    fn stage_row(&mut self, key: &Bytes, old: Option<Row>, mut row: Row, has_all_pages: bool) {
+        self.begin_chore();
+        let old_extent = old.as_ref().and_then(|old| old.extent);
+        let source = row.extent;
+        let kept = old_extent
+            .filter(|copy| source.is_some_and(|source| self.is_copy_of(*copy, source.id())));
+        if let Some(old) = &old {
+            self.forget_staged(key, old, kept);
+        }
+        if let Some(source) = source {
+            row.extent = Some(match kept {
+                // The count must not fall with an older change, or the last pages would leak.
+                Some(copy) => Extent::new(copy.id(), copy.count.max(source.count)),
+                None => Extent::new(self.new_id_for(source.id()), source.count),
+            });
+            if kept.is_none() && source.count > 0 && !has_all_pages {
+                let read = Extent::new(source.id(), 0);
+                self.incoming().progress.unfinished.push(Unfinished { key: key.clone(), read });
+            }
+        }
+        row.queued = 0;
+        let weighed = Weighed::of(key, &row, self.config.paged_bytes);
+        self.incoming().progress.totals.add(weighed);
+        let change = Change {
+            key: Row::register(key),
+            row: Some(Box::new(row)),
+            old_due_ms: old.as_ref().and_then(|old| old.due_ms),
+            is_stray: true,
+            ..Change::default()
+        };
+        self.record(old.is_some(), change);
+        if let Some(replaced) = old.and_then(|old| old.pages()).filter(|_| kept.is_none()) {
+            self.record(false, disown(replaced));
+        }
+    }
+
+    /// Takes a row that is about to be replaced out of the progress, except for pages that stay.
+    fn forget_staged(&mut self, key: &Bytes, old: &Row, kept: Option<Extent>) {
+        let weighed = Weighed::of(key, old, self.config.paged_bytes);
+        let progress = &mut self.incoming().progress;
+        progress.totals.remove(weighed);
+        if old.extent.is_some() && kept.is_none() {
+            progress.unfinished.retain(|value| value.key != *key);
+        }
+    }
+
+    /// A value may return to this journal, or to this key, while the pages of its last stay are
+    /// still being freed. So each copy gets an id of its own.
+    fn new_id_for(&self, source: u128) -> u128 {
+        if self.config.omits(Mutant::KeepPageIds) {
+            return source;
+        }
+        u128::from(fingerprint(source)) << 64 | u128::from(self.state.version)
+    }
+
+    fn is_copy_of(&self, copy: Extent, source: u128) -> bool {
+        copy.id() >> 64 == self.new_id_for(source) >> 64
+    }
+}

@@ -1,0 +1,211 @@
+//! What a journal tells whoever decides on the moves of ranges.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use prost::Message;
+
+use crate::capacity::Weighed;
+use crate::format::peer::{Body, ReportRequest};
+use crate::range::map::Assignment;
+use crate::{Page, PeerRequest, Range, RangeMap, Row, Transaction};
+
+/// A journal keeps this many samples, and takes one in this time on average.
+const MAX_SAMPLES: usize = 1024;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(4);
+/// A sample has the beginnings of a few keys.
+const SAMPLE_KEYS: usize = 6;
+const SAMPLE_KEY_BYTES: usize = 128;
+const RATE_INTERVAL: Duration = Duration::from_secs(2);
+const BUCKETS_PER_PAGE: usize = 16;
+
+/// The state of a journal that shares its keys, as a quorum has confirmed it.
+#[derive(Clone, PartialEq, Message)]
+#[non_exhaustive]
+pub struct RangeReport {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) ranges: Vec<Assignment>,
+    /// The number of its keys.
+    #[prost(uint64, tag = "2")]
+    pub keys: u64,
+    /// Their [size](crate::Fill::bytes), once it has counted that.
+    #[prost(uint64, optional, tag = "3")]
+    pub bytes: Option<u64>,
+    /// The recent rate of its [calls](Transaction::note_call).
+    #[prost(uint64, tag = "4")]
+    pub calls_per_second: u64,
+    /// The range that it is taking over.
+    #[prost(message, optional, tag = "5")]
+    pub incoming: Option<IncomingMove>,
+    /// Whether it has yet to delete the rows of a range that it does not own.
+    #[prost(bool, tag = "6")]
+    pub has_leftovers: bool,
+    /// Some recent calls, if they were asked for.
+    #[prost(message, repeated, tag = "7")]
+    pub samples: Vec<Sample>,
+    /// The journals that have lately copied from it. The map may not name them yet.
+    #[prost(uint32, repeated, tag = "8")]
+    pub targets: Vec<u32>,
+}
+
+/// A move in progress.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct IncomingMove {
+    /// The range.
+    #[prost(message, required, tag = "1")]
+    pub range: Range,
+    /// The journal that still owns it.
+    #[prost(uint32, tag = "2")]
+    pub source: u32,
+    /// The number of keys that are copied.
+    #[prost(uint64, tag = "3")]
+    pub keys: u64,
+    /// Their size.
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+}
+
+/// Keys that one call has used together.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Sample {
+    /// In order. The lowest and the highest are among them, and long ones are cut.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub keys: Vec<Bytes>,
+}
+
+/// The sizes of the keys at the start of a range.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Sizes {
+    /// In order.
+    #[prost(message, repeated, tag = "1")]
+    pub buckets: Vec<Bucket>,
+    /// The last key that they cover, unless they finish the range.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub resume_after: Option<Bytes>,
+}
+
+/// Neighbouring keys.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Bucket {
+    /// The first of them.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub start: Bytes,
+    /// Their number.
+    #[prost(uint64, tag = "2")]
+    pub keys: u64,
+    /// Their [size](crate::Fill::bytes).
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+}
+
+impl PeerRequest {
+    /// Asks for a [`RangeReport`].
+    #[must_use]
+    pub fn report(wants_samples: bool) -> Self {
+        let request = ReportRequest { wants_samples, ..ReportRequest::default() };
+        Self { body: Some(Body::Report(Box::new(request))) }
+    }
+
+    /// Like [`report`](Self::report), and has the journal take a range over from its owner, unless
+    /// it is taking one already. Later leaders go on with that. The move is given up if the owner
+    /// loses some of those keys, or no longer has their changes.
+    #[must_use]
+    pub fn pull(range: &Range, owner: u32) -> Self {
+        let bounds =
+            Range { start: range.start.clone(), end: range.end.clone(), ..Range::default() };
+        let request = ReportRequest { wants_samples: false, pull: Some(bounds), source: owner };
+        Self { body: Some(Body::Report(Box::new(request))) }
+    }
+
+    /// Asks for the [`Sizes`] of a range that the journal owns.
+    #[must_use]
+    pub fn measure(range: Range) -> Self {
+        Self { body: Some(Body::Measure(range)) }
+    }
+}
+
+impl RangeReport {
+    /// The journal's map, which is exact for its own ranges. `None` if the report is malformed.
+    #[must_use]
+    pub fn ranges(&self) -> Option<RangeMap> {
+        RangeMap::from_assignments(self.ranges.clone())
+    }
+}
+
+impl Sizes {
+    pub(crate) fn of(page: Page, paged_bytes: fn(&Row) -> u64) -> Self {
+        let mut buckets = Vec::new();
+        for rows in page.rows.chunks(page.rows.len().div_ceil(BUCKETS_PER_PAGE).max(1)) {
+            let sizes = rows.iter().map(|found| Weighed::of(&found.key, &found.row, paged_bytes));
+            let bytes = sizes.map(|weighed| weighed.bytes).sum();
+            buckets.push(Bucket { start: rows[0].key.clone(), keys: rows.len() as u64, bytes });
+        }
+        Self { buckets, resume_after: page.resume_after }
+    }
+}
+
+/// The calls of one evaluation.
+#[derive(Debug, Default)]
+pub(crate) struct Calls {
+    count: u64,
+    /// `None` unless the evaluation is sampled.
+    samples: Option<Vec<Sample>>,
+}
+
+/// The calls of a journal.
+#[derive(Debug, Default)]
+pub(crate) struct Sampler {
+    /// The calls since `counted_from`, and their rate before that.
+    calls: u64,
+    counted_from: Duration,
+    rate: u64,
+    pub(crate) samples: VecDeque<Sample>,
+    next_at: Duration,
+}
+
+impl Transaction<'_> {
+    /// Notes the keys of one command or transaction, so that moves keep them in one journal. An
+    /// evaluation that runs several independent ones should note each.
+    pub fn note_call<'k>(&mut self, keys: impl IntoIterator<Item = &'k Bytes>) {
+        self.calls.count += 1;
+        let Some(samples) = &mut self.calls.samples else { return };
+        let mut keys: Vec<_> = keys.into_iter().collect();
+        keys.sort_unstable();
+        keys.dedup();
+        let Some(last) = keys.pop() else { return };
+        let some = keys.iter().step_by(keys.len().div_ceil(SAMPLE_KEYS - 1).max(1));
+        let cut = |key: &&Bytes| Bytes::copy_from_slice(&key[..key.len().min(SAMPLE_KEY_BYTES)]);
+        samples.push(Sample { keys: some.chain([&last]).map(cut).collect() });
+    }
+}
+
+impl Sampler {
+    pub(crate) fn begin(&self, now: Duration) -> Calls {
+        Calls { count: 0, samples: if now >= self.next_at { Some(Vec::new()) } else { None } }
+    }
+
+    pub(crate) fn calls_per_second(&mut self, now: Duration) -> u64 {
+        let elapsed = now.saturating_sub(self.counted_from);
+        if elapsed >= RATE_INTERVAL {
+            self.rate = core::mem::take(&mut self.calls) * 1000 / elapsed.as_millis() as u64;
+            self.counted_from = now;
+        }
+        self.rate
+    }
+
+    pub(crate) fn add(&mut self, calls: Calls, now: Duration) {
+        self.calls_per_second(now);
+        self.calls += calls.count;
+        let Some(mut samples) = calls.samples else { return };
+        // One long pipeline must not displace all other calls.
+        samples.truncate(MAX_SAMPLES / 32);
+        self.next_at = now + SAMPLE_INTERVAL * samples.len() as u32;
+        self.samples.extend(samples);
+        self.samples.drain(..self.samples.len().saturating_sub(MAX_SAMPLES));
+    }
+}

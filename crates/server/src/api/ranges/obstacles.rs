@@ -1,0 +1,70 @@
+//! Why journals cannot be split. The member that has found that out gossips it, so that every node
+//! warns of it.
+
+use kvorum_node::{KeyspaceId, UNSPLIT_LABEL, View};
+
+/// More would not fit into a label.
+const MAX_JOURNALS: usize = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    OneKey,
+    UsedTogether,
+    Limit,
+}
+
+impl Obstacle {
+    const ALL: [Self; 3] = [Self::OneKey, Self::UsedTogether, Self::Limit];
+
+    fn word(self) -> &'static str {
+        match self {
+            Self::OneKey => "key",
+            Self::UsedTogether => "together",
+            Self::Limit => "limit",
+        }
+    }
+}
+
+/// Takes the keyspace and the partition of each journal.
+pub(super) fn label(stuck: impl Iterator<Item = (KeyspaceId, u32, Obstacle)>) -> String {
+    let word = |(keyspace, journal, why): (KeyspaceId, u32, Obstacle)| {
+        format!("{}:{journal}:{}", keyspace.0, why.word())
+    };
+    stuck.take(MAX_JOURNALS).map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// For `health` and `status`.
+pub(crate) fn warnings(view: &View) -> Vec<String> {
+    let live = view.members.iter().filter(|(_, member)| member.state.is_live());
+    let labels = live.filter_map(|(id, _)| view.label(*id, UNSPLIT_LABEL));
+    let words = labels.flat_map(str::split_whitespace);
+    let mut warnings: Vec<_> = words.filter_map(|word| warning(view, word)).collect();
+    warnings.dedup();
+    warnings
+}
+
+fn warning(view: &View, word: &str) -> Option<String> {
+    let mut parts = word.split(':');
+    let keyspace = &view.catalog.by_id(KeyspaceId(parts.next()?.parse().ok()?))?.name;
+    let partition: u32 = parts.next()?.parse().ok()?;
+    let named = parts.next()?;
+    let why = match Obstacle::ALL.into_iter().find(|obstacle| obstacle.word() == named)? {
+        Obstacle::OneKey => {
+            "one key has most of its data or calls; see `kvctl bigkeys` and `kvctl hotkeys`"
+                .to_owned()
+        }
+        Obstacle::UsedTogether => format!(
+            "its keys are used together, and would be slower apart; `kvctl keyspace split {keyspace} \
+             KEY` divides them anyway"
+        ),
+        Obstacle::Limit => {
+            return Some(format!(
+                "{keyspace} has journals that are too large or too busy, but has reached the limit \
+                 of journals or ranges; merge small ranges, or raise its `--split-size`"
+            ));
+        }
+    };
+    Some(format!(
+        "partition {partition} of {keyspace} is too large or too busy, and cannot be split: {why}"
+    ))
+}

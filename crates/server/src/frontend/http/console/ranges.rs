@@ -1,0 +1,61 @@
+//! `api/ranges`: the ranges of one keyspace, and their moves.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_journal::Range;
+use serde_json::{Value, json};
+
+use super::error::ApiError;
+use super::query::Query;
+use super::render;
+use crate::api::admin::Viewer;
+
+/// The page asks again every few seconds.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) async fn ranges(viewer: &Viewer, query: Query<'_>) -> Result<Bytes, ApiError> {
+    let admin = viewer.admin();
+    let view = admin.view();
+    let with_ranges =
+        admin.keyspaces(&view).filter(|keyspace| view.catalog.ranges(keyspace.id).is_some());
+    let names: Vec<String> = with_ranges.map(|keyspace| keyspace.name.to_string()).collect();
+    let asked: Option<String> = query.parse("keyspace")?;
+    let chosen = asked.filter(|name| names.contains(name)).or_else(|| names.first().cloned());
+    let mut ranges = Vec::new();
+    let mut moves = Vec::new();
+    if let Some(name) = &chosen {
+        let listing = admin.ranges(name, TIMEOUT).await?;
+        for status in listing.ranges {
+            ranges.push(json!({
+                "bounds": bounds(&status.range),
+                "partition": status.partition,
+                "leader": status.leader,
+                "keys": status.keys,
+                "bytes": status.bytes,
+                "calls_per_second": status.calls_per_second,
+            }));
+        }
+        for running in listing.moves {
+            moves.push(json!({
+                "bounds": bounds(&running.range),
+                "source": running.source,
+                "target": running.target,
+                "keys": running.keys,
+                "bytes": running.bytes,
+            }));
+        }
+    }
+    render(
+        move || json!({ "keyspaces": names, "keyspace": chosen, "ranges": ranges, "moves": moves }),
+    )
+    .await
+}
+
+fn bounds(range: &Range) -> Value {
+    let text = |key: &Bytes| match str::from_utf8(key) {
+        Ok(text) if !text.contains(char::is_control) => text.to_owned(),
+        _ => key.escape_ascii().to_string(),
+    };
+    json!({ "from": text(&range.start), "to": range.end.as_ref().map(text) })
+}
