@@ -89,6 +89,13 @@ pub(crate) fn ignored_tests(root: &Path) -> Result<Command> {
     Ok(command)
 }
 
+/// Like [`ignored_tests`], for all process tests. The caller sets `TESTS_PROGRAMS`.
+pub(crate) fn process_tests(root: &Path) -> Command {
+    let mut command = everything(root, "test");
+    command.args(["--test=processes", "--", "--include-ignored"]);
+    command
+}
+
 /// Like [`ignored_tests`], for all tests of the [`SIMULATED`] crates' binaries.
 pub(crate) fn simulations(root: &Path) -> Command {
     let mut command = cargo::command(root);

@@ -132,6 +132,8 @@ pub(crate) struct Habits {
     pub(crate) uses_cache: bool,
     pub(crate) uses_ranges: bool,
     pub(crate) uses_pairs: bool,
+    /// Whether some of those read slowly, and others lose their reply and are retried late.
+    pub(crate) has_slow_pairs: bool,
     /// Whether several journals announce one series of messages. That keeps its order only as long
     /// as no node is given up.
     pub(crate) shares_announcements: bool,
@@ -153,6 +155,7 @@ impl StrongConfig {
             uses_cache,
             uses_ranges: self.has_ranges,
             uses_pairs,
+            has_slow_pairs: uses_pairs && seed % 20 >= 10,
             shares_announcements: uses_pairs && has_only_storms(seed),
         };
         match self.scenario {

@@ -94,7 +94,7 @@ fn mistakes_get_clear_errors() {
 
     run(&cluster, &format!("keyspace create fixed {RANGE}"));
     assert_refused(&cluster, "keyspace convert fixed --placement single --yes", "kvctl export");
-    assert_refused(&cluster, "keyspace convert default --placement range --yes", "kvctl export");
+    assert_refused(&cluster, "keyspace convert default --placement range --yes", "strong keyspace");
 }
 
 #[test]

@@ -177,9 +177,7 @@ mod acceptance {
             let endpoint = cluster.node(if victim == "n2" { "n3" } else { "n2" }).client.clone();
             thread::scope(|scope| {
                 // Its result is left open, because the nodes must finish the move without it.
-                scope.spawn(|| {
-                    kvctl(&endpoint, &["keyspace", verb, "db0", "m"], b"")
-                });
+                scope.spawn(|| kvctl(&endpoint, &["keyspace", verb, "db0", "m"], b""));
                 wait_for("the copy has begun", || copied_keys(&cluster).filter(|keys| *keys > 0));
                 cluster.node_mut(victim).kill();
             });

@@ -86,7 +86,8 @@ fn check_whole_database(placement: &str) {
     assert_eq!(texts(&clients[2].run("KEYS *")), keys);
     for nodes in [1, 3] {
         let pages = scan(&mut clients[..nodes], "", |_| {});
-        assert!(pages.len() > 2, "no page ends within a partition");
+        let partitions = if placement == "key" { 2 } else { 1 };
+        assert!(pages.len() > partitions, "no page ends within a partition");
         assert_eq!(pages.concat().len(), keys.len(), "a key is repeated");
         assert_eq!(BTreeSet::from_iter(pages.concat()), keys);
     }

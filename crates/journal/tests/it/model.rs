@@ -91,7 +91,7 @@ mod acceptance {
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn transactions_across_journals_pass_many_more_seeds() {
-        super::ranges::passes(4..1000);
+        super::ranges::passes(2..1000);
     }
 
     #[test]

@@ -57,6 +57,8 @@ const QUOTAS: u16 = 50;
 /// The same for transactions on pairs of ranges, and for messages beside them.
 const MEETINGS: u16 = 800;
 const SHARED_MESSAGES: u16 = 400;
+/// The permille of those transactions whose reply is lost, with slow pairs.
+const LOST_REPLIES: u16 = 150;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -402,7 +404,9 @@ impl StrongClients {
             return Some(Query::Publish(env.messages.next_id()));
         }
         if self.habits.uses_pairs && self.random.permille(MEETINGS) {
-            return Some(Query::Meeting(Meeting::draw(&mut self.random)));
+            let meeting = Meeting::draw(&mut self.random);
+            let is_varied = self.habits.has_slow_pairs;
+            return Some(Query::Meeting(if is_varied { meeting.varied() } else { meeting }));
         }
         if self.habits.uses_redis && self.random.permille(REDIS_CALLS) {
             return Some(Query::Redis(self.redis.draw()));
@@ -536,6 +540,9 @@ impl StrongClients {
             let mut delay = delay + env.gray.request_delay(host, env.now);
             if is_in_doubt && self.habits.is_patient && self.random.permille(SLOW_RECONNECTS) {
                 delay += self.random.millis(1000, 4000);
+            }
+            if is_in_doubt && self.habits.has_slow_pairs {
+                delay += self.random.millis(100, 1000);
             }
             env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor });
             env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });

@@ -4,9 +4,11 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, BufMut, Bytes};
-use kvorum_journal::{Miss, Row, Transaction};
+use kvorum_journal::{Miss, Range, Row, Transaction};
 use kvorum_node::ClientOperation;
 use kvorum_node::strong::{Invocation, Procedure, ProcedureInput};
 
@@ -16,8 +18,8 @@ use crate::random::{Purpose, Random};
 /// Between any two of them is a boundary that every run begins with.
 const KEYS: [&str; CELLS] = ["a-cell", "m-cell", "t-cell", "~cell"];
 const CELLS: usize = 4;
-/// The first byte of the input, which is longer than that of a message.
-const MARK: u8 = b'p';
+/// How often a slow reader is resumed before it goes on, which takes about three seconds.
+const SLOW_RUNS: u32 = 1200;
 
 /// How often two cells were written together, and by which meeting at last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,6 +32,26 @@ struct Tally {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Meeting {
     id: u64,
+    kind: Kind,
+}
+
+/// Its value is the first byte of the input, which is longer than that of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+enum Kind {
+    Plain = b'p',
+    /// It pauses after its first lock, so that a change of leader can lose that.
+    Slow = b'q',
+    /// It reads the cell of its coordinator with a scan.
+    Scanning = b'r',
+}
+
+/// A meeting at its coordinator.
+#[derive(Debug)]
+struct Running {
+    meeting: Meeting,
+    is_busy: Arc<AtomicBool>,
+    busy_runs: u32,
 }
 
 /// The tallies that clients have seen.
@@ -42,7 +64,17 @@ pub(super) struct Tallies {
 
 impl Meeting {
     pub(super) fn draw(random: &mut Random) -> Self {
-        Self { id: random.next() }
+        Self { id: random.next(), kind: Kind::Plain }
+    }
+
+    /// Gives some of those that only read another kind.
+    pub(super) fn varied(self) -> Self {
+        let kind = match self.id % 32 {
+            1 => Kind::Slow,
+            _ if self.id % 4 == 3 => Kind::Scanning,
+            _ => Kind::Plain,
+        };
+        Self { kind, ..self }
     }
 
     /// A write of each pair in both orders. Unless one gives way, they deadlock.
@@ -58,7 +90,15 @@ impl Meeting {
     }
 
     pub(super) fn decode(input: &[u8]) -> Option<Self> {
-        Some(Self { id: u64::from_be_bytes(input.strip_prefix(&[MARK])?.try_into().ok()?) })
+        let (mark, id) = input.split_first()?;
+        let mut kinds = [Kind::Plain, Kind::Slow, Kind::Scanning].into_iter();
+        let kind = kinds.find(|kind| *kind as u8 == *mark)?;
+        Some(Self { id: u64::from_be_bytes(id.try_into().ok()?), kind })
+    }
+
+    pub(super) fn start(self, is_busy: Arc<AtomicBool>) -> Box<dyn Procedure> {
+        let busy_runs = if self.kind == Kind::Slow { SLOW_RUNS } else { 0 };
+        Box::new(Running { meeting: self, is_busy, busy_runs })
     }
 
     pub(super) fn is_write(self) -> bool {
@@ -67,7 +107,7 @@ impl Meeting {
 
     pub(super) fn operation(self) -> ClientOperation {
         let mut invocation = Invocation::default();
-        invocation.input = [&[MARK][..], &self.id.to_be_bytes()].concat().into();
+        invocation.input = [&[self.kind as u8][..], &self.id.to_be_bytes()].concat().into();
         invocation.needs_space = self.is_write();
         let attempt = if self.is_write() { Some(attempt(self.id)) } else { None };
         ClientOperation::procedure(KEYS[self.cells()[0]].into(), invocation, attempt)
@@ -82,20 +122,32 @@ impl Meeting {
     }
 }
 
-impl Procedure for Meeting {
+impl Procedure for Running {
     fn run(&mut self, rows: &mut Transaction<'_>, _: ProcedureInput) -> Result<Bytes, Miss> {
-        let cells = self.cells();
+        let meeting = self.meeting;
+        let cells = meeting.cells();
+        let scans = meeting.kind == Kind::Scanning;
         // The coordinator's own cell comes last, so that the other locks alone keep the order.
-        for cell in cells.iter().rev() {
+        for cell in cells.iter().skip(scans.into()).rev() {
             rows.get(KEYS[*cell].as_bytes())?;
+            if self.busy_runs > 0 {
+                self.busy_runs -= 1;
+                self.is_busy.store(true, Ordering::Relaxed);
+                return Err(Miss::BUSY);
+            }
         }
         let mut output = Vec::new();
         for (index, cell) in cells.iter().enumerate() {
-            let stored = rows.get(KEYS[*cell].as_bytes())?.map(|row| row.value.clone());
+            let key = Bytes::from_static(KEYS[*cell].as_bytes());
+            let stored = if scans && index == 0 {
+                rows.scan(&Range::of_key(key))?.rows.first().map(|found| found.row.value.clone())
+            } else {
+                rows.get(&key)?.map(|row| row.value.clone())
+            };
             let mut tallies = decode_cell(&mut stored.unwrap_or_default());
-            if self.is_write() {
+            if meeting.is_write() {
                 let tally = &mut tallies[cells[1 - index]];
-                *tally = Tally { count: tally.count + 1, writer: self.id };
+                *tally = Tally { count: tally.count + 1, writer: meeting.id };
                 rows.put(KEYS[*cell], Row::new(encode_cell(tallies)));
             }
             output.extend(encode_cell(tallies));

@@ -85,7 +85,7 @@ impl Interpreter for Probe {
             return Some((Box::new(visit), Vec::new()));
         }
         if let Some(meeting) = Meeting::decode(input) {
-            return Some((Box::new(meeting), Vec::new()));
+            return Some((meeting.start(Arc::clone(&self.is_busy)), Vec::new()));
         }
         let id = input.clone().get_u64();
         let publish =

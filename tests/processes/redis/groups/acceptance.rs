@@ -1,5 +1,6 @@
 //! Many clients, bounds on real time, and a stock job queue.
 
+mod growth;
 mod jobs;
 mod million;
 mod workers;

@@ -21,6 +21,11 @@ impl StrongClients {
         let session = to.session as usize;
         let Session { requests, pending, .. } = &mut self.sessions[session];
         let Some(mut pending) = pending.take_if(|_| *requests == to.request) else { return };
+        let is_lost = self.habits.has_slow_pairs
+            && session < self.looping
+            && matches!(pending.query, Query::Meeting(_))
+            && self.random.permille(super::LOST_REPLIES);
+        let response = response.filter(|_| !is_lost);
         let renewal = pending.anchor.and(response.as_ref()).and_then(ClientAnchor::renewal);
         if let Some(version) = renewal.filter(|_| !pending.is_in_doubt) {
             pending.anchoring = match pending.anchoring {

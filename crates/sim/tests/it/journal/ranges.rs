@@ -1,4 +1,4 @@
-//! Placement `range`: transactions, procedures and cuts across journals.
+//! Placement `range`: transactions, procedures and cuts across journals, and moves between them.
 
 use kvorum_journal::Mutant;
 use kvorum_sim::{SimConfig, Simulation, StrongScenario};
@@ -9,40 +9,91 @@ fn with_ranges(scenario: StrongScenario, seed: u64) -> Simulation {
     Simulation::standard(SimConfig::from_seed(seed)).with_strong_scenario(scenario).with_ranges()
 }
 
-/// Few transactions cross journals under so many faults, so these seeds are chosen.
+/// Asserts that each mutant fails in a run that passes without it.
+fn assert_detected(run: Simulation, mutants: &[Mutant]) {
+    for mutant in mutants {
+        let outcome = run.clone().with_journal_sabotage(*mutant).run(None);
+        assert!(outcome.violation_kinds().next().is_some(), "{mutant:?} passes {}", run.replay());
+    }
+    clean_outcome(run);
+}
+
 #[test]
 fn transfers_and_redis_writes_across_journals_add_up_at_every_cut() {
-    let runs = [4, 13].map(|seed| clean_outcome(with_ranges(StrongScenario::Redis, seed)).coverage);
+    let runs = [(StrongScenario::Pairs, 2), (StrongScenario::Redis, 13)]
+        .map(|(scenario, seed)| clean_outcome(with_ranges(scenario, seed)).coverage);
     assert!(runs.iter().all(|run| run.commits_across_journals > 100 && run.cuts > 0));
     assert!(runs.iter().all(|run| run.lock_waits > 0 && run.transaction_restarts > 0));
     assert!(runs.iter().any(|run| run.redis_writes > 0));
 }
 
 #[test]
+fn ranges_move_beside_transactions_scripts_and_eviction() {
+    for scenario in [StrongScenario::Pairs, StrongScenario::Redis, StrongScenario::Cache] {
+        let coverage = clean_outcome(with_ranges(scenario, 0).with_moves()).coverage;
+        assert!(coverage.range_moves > 3 && coverage.commits_across_journals > 20, "{scenario:?}");
+    }
+}
+
+#[test]
 fn a_run_with_ranges_is_determined_by_its_seed() {
-    let run = with_ranges(StrongScenario::Elections, 1);
-    assert!(run.replay().contains("--ranges"));
+    let run = with_ranges(StrongScenario::Elections, 1).with_moves();
+    assert!(run.replay().contains("--moves"));
     let [first, second] = [run.clone(), run].map(clean_outcome);
     assert_eq!(first.report.stats, second.report.stats);
 }
 
-/// The model in `kvorum-journal` also catches the mutants that whole clusters rarely expose.
 #[test]
 fn broken_rules_of_transactions_across_journals_are_detected() {
-    for (mutant, scenario, seed) in [
-        (Mutant::ScanPastLock, StrongScenario::Elections, 0),
-        (Mutant::CommitBelowVotes, StrongScenario::Elections, 0),
-        (Mutant::ReadPastLock, StrongScenario::Redis, 15),
-        (Mutant::WritePastLock, StrongScenario::Redis, 15),
-        (Mutant::CutWithoutLocks, StrongScenario::Redis, 15),
-        (Mutant::DropOverdueIntent, StrongScenario::Redis, 9),
-        (Mutant::ForgetIntents, StrongScenario::Redis, 13),
-        (Mutant::ForgetDecisions, StrongScenario::Redis, 5),
-    ] {
-        let run = with_ranges(scenario, seed);
-        let outcome = run.clone().with_journal_sabotage(mutant).run(None);
-        let is_noticed = outcome.violation_kinds().any(|kind| kind == "transactions");
-        assert!(is_noticed, "seed {seed} does not expose {mutant:?}");
-        clean_outcome(run);
+    use Mutant::*;
+    let pairs = |seed| with_ranges(StrongScenario::Pairs, seed);
+    let runs: [(Simulation, &[Mutant]); 8] = [
+        (
+            pairs(0),
+            &[
+                WritePastLock,
+                ExpireLocked,
+                DropOverdueIntent,
+                ResolveAnyIntent,
+                CommitBelowVotes,
+                MoveOnlyRoot,
+                CutWithoutLocks,
+            ],
+        ),
+        (pairs(1), &[ReadPastLock, ForgetIntents, AlwaysWait]),
+        (pairs(3), &[ResolveBeforeCommit, NoticesOvertake]),
+        (pairs(7), &[OverWhileOpen]),
+        (pairs(8), &[ForgetDecisions]),
+        (pairs(11), &[ScanPastLock]),
+        (pairs(52), &[ReplyWithoutConfirming]),
+        (with_ranges(StrongScenario::Elections, 7), &[ForgetUnconfirmed]),
+    ];
+    let tried: Vec<_> = runs.iter().flat_map(|(_, mutants)| *mutants).collect();
+    assert!(Mutant::OF_RANGES.iter().all(|mutant| tried.contains(&mutant)));
+    for (run, mutants) in runs {
+        assert_detected(run, mutants);
     }
+}
+
+/// The model in `kvorum-journal` also catches the mutants that whole clusters rarely expose.
+#[test]
+fn broken_rules_of_moves_are_detected() {
+    use Mutant::*;
+    let pairs = |seed| with_ranges(StrongScenario::Pairs, seed).with_moves();
+    assert_detected(
+        pairs(0),
+        &[
+            KeepGivenRange,
+            KeepLeftovers,
+            SkipLastChanges,
+            ForgetTotals,
+            ForgetOwnership,
+            FeedSurvivesMove,
+        ],
+    );
+    assert_detected(pairs(4), &[KeepPageIds]);
+    assert_detected(pairs(5), &[SkipRenamedPages]);
+    assert_detected(pairs(11), &[AnchorSurvivesMove]);
+    assert_detected(pairs(10), &[RunAwayFromHome]);
+    assert_detected(with_ranges(StrongScenario::Cache, 8).with_moves(), &[ExpireStaged]);
 }

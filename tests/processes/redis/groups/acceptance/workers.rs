@@ -13,7 +13,7 @@ use crate::redis::harness::{Value, start, words};
 
 /// Cargo runs tests in the directory of their package.
 const SCRIPTS: &str = "processes/redis/groups/acceptance/workers";
-const LIBRARIES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/job-queues");
+pub(super) const LIBRARIES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/job-queues");
 const ROUNDS: usize = 10;
 const WORKERS: [&str; 4] = [
     "python3 -m celery -A tasks worker --concurrency 1",
@@ -64,7 +64,7 @@ fn workers_survive_rolling_restarts_and_conversions() {
     }
 }
 
-fn command(line: &str, address: &str) -> Command {
+pub(super) fn command(line: &str, address: &str) -> Command {
     let words = words(line);
     let mut command = Command::new(words[0]);
     command.current_dir(SCRIPTS).args(&words[1..]);
