@@ -9,6 +9,7 @@ mod churn;
 mod docker_context;
 mod install;
 mod large;
+mod moves;
 mod packages;
 mod upgrade;
 
@@ -21,10 +22,6 @@ use clap::ValueEnum;
 use crate::process::Programs;
 use crate::release::{self, Checkout};
 use crate::{cargo, ci, examples, features};
-
-const TESTS_OF_SINGLE: &[&str] = &["redis::", "journal::", "cache::"];
-/// These are too slow, or check what differs: the placement, the one journal, or a feed's cursor.
-const NOT_WITH_MOVES: &[&str] = &["acceptance::", "speed::", "::measure_"];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -130,7 +127,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         let run = match part {
             Part::Upgrade => upgrade::run,
             Part::Tests => tests,
-            Part::Moves => moves,
+            Part::Moves => moves::run,
             Part::Backup => backup::run,
             Part::Churn => churn::run,
             Part::Large => large::run,
@@ -158,12 +155,4 @@ fn tests(context: &Context<'_>) -> Result<()> {
     let mut tests = ci::ignored_tests(context.root)?;
     cargo::run(tests.env("TESTS_PROGRAMS", programs.directory()).args(filter))?;
     cargo::run(ci::simulations(context.root).args(filter))
-}
-
-fn moves(context: &Context<'_>) -> Result<()> {
-    let programs = context.optimised_programs()?;
-    let mut tests = ci::process_tests(context.root);
-    tests.env("TESTS_PROGRAMS", programs.directory()).env("TESTS_RANDOM_MOVES", "1");
-    tests.args(TESTS_OF_SINGLE).args(NOT_WITH_MOVES.iter().map(|name| format!("--skip={name}")));
-    cargo::run(&mut tests)
 }

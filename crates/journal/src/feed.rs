@@ -151,7 +151,7 @@ impl Collected {
             let skipped = if *first == from.position { from.offset as usize } else { 0 };
             let extents = watch.wanted_extents(commit);
             for (change, offset) in commit.changes.iter().zip(1..).skip(skipped) {
-                // The other changes of those keys are in another feed, which has no order with this.
+                // The other changes of those keys are in another feed, in no order with this one.
                 if change.moved.as_ref().is_some_and(|moved| moved.overlaps(keys))
                     && !config.omits(Mutant::FeedSurvivesMove)
                 {

@@ -1,6 +1,7 @@
 //! Ranges of keys, and their pages.
 
 pub(crate) mod map;
+pub(crate) mod report;
 
 use core::ops::Bound;
 

@@ -13,7 +13,7 @@ use self::foreign::{Access, Location, Wants};
 use crate::capacity::Sketch;
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
-use crate::report::Calls;
+use crate::range::report::Calls;
 use crate::table::{Rows, Table, weight};
 use crate::writes::Writes;
 use crate::{Activity, Cache, Cursor, Fill, Page, Range, Replaced, Row};

@@ -114,8 +114,8 @@ pub enum StrongScenario {
     /// does not choose this.
     Ranges,
     /// Patient clients run many short transactions on pairs of ranges, between brief faults and
-    /// moves of the leaders. Every fourth seed has only an unreliable network. `any` does not choose
-    /// this.
+    /// moves of the leaders. Every fourth seed has only an unreliable network. `any` does not
+    /// choose this.
     Pairs,
 }
 

@@ -296,8 +296,8 @@ impl KeyspaceAlteration {
         self.field("notify_keyspace_events")
     }
 
-    /// With placement `range`, sets the size at which a journal gives a range away. With 0, no range
-    /// moves by itself.
+    /// With placement `range`, sets the size at which a journal gives a range away. With 0, no
+    /// range moves by itself.
     pub fn split_size_bytes(mut self, bytes: u64) -> KeyspaceAlteration {
         self.keyspace.split_size_bytes = Some(bytes);
         self.field("split_size_bytes")

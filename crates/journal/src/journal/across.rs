@@ -36,7 +36,7 @@ use kvorum_commit::{Claim, Coordinator, Mode, Participant, TransactionId, Waiter
 use super::{BatchJob, Journal, Pending};
 use crate::format::peer::{Body, PeerResponse, Wanted};
 use crate::format::{Kind, decode};
-use crate::report::{Calls, Sampler};
+use crate::range::report::{Calls, Sampler};
 use crate::transaction::foreign::{Access, Foreign, Site};
 use crate::{Io, PeerRequest, Portion, Range, RangeMap, Ticket};
 use coordinate::Unsent;

@@ -162,8 +162,8 @@ impl<C> Journal<C> {
         // for a new anchor.
         let is_indexed = anchor >= Some(self.receipts.forgotten_version)
             || job.searched >= Some(self.receipts.forgotten_position);
-        // Receipts do not move. An attempt that has run in an earlier owner of its key has a version
-        // above its anchor, and the move has a still higher one.
+        // Receipts do not move. An attempt that has run in an earlier owner of its key has a
+        // version above its anchor, and the move has a still higher one.
         let arrival = self.arrival_of(&job);
         let may_have_run_elsewhere = anchor.is_some_and(|anchor| anchor < arrival)
             && !self.config.omits(Mutant::AnchorSurvivesMove);

@@ -69,7 +69,7 @@ impl<C> Journal<C> {
         run.page_rounds += u32::from(wants.values().any(|wanted| !wanted.pages.is_empty()));
         for (journal, mut wanted) in wants {
             read_ahead(run, &mut wanted, load_keys);
-            // That journal may know other boundaries. It must not read what this one places elsewhere.
+            // That journal may know other boundaries, and must keep to those of this one.
             let portion = wanted.range.as_ref().map(|range| ranges.first_portion(range));
             let range = portion.as_ref().map(|portion| portion.range.clone());
             let request = LockRequest {

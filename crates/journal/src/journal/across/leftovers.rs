@@ -1,5 +1,5 @@
-//! Deletes the *stray* rows of ranges that a journal does not own: those that it has given away, and
-//! the copies for a move that has failed. No request and no feed sees them.
+//! Deletes the *stray* rows of ranges that a journal does not own: those that it has given away,
+//! and the copies for a move that has failed. No request and no feed sees them.
 
 use bytes::Bytes;
 

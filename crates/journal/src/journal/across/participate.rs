@@ -38,8 +38,8 @@ impl<C> Journal<C> {
     /// [`Transaction::roll_back`]. It sees no other.
     pub fn receive(&mut self, call: C, request: PeerRequest) {
         let Some(body) = request.body.filter(|_| self.across.is_some()) else {
-            // The sender has heard of the ranges sooner. `NotRun` would ask for another try at once,
-            // and the caller would never get round to the news.
+            // The sender has heard of the ranges sooner. `NotRun` would ask for another try at
+            // once, and the caller would never get round to the news.
             return self.reply(Some(call), Reply::Unknown);
         };
         let mut job = BatchJob::new(None);

@@ -318,8 +318,8 @@ impl Catalog {
         }
 
         if self.ranges(keyspace.id).is_some() {
-            let why = "placement `range` cannot be converted; `kvctl keyspace merge` joins its ranges, \
-                       and `kvctl export` and `kvctl import` copy its keys";
+            let why = "placement `range` cannot be converted; `kvctl keyspace merge` joins its \
+                       ranges, and `kvctl export` and `kvctl import` copy its keys";
             return Err(refusal(name, why));
         }
         if let Placement::Range(_) = placement {

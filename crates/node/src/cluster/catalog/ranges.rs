@@ -107,8 +107,8 @@ impl Catalog {
         Ok(self)
     }
 
-    /// Why a keyspace cannot take a move that adds two boundaries and a journal, if it cannot. Moves
-    /// that run at the same time may still pass the limits by a little.
+    /// Why a keyspace cannot take a move that adds two boundaries and a journal, if it cannot.
+    /// Moves that run at the same time may still pass the limits by a little.
     #[must_use]
     pub fn obstacle_to_splitting(&self, id: KeyspaceId) -> Option<&'static str> {
         if self.ranges(id)?.ranges().count() + 2 > MAX_RANGES {
@@ -148,7 +148,8 @@ impl Catalog {
         let name = keyspace.name.to_string();
         let why = if next.ranges(keyspace.id).is_none() {
             format!(
-                "only placement `range` has a split size; run `kvctl keyspace convert {name} --placement range` first"
+                "only placement `range` has a split size; run `kvctl keyspace convert {name} \
+                 --placement range` first"
             )
         } else if (1..MIN_SPLIT_BYTES).contains(&bytes) {
             format!(

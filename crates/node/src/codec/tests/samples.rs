@@ -263,7 +263,7 @@ pub(super) fn typed(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
             command,
             attempt: draws.pick(&attempts),
             hops: draws.byte(),
-            journal: [None, Some(kvorum_ring::PartitionId(7))][usize::from(draws.byte() % 2)],
+            journal: None,
         });
         let timeout = Duration::from_millis(draws.number() >> 32);
         let request = Box::new(ClientRequest::new(keyspace, timeout, operation));
@@ -348,6 +348,13 @@ pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
         ClientOperation::stage(draws.bytes(), Staging::default(), None),
         ClientOperation::watch(keyspace, key.partition(), watch),
         ClientOperation::flush(keyspace, key.partition()),
+        ClientOperation::Command(KeyCommand {
+            key: draws.bytes(),
+            command: Command::Read,
+            attempt: None,
+            hops: 0,
+            journal: Some(key.partition()),
+        }),
     ] {
         let request = Box::new(ClientRequest::new(keyspace, Duration::from_secs(1), operation));
         all.push(Body::Forward { op, request });

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use kvorum_journal::{PeerRequest, Range, RangeMap, RangeReport, Sizes};
 use kvorum_node::control::{ClusterChange, Proposal};
-use kvorum_node::{ClientOperation, KeyspaceChange, KeyspaceId, View};
+use kvorum_node::{ClientOperation, ClientResponse, KeyspaceChange, KeyspaceId, View};
 use kvorum_ring::PartitionId;
 use tokio::time::{Instant, sleep};
 
@@ -103,7 +103,7 @@ impl Journals {
         wants_samples: bool,
         timeout: Duration,
     ) -> Option<RangeReport> {
-        self.ask(journal, PeerRequest::report(wants_samples), timeout).await
+        self.ask(journal, PeerRequest::report(wants_samples), timeout).await.into_answer().ok()
     }
 
     /// Reads the sizes at the start of a range, until they exceed a limit.
@@ -117,8 +117,11 @@ impl Journals {
         let mut sizes = Sizes::default();
         let mut bytes = 0;
         loop {
-            let page: Sizes =
-                self.ask(journal, PeerRequest::measure(rest.clone()), TIMEOUT).await?;
+            let page: Sizes = self
+                .ask(journal, PeerRequest::measure(rest.clone()), TIMEOUT)
+                .await
+                .into_answer()
+                .ok()?;
             sizes.resume_after = page.resume_after;
             for bucket in page.buckets {
                 bytes += bucket.bytes;
@@ -137,7 +140,7 @@ impl Journals {
         }
     }
 
-    /// Records a map in the catalog, if it has later moves, and waits for the members to learn that.
+    /// Records a map in the catalog, if it has later moves, and waits until the members know.
     pub(crate) async fn publish(
         &self,
         node: &NodeHandle,
@@ -162,8 +165,8 @@ impl Journals {
     ) -> MoveState {
         let mut request = PeerRequest::pull(&wanted.range, wanted.source);
         loop {
-            let Some(report) = self.ask::<RangeReport>(wanted.target, request, TIMEOUT).await
-            else {
+            let response = self.ask(wanted.target, request, TIMEOUT).await;
+            let Ok(report) = response.into_answer::<RangeReport>() else {
                 return MoveState::NotRunning;
             };
             if let Some(ranges) = report.ranges()
@@ -186,15 +189,10 @@ impl Journals {
         }
     }
 
-    async fn ask<T: prost::Message + Default>(
-        &self,
-        journal: u32,
-        request: PeerRequest,
-        timeout: Duration,
-    ) -> Option<T> {
+    async fn ask(&self, journal: u32, request: PeerRequest, timeout: Duration) -> ClientResponse {
         let partition = PartitionId(journal as u16);
         let operation = ClientOperation::ask_journal(self.storage_id, partition, request);
-        data::call_internal(self.keyspace, timeout, operation).await.into_answer().ok()
+        data::call_internal(self.keyspace, timeout, operation).await
     }
 }
 

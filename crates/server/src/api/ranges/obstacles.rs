@@ -54,8 +54,8 @@ fn warning(view: &View, word: &str) -> Option<String> {
                 .to_owned()
         }
         Obstacle::UsedTogether => format!(
-            "its keys are used together, and would be slower apart; `kvctl keyspace split {keyspace} \
-             KEY` divides them anyway"
+            "its keys are used together, and would be slower apart; `kvctl keyspace split \
+             {keyspace} KEY` divides them anyway"
         ),
         Obstacle::Limit => {
             return Some(format!(

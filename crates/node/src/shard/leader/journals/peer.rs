@@ -54,7 +54,7 @@ impl AskJournal {
         }
     }
 
-    /// Sends the request, while earlier copies may still be on their way. The first response counts.
+    /// Sends the request, while earlier copies may be on their way. The first response counts.
     fn send(&mut self, env: &mut Env<'_>) {
         let storage_id = self.handle.name.1;
         let Some(keyspace) = env.cx.view().catalog.by_storage_id(storage_id).map(|found| found.id)

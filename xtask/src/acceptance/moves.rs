@@ -1,0 +1,42 @@
+//! Runs the tests of placement `single` on `range`, while ranges move all the time.
+
+use anyhow::Result;
+
+use super::Context;
+use crate::{cargo, ci};
+
+const TESTS: [&str; 4] = ["redis::", "journal::", "cache::", "ranges::backup::"];
+const DIFFERENTIAL_TEST: &str = "redis::differential::long::a_single_database";
+const TOO_SLOW: [&str; 4] = ["acceptance::", "speed::", "::measure_", "long::"];
+/// These check what differs with `range`.
+const DIFFERENT: [&str; 13] = [
+    // It cannot be converted.
+    "a_full_keyspace_refuses_growth",
+    "backups_exports_and_imports_carry_large_values",
+    "a_redis_scan_misses_no_key_across_a_conversion",
+    "conversions_keep_versions",
+    "the_shares_of_a_spread_database",
+    "a_refusal_names_the_conversion",
+    // It has several journals, and they never rest.
+    "only_a_new_cluster_creates_single_databases",
+    "journal::histories::",
+    "a_stop_ends_a_wait",
+    // A move expires cursors, and blocked clients then try again in any order.
+    "journal::watch::",
+    "kvbench_verifies_and_measures_transactions_and_watches",
+    "are_served_in_the_order_in_which_they_blocked",
+    // `NOLOOP` has no effect.
+    "tracking::options_choose_the_keys",
+];
+
+pub(super) fn run(context: &Context<'_>) -> Result<()> {
+    let programs = context.optimised_programs()?;
+    let tests = || {
+        let mut command = ci::process_tests(context.root);
+        command.env("TESTS_PROGRAMS", programs.directory()).env("TESTS_RANDOM_MOVES", "1");
+        command
+    };
+    let skips = TOO_SLOW.iter().chain(&DIFFERENT).map(|name| format!("--skip={name}"));
+    cargo::run(tests().args(TESTS).args(skips))?;
+    cargo::run(tests().arg(DIFFERENTIAL_TEST))
+}
