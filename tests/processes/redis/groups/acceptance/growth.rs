@@ -27,7 +27,7 @@ fn sessions_spread_over_nine_nodes_and_every_job_runs() {
     assert_success(&command(install, "").arg(LIBRARIES).output().expect(install), install);
     let mebibytes = std::env::var("GROWTH_MIB").map_or(2048, |text| text.parse().unwrap());
     let bytes: u64 = mebibytes << 20;
-    let mut cluster = start(3, &FLAGS);
+    let mut cluster = start(3, &[&FLAGS[..], &["--partitions", "64"]].concat());
     let mut client = connect(cluster.node("n1"), 0);
     store_sessions(&mut client, bytes / SESSION_BYTES);
 
