@@ -14,7 +14,7 @@ pub(crate) use args::KeyspaceCommand;
 use crate::KVCTL;
 use crate::cluster::centres::fetch_majority_warning;
 use crate::output::ask;
-use crate::output::{Align, Cell, Table, print, print_json, quoted, size};
+use crate::output::{Align, Cell, Table, print, print_json, quoted};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(), Failure> {
@@ -148,8 +148,8 @@ fn ttl_text(ttl: Option<Duration>) -> String {
     ttl.map_or_else(|| "none".to_owned(), |ttl| humantime::format_duration(ttl).to_string())
 }
 
-fn size_text(bytes: Option<u32>) -> String {
-    match bytes {
+fn size_text(bytes: Option<impl Into<u64>>) -> String {
+    match bytes.map(Into::into) {
         None => "unknown".to_owned(),
         Some(bytes) if bytes.is_multiple_of(1 << 20) => format!("{}MiB", bytes >> 20),
         Some(bytes) if bytes.is_multiple_of(1 << 10) => format!("{}KiB", bytes >> 10),
@@ -215,8 +215,8 @@ fn lines(description: &KeyspaceDescription) -> String {
     }
     match description.split_size_bytes {
         None => {}
-        Some(0) => text += "split-size   off\n",
-        Some(bytes) => text += &format!("split-size   {}\n", size(bytes)),
+        Some(0) => text += "split size   off\n",
+        bytes => text += &format!("split size   {}\n", size_text(bytes)),
     }
     let cache = &description.cache;
     let eviction = cache.eviction.as_deref().unwrap_or("none");

@@ -1,6 +1,8 @@
 # The job for Sidekiq. As a program, it enqueues numbered jobs until the key `stop` exists.
 require "sidekiq"
 
+Redis.silence_deprecations = true if defined?(Redis) && Redis.respond_to?(:silence_deprecations=)
+
 class Report
   include Sidekiq::Worker
 
