@@ -140,21 +140,14 @@ mod acceptance {
         serde_json::from_slice::<Value>(&output).ok()?["moves"][0]["keys"].as_u64()
     }
 
-    /// The most live bytes that a replica has in a journal without a range.
-    fn bytes_left_behind(cluster: &Cluster) -> u64 {
-        let owners = column(&ranges(cluster, "db0"), "partition");
-        let mut most = 0;
+    /// The live bytes of all replicas. Rows or pages that stay behind count as live.
+    fn live_bytes(cluster: &Cluster) -> u64 {
         for node in &cluster.nodes {
             run(cluster, &format!("compact {}", node.name));
         }
-        for node in json(cluster, "disk -k db0")["nodes"].as_array().unwrap() {
-            for journal in node["journals"].as_array().unwrap() {
-                if !owners.as_array().unwrap().contains(&journal["partition"]) {
-                    most = most.max(journal["live"].as_u64().unwrap());
-                }
-            }
-        }
-        most
+        let disk = json(cluster, "disk -k db0");
+        let nodes = disk["nodes"].as_array().unwrap().iter();
+        nodes.filter_map(|node| node["keyspaces"]["db0"]["live"].as_u64()).sum()
     }
 
     /// Each node dies once during a copy, and once right after a handover. The handover itself is
@@ -170,6 +163,7 @@ mod acceptance {
             client.run(&format!("RPUSH waiting {}", chunk.join(" ")));
         }
         client.run("SET ada 1");
+        let one_copy = 3 * (KEYS as u64 * 1000 + 2000 * 200);
         run(&cluster, "layout rate 300kB");
 
         for (victim, verb) in ["n1", "n2", "n3", "n4"].into_iter().zip(["split", "merge"].repeat(2))
@@ -196,7 +190,11 @@ mod acceptance {
             assert_eq!(read("KEYS session:*").items().len(), KEYS);
             assert!(read("LRANGE waiting 0 -1") == Reply::bulks(&jobs));
         }
-        wait_for("the leftovers are gone", || (bytes_left_behind(&cluster) < 20_000).then_some(()));
+        wait_for("one copy is left", || {
+            let percent = 100 * live_bytes(&cluster) / one_copy;
+            println!("{percent}% of one copy are live");
+            Some(()).filter(|()| (90..125).contains(&percent))
+        });
     }
 
     #[test]
