@@ -8,20 +8,25 @@ use serde_json::{Value, json};
 use super::admin::{column, distinct, ranges};
 use crate::harness::{Cluster, SharedCluster, block_on, client, wait_for};
 use crate::placement::{assert_refused, json, run};
-use crate::redis::harness::{Raw, Value as Reply, start};
+use crate::redis::harness::{Raw, Value as Reply, random, start};
 
 static CLUSTER: SharedCluster = SharedCluster::new(|| start(3, &["--partitions", "8"]));
 
-pub(super) fn connect(cluster: &Cluster, node: &str, database: u8) -> Raw {
+fn connect(cluster: &Cluster, node: &str, database: u8) -> Raw {
     let mut client = Raw::connect(&cluster.node(node).redis);
     assert_eq!(client.run(&format!("SELECT {database}")), Reply::ok());
     client
 }
 
+/// Text that does not compress.
+fn noise(seed: usize, length: usize) -> String {
+    (0..length).map(|index| char::from(b'0' + (random((seed, index)) % 64) as u8)).collect()
+}
+
 /// Stores values of 1,000 bytes under `PREFIX000` and so on.
-pub(super) fn fill(client: &mut Raw, prefix: &str, count: usize) {
-    let value = "v".repeat(1000);
-    let sets: Vec<_> = (0..count).map(|key| format!("SET {prefix}{key:03} {value}")).collect();
+fn fill(client: &mut Raw, prefix: &str, count: usize) {
+    let set = |key| format!("SET {prefix}{key:03} {}", noise(key, 1000));
+    let sets: Vec<_> = (0..count).map(set).collect();
     assert!(client.pipeline(&sets).iter().all(|reply| *reply == Reply::ok()));
 }
 
@@ -158,7 +163,7 @@ mod acceptance {
         let mut cluster = start(4, &["--partitions", "8", "--redis-placement", "range"]);
         let mut client = connect(&cluster, "n1", 0);
         fill(&mut client, "session:", KEYS);
-        let jobs: Vec<_> = (0..2000).map(|number| format!("{number:0200}")).collect();
+        let jobs: Vec<_> = (0..2000).map(|number| noise(KEYS + number, 200)).collect();
         for chunk in jobs.chunks(500) {
             client.run(&format!("RPUSH waiting {}", chunk.join(" ")));
         }
