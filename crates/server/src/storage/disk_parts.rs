@@ -84,8 +84,14 @@ impl Contents {
             let storage_id = catalog.storage_id(keyspace.id)?;
             let journals = match catalog.placement(keyspace.id) {
                 _ if !catalog.has_journals(storage_id) => Vec::new(),
-                Placement::Single(_) | Placement::Range(_) => {
-                    catalog.chosen_partitions(keyspace.id)
+                Placement::Single(_) => catalog.chosen_partitions(keyspace.id),
+                // A journal keeps its entries for a while after its last range has left.
+                Placement::Range(_) => {
+                    let mut journals = catalog.chosen_partitions(keyspace.id);
+                    journals.extend(held.iter().copied().take(spare_journals));
+                    journals.sort_unstable();
+                    journals.dedup();
+                    journals
                 }
                 _ => held.iter().copied().take(spare_journals).collect(),
             };
