@@ -41,8 +41,6 @@ struct Audit {
     /// When the cut of `rows` was asked for, and the one that the feeds are approaching.
     last_cut_at: Option<Duration>,
     next_cut_at: Duration,
-    /// The last event of the lease.
-    lease: Option<Event>,
 }
 
 struct Feed {
@@ -51,6 +49,9 @@ struct Feed {
     until: Option<Cursor>,
     /// The version of its last transfer.
     version: u64,
+    /// Its last event of the lease. If that moves between two pages, two feeds have such events,
+    /// and the old owner's may be read last.
+    lease: Option<Event>,
 }
 
 impl Auditor {
@@ -164,7 +165,6 @@ impl Audit {
             events: Vec::new(),
             last_cut_at: None,
             next_cut_at: Duration::ZERO,
-            lease: None,
         }
     }
 
@@ -172,7 +172,7 @@ impl Audit {
         self.rows.add_page(page);
         self.next_page = next_page;
         // A journal may serve several pages. Its feed must begin at the first.
-        let feed = Feed { next: position.cursor, until: None, version: 0 };
+        let feed = Feed { next: position.cursor, until: None, version: 0, lease: None };
         self.feeds.entry(position.partition).or_insert(feed);
     }
 
@@ -202,7 +202,7 @@ impl Audit {
         let until = feed.until.expect("a feed is followed only up to a cut");
         for event in changes.events.into_iter().filter(|event| event.cursor <= until) {
             if event.key == lease::KEY {
-                if let Some(last) = self.lease.replace(event.clone()) {
+                if let Some(last) = feed.lease.replace(event.clone()) {
                     lease::check_step(&last, &event, latest)?;
                     env.coverage.expiries_watched += u64::from(event.is_expiry);
                 }
