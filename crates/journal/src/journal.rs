@@ -46,6 +46,7 @@ use limit::Limit;
 use past::Watcher;
 use sweep::Sweep;
 
+pub(crate) use across::stray_ranges;
 pub use across::{CommitStats, Intent};
 pub use sleep::Sleep;
 

@@ -6,13 +6,15 @@ use bytes::Bytes;
 
 use crate::extent::page_key;
 use crate::format::{Head, Kind, decode};
+use crate::journal::stray_ranges;
 use crate::log::Reader;
 use crate::range::successor;
 use crate::scan::Scan;
 use crate::table::Table;
-use crate::{Config, Corrupt, Extent, Found, Page, PageRow, Range};
+use crate::{Config, Corrupt, Extent, Found, Page, PageRow, Range, Row};
 
 /// Replays a journal's registers, and yields its rows in key order, including expired ones.
+/// It leaves out the copies of ranges that have moved away, or have not arrived yet.
 #[derive(Debug)]
 pub struct Salvage {
     config: Config,
@@ -20,6 +22,8 @@ pub struct Salvage {
     position: u64,
     /// The changes of the entries that were not flushed.
     changes: Table,
+    /// The ranges that it has rows of, but does not own.
+    stray: Vec<Range>,
     /// The rows that are read, but not yielded yet.
     rows: VecDeque<PageRow>,
     /// The first key that is not read yet; `None` after the last.
@@ -33,6 +37,8 @@ pub struct Salvage {
 enum Stage {
     Head,
     Replay(Reader),
+    /// The records of moves: what is left to read, and what is read.
+    Records(Range, Vec<Row>),
     Rows,
 }
 
@@ -60,6 +66,7 @@ impl Salvage {
             stage: Stage::Head,
             position: 0,
             changes: Table::default(),
+            stray: Vec::new(),
             rows: VecDeque::new(),
             next_key: Some(Bytes::new()),
             pages: 0,
@@ -79,6 +86,7 @@ impl Salvage {
         match &self.stage {
             Stage::Head => return Some(Salvaged::Read(Range::of_key(Kind::Head.key(&[])))),
             Stage::Replay(reader) => return Some(Salvaged::Read(reader.range(&self.config))),
+            Stage::Records(rest, _) => return Some(Salvaged::Read(rest.registers(Kind::Record))),
             Stage::Rows if self.ready.is_some() => return self.ready.take(),
             Stage::Rows => {}
         }
@@ -114,8 +122,20 @@ impl Salvage {
                         }
                     }
                 }
-                None => self.stage = Stage::Rows,
+                None => self.stage = Stage::Records(Range::default(), Vec::new()),
             },
+            Stage::Records(rest, records) => {
+                let mut scan = Scan::new(Kind::Record, rest.clone());
+                scan.fill(found)?;
+                let page = scan.page(&[&self.changes], self.config.entry_bytes);
+                records.extend(page.rows.into_iter().map(|found| found.row));
+                if let Some(last) = page.resume_after {
+                    rest.start = successor(&last);
+                } else {
+                    self.stray = stray_ranges(core::mem::take(records))?;
+                    self.stage = Stage::Rows;
+                }
+            }
             Stage::Rows => {
                 let Some(range) = self.wanted() else { return Ok(()) };
                 let mut scan = Scan::new(range.kind(), range);
@@ -144,6 +164,7 @@ impl Salvage {
     fn on_page(&mut self, Page { rows, resume_after, .. }: Page) {
         let Some(extent) = self.rows.front().and_then(|first| first.row.pages()) else {
             self.rows = rows.into();
+            self.rows.retain(|found| !self.stray.iter().any(|range| range.contains(&found.key)));
             self.next_key = resume_after.as_deref().map(successor);
             return;
         };

@@ -47,6 +47,7 @@ use records::Records;
 
 pub(super) use participate::prepare_lock;
 pub(super) use records::Recovery;
+pub(crate) use records::stray_ranges;
 
 /// What a journal has done with other journals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 mod background;
 mod eviction;
+mod moves;
 mod salvage;
 mod shortcuts;
 
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kvorum_journal::{
     Conditions, Config, Effect, Extent, Found, Io, Journal, Miss, Range, Reply, Request, Row,
-    Transaction,
+    Ticket, Transaction,
 };
 
 const PAGES: u32 = 2000;
@@ -43,6 +44,13 @@ enum Call {
     },
     /// Uses a key as the client of a cache does, and writes it with 100 bytes if it is missing.
     Fetch(u32),
+    /// Like [`Call::EditPage`], while that value has another key.
+    EditPageOf(&'static str, u8),
+    Rename(&'static str, &'static str),
+    /// Checks the byte that the page of the key `edited` has.
+    CheckPage(u8),
+    /// The request of another journal.
+    Peer(Ticket),
 }
 
 struct Stored {
@@ -62,8 +70,12 @@ struct Stored {
 
 impl Stored {
     fn new(config: Config) -> Self {
+        Self::of(Journal::new(config))
+    }
+
+    fn of(journal: Journal<Call>) -> Self {
         let mut stored = Self {
-            journal: Journal::new(config),
+            journal,
             conditions: Conditions::new(Duration::ZERO, 0),
             registers: BTreeMap::new(),
             is_disk_hung: false,
@@ -110,6 +122,7 @@ impl Stored {
             };
             self.journal.advance(self.conditions, evaluate, &mut self.waiting);
             let is_ready = |effect: &Effect<Call>| match effect {
+                Effect::Io(_, Io::Send { .. }) => false,
                 Effect::Io(..) if self.done.len() >= self.max_io => false,
                 Effect::Io(_, io) => !(self.is_disk_hung && awaits_own_disk(io)),
                 _ => true,
@@ -174,7 +187,7 @@ fn awaits_own_disk(io: &Io) -> bool {
 
 fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
     match call {
-        Call::Nothing => {}
+        Call::Nothing | Call::Peer(_) => {}
         Call::Get(key) => assert!(rows.get(&key.to_be_bytes())?.is_some()),
         Call::Delete(key) => rows.delete(key.to_be_bytes()),
         Call::Put(count, bytes) => {
@@ -211,11 +224,22 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
             root.extent = Some(Extent::new(1, PAGES));
             rows.put("paged", root);
         }
-        Call::EditPage(byte) => {
+        Call::EditPage(byte) => evaluate(Call::EditPageOf("edited", byte), rows)?,
+        Call::Rename(from, to) => {
+            let root = rows.get(from.as_bytes())?.cloned().expect("the key exists");
+            rows.delete(from);
+            rows.put(to, root);
+        }
+        Call::CheckPage(byte) => {
+            let extent = rows.get(b"edited")?.and_then(|root| root.extent).expect("it has a page");
+            let page = rows.get_page(extent.id(), 0)?;
+            assert_eq!(page.map(|page| page[1000]), Some(byte));
+        }
+        Call::EditPageOf(key, byte) => {
             rows.put_page(2, 0, edited_page(byte));
             let mut root = Row::default();
             root.extent = Some(Extent::new(2, 1));
-            rows.put("edited", root);
+            rows.put(key, root);
         }
         Call::PagedSteps => {
             evaluate(Call::EditPage(0), rows)?;

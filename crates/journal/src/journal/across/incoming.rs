@@ -216,10 +216,9 @@ impl<C> Journal<C> {
         let is_paused = self.conditions.move_bytes_per_second == 0;
         let skips_last_changes = self.config.omits(Mutant::SkipLastChanges);
         let across = self.across();
+        let has_leftovers = across.is_move_waiting_for_leftovers();
         let Some(incoming) = &mut across.incoming else { return };
-        let Progress { range, source, .. } = &incoming.progress;
-        let source = *source;
-        let has_leftovers = across.leftovers.ranges.iter().any(|other| other.overlaps(range));
+        let source = incoming.progress.source;
         if incoming.phase != Phase::Idle || now < incoming.retry_at || has_leftovers {
             return;
         }

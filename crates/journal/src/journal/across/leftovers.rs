@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use super::Across;
 use crate::format::{Change, Kind};
 use crate::journal::{BatchJob, Chore, Journal};
 use crate::range::successor;
@@ -15,9 +16,17 @@ const UNNOTICED_VERSION: u64 = 1;
 
 #[derive(Debug, Default)]
 pub(super) struct Leftovers {
-    /// The last is deleted first. Only its end is stored, so a new leader looks at all of it again.
+    /// The last is deleted first. Its progress is rarely stored, so a new leader repeats some work.
     pub(super) ranges: Vec<Range>,
     is_running: bool,
+}
+
+impl<C> Across<C> {
+    /// Whether the incoming range may still have older rows.
+    pub(super) fn is_move_waiting_for_leftovers(&self) -> bool {
+        let Some(incoming) = &self.incoming else { return false };
+        self.leftovers.ranges.iter().any(|range| range.overlaps(&incoming.progress.range))
+    }
 }
 
 impl<C> Journal<C> {
@@ -57,13 +66,17 @@ impl<C> Journal<C> {
                 self.delete_stray(Row::register(&key), &row, UNNOTICED_VERSION);
             }
         }
+        let was_waiting = self.across().is_move_waiting_for_leftovers();
         let ranges = &mut self.across().leftovers.ranges;
-        match page.resume_after {
-            Some(last) => ranges[index].start = successor(&last),
-            None => {
-                ranges.remove(index);
-                self.store_ownership();
-            }
+        let Some(last) = page.resume_after else {
+            ranges.remove(index);
+            return self.store_ownership();
+        };
+        ranges[index].start = successor(&last);
+        // The move now begins to store rows. A new leader that went by the older record would
+        // delete them, and would not read them again.
+        if was_waiting && !self.across().is_move_waiting_for_leftovers() {
+            self.store_ownership();
         }
     }
 

@@ -19,11 +19,11 @@ use crate::{Corrupt, Mutant, Range, RangeMap, RangeReport, Reply, Watch};
 const TARGET_MEMORY: Duration = Duration::from_secs(10);
 
 #[derive(Message)]
-struct OwnershipRecord {
+pub(super) struct OwnershipRecord {
     #[prost(message, repeated, tag = "1")]
     ranges: Vec<Assignment>,
     #[prost(message, repeated, tag = "2")]
-    leftovers: Vec<Range>,
+    pub(super) leftovers: Vec<Range>,
 }
 
 impl<C> Journal<C> {

@@ -10,6 +10,8 @@ use kvorum_commit::{Coordinator, Participant, TransactionId};
 use prost::{Message, Oneof};
 
 use super::Unsent;
+use super::incoming::Progress;
+use super::ownership::OwnershipRecord;
 use crate::format::{Change, Kind, decode, encode};
 use crate::journal::{Journal, Pending};
 use crate::log::Reader;
@@ -72,6 +74,23 @@ impl Records {
 
 fn register(number: u32) -> Bytes {
     Kind::Record.key(&number.to_be_bytes())
+}
+
+/// The ranges in which a journal with these registers of records has only stray rows.
+pub(crate) fn stray_ranges(registers: Vec<Row>) -> Result<Vec<Range>, Corrupt> {
+    let mut parts: Vec<Part> =
+        registers.into_iter().map(|row| decode(row.value)).collect::<Result<_, _>>()?;
+    parts.sort_by_key(|part| part.index);
+    let record_of = |subject| {
+        let own = parts.iter().filter(|part| part.subject == Some(subject));
+        own.flat_map(|part| part.bytes.clone()).collect::<Bytes>()
+    };
+    let OwnershipRecord { mut leftovers, .. } = decode(record_of(Subject::Ownership(())))?;
+    let incoming = record_of(Subject::Incoming(()));
+    if !incoming.is_empty() {
+        leftovers.push(decode::<Progress>(incoming)?.range);
+    }
+    Ok(leftovers)
 }
 
 impl<C> Journal<C> {

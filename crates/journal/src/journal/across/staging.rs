@@ -84,20 +84,22 @@ pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
         }
     }
     let mut page_steps = Vec::new();
-    let mut numbers: BTreeMap<u128, BTreeSet<u32>> = BTreeMap::new();
-    for Event { key, row, .. } in pages {
+    // Only the pages in a row's own commit count for it. Earlier ones may have changed unseen,
+    // while the value had a key outside the range.
+    let mut numbers: BTreeMap<(u128, u64), BTreeSet<u32>> = BTreeMap::new();
+    for Event { key, row, cursor, .. } in pages {
         if let Some(id) = id_of_page(&Kind::Page.key(&key))
             && let (Some(owner), Some(number), Some(page)) =
                 (owners.get(&id), number_of_page(&key), row)
         {
-            numbers.entry(id).or_default().insert(number);
+            numbers.entry((id, cursor.position)).or_default().insert(number);
             page_steps.push(Step::Page { key: owner.clone(), id, number, page });
         }
     }
     let mut steps = VecDeque::new();
     for event in rows {
         let has_all_pages = event.row.as_ref().and_then(Row::pages).is_some_and(|extent| {
-            let sent = numbers.get(&extent.id());
+            let sent = numbers.get(&(extent.id(), event.cursor.position));
             sent.is_some_and(|sent| sent.range(..extent.count).count() == extent.count as usize)
         });
         steps.push_back(Step::Changed { event, has_all_pages });

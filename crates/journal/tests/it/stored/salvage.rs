@@ -5,13 +5,13 @@ use kvorum_journal::{Config, Salvage, Salvaged};
 use super::{Call, PAGES, Stored};
 
 #[derive(Debug, Default, PartialEq)]
-struct Salvages {
-    value_bytes: Vec<usize>,
+pub(super) struct Salvages {
+    pub(super) value_bytes: Vec<usize>,
     pages: u32,
     incomplete: Vec<bytes::Bytes>,
 }
 
-fn salvage(stored: &Stored) -> Salvages {
+pub(super) fn salvage(stored: &Stored) -> Salvages {
     let mut salvage = Salvage::new(Config::default().slots);
     let mut all = Salvages::default();
     while let Some(step) = salvage.advance() {

@@ -291,7 +291,10 @@ impl<'a> Evaluator<'a> {
             self.stage(staging, rows)?;
         }
         for PageRow { key, row, .. } in &step.rows {
-            require_pages(rows.adopt(key, row.clone())?)?;
+            // The copy may be older than a move. The new owner has not lost anything.
+            if rows.owns(key) {
+                require_pages(rows.adopt(key, row.clone())?)?;
+            }
         }
         Ok(Receipt::new(Status::Applied, Bytes::new()))
     }
