@@ -152,7 +152,7 @@ impl Workload {
         self.has(Operation::Cas) || self.has(Operation::Increment)
     }
 
-    /// Whether the mix needs a strong keyspace with placement `single` or `tag`.
+    /// Whether the mix needs a strong keyspace whose placement is not `key`.
     pub(crate) fn needs_journals(&self) -> bool {
         self.has(Operation::Transact) || self.has(Operation::Watch)
     }

@@ -1,14 +1,18 @@
 //! One interface to the watches of Kvorum and etcd.
 
 use bytes::Bytes;
-use kvorum_client::{Placement, Watch, WatchOptions};
+use kvorum_client::{Client, Placement, Watch, WatchError, WatchOptions};
 
 use super::store::Store;
 use crate::Error;
 
 /// An established watch of all records.
 pub(crate) enum Watcher {
-    Kvorum(Box<Watch>),
+    Kvorum {
+        watch: Box<Watch>,
+        client: Client,
+        prefix: &'static str,
+    },
     #[cfg(feature = "etcd")]
     Etcd(Box<super::etcd::Watch>),
 }
@@ -19,7 +23,8 @@ impl Watcher {
             Store::Kvorum(client) => {
                 let prefix = if placement == Placement::Tag { "{user" } else { "user" };
                 let watch = client.watch(WatchOptions::new().prefix(prefix)).await;
-                Ok(Watcher::Kvorum(Box::new(watch.map_err(Error::watch)?)))
+                let watch = Box::new(watch.map_err(Error::watch)?);
+                Ok(Watcher::Kvorum { watch, client: client.clone(), prefix })
             }
             #[cfg(feature = "redis")]
             Store::Redis(_) => Err(Error::Invalid("Redis does not support watches".into())),
@@ -34,10 +39,18 @@ impl Watcher {
     /// The values that the next response delivers.
     pub(crate) async fn next_values(&mut self) -> Result<Vec<Bytes>, String> {
         match self {
-            Watcher::Kvorum(watch) => {
-                let events = watch.next_batch().await.map_err(|error| error.to_string())?;
-                Ok(events.into_iter().filter_map(|event| Some(event.value?.value)).collect())
-            }
+            Watcher::Kvorum { watch, client, prefix } => match watch.next_batch().await {
+                Ok(events) => {
+                    Ok(events.into_iter().filter_map(|event| Some(event.value?.value)).collect())
+                }
+                // A range has moved, for example. The puts in between count as undelivered.
+                Err(WatchError::Expired { .. }) => {
+                    let reopened = client.watch(WatchOptions::new().prefix(*prefix)).await;
+                    **watch = reopened.map_err(|error| error.to_string())?;
+                    Ok(Vec::new())
+                }
+                Err(error) => Err(error.to_string()),
+            },
             #[cfg(feature = "etcd")]
             Watcher::Etcd(watch) => watch.next_values().await,
         }
