@@ -27,15 +27,6 @@ pub(crate) struct NodeDisk {
     pub(crate) keyspaces: BTreeMap<String, DiskParts>,
     pub(crate) free_bytes: Option<u64>,
     pub(crate) kept_free_bytes: Option<u64>,
-    #[serde(skip)]
-    pub(crate) journals: Vec<JournalSize>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct JournalSize {
-    pub(crate) keyspace: String,
-    pub(crate) partition: u32,
-    pub(crate) live: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]

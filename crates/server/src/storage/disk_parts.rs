@@ -10,10 +10,9 @@ use bytes::Bytes;
 use kvorum_engine::Space;
 use kvorum_journal::ENTRY_PREFIX;
 use kvorum_node::{HINTS_KEYSPACE, KeyRange, KeyspaceId, Placement, View};
-use kvorum_ring::PartitionId;
 
 use crate::engine::Engine;
-use crate::report::{DiskParts, JournalSize, NodeDisk};
+use crate::report::{DiskParts, NodeDisk};
 
 /// Each journal costs two lookups in the index of a table. The entries of further ones count as
 /// live data.
@@ -36,7 +35,6 @@ pub(crate) struct Files {
 pub(crate) struct Contents {
     internal: Space,
     keyspaces: BTreeMap<String, KeyspaceContents>,
-    journals: Vec<JournalSize>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -111,8 +109,7 @@ impl Contents {
         }
 
         let mut spaces = engine.space(&groups)?.into_iter();
-        let journals = range_journals(engine, view, &held)?;
-        let mut contents = Self { internal: spaces.next()?, keyspaces: BTreeMap::new(), journals };
+        let mut contents = Self { internal: spaces.next()?, keyspaces: BTreeMap::new() };
         for keyspace in catalog.keyspaces() {
             let own = KeyspaceContents { values: spaces.next()?, entries: spaces.next()? };
             contents.keyspaces.insert(keyspace.name.to_string(), own);
@@ -123,40 +120,6 @@ impl Contents {
     fn spaces(&self) -> impl Iterator<Item = Space> {
         self.keyspaces.values().flat_map(|own| [own.values, own.entries]).chain([self.internal])
     }
-}
-
-/// The live data of the `held` journals of keyspaces with placement `range`, without their entries.
-fn range_journals(
-    engine: &dyn Engine,
-    view: &View,
-    held: &[PartitionId],
-) -> Option<Vec<JournalSize>> {
-    let catalog = &view.catalog;
-    let mut journals = Vec::new();
-    let mut groups = Vec::new();
-    for keyspace in catalog.keyspaces() {
-        if catalog.ranges(keyspace.id).is_none() {
-            continue;
-        }
-        let storage_id = catalog.storage_id(keyspace.id)?;
-        for partition in catalog.chosen_partitions(keyspace.id) {
-            if !held.contains(&partition) || journals.len() == MAX_JOURNALS {
-                continue;
-            }
-            let all = KeyRange::of_partition(storage_id, partition, &[], None);
-            let entries = KeyRange::of_partition(storage_id, partition, &[ENTRY_PREFIX], None);
-            let before = KeyRange { end: Some(entries.start), ..all.clone() };
-            groups.push(vec![before, KeyRange { start: entries.end?, ..all }]);
-            let keyspace = keyspace.name.to_string();
-            journals.push(JournalSize { keyspace, partition: partition.0.into(), live: 0 });
-        }
-    }
-    if !journals.is_empty() {
-        for (journal, space) in journals.iter_mut().zip(engine.space(&groups)?) {
-            journal.live = space.table_live_bytes + space.log_live_bytes;
-        }
-    }
-    Some(journals)
 }
 
 /// The parts of a node and of its keyspaces. Without `contents`, all tables count as live.
@@ -185,7 +148,6 @@ pub(crate) fn divide(files: Files, contents: Option<&Contents>, hint_bytes: u64)
             disk.parts = disk.parts.plus(parts);
             disk.keyspaces.insert(name.clone(), parts);
         }
-        disk.journals.clone_from(&contents.journals);
         // These tables belong to dropped keyspaces, or to a compaction that is running.
         disk.parts.garbage += tables.rest();
         disk.parts.reserve = log.rest();
@@ -235,7 +197,7 @@ mod tests {
         space.log_garbage_bytes = 20;
         let db0 = KeyspaceContents { values: space, entries: space };
         let keyspaces = [("db0".to_owned(), db0)].into();
-        let contents = Contents { internal: space, keyspaces, journals: Vec::new() };
+        let contents = Contents { internal: space, keyspaces };
 
         let files = Files { total: 3000, tables: 1600, log: 1000, opaque: 0 };
         let expected = DiskParts {

@@ -5,8 +5,7 @@ use kvorum_wire::internal::v1;
 
 use super::{each, respondent};
 use crate::report::{
-    BigKey, ClientsReport, ClusterDisk, DiskPoint, DiskReport, Gathered, JournalSize, NodeDisk,
-    StreamGroups,
+    BigKey, ClientsReport, ClusterDisk, DiskPoint, DiskReport, Gathered, NodeDisk, StreamGroups,
 };
 
 pub(crate) fn big_keys(gathered: Gathered<Vec<BigKey>>) -> v1::BigKeysResponse {
@@ -117,9 +116,6 @@ impl From<v1::DiskReport> for DiskReport {
                 .collect(),
             free_bytes: disk.free_bytes,
             kept_free_bytes: disk.kept_free_bytes,
-            journals: each(disk.journals, |v1::JournalSize { keyspace, partition, live }| {
-                JournalSize { keyspace, partition, live }
-            }),
         });
         let history = each(report.history, |point| DiskPoint {
             age_ms: point.age_ms,
@@ -136,9 +132,6 @@ fn encode_node_disk(disk: NodeDisk) -> v1::NodeDisk {
         keyspaces: disk.keyspaces.into_iter().map(|(name, parts)| (name, parts.into())).collect(),
         free_bytes: disk.free_bytes,
         kept_free_bytes: disk.kept_free_bytes,
-        journals: each(disk.journals, |JournalSize { keyspace, partition, live }| {
-            v1::JournalSize { keyspace, partition, live }
-        }),
     }
 }
 
