@@ -157,7 +157,7 @@ impl Step {
 
 impl Client {
     /// Runs a strictly serializable transaction in one round trip. The keyspace must be `strong`,
-    /// with placement `single`, or `tag` and the same `{tag}` in all keys.
+    /// with placement `single` or `range`, or with `tag` and the same `{tag}` in all keys.
     ///
     /// ```no_run
     /// # async fn example(client: kvorum_client::Client) -> Result<(), kvorum_client::Error> {

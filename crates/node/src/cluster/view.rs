@@ -265,6 +265,12 @@ impl View {
         self.conditions.stalled_disks.contains(&member)
     }
 
+    /// Whether a member's disk is almost full.
+    #[must_use]
+    pub fn is_disk_full(&self, member: NodeId) -> bool {
+        self.conditions.full_disks.contains(&member)
+    }
+
     /// Whether the disk of this node, or that of one of a key's replicas, is almost full.
     #[must_use]
     pub fn has_full_disk(&self, keyspace: &str, key: &[u8]) -> bool {

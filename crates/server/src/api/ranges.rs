@@ -48,6 +48,8 @@ const BUSY_FOR: Duration = Duration::from_secs(60);
 const MIN_BUSY_CALLS: u64 = 200;
 /// A journal that could not be split is looked at again after this time.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
+/// It rests at least this many times as long as that has taken, because it may be read in full.
+const REST_FACTOR: u32 = 100;
 /// For how long this member watches a move, to record it at once. Later surveys find it otherwise.
 const WATCH_TIME: Duration = Duration::from_secs(600);
 
@@ -141,6 +143,7 @@ impl Planner {
             if is_resting || sources.contains(&nodes.leader_of(journal)) {
                 continue;
             }
+            let began = Instant::now();
             match split(view, &survey, &nodes, journal, excess, split_bytes).await {
                 Ok(Some(planned)) => {
                     sources.insert(nodes.leader_of(journal));
@@ -151,7 +154,8 @@ impl Planner {
                 }
                 Ok(None) => {}
                 Err(why) => {
-                    self.stuck.insert(id, (journals.keyspace, why, Instant::now() + RETRY_AFTER));
+                    let rest = RETRY_AFTER.max(began.elapsed() * REST_FACTOR);
+                    self.stuck.insert(id, (journals.keyspace, why, Instant::now() + rest));
                 }
             }
         }
@@ -186,7 +190,7 @@ impl Planner {
     }
 }
 
-/// Plans the move that relieves a journal. `None` if that has to wait for a node.
+/// Plans the move that relieves a journal. `None` if that has to wait for a node that is down.
 async fn split(
     view: &View,
     survey: &Survey,
@@ -204,27 +208,45 @@ async fn split(
     let Some(report) = journals.report(journal, true, TIMEOUT).await else { return Ok(None) };
     let bytes = report.bytes.unwrap_or(0);
     let owned = survey.ranges_of(journal);
-    // Without an idle thread, a journal that is also too large is split by its size.
-    let for_load = nodes.for_load().filter(|_| excess == Excess::Load);
-    let (target, interval) = if let Some(target) = for_load {
-        let weights = interval::weights_of_calls(&owned, &report.samples);
-        let total: u64 = weights.iter().flatten().map(|weight| weight.amount).sum();
-        let lists: Vec<_> = owned.into_iter().zip(weights).collect();
-        (target, choose(lists, report.clone(), total / 2, total).await?)
-    } else if bytes > split_bytes
+    let mut obstacle = None;
+    if excess == Excess::Load {
+        match (by_load(&owned, &report).await, nodes.for_load()) {
+            (Ok(interval), Some(target)) => {
+                let planned = Move::new(interval.range, journal, target);
+                return Ok(Some(Move { bytes: bytes / 2, ..planned }));
+            }
+            (Ok(_), None) => obstacle = Some(Obstacle::AllBusy),
+            (Err(why), _) => obstacle = Some(why),
+        }
+    }
+    // A busy queue must not keep the sessions beside it from spreading.
+    if bytes > split_bytes
         && let Some(target) = nodes.for_data()
     {
         // Most bytes then move only once, and the journals suffice for all of them.
         let all_bytes: u64 = survey.reports.values().filter_map(|report| report.bytes).sum();
         let piece = (split_bytes / 4 * 3).max(all_bytes / (MAX_RANGE_JOURNALS as u64 / 4 * 3));
-        let by_size = by_size(journals, journal, &owned, &report, piece.min(bytes / 2));
-        let Some(interval) = by_size.await? else { return Ok(None) };
-        (target, interval)
-    } else {
-        return Ok(None);
-    };
-    let moved_bytes = if for_load.is_some() { bytes / 2 } else { interval.amount };
-    Ok(Some(Move { bytes: moved_bytes, ..Move::new(interval.range, journal, target) }))
+        match by_size(journals, journal, &owned, &report, piece.min(bytes / 2)).await {
+            Ok(Some(interval)) => {
+                let planned = Move::new(interval.range, journal, target);
+                return Ok(Some(Move { bytes: interval.amount, ..planned }));
+            }
+            Ok(None) => return Ok(None),
+            Err(why) => obstacle = obstacle.or(Some(why)),
+        }
+    }
+    match obstacle {
+        Some(why) => Err(why),
+        None => Ok(None),
+    }
+}
+
+/// Finds an interval with about half of a journal's calls.
+async fn by_load(owned: &[Range], report: &RangeReport) -> Result<interval::Interval, Obstacle> {
+    let weights = interval::weights_of_calls(owned, &report.samples);
+    let total: u64 = weights.iter().flatten().map(|weight| weight.amount).sum();
+    let lists = owned.iter().cloned().zip(weights).collect();
+    choose(lists, report.clone(), total / 2, total).await
 }
 
 /// Reads ever more of a journal, until it finds an interval. `None` if the journal is unavailable.

@@ -129,6 +129,12 @@ mod long {
             browser.text("main").contains("<i>hot</i>").then_some(())
         });
         assert_eq!(browser.count("main i"), 0);
+
+        let create = "keyspace create bank --mode strong --placement range --split-at <i>m</i>";
+        cluster.run("n1", &create.split(' ').collect::<Vec<_>>());
+        visit(&mut browser, "ranges");
+        browser.wait_for_text("main", "2 ranges in 2 journals");
+        browser.wait_for_text("main", "<i>m</i>");
         assert_eq!(browser.errors, [""; 0]);
     }
 }

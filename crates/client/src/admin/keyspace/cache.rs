@@ -2,7 +2,7 @@
 
 use kvorum_wire::internal::v1;
 
-/// The size limit of a strong keyspace with placement `single` or `tag`, and what goes with it.
+/// The size limit of a strong keyspace whose placement is not `key`, and what goes with it.
 ///
 /// A field that is `None` is left as it is. In a [description](super::KeyspaceDescription), all are
 /// `None` if the keyspace cannot have them, or the node is too old.

@@ -57,7 +57,8 @@ pub struct ConversionStatus {
 
 impl Admin<'_> {
     /// Starts to change a keyspace's placement to `key`, `tag` or `single`. Its writes are rejected
-    /// until the nodes have finished; see [`Admin::wait_for_conversion`]. The call is idempotent.
+    /// until the nodes have finished; see [`Admin::wait_for_conversion`]. A strong keyspace with
+    /// `single` can also change to `range`, at once. The call is idempotent.
     ///
     /// # Errors
     /// As [`Admin::alter_keyspace`]; [`Error::Unsupported`] from older nodes.

@@ -16,7 +16,7 @@ pub const MAX_RANGES: usize = 1024;
 /// The most journals that own the ranges of one keyspace.
 pub const MAX_RANGE_JOURNALS: usize = 64;
 /// The gossip label that names the journals which cannot be split although they should be. Each
-/// word begins with `KEYSPACE_ID:PARTITION:`.
+/// word is `KEYSPACE_ID:PARTITION:CAUSE`. The cause `busy` is the lack of an idle thread.
 #[doc(hidden)]
 pub const UNSPLIT_LABEL: &str = "unsplit";
 const DEFAULT_SPLIT_BYTES: u64 = 1 << 30;

@@ -95,15 +95,13 @@ impl Inspector<'_> {
         workloads
     }
 
-    /// Whether a journal gives ranges away by itself, so that another node can relieve it.
-    fn will_split(&self, catalog: &Catalog, keyspace: KeyspaceId, partition: PartitionId) -> bool {
-        let journal = format!("{}:{}:", keyspace.0, partition.0);
+    /// Whether a journal would give a range away if a thread were idle. A new node then helps.
+    fn waits_for_thread(&self, keyspace: KeyspaceId, partition: PartitionId) -> bool {
+        let wanted = format!("{}:{}:busy", keyspace.0, partition.0);
         let labels = self.topo.members.labels();
         let live = labels.iter().filter(|(member, _)| self.topo.members.is_live(**member));
         let unsplit = live.filter_map(|(_, labels)| labels.get(UNSPLIT_LABEL));
-        let is_stuck =
-            unsplit.flat_map(|text| text.split(' ')).any(|word| word.starts_with(&journal));
-        catalog.split_bytes(keyspace).is_some() && !is_stuck
+        unsplit.flat_map(|text| text.split(' ')).any(|word| word == wanted)
     }
 
     pub(super) fn hotspots(&self) -> Vec<Hotspot> {
@@ -123,7 +121,7 @@ impl Inspector<'_> {
             }
             for ((partition, id), amount) in spread.largest {
                 let Some(keyspace) = current.catalog.by_id(id) else { continue };
-                if self.will_split(&current.catalog, id, partition) {
+                if self.waits_for_thread(id, partition) {
                     continue;
                 }
                 let keyspace = &keyspace.name;

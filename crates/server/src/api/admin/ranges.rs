@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use kvorum_frontend::Right;
-use kvorum_journal::{Range, RangeMap};
+use kvorum_journal::{Range, RangeMap, RangeReport};
 use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{FailureKind, MAX_RANGE_JOURNALS, View, ViewMember};
 use kvorum_ring::PartitionId;
@@ -21,8 +21,6 @@ use crate::api::ranges::{Journals, Move, MoveState, Nodes, Survey};
 
 /// The pause before a move that could not begin is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The most that is read of a journal to find the sizes of its ranges.
-const MAX_MEASURED_BYTES: u64 = 256 << 20;
 
 pub(crate) struct RangeListing {
     pub(crate) ranges: Vec<RangeStatus>,
@@ -65,16 +63,19 @@ impl Admin {
     }
 
     /// The ranges of a keyspace in order. A journal that does not respond only lacks its figures.
+    /// Where a journal has several, up to `read_bytes` of each are read to find their sizes.
     pub(crate) async fn ranges(
         &self,
         name: &str,
+        read_bytes: u64,
         timeout: Duration,
     ) -> Result<RangeListing, AdminError> {
         let deadline = Instant::now() + timeout;
         let view = self.authorize(Action::new("keyspace.ranges", Right::Monitor))?.view();
         let survey = journals_of(&view, name)?.survey(true, timeout / 2).await;
         let described = survey.ranges.journals().into_iter();
-        let described = described.map(|journal| describe(&view, &survey, journal, deadline));
+        let described =
+            described.map(|journal| describe(&view, &survey, journal, read_bytes, deadline));
         let mut ranges: Vec<_> = join_all(described).await.into_iter().flatten().collect();
         ranges.sort_by(|left, right| left.range.start.cmp(&right.range.start));
         Ok(RangeListing { ranges, moves: survey.moves().collect() })
@@ -147,7 +148,7 @@ impl NodeHandle {
                 }
                 let nodes = Nodes::of(&view, &survey);
                 let target = nodes.for_data().or_else(|| survey.smallest_except(source));
-                let none = "no other partition has all its replicas up; see `kvctl status`";
+                let none = "no other partition has all its replicas up, with free disk space; see `kvctl status`";
                 Move::new(moved, source, target.ok_or_else(|| refuse(none.to_owned()))?)
             }
         };
@@ -178,29 +179,30 @@ fn journals_of(view: &View, name: &str) -> Result<Journals, AdminError> {
     })
 }
 
-/// The ranges of one journal. It knows only its totals, so all ranges but the last are read.
+/// The ranges of one journal. It knows only its totals, so all ranges but one have to be read.
 async fn describe(
     view: &View,
     survey: &Survey,
     journal: u32,
+    read_bytes: u64,
     deadline: Instant,
 ) -> Vec<RangeStatus> {
     let report = survey.reports.get(&journal);
     let ranges = survey.ranges_of(journal);
-    let mut keys_left = report.map(|report| report.keys);
-    let mut bytes_left = report.and_then(|report| report.bytes);
-    let mut statuses = Vec::new();
+    let mut statuses: Vec<RangeStatus> = Vec::new();
     for (index, range) in ranges.iter().enumerate() {
-        let mut keys = keys_left;
-        let mut bytes = bytes_left;
-        if index + 1 < ranges.len() && keys_left.is_some() {
-            let sizes = survey.journals.measure(journal, range, MAX_MEASURED_BYTES);
-            let sizes = timeout_at(deadline, sizes).await.ok().flatten();
-            let whole = sizes.filter(|sizes| sizes.resume_after.is_none());
-            keys = whole.as_ref().map(|sizes| sizes.buckets.iter().map(|bucket| bucket.keys).sum());
-            bytes = whole.map(|sizes| sizes.buckets.iter().map(|bucket| bucket.bytes).sum());
-            keys_left = keys_left.zip(keys).map(|(all, these)| all.saturating_sub(these));
-            bytes_left = bytes_left.zip(bytes).map(|(all, these)| all.saturating_sub(these));
+        let is_rest =
+            index + 1 == ranges.len() && statuses.iter().all(|status| status.keys.is_some());
+        let mut keys = None;
+        let mut bytes = None;
+        if report.is_some() && !is_rest {
+            let sizes = survey.journals.measure(journal, range, read_bytes);
+            if let Ok(Some(sizes)) = timeout_at(deadline, sizes).await
+                && sizes.resume_after.is_none()
+            {
+                keys = Some(sizes.buckets.iter().map(|bucket| bucket.keys).sum());
+                bytes = Some(sizes.buckets.iter().map(|bucket| bucket.bytes).sum());
+            }
         }
         let calls_per_second = report.map(|report| {
             let calls = report.samples.iter().filter_map(|sample| sample.keys.first());
@@ -217,7 +219,21 @@ async fn describe(
             calls_per_second,
         });
     }
+    if let Some(report) = report {
+        assign_rest(&mut statuses, report);
+    }
     statuses
+}
+
+/// If only one range of a journal is not measured, it has the rest of the totals.
+fn assign_rest(statuses: &mut [RangeStatus], report: &RangeReport) {
+    let measured_keys: u64 = statuses.iter().filter_map(|status| status.keys).sum();
+    let measured_bytes: u64 = statuses.iter().filter_map(|status| status.bytes).sum();
+    let mut unmeasured = statuses.iter_mut().filter(|status| status.keys.is_none());
+    if let (Some(only), None) = (unmeasured.next(), unmeasured.next()) {
+        only.keys = Some(report.keys.saturating_sub(measured_keys));
+        only.bytes = report.bytes.map(|all| all.saturating_sub(measured_bytes));
+    }
 }
 
 fn preferred_leader(view: &View, partition: PartitionId) -> Option<String> {

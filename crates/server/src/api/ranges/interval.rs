@@ -81,19 +81,20 @@ pub(super) fn choose(
                     let mut range = Range::default();
                     range.start = start.clone().expect("only the last boundary can be open");
                     range.end.clone_from(end);
-                    candidates.push(Interval { range, amount: until - before });
+                    candidates.push((*before, Interval { range, amount: until - before }));
                 }
             }
         }
     }
     let crossings =
         |interval: &Interval| groups.iter().filter(|group| group.crosses(&interval.range)).count();
-    // Of equal ones, that with fewer groups leaves a queue where it is.
-    let cost = |interval: &Interval| {
+    // Of equal ones, that with fewer groups leaves a queue where it is. Then the first is best,
+    // because the keys in front of it may be too few to move later.
+    let cost = |(before, interval): &(u64, Interval)| {
         let within = groups.iter().filter(|group| interval.range.contains(&group.keys[0]));
-        (crossings(interval), within.count(), interval.amount.abs_diff(wanted))
+        (crossings(interval), within.count(), *before, interval.amount.abs_diff(wanted))
     };
-    let best = candidates.into_iter().min_by_key(cost).ok_or(Obstacle::OneKey)?;
+    let (_, best) = candidates.into_iter().min_by_key(cost).ok_or(Obstacle::OneKey)?;
     if crossings(&best) * CROSSING_ONE_IN >= samples.len().max(1) {
         return Err(Obstacle::UsedTogether);
     }
@@ -188,6 +189,14 @@ mod tests {
         let all = weights(&["bull:mail:"]);
         assert_eq!(choose(&all, &samples, 50, 100), Err(Obstacle::UsedTogether));
         assert!(choose(&all, &[], 50, 100).is_ok());
+    }
+
+    #[test]
+    fn no_sliver_stays_in_front_of_an_interval_that_would_fit_better() {
+        let sizes = [("a", 5), ("b", 50), ("c", 50), ("d", 70), ("e", 70)];
+        let weights = sizes.map(|(key, amount)| Weight { start: key.into(), amount });
+        let chosen = choose(&[(Range::default(), weights.into())], &[], 100, 245).unwrap();
+        assert_eq!((chosen.range.start, chosen.amount), (Bytes::new(), 105));
     }
 
     #[test]

@@ -26,7 +26,8 @@ pub(crate) struct Nodes {
 #[derive(Default)]
 struct Node {
     weight: f64,
-    is_up: bool,
+    /// Whether it is up, and has disk space.
+    can_receive: bool,
     /// For each of its threads, whether that is busy. Empty if none is.
     busy_threads: Vec<bool>,
 }
@@ -53,7 +54,7 @@ impl Nodes {
             let is_usable = view.members.get(&member.id).is_some_and(ViewMember::is_usable);
             nodes.nodes.push(Node {
                 weight: f64::from(member.weight),
-                is_up: is_usable || member.id == view.me,
+                can_receive: (is_usable || member.id == view.me) && !view.is_disk_full(member.id),
                 busy_threads: threads::busy_threads(view, member.id),
             });
         }
@@ -154,11 +155,11 @@ impl Nodes {
         self.partitions.iter().filter_map(|(id, partition)| Some((*id, partition.journal?)))
     }
 
-    /// The partitions without a journal whose replicas are all up.
+    /// The partitions without a journal whose replicas can all take data.
     fn free(&self) -> impl Iterator<Item = u32> {
         self.preferred.iter().copied().filter(|id| {
             let Partition { replicas, journal } = &self.partitions[id];
-            journal.is_none() && replicas.iter().all(|node| self.nodes[*node].is_up)
+            journal.is_none() && replicas.iter().all(|node| self.nodes[*node].can_receive)
         })
     }
 
@@ -200,7 +201,7 @@ mod tests {
 
     /// Six nodes. Partition `id` is on three neighbours, and is led by node `id % 6`.
     fn ring(journals: &[(u32, u64)]) -> Nodes {
-        let node = || Node { weight: 1.0, is_up: true, busy_threads: Vec::new() };
+        let node = || Node { weight: 1.0, can_receive: true, busy_threads: Vec::new() };
         let mut nodes = Nodes { nodes: (0..6).map(|_| node()).collect(), ..Nodes::default() };
         for id in 0..24 {
             let replicas = (0..3).map(|rank| (id as usize + rank) % 6).collect();
@@ -218,7 +219,7 @@ mod tests {
     fn data_goes_to_the_emptiest_nodes_that_are_up() {
         let mut nodes = ring(&[(0, 100)]);
         assert_eq!(nodes.for_data(), Some(3));
-        nodes.nodes[5].is_up = false;
+        nodes.nodes[5].can_receive = false;
         assert_eq!(nodes.for_data(), Some(2));
     }
 

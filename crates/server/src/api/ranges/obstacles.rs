@@ -11,16 +11,19 @@ pub(super) enum Obstacle {
     OneKey,
     UsedTogether,
     Limit,
+    /// Its load can be divided, but no thread is idle. `autoscale` then adds a node.
+    AllBusy,
 }
 
 impl Obstacle {
-    const ALL: [Self; 3] = [Self::OneKey, Self::UsedTogether, Self::Limit];
+    const ALL: [Self; 4] = [Self::OneKey, Self::UsedTogether, Self::Limit, Self::AllBusy];
 
     fn word(self) -> &'static str {
         match self {
             Self::OneKey => "key",
             Self::UsedTogether => "together",
             Self::Limit => "limit",
+            Self::AllBusy => "busy",
         }
     }
 }
@@ -57,6 +60,7 @@ fn warning(view: &View, word: &str) -> Option<String> {
             "its keys are used together, and would be slower apart; `kvctl keyspace split \
              {keyspace} KEY` divides them anyway"
         ),
+        Obstacle::AllBusy => "all other threads are busy too; add a node".to_owned(),
         Obstacle::Limit => {
             return Some(format!(
                 "{keyspace} has journals that are too large or too busy, but has reached the limit \

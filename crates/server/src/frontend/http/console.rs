@@ -144,7 +144,7 @@ impl Console {
             Endpoint::BigKeys => causes::big_keys(&self.shards, viewer).await?,
             Endpoint::Clients => causes::clients(&viewer).await?,
             Endpoint::Disk => causes::disk(&viewer, query).await?,
-            Endpoint::Ranges => ranges::ranges(&viewer, query).await?,
+            Endpoint::Ranges => ranges::ranges(&self.shards, &viewer, query).await?,
             Endpoint::Key => key::describe(&self.shards, &viewer, query).await?,
             Endpoint::Trace => to_bytes(&key::trace(&self.shards, &viewer, query).await?),
             Endpoint::Keys => to_bytes(&keys::page(&self.shards, &viewer, query).await?),

@@ -18,6 +18,9 @@ use crate::codec::catalog::{
     keyspace_to_wire, placement_from_wire, with_cache, with_notifications, with_split_size,
 };
 
+/// The most that is read of a range to find its size.
+const RANGE_READ_BYTES: u64 = 256 << 20;
+
 #[tonic::async_trait]
 impl v1::keyspaces_server::Keyspaces for AdminService {
     async fn truncate_keyspaces(
@@ -44,7 +47,7 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
     ) -> Result<Response<v1::ListRangesResponse>, Status> {
         let admin = self.admin(&request);
         let v1::ListRangesRequest { keyspace, timeout_ms } = request.into_inner();
-        let listing = admin.ranges(&keyspace, timeout(timeout_ms)).await?;
+        let listing = admin.ranges(&keyspace, RANGE_READ_BYTES, timeout(timeout_ms)).await?;
         let ranges = listing.ranges.into_iter().map(range_to_wire).collect();
         let moves = listing.moves.into_iter().map(move_to_wire).collect();
         Ok(Response::new(v1::ListRangesResponse { ranges, moves }))

@@ -9,12 +9,18 @@ use serde_json::{Value, json};
 use super::error::ApiError;
 use super::query::Query;
 use super::render;
+use super::shards::Shards;
 use crate::api::admin::Viewer;
 
-/// The page asks again every few seconds.
+/// The page asks again every few seconds, so it waits briefly, and reads little to find sizes.
 const TIMEOUT: Duration = Duration::from_secs(1);
+const READ_BYTES: u64 = 1 << 20;
 
-pub(super) async fn ranges(viewer: &Viewer, query: Query<'_>) -> Result<Bytes, ApiError> {
+pub(super) async fn ranges(
+    shards: &Shards,
+    viewer: &Viewer,
+    query: Query<'_>,
+) -> Result<Bytes, ApiError> {
     let admin = viewer.admin();
     let view = admin.view();
     let with_ranges =
@@ -24,8 +30,11 @@ pub(super) async fn ranges(viewer: &Viewer, query: Query<'_>) -> Result<Bytes, A
     let chosen = asked.filter(|name| names.contains(name)).or_else(|| names.first().cloned());
     let mut ranges = Vec::new();
     let mut moves = Vec::new();
-    if let Some(name) = &chosen {
-        let listing = admin.ranges(name, TIMEOUT).await?;
+    if let Some(name) = chosen.clone() {
+        let admin = admin.clone();
+        let (listing, _) =
+            shards.run(async move { admin.ranges(&name, READ_BYTES, TIMEOUT).await }).await?;
+        let listing = listing?;
         for status in listing.ranges {
             ranges.push(json!({
                 "bounds": bounds(&status.range),
