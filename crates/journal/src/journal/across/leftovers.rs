@@ -101,6 +101,8 @@ impl<C> Journal<C> {
 
     pub(super) fn delete_stray(&mut self, register: Bytes, row: &Row, version: u64) {
         self.begin_chore();
+        // A search for recent deletes skips the commits that are older than its version.
+        self.state.version = self.state.version.max(version);
         let old_due_ms = row.due_ms;
         self.record(
             true,

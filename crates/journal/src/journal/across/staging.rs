@@ -73,16 +73,33 @@ pub(super) fn steps_of_pages(value: &Unfinished, found: Page) -> VecDeque<Step> 
     steps
 }
 
+/// The key that has a paged value, and the position of the commit since which it has had it.
+struct Owner {
+    key: Bytes,
+    since: u64,
+}
+
+/// The last owner of each paged value in these events, by the value's id.
+fn last_owners(rows: &[Event]) -> BTreeMap<u128, Owner> {
+    let mut owners = BTreeMap::new();
+    let mut values: BTreeMap<&Bytes, Option<u128>> = BTreeMap::new();
+    for event in rows {
+        let value = event.row.as_ref().and_then(|row| row.extent).map(|extent| extent.id());
+        let previous = values.insert(&event.key, value).flatten();
+        if let Some(id) = value
+            && previous != value
+        {
+            owners.insert(id, Owner { key: event.key.clone(), since: event.cursor.position });
+        }
+    }
+    owners
+}
+
 /// The rows come first, so each page goes to the key that has its value in the end.
 pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
     let (pages, rows): (Vec<_>, Vec<_>) =
         changes.events.into_iter().partition(|event| event.is_page);
-    let mut owners: BTreeMap<u128, Bytes> = BTreeMap::new();
-    for event in &rows {
-        if let Some(extent) = event.row.as_ref().and_then(|row| row.extent) {
-            owners.insert(extent.id(), event.key.clone());
-        }
-    }
+    let owners = last_owners(&rows);
     let mut page_steps = Vec::new();
     // Only the pages in a row's own commit count for it. Earlier ones may have changed unseen,
     // while the value had a key outside the range.
@@ -91,9 +108,11 @@ pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
         if let Some(id) = id_of_page(&Kind::Page.key(&key))
             && let (Some(owner), Some(number), Some(page)) =
                 (owners.get(&id), number_of_page(&key), row)
+            // The owner's copy is read in full, and an earlier page would overwrite a newer one.
+            && cursor.position >= owner.since
         {
             numbers.entry((id, cursor.position)).or_default().insert(number);
-            page_steps.push(Step::Page { key: owner.clone(), id, number, page });
+            page_steps.push(Step::Page { key: owner.key.clone(), id, number, page });
         }
     }
     let mut steps = VecDeque::new();
@@ -242,5 +261,48 @@ impl<C> Journal<C> {
 
     fn is_copy_of(&self, copy: Extent, source: u128) -> bool {
         copy.id() >> 64 == self.new_id_for(source) >> 64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: u128 = 7;
+
+    fn event(key: Bytes, row: Option<Row>, position: u64) -> Event {
+        Event { key, row, cursor: Cursor::new(position, 0), ..Event::default() }
+    }
+
+    fn gets_value(key: &'static str, position: u64) -> Event {
+        let row = Row { extent: Some(Extent::new(ID, 2)), ..Row::default() };
+        event(key.into(), Some(row), position)
+    }
+
+    fn page_written(number: u32, position: u64) -> Event {
+        let key = page_key(ID, number).slice(1..);
+        Event { is_page: true, ..event(key, Some(Row::default()), position) }
+    }
+
+    #[test]
+    fn a_value_that_returns_to_the_range_gets_no_page_from_before_it_left() {
+        for last_key in ["first", "second"] {
+            let events = vec![
+                gets_value("first", 1),
+                page_written(0, 1),
+                event("first".into(), None, 2),
+                gets_value(last_key, 4),
+                gets_value(last_key, 5),
+                page_written(1, 5),
+            ];
+            let steps = steps_of_changes(Changes { events, next: Cursor::new(6, 0) });
+            let pages: Vec<_> = (steps.into_iter())
+                .filter_map(|step| match step {
+                    Step::Page { key, number, .. } => Some((key, number)),
+                    _ => None,
+                })
+                .collect();
+            assert_eq!(pages, [(Bytes::from(last_key), 1)]);
+        }
     }
 }
