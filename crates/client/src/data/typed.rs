@@ -45,7 +45,7 @@ pub struct TypedPage {
     pub next: Option<Cursor>,
     /// The replica counts of the page.
     pub replicas: Replicas,
-    /// In a `strong` keyspace with placement `tag` or `single`: the instant that the page shows.
+    /// In a `strong` keyspace with another placement than `key`: the instant that the page shows.
     /// See [`WatchCursor::merge`].
     pub snapshot: Option<WatchCursor>,
 }
@@ -71,7 +71,7 @@ impl ValueType {
     pub const SET: ValueType = ValueType(3);
     /// A Redis sorted set.
     pub const SORTED_SET: ValueType = ValueType(4);
-    /// A Redis stream. It needs placement `tag` or `single`.
+    /// A Redis stream. It needs placement `single`, `range` or `tag`.
     pub const STREAM: ValueType = ValueType(5);
 
     /// The type with this [`tag`](Self::tag).

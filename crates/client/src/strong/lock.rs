@@ -107,8 +107,8 @@ impl LockOptions {
 
 impl Client {
     /// Acquires the lock whose key is `name`. Returns `None` if another client still holds it after
-    /// [`LockOptions::wait`]. Waiters are served in no particular order. They watch the key with
-    /// placement `tag` or `single`, and poll otherwise.
+    /// [`LockOptions::wait`]. Waiters are served in no particular order. They poll with placement
+    /// `key`, and otherwise watch the key.
     ///
     /// ```no_run
     /// # async fn write_report(_token: u64) {}

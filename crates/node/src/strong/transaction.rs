@@ -181,7 +181,7 @@ impl Step {
 }
 
 impl ClientOperation {
-    /// A transaction, in a strong keyspace with placement `tag` or `single`.
+    /// A transaction, in a strong keyspace with placement `single`, `range` or `tag`.
     #[must_use]
     pub fn transaction(transaction: Transaction, attempt: Option<Attempt>) -> Self {
         let key = transaction.keys().next().cloned().unwrap_or_default();
