@@ -351,8 +351,9 @@ impl Admin<'_> {
         let core = self.client.core();
         let created = change::change(&core.routes, core.config.timeout, identity, call).await?;
         if is_placed {
-            // Behind a proxy, the check may have reached another node.
-            if created.placement != new.keyspace.placement {
+            // Behind a proxy, the check may have reached another node. Any other placement comes
+            // from a conversion that has begun since.
+            if matches!(created.placement.as_str(), "" | "key") {
                 let message = "an older node created the keyspace with placement `key`; upgrade \
                                all nodes, then convert it";
                 let endpoint = core.config.endpoints.join(",");
