@@ -216,6 +216,9 @@ impl Process {
         let (listener, heard) = mpsc::channel();
         let topics = Arc::default();
         env.messages.start_process(settings.host, env.now);
+        if env.strong.is_some_and(|strong| strong.has_ranges) {
+            env.messages.allow_outdated(settings.host);
+        }
         let shards: Vec<Shard> = configs
             .into_iter()
             .map(|config| {

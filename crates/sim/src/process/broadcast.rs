@@ -137,6 +137,9 @@ impl Process {
                 }
                 Heard::Loss { ago } => {
                     env.messages.signal_loss(self.host, env.now.saturating_sub(ago));
+                    if ago.is_zero() && env.strong.is_some_and(|strong| strong.has_ranges) {
+                        env.messages.allow_outdated(self.host);
+                    }
                 }
             }
         }

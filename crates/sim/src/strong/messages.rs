@@ -40,13 +40,16 @@ pub(crate) struct Messages {
 /// What one process has heard.
 #[derive(Default)]
 struct Inbox {
-    received: usize,
+    /// The ids of its messages.
+    heard: BTreeSet<u64>,
     /// The expected number in each stream.
     next: BTreeMap<u64, u64>,
     /// The streams with a message since the last loss signal.
     unbroken: BTreeSet<u64>,
     /// It has no subscribers from this time or earlier.
     lost_until: Duration,
+    /// The ids of the announcements from before a loss that it may still get, in any order.
+    outdated: BTreeSet<u64>,
 }
 
 impl Post {
@@ -104,7 +107,12 @@ impl Messages {
         self.observe(post);
         self.check_skipped(host, post.stream, post.number);
         let inbox = self.inboxes.entry(host).or_default();
-        inbox.received += 1;
+        if !inbox.heard.insert(post.id) {
+            return self.violations.push(format!("n{host} gets {post:?} twice"));
+        }
+        if inbox.outdated.remove(&post.id) {
+            return;
+        }
         let expected = inbox.next.insert(post.stream, post.number + 1).unwrap_or(0);
         let may_skip =
             inbox.unbroken.insert(post.stream) || self.broadcasts.contains_key(&post.stream);
@@ -126,6 +134,17 @@ impl Messages {
         self.subscriptions.signal_loss(host, None, until);
     }
 
+    /// With ranges, any journal may announce the next message of a stream. A new leader repeats only
+    /// those of its own journal. So a process that has just lost all subscribers can get the
+    /// earlier messages with gaps, or late, though each at most once.
+    pub(crate) fn allow_outdated(&mut self, host: HostIndex) {
+        let inbox = self.inboxes.entry(host).or_default();
+        let announced =
+            self.known.iter().filter(|((stream, _), _)| !self.broadcasts.contains_key(stream));
+        inbox.outdated =
+            announced.map(|(_, id)| *id).filter(|id| !inbox.heard.contains(id)).collect();
+    }
+
     /// Checks that no running shard owes a node a broadcast or a loss signal.
     pub(crate) fn expect_settled(&mut self, host: HostIndex) {
         if let Some(id) = self.subscriptions.owed_to(host) {
@@ -138,7 +157,7 @@ impl Messages {
 
     /// Checks that a node has missed nothing, with or without a signal.
     pub(crate) fn expect_all(&mut self, host: HostIndex) {
-        if self.inboxes[&host].received < self.known.len() {
+        if self.inboxes[&host].heard.len() < self.known.len() {
             self.violations.push(format!("n{host} has missed a message"));
         }
     }

@@ -36,6 +36,11 @@ fn ranges_move_beside_transactions_scripts_and_eviction() {
 }
 
 #[test]
+fn a_restarted_node_may_get_the_old_messages_of_only_one_journal() {
+    clean_outcome(with_ranges(StrongScenario::Pairs, 2039));
+}
+
+#[test]
 fn a_run_with_ranges_is_determined_by_its_seed() {
     let run = with_ranges(StrongScenario::Elections, 1).with_moves();
     assert!(run.replay().contains("--moves"));
