@@ -41,10 +41,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("doc tests", || run(tests(root)?.arg("--doc")))?;
     step("ignored tests", || {
         let mut command = ignored_tests(root)?;
-        if std::env::var_os(REDIS_SUITE).is_none() {
-            println!("the Redis compatibility test does not run: {REDIS_SUITE} is not set");
-            command.arg("--skip=redis::compatibility::");
-        }
+        skip_missing_suite(&mut command);
         run(command.args(NOT_IN_CI).arg("--skip=long::"))
     })?;
     step("long tests", || run(ignored_tests(root)?.args(["long::", &one_thread_per_cpu()])))?;
@@ -53,6 +50,13 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     let count = skipped.lines().count();
     println!("{skipped}tests skipped for lack of a privilege or kernel feature: {count}");
     Ok(())
+}
+
+fn skip_missing_suite(tests: &mut Command) {
+    if std::env::var_os(REDIS_SUITE).is_none() {
+        println!("the Redis compatibility test does not run: {REDIS_SUITE} is not set");
+        tests.arg("--skip=redis::compatibility::");
+    }
 }
 
 /// A command that runs at the lowest priority, and whose output is printed when it has ended.
@@ -93,6 +97,7 @@ pub(crate) fn ignored_tests(root: &Path) -> Result<Command> {
 pub(crate) fn process_tests(root: &Path) -> Command {
     let mut command = everything(root, "test");
     command.args(["--test=processes", "--", "--include-ignored"]);
+    skip_missing_suite(&mut command);
     command
 }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{Text, connect, info, noise, start};
-use crate::harness::wait_for;
+use crate::harness::{has_random_moves, wait_for};
 use crate::journal::leader;
 use crate::redis::harness::{Raw, Value, words};
 
@@ -45,7 +45,9 @@ fn a_cache_stays_within_its_limit_and_spares_a_queue_through_a_failover() {
     fill(&mut client, 200..600, "EX 9999");
     wait_until_within(&mut client, 100_000);
     assert_eq!(client.run("LLEN jobs"), Value::Integer(2));
-    assert_eq!(info(&mut client, "evicted_keys") as i64 + client.run("DBSIZE").integer(), 601);
+    let accounted = info(&mut client, "evicted_keys") as i64 + client.run("DBSIZE").integer();
+    // `INFO` leaves out the evictions of a journal that has no range left.
+    assert!(accounted == 601 || has_random_moves() && accounted < 601, "{accounted}");
 
     wait_for("status shows the cache", || {
         let status = cluster.json(survivor, &["status"]);

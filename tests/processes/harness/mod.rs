@@ -178,6 +178,11 @@ pub(crate) fn assert_success(output: &Output, what: impl std::fmt::Debug) {
     );
 }
 
+/// Whether the nodes of all tests convert `single` keyspaces to `range`, and keep moving ranges.
+pub(crate) fn has_random_moves() -> bool {
+    std::env::var_os("TESTS_RANDOM_MOVES").is_some()
+}
+
 pub(crate) fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }

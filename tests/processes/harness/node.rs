@@ -206,7 +206,7 @@ impl Node {
             .arg(self.data())
             .args(&self.flags)
             .envs(self.variables.iter().cloned());
-        if std::env::var_os("TESTS_RANDOM_MOVES").is_some() {
+        if super::has_random_moves() {
             command.env(RANDOM_MOVES, "1");
         }
         command

@@ -6,7 +6,7 @@ use std::thread;
 use kvorum_client::{Client, Step, Transaction};
 
 use super::reads::{BOUNDARIES, create};
-use crate::harness::{Cluster, block_on, client, wait_for};
+use crate::harness::{Cluster, block_on, client, has_random_moves, wait_for};
 use crate::placement::{json, run};
 use crate::redis::harness::random;
 
@@ -77,9 +77,11 @@ fn every_backup_during_transfers_restores_with_the_right_total() {
         let manifest = std::fs::read(format!("{location}/backups/{id}.manifest")).unwrap();
         assert_eq!(manifest[4..6], 3_u16.to_be_bytes(), "the format");
     }
-    let ranges = json(&cluster, "keyspace ranges bank0");
-    let later = &ranges["ranges"].as_array().unwrap()[1..];
-    assert_eq!(Vec::from_iter(later.iter().map(|range| range["from"].clone())), BOUNDARIES);
+    if !has_random_moves() {
+        let ranges = json(&cluster, "keyspace ranges bank0");
+        let later = &ranges["ranges"].as_array().unwrap()[1..];
+        assert_eq!(Vec::from_iter(later.iter().map(|range| range["from"].clone())), BOUNDARIES);
+    }
 
     for index in 1..BACKUPS {
         run(&cluster, &format!("keyspace drop bank{index} --yes"));

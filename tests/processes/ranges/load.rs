@@ -4,23 +4,26 @@ mod acceptance {
     use std::thread::{self, sleep};
     use std::time::Duration;
 
-    use serde_json::Value;
-
     use crate::harness::{Cluster, Process, REDIS, binary, wait_for};
     use crate::ranges::admin::ranges;
     use crate::redis::harness::{Raw, random, start};
 
     const FLAGS: [&str; 2] = ["--shards", "1"];
     const SCRIPT: &str = "for i = 1, 20000 do end return redis.call('INCR', KEYS[1])";
+    const PIPELINE: usize = 20;
     const BUSY_FOR: Duration = Duration::from_secs(60);
 
     /// Runs the script on random keys, until the key `stop` exists.
     fn keep_busy(address: &str, seed: usize) {
         let mut client = Raw::connect(address);
         for round in 0_usize.. {
-            for index in 0..20 {
+            // Without a pipeline, the thread would mostly wait for the disk.
+            for index in 0..PIPELINE {
                 let key = format!("visits:{:03}", random((seed, round, index)) % 1000);
-                client.call(&["EVAL", SCRIPT, "1", &key]).integer();
+                client.send(&["EVAL", SCRIPT, "1", &key]);
+            }
+            for _ in 0..PIPELINE {
+                client.read().integer();
             }
             if client.run("EXISTS stop").integer() == 1 {
                 return;
@@ -29,16 +32,17 @@ mod acceptance {
     }
 
     /// Waits until `autoscale`, for which every node is busy, gives this reason.
-    fn decision(cluster: &Cluster, reason: &str) -> Value {
+    fn decision(cluster: &Cluster, patience: &str, reason: &str) {
         let mut command = binary("kvctl");
-        let flags = "autoscale --min 1 --max 2 --operations 50 --for 1s --dry-run -o json";
+        let flags = "autoscale --min 1 --max 2 --operations 50 --dry-run -o json";
         command.args(["-e", &cluster.node("n1").client]).args(flags.split(' '));
+        command.args(["--for", patience]);
         let autoscale = Process::start("autoscale", command);
         wait_for(reason, || {
-            let event: Value = serde_json::from_str(&autoscale.line("")).unwrap();
+            let event = autoscale.line("");
             println!("{event}");
-            event.to_string().find(reason).map(|_| event)
-        })
+            event.find(reason)
+        });
     }
 
     #[test]
@@ -51,12 +55,12 @@ mod acceptance {
             let address = address.clone();
             thread::spawn(move || keep_busy(&address, seed))
         });
-        assert_ne!(decision(&cluster, "a range uses one replica set")["action"], "add");
+        decision(&cluster, "1h", "another node would not help");
 
         sleep(BUSY_FOR);
         let warnings = || cluster.json("n1", &["status"])["warnings"].to_string();
         wait_for("status asks for a node", || warnings().find("all other threads are busy"));
-        decision(&cluster, r#""action":"add""#);
+        decision(&cluster, "1s", r#""action":"add""#);
 
         cluster.join(&[&FLAGS[..], &REDIS].concat());
         cluster.wait_until_up(2);

@@ -154,7 +154,7 @@ fn run_seeds(placement: Placement, seeds: Range<u64>) {
         let crossed = || cluster.nodes[0].metric("kvorum_cross_journal_transactions_total");
         crate::harness::wait_for("commands have crossed", || (crossed() > 0.0).then_some(()));
     }
-    if placement == Placement::Single && std::env::var_os("TESTS_RANDOM_MOVES").is_some() {
+    if placement == Placement::Single && crate::harness::has_random_moves() {
         assert!(cluster.nodes[0].metric("kvorum_range_moves_total") > 10.0, "hardly any moves");
     }
     let untested: Vec<_> =
