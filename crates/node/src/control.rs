@@ -33,6 +33,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod topology;
+mod truncation;
 mod upgrade;
 
 use core::net::IpAddr;
@@ -276,7 +277,13 @@ impl Control {
 
     /// Takes a [`ShardEffect::ConversionReport`](crate::ShardEffect::ConversionReport).
     pub fn handle_conversion_report(&mut self, report: ConversionReport) {
-        self.members.announce_conversion(&report.of, self.reports.converted(report));
+        self.reports.set_conversion(report);
+        if let Some(running) = &report.of {
+            self.members.announce_conversion(running, self.reports.converted(running));
+        }
+        if let Some(highest) = self.reports.highest_version() {
+            self.members.announce_highest_version(highest);
+        }
     }
 
     /// Takes a [`ShardEffect::HistoryReport`](crate::ShardEffect::HistoryReport). Returns the

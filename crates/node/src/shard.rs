@@ -35,13 +35,13 @@ use kvorum_ring::PartitionId;
 #[expect(deprecated, reason = "released paths")]
 pub use crate::compat::{Effect, Input, partition_of_message, partition_of_request};
 pub use context::trace::{TraceEvent, TraceStep};
-pub(crate) use io::Progress;
 pub use io::{
     Agreement, ChangePage, ClientRef, ConversionReport, DiskSpace, Divergence, HINTS_KEYSPACE,
     HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant,
     RepairProgress, Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput,
     ShardOptions, Situation, Situations, StoreError, VerifyReport,
 };
+pub(crate) use io::{HighestVersion, Progress};
 pub use store::disk_space::DISK_LOW;
 
 /// The data plane of a node: a state machine that turns [`ShardInput`]s into [`ShardEffect`]s.

@@ -151,6 +151,7 @@ struct Entry {
     ranges: Option<Arc<kvorum_journal::RangeMap>>,
     /// `None` is the default, and 0 is off.
     split_bytes: Option<u64>,
+    pending_truncation: Option<u64>,
     context_id: Option<KeyspaceId>,
     expired_ms: u64,
     /// `None` if the default for its name applies.

@@ -12,11 +12,11 @@ use kvorum_ring::PartitionId;
 use super::context::{Context, REPEAT_INTERVAL, due};
 use super::membership::Membership;
 use super::{Figures, Note};
-use crate::shard::Progress;
+use crate::shard::{HighestVersion, Progress};
 use crate::strong::history::JournalCopy;
 use crate::{
-    Agreement, ConversionReport, HintQueue, NodeId, PullProgress, RepairProgress, Report,
-    RowVersion, ShardIndex, StoreError,
+    Agreement, Conversion, ConversionReport, HintQueue, NodeId, PullProgress, RepairProgress,
+    Report, RowVersion, ShardIndex, StoreError,
 };
 
 /// Any number of [`Report`]s, merged for
@@ -153,11 +153,25 @@ impl ShardReports {
         }
     }
 
-    /// Records a report, and returns this node's progress in its conversion and phase.
-    pub(super) fn converted(&mut self, report: ConversionReport) -> Progress {
+    pub(super) fn set_conversion(&mut self, report: ConversionReport) {
         self.conversions.insert(report.shard, report);
-        let all = self.conversions.values().filter(|other| other.of.since == report.of.since);
-        let done = all.clone().filter(|other| other.of == report.of && other.progress.is_done);
+    }
+
+    /// This node's highest version, once all shards have reported theirs for the same state.
+    pub(super) fn highest_version(&self) -> Option<HighestVersion> {
+        if self.conversions.len() < self.shards {
+            return None;
+        }
+        let mut reports = self.conversions.values();
+        let first = reports.next()?.highest?;
+        reports.try_fold(first, |all, report| all.and(report.highest?))
+    }
+
+    /// This node's progress in a conversion and phase.
+    pub(super) fn converted(&self, running: &Conversion) -> Progress {
+        let all = (self.conversions.values())
+            .filter(|report| report.of.is_some_and(|of| of.since == running.since));
+        let done = all.clone().filter(|other| other.of == Some(*running) && other.progress.is_done);
         Progress {
             is_done: done.count() == self.shards,
             has_failed: all.clone().any(|other| other.progress.has_failed),

@@ -1,10 +1,11 @@
 //! A shard's part in each phase of a conversion. `docs/internals/placement.md` has the rules.
+//! Its reports also carry the highest version, for the truncation of a keyspace with ranges.
 
 use core::time::Duration;
 
 use super::coordinator::Env;
 use super::coordinator::copier::Copier;
-use super::io::Progress;
+use super::io::{HighestVersion, Progress};
 use crate::shard::leader;
 use crate::shard::leader::partitions::has_settled;
 use crate::shard::replica::clocks::is_clock_confirmed;
@@ -17,16 +18,35 @@ pub(crate) struct Converter {
     running: Option<Conversion>,
     /// The last append before this phase.
     appended: LogSeq,
-    next: Duration,
+    next_report: Option<Duration>,
 }
 
 impl Converter {
     pub(crate) fn next_timeout(&self) -> Option<Duration> {
-        self.running.map(|_| self.next)
+        self.next_report
     }
 
     /// Follows the view, and reports.
     pub(crate) fn advance(&mut self, env: &mut Env<'_>, is_drained: bool) {
+        self.advance_phase(env, is_drained);
+        if self.running.is_none() && env.cx.view().catalog.last_pending_truncation().is_none() {
+            self.next_report = None;
+            return;
+        }
+        self.next_report = Some(env.cx.now().elapsed.saturating_add(REPORT_INTERVAL));
+        // A node that may have lost data, or may be a duplicate, cannot vouch for anything.
+        if env.cx.view().fitness().bar.is_none() {
+            let report = ConversionReport {
+                shard: env.cx.me().shard,
+                of: self.running,
+                progress: env.state.converted,
+                highest: highest_version(env),
+            };
+            env.cx.emit(ShardEffect::ConversionReport(report));
+        }
+    }
+
+    fn advance_phase(&mut self, env: &mut Env<'_>, is_drained: bool) {
         let before =
             core::mem::replace(&mut self.running, env.cx.view().catalog.conversion().copied());
         let Some(running) = self.running else { return };
@@ -49,16 +69,6 @@ impl Converter {
             ConversionPhase::Switching => true,
         };
         env.state.converted.is_done |= is_done;
-        self.next = env.cx.now().elapsed.saturating_add(REPORT_INTERVAL);
-        // A node that may have lost data, or may be a duplicate, cannot vouch for anything.
-        if env.cx.view().fitness().bar.is_none() {
-            let report = ConversionReport {
-                shard: env.cx.me().shard,
-                of: running,
-                progress: env.state.converted,
-            };
-            env.cx.emit(ShardEffect::ConversionReport(report));
-        }
     }
 }
 
@@ -90,4 +100,20 @@ fn seal(env: &mut Env<'_>) -> bool {
         }
     }
     true
+}
+
+/// `None` if no truncation is pending, or while the versions of a partition are unknown.
+fn highest_version(env: &mut Env<'_>) -> Option<HighestVersion> {
+    let view = env.cx.view();
+    let mut highest = HighestVersion::wanted(&view.catalog, view.layout.as_ref()?)?;
+    env.store.load_all_marks(env.cx);
+    for partition in env.cx.held().filter(|_| !env.cx.omits_placement(PlacementMutant::NoHandover))
+    {
+        // A recovering replica may have forgotten versions that it has acknowledged.
+        if env.cx.view().is_silent(partition) {
+            return None;
+        }
+        highest.version = highest.version.max(env.store.register(partition)?.version());
+    }
+    Some(highest)
 }

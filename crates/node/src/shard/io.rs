@@ -25,10 +25,10 @@ use crate::{
 };
 
 pub use mutant::{PlacementMutant, RepairMutant};
-pub(crate) use progress::Progress;
 pub use progress::{
     Agreement, ConversionReport, Divergence, HintQueue, PullProgress, RepairProgress, VerifyReport,
 };
+pub(crate) use progress::{HighestVersion, Progress};
 pub(crate) use scan::oldest_tombstone;
 pub use scan::{ChangePage, ScanPage, ScanSince};
 pub use situations::{Situation, Situations};

@@ -256,6 +256,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         max_pair_bytes: catalog.pair_bytes(keyspace.id),
         storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
         expired_ms: catalog.expired_ms(keyspace.id),
+        pending_truncation: catalog.pending_truncation(keyspace.id).unwrap_or(0),
         notifications: catalog.own_notifications(keyspace.id).unwrap_or(0),
         context_id: catalog.context_id(keyspace.id).map(|id| id.0),
         ..cache_to_wire(catalog.own_cache(keyspace.id), keyspace_to_wire(catalog, keyspace))
@@ -330,6 +331,8 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
         if keyspace.ranges.is_some() || matches!(decoded.placement(id), Placement::Range(_)) {
             let ranges = ranges_from_wire(keyspace.ranges.as_ref())?;
             decoded = decoded.with_ranges(id, ranges, keyspace.split_size_bytes)?;
+            let pending = Some(keyspace.pending_truncation).filter(|version| *version > 0);
+            decoded = decoded.with_pending_truncation(id, pending);
         }
     }
     let defaults = &catalog.default_notifications;
@@ -428,6 +431,10 @@ mod tests {
         let change = KeyspaceChange::PlaceInRanges { create: create.into(), ranges };
         let (catalog, _) = catalog().apply(&change).unwrap();
         assert_eq!(catalog_from_wire(catalog_to_wire(&catalog)).unwrap(), catalog);
+        let truncate = KeyspaceChange::Truncate { names: vec!["split".into()] };
+        let (truncated, split) = catalog.apply(&truncate).unwrap();
+        assert_eq!(truncated.pending_truncation(split.id), Some(truncated.version()));
+        assert_eq!(catalog_from_wire(catalog_to_wire(&truncated)).unwrap(), truncated);
 
         for spoil in [
             |wire: &mut v1::Keyspace| wire.ranges = None,

@@ -256,6 +256,7 @@ impl Catalog {
             // The new journals begin with this map, and their moves with new versions.
             if let Some(ranges) = &mut entry.ranges {
                 *ranges = Arc::new(RangeMap::clone(ranges).with_versions(&[]));
+                entry.pending_truncation = Some(next.version);
             }
         }
         Ok((next, self.keyspaces[first].clone()))

@@ -107,6 +107,38 @@ impl Catalog {
         Ok(self)
     }
 
+    /// The catalog version in which a keyspace with placement `range` was truncated, until its
+    /// version floor is above all earlier versions. Its writes wait for that.
+    #[must_use]
+    pub fn pending_truncation(&self, id: KeyspaceId) -> Option<u64> {
+        self.entry(id)?.pending_truncation
+    }
+
+    /// Sets [`Self::pending_truncation`], within this version.
+    #[must_use]
+    pub fn with_pending_truncation(mut self, id: KeyspaceId, version: Option<u64>) -> Self {
+        if let Some(index) = self.index_of_id(id) {
+            self.entries[index].pending_truncation = version;
+        }
+        self
+    }
+
+    /// The latest pending truncation of any keyspace.
+    pub(crate) fn last_pending_truncation(&self) -> Option<u64> {
+        self.entries.iter().filter_map(|entry| entry.pending_truncation).max()
+    }
+
+    /// The next version, in which the keyspaces with a pending truncation have at least this floor.
+    pub(crate) fn with_truncations_ended(&self, floor: u64) -> Self {
+        let mut next = self.at(self.version + 1);
+        for entry in &mut next.entries {
+            if entry.pending_truncation.take().is_some() {
+                entry.version_floor = entry.version_floor.max(floor);
+            }
+        }
+        next
+    }
+
     /// Why a keyspace cannot take a move that adds two boundaries and a journal, if it cannot.
     /// Moves that run at the same time may still pass the limits by a little.
     #[must_use]

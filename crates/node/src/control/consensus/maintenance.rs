@@ -11,7 +11,7 @@ use super::peer_tls;
 use crate::control::context::Context;
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
-use crate::control::{MemberMeta, Note, conversion};
+use crate::control::{MemberMeta, Note, conversion, truncation};
 use crate::{Candidate, ChangeId, Cluster, LayoutChange, NodeId, Voter};
 
 /// How long a voter may be down before it is replaced.
@@ -53,8 +53,10 @@ impl Maintenance {
         if has_forgotten {
             return true;
         }
-        // Requests wait for the first layout, and writes for a conversion.
-        let is_urgent = current.layout.is_none() || current.catalog.conversion().is_some();
+        // Requests wait for the first layout, and writes for a conversion or a truncation.
+        let is_urgent = current.layout.is_none()
+            || current.catalog.conversion().is_some()
+            || current.catalog.last_pending_truncation().is_some();
         let turn = before.count() + usize::from(!is_urgent);
         let stagger = PROPOSAL_STAGGER + 3 * topo.members.longest_round_trip();
         now >= since + stagger * u32::try_from(turn).unwrap_or(u32::MAX)
@@ -70,6 +72,7 @@ impl Maintenance {
                 topo.common_protocol(current) > current.protocol
                     || peer_tls::is_due(topo, current)
                     || conversion::next_state(topo, current).is_some()
+                    || truncation::next_state(topo, current).is_some()
                     || departed(topo, current).is_some()
                     || current.with_present_voters(&electable(topo, current)).is_some()
                     || self.leaders.is_due(topo, current)
@@ -111,6 +114,7 @@ impl Maintenance {
             current.rearranged(id, &LayoutChange::Remove { node, is_forced: true }).ok()
         });
         forgotten
+            .or_else(|| truncation::next_state(topo, current))
             .or_else(|| conversion::next_state(topo, current))
             .or_else(|| current.with_present_voters(&electable(topo, current)))
             .or_else(|| leaders::next_state(topo, current))

@@ -1,12 +1,13 @@
-//! Gossips each member's progress in a conversion.
+//! Gossips each member's progress in a conversion, and its highest version after a truncation.
 
 use kvorum_gossip::Reader;
 
 use super::Membership;
-use crate::shard::Progress;
+use crate::shard::{HighestVersion, Progress};
 use crate::{Conversion, NodeId};
 
 pub(super) const KEY: &str = "convert";
+pub(super) const VERSION_KEY: &str = "highest";
 
 impl Membership {
     pub(in crate::control) fn announce_conversion(&mut self, of: &Conversion, progress: Progress) {
@@ -43,5 +44,17 @@ impl Membership {
             expired_ms: next()?,
             has_failed: next()? == 1,
         })
+    }
+
+    pub(in crate::control) fn announce_highest_version(&mut self, highest: HighestVersion) {
+        let HighestVersion { truncation, replica_sets, version } = highest;
+        self.announce_numbers(VERSION_KEY, [truncation, replica_sets, version]);
+    }
+
+    pub(in crate::control) fn highest_version(&self, id: NodeId) -> Option<HighestVersion> {
+        let member = self.gossip.member(&id)?;
+        let mut reader = Reader::new(member.record().get(VERSION_KEY)?);
+        let mut next = || reader.number().ok();
+        Some(HighestVersion { truncation: next()?, replica_sets: next()?, version: next()? })
     }
 }

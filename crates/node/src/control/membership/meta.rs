@@ -46,7 +46,7 @@ pub(in crate::control) fn affects_view(key: &str) -> bool {
         && key != super::tls::KEY
         && !matches!(key, super::usage::BYTES_KEY | super::usage::REQUESTS_KEY)
         && key != super::verify::KEY
-        && key != super::conversion::KEY
+        && !matches!(key, super::conversion::KEY | super::conversion::VERSION_KEY)
         && key != super::redis_placement::KEY
         && key != super::shards::KEY
 }

@@ -2,7 +2,7 @@
 
 use kvorum_ring::PartitionId;
 
-use crate::{Conversion, NodeId, ShardIndex, StoredKey};
+use crate::{Catalog, Conversion, Layout, NodeId, ShardIndex, StoredKey};
 
 /// A summary of the hints stored for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,14 +99,41 @@ pub struct Divergence {
     pub first: StoredKey,
 }
 
-/// A shard's progress in a conversion. It supersedes that shard's earlier reports.
+/// A shard's progress in a conversion or a truncation. It supersedes that shard's earlier reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConversionReport {
     /// The reporting shard.
     pub shard: ShardIndex,
-    pub(crate) of: Conversion,
+    pub(crate) of: Option<Conversion>,
     pub(crate) progress: Progress,
+    pub(crate) highest: Option<HighestVersion>,
+}
+
+/// The highest version in the partitions of a shard or a node, once it knows of a truncation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct HighestVersion {
+    /// The catalog version of the truncation.
+    pub(crate) truncation: u64,
+    /// The version of the newest replica set. It tells which partitions are covered.
+    pub(crate) replica_sets: u64,
+    pub(crate) version: u64,
+}
+
+impl HighestVersion {
+    /// Covers no partition yet. `None` if no truncation is pending.
+    pub(crate) fn wanted(catalog: &Catalog, layout: &Layout) -> Option<Self> {
+        let truncation = catalog.last_pending_truncation()?;
+        let replica_sets = layout.partitions().iter().map(|id| layout.row(id).since.0).max()?;
+        Some(Self { truncation, replica_sets, version: 0 })
+    }
+
+    /// Also covers the partitions of another report. `None` if that is from another state.
+    pub(crate) fn and(self, other: Self) -> Option<Self> {
+        let is_same =
+            self.truncation == other.truncation && self.replica_sets == other.replica_sets;
+        is_same.then_some(Self { version: self.version.max(other.version), ..self })
+    }
 }
 
 /// Whether a phase of a conversion is finished, and what has been copied.

@@ -405,6 +405,18 @@ impl InFlight<Leader> for Route {
                 return self.wake(env.cx, POLL_INTERVAL);
             }
         }
+        // Without the new floor, the update could get a version that its key has had before.
+        if self.request.command.update().is_some()
+            && env.cx.view().catalog.pending_truncation(storage_id).is_some()
+        {
+            if env.cx.now().elapsed < deadline {
+                return self.wake(env.cx, POLL_INTERVAL);
+            }
+            let why = "the keyspace was truncated, and takes writes once a majority of the voters \
+                       and of each partition's replicas has confirmed that. Try again, and start \
+                       the nodes that `kvctl status` shows as down";
+            return self.fail(env.cx, RequestError::new(FailureKind::Rejected, why));
+        }
         if env.cx.now().elapsed >= deadline {
             return self.fail_without_leader(env.cx);
         }

@@ -40,15 +40,18 @@ impl NodeHandle {
         let mut snapshot = self.snapshot.clone();
         let complete = snapshot.wait_for(|it| is_complete(&it.view, names, version));
         let is_complete = matches!(timeout_at(deadline, complete).await, Ok(Ok(_)));
-        let unconfirmed = self.unconfirmed(version);
         if is_complete {
-            return Ok(unconfirmed);
+            // Each truncation of ranges restarts the agreement that their writes wait for. So a
+            // client that truncates in a loop must let it end.
+            let has_ended = snapshot.wait_for(|it| !is_pending(&it.view, names));
+            let _ = timeout_at(deadline, has_ended).await;
+            return Ok(self.unconfirmed(version));
         }
         let message = format!(
             "the truncation is agreed, but a strong keyspace may still serve its old keys, because \
              too few replicas have confirmed it. It completes by itself once these nodes are \
              reachable: {}",
-            unconfirmed.join(", ")
+            self.unconfirmed(version).join(", ")
         );
         Err(AdminError::change(ChangeErrorKind::Indeterminate, message))
     }
@@ -59,4 +62,9 @@ fn is_complete(view: &View, names: &[Arc<str>], version: u64) -> bool {
     let catalog = &view.catalog;
     let is_plain = |name| catalog.by_name(name).is_some_and(|it| !catalog.is_strong(it.id));
     names.iter().all(|name| is_plain(name)) || view.quorums_have_catalog(version)
+}
+
+fn is_pending(view: &View, names: &[Arc<str>]) -> bool {
+    let mut keyspaces = names.iter().filter_map(|name| view.catalog.by_name(name));
+    keyspaces.any(|keyspace| view.catalog.pending_truncation(keyspace.id).is_some())
 }

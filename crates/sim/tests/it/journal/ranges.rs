@@ -1,6 +1,7 @@
 //! Placement `range`: transactions, procedures and cuts across journals, and moves between them.
 
 use kvorum_journal::Mutant;
+use kvorum_node::PlacementMutant;
 use kvorum_sim::{SimConfig, Simulation, StrongScenario};
 
 use crate::common::clean_outcome;
@@ -38,6 +39,15 @@ fn ranges_move_beside_transactions_scripts_and_eviction() {
 #[test]
 fn a_restarted_node_may_get_the_old_messages_of_only_one_journal() {
     clean_outcome(with_ranges(StrongScenario::Pairs, 2039));
+}
+
+#[test]
+fn versions_rise_across_a_truncation_that_follows_a_move() {
+    let run = with_ranges(StrongScenario::Truncations, 4).with_moves();
+    let mut without_floor = run.clone();
+    without_floor.placement_sabotage = Some(PlacementMutant::NoHandover);
+    assert!(without_floor.run(None).violation_kinds().any(|kind| kind == "linearizability"));
+    assert!(clean_outcome(run).coverage.truncations > 0);
 }
 
 #[test]
