@@ -134,8 +134,8 @@ impl Messages {
         self.subscriptions.signal_loss(host, None, until);
     }
 
-    /// With ranges, any journal may announce the next message of a stream. A new leader repeats only
-    /// those of its own journal. So a process that has just lost all subscribers can get the
+    /// With ranges, any journal may announce the next message of a stream. A new leader repeats
+    /// only those of its own journal. So a process that has just lost all subscribers can get the
     /// earlier messages with gaps, or late, though each at most once.
     pub(crate) fn allow_outdated(&mut self, host: HostIndex) {
         let inbox = self.inboxes.entry(host).or_default();

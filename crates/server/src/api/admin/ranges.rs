@@ -148,7 +148,8 @@ impl NodeHandle {
                 }
                 let nodes = Nodes::of(&view, &survey);
                 let target = nodes.for_data().or_else(|| survey.smallest_except(source));
-                let none = "no other partition has all its replicas up, with free disk space; see `kvctl status`";
+                let none = "no other partition has all its replicas up, with free disk space; see \
+                            `kvctl status`";
                 Move::new(moved, source, target.ok_or_else(|| refuse(none.to_owned()))?)
             }
         };
