@@ -12,11 +12,18 @@ use crate::shard::HighestVersion;
 pub(super) fn next_state(topo: Topology<'_>, current: &Cluster) -> Option<Cluster> {
     let layout = current.layout.as_ref()?;
     let mut highest = HighestVersion::wanted(&current.catalog, layout)?;
+    // A report on the oldest one is enough, or later truncations could put that off for ever.
+    let pending = current.catalog.pending_truncations().min()?..=highest.truncation;
     let mut has_reported = Vec::new();
     for member in layout.members() {
-        let merged = topo.members.highest_version(member.id).and_then(|other| highest.and(other));
-        has_reported.push(merged.is_some());
-        highest = merged.unwrap_or(highest);
+        let report = topo.members.highest_version(member.id).filter(|report| {
+            report.replica_sets == highest.replica_sets && pending.contains(&report.truncation)
+        });
+        has_reported.push(report.is_some());
+        if let Some(report) = report {
+            highest.truncation = highest.truncation.min(report.truncation);
+            highest.version = highest.version.max(report.version);
+        }
     }
     // A replica that has reported takes no more writes under the old storage id. So any majority
     // has one that knows of each committed version.
@@ -28,5 +35,6 @@ pub(super) fn next_state(topo: Topology<'_>, current: &Cluster) -> Option<Cluste
     if !layout.partitions().iter().all(has_majority) {
         return None;
     }
-    Some(current.with_catalog(current.catalog.with_truncations_ended(highest.version)))
+    let catalog = current.catalog.with_truncations_ended(highest.truncation, highest.version);
+    Some(current.with_catalog(catalog))
 }

@@ -84,7 +84,7 @@ fn last_owners(rows: &[Event]) -> BTreeMap<u128, Owner> {
     let mut owners = BTreeMap::new();
     let mut values: BTreeMap<&Bytes, Option<u128>> = BTreeMap::new();
     for event in rows {
-        let value = event.row.as_ref().and_then(|row| row.extent).map(|extent| extent.id());
+        let value = event.row.as_ref().and_then(|row| row.extent).map(Extent::id);
         let previous = values.insert(&event.key, value).flatten();
         if let Some(id) = value
             && previous != value

@@ -24,7 +24,8 @@ fn open(number: u32) -> Journal<Call> {
     let mut config = Config::default();
     config.load_keys = 5;
     let mut journal = Journal::new(config);
-    journal.share_keys(number, Arc::new(RangeMap::new(vec![(Bytes::new(), 0)]).unwrap()));
+    let whole = RangeMap::new(vec![(Bytes::new(), 0)]).expect("one range has all keys");
+    journal.share_keys(number, Arc::new(whole));
     journal
 }
 

@@ -123,16 +123,20 @@ impl Catalog {
         self
     }
 
-    /// The latest pending truncation of any keyspace.
-    pub(crate) fn last_pending_truncation(&self) -> Option<u64> {
-        self.entries.iter().filter_map(|entry| entry.pending_truncation).max()
+    pub(crate) fn pending_truncations(&self) -> impl Iterator<Item = u64> {
+        self.entries.iter().filter_map(|entry| entry.pending_truncation)
     }
 
-    /// The next version, in which the keyspaces with a pending truncation have at least this floor.
-    pub(crate) fn with_truncations_ended(&self, floor: u64) -> Self {
+    pub(crate) fn last_pending_truncation(&self) -> Option<u64> {
+        self.pending_truncations().max()
+    }
+
+    /// The next version, in which the keyspaces with a pending truncation up to the catalog version
+    /// `last` have at least this floor.
+    pub(crate) fn with_truncations_ended(&self, last: u64, floor: u64) -> Self {
         let mut next = self.at(self.version + 1);
         for entry in &mut next.entries {
-            if entry.pending_truncation.take().is_some() {
+            if entry.pending_truncation.take_if(|pending| *pending <= last).is_some() {
                 entry.version_floor = entry.version_floor.max(floor);
             }
         }

@@ -414,7 +414,7 @@ impl InFlight<Leader> for Route {
             }
             let why = "the keyspace was truncated, and takes writes once a majority of the voters \
                        and of each partition's replicas has confirmed that. Try again, and start \
-                       the nodes that `kvctl status` shows as down";
+                       the nodes that `kvctl status` shows as down, or let them recover";
             return self.fail(env.cx, RequestError::new(FailureKind::Rejected, why));
         }
         if env.cx.now().elapsed >= deadline {

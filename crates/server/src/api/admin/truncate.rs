@@ -41,8 +41,8 @@ impl NodeHandle {
         let complete = snapshot.wait_for(|it| is_complete(&it.view, names, version));
         let is_complete = matches!(timeout_at(deadline, complete).await, Ok(Ok(_)));
         if is_complete {
-            // Each truncation of ranges restarts the agreement that their writes wait for. So a
-            // client that truncates in a loop must let it end.
+            // Each truncation of a keyspace with ranges restarts the agreement that its writes wait
+            // for. So a client that truncates in a loop must let it end.
             let has_ended = snapshot.wait_for(|it| !is_pending(&it.view, names));
             let _ = timeout_at(deadline, has_ended).await;
             return Ok(self.unconfirmed(version));
