@@ -179,29 +179,14 @@ fn promtool_accepts_all_metrics() {
     assert!(matches!(output.status.code(), Some(0 | 3)), "{}: {printed}", output.status);
 }
 
-/// The name of a series without its histogram suffix.
-fn family_of(series: &str) -> String {
-    let of = |suffix: &&str| series.strip_suffix(suffix).filter(|it| it.ends_with("_seconds"));
-    HISTOGRAM.iter().find_map(of).unwrap_or(series).to_owned()
-}
+/// The rest of the reference page is generated.
+const TABLE_HEADING: &str = "## Always present\n\n| metric | type | meaning |\n|---|---|---|\n";
 
 #[test]
-fn the_monitoring_page_lists_exactly_the_exported_metrics() {
-    let page = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../docs/operating/monitoring.md"
-    ))
-    .unwrap();
-    let (_, section) = page.split_once("\n## Metrics\n").unwrap();
-    let section = section.split("\n## ").next().unwrap();
-    let words = section.split('`').skip(1).step_by(2).filter_map(|piece| piece.split('{').next());
-    // The page lists the storage engine's metrics without their common prefix.
-    let is_name = |word: &&str| word.contains('_') && !word.contains("...") && !word.ends_with('_');
-    let is_full = |name: &str| PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-    let full = |word: &str| {
-        if is_full(word) { word.to_owned() } else { format!("kvorum_lsm_{word}") }
-    };
-    let named: BTreeSet<String> = words.filter(is_name).map(full).collect();
+fn the_reference_of_the_metrics_is_current() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
+    let stored = std::fs::read_to_string(path).unwrap();
+    let (occasional, _) = stored.split_once(TABLE_HEADING).unwrap();
 
     let cluster = Cluster::start(1, &crate::harness::REDIS);
     cluster.run("n1", &["keyspace", "create", "cache", "--max-size", "1MB"]);
@@ -211,28 +196,18 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
             measured.iter().all(|name| text.contains(&format!("\nkvorum_{name}")))
         })
     });
-    let lines = text.lines().filter(|line| is_full(line));
-    let exported: BTreeSet<String> =
-        lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
-    // A single node has no peers to compare its clock and data with, or to wait for. It has a
-    // horizon only after its second step, and no certificate. No Redis command has been sent, no
-    // queue named, and no backup made.
-    let alone = [
-        "kvorum_backup_age_seconds",
-        "kvorum_certificate_expiry_timestamp_seconds",
-        "kvorum_clock_offset_ms",
-        "kvorum_partition_in_step_seconds",
-        "kvorum_gc_held_back",
-        "kvorum_gc_horizon_age_seconds",
-        "kvorum_held_up_seconds_total",
-        "kvorum_queue_lag",
-        "kvorum_queue_length",
-        "kvorum_queue_pending",
-        "kvorum_redis_commands_total",
-        "kvorum_redis_unsupported_commands_total",
-        "kvorum_slow_commands_total",
-    ];
-    let differing = exported.symmetric_difference(&named);
-    let absent: Vec<&String> = differing.filter(|name| !alone.contains(&name.as_str())).collect();
-    assert!(absent.is_empty(), "either undocumented or not exported: {absent:?}");
+    let described = |prefix: &'static str| {
+        text.lines().filter_map(move |line| line.strip_prefix(prefix)?.split_once(' '))
+    };
+    let mut rows = BTreeSet::new();
+    for ((name, help), (_, kind)) in described("# HELP ").zip(described("# TYPE ")) {
+        if !occasional.contains(&format!("`{name}`")) {
+            rows.insert(format!("| `{name}` | {kind} | {help} |\n"));
+        }
+    }
+    let page = format!("{occasional}{TABLE_HEADING}{}", String::from_iter(rows));
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        return std::fs::write(path, page).unwrap();
+    }
+    assert_eq!(stored, page, "metrics.md is out of date; run this test with UPDATE_DOCS=1");
 }
