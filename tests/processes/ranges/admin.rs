@@ -194,9 +194,12 @@ fn kvbench_verifies_and_measures_across_ranges() {
     };
     for mode in ["transfer", "append"] {
         run(&cluster, &format!("keyspace create {mode} {RANGE} --split-at g --split-at p"));
-        kvbench(format!("verify -k {mode} --mode {mode} --duration 1s"));
-        let listed = ranges(&cluster, mode);
-        assert!(listed.iter().all(|range| range["keys"].as_u64() > Some(0)), "{listed:?}");
+        // On a busy machine, one second may be too short to reach all keys.
+        wait_for("kvbench has written to every range", || {
+            kvbench(format!("verify -k {mode} --mode {mode} --duration 1s"));
+            let listed = ranges(&cluster, mode);
+            listed.iter().all(|range| range["keys"].as_u64() > Some(0)).then_some(())
+        });
     }
     // The boundary parts the two keys of some transactions.
     run(&cluster, &format!("keyspace create measured {RANGE} --split-at user000000000005"));
