@@ -49,6 +49,8 @@ enum Call {
     Rename(&'static str, &'static str),
     /// Checks the byte that the page of the key `edited` has.
     CheckPage(u8),
+    /// Checks that a transaction that read this key just before its delete would notice that.
+    CheckDeleted(u32),
     /// The request of another journal.
     Peer(Ticket),
 }
@@ -234,6 +236,13 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
             let extent = rows.get(b"edited")?.and_then(|root| root.extent).expect("it has a page");
             let page = rows.get_page(extent.id(), 0)?;
             assert_eq!(page.map(|page| page[1000]), Some(byte));
+        }
+        Call::CheckDeleted(key) => {
+            let key = key.to_be_bytes();
+            let delete_since =
+                |version| rows.deleted_since(version).find(|(deleted, _)| *deleted == key);
+            let (_, version) = delete_since(1).expect("the delete is remembered");
+            assert!(delete_since(version - 1).is_some());
         }
         Call::EditPageOf(key, byte) => {
             rows.put_page(2, 0, edited_page(byte));

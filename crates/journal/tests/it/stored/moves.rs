@@ -150,6 +150,19 @@ fn a_value_that_changes_under_a_key_outside_the_range_is_read_again() {
 }
 
 #[test]
+fn a_recent_delete_is_noticed_after_a_move() {
+    let mut pair = Pair::new();
+    // The versions of the source get ahead of the target's.
+    for _ in 0..10 {
+        pair.commit(Call::Put(KEYS, 1));
+    }
+    pair.commit(Call::Delete(15));
+    pair.pull(1, &numbered(15, 16));
+    pair.run(STEPS);
+    pair.check(1, Call::CheckDeleted(15));
+}
+
+#[test]
 fn a_salvage_has_only_the_ranges_that_the_journal_owns() {
     let mut pair = Pair::new();
     pair.pull(1, &numbered(10, 40));

@@ -129,3 +129,18 @@ fn notifications_last_as_long_as_the_journals() {
     assert_eq!(catalog.notifications(catalog.storage_id(keyspace.id).unwrap()), 5);
     assert_eq!(converted(&catalog, Placement::Key).notifications(keyspace.id), 0);
 }
+
+#[test]
+fn a_later_truncation_of_another_keyspace_does_not_put_off_the_end_of_one() {
+    let (catalog, first) = initial().create_strong(&"db0".into(), None, None).unwrap();
+    let (catalog, second) = catalog.create_strong(&"db1".into(), None, None).unwrap();
+    let ended = catalog
+        .with_pending_truncation(first.id, Some(2))
+        .with_pending_truncation(second.id, Some(3))
+        .with_truncations_ended(2, 70);
+    assert_eq!(ended.pending_truncation(first.id), None);
+    assert_eq!(ended.version_floor(first.id), 70);
+    // The reports may not cover the last writes to this one.
+    assert_eq!(ended.pending_truncation(second.id), Some(3));
+    assert_eq!(ended.version_floor(second.id), 0);
+}
