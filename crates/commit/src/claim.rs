@@ -4,7 +4,6 @@ use core::ops::Bound;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use prost::Message;
 
 /// What a lock, or an access, leaves to others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,12 +23,10 @@ impl Mode {
 }
 
 /// The keys with `start <= key < end`, whether they exist or not; by default, all.
-#[derive(Clone, PartialEq, Eq, Message)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Span {
-    #[prost(bytes = "bytes", tag = "1")]
-    start: Bytes,
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    end: Option<Bytes>,
+    pub(crate) start: Bytes,
+    pub(crate) end: Option<Bytes>,
 }
 
 impl Span {

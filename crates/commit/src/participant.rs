@@ -60,7 +60,17 @@ struct IntentRecord {
     #[prost(bytes = "bytes", repeated, tag = "4")]
     keys: Vec<Bytes>,
     #[prost(message, repeated, tag = "5")]
-    spans: Vec<Span>,
+    spans: Vec<SpanRecord>,
+}
+
+/// A [`Span`] as it is stored. Deriving `Message` for that type would give it a public getter that
+/// reports a missing end as the empty key.
+#[derive(Message)]
+struct SpanRecord {
+    #[prost(bytes = "bytes", tag = "1")]
+    start: Bytes,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    end: Option<Bytes>,
 }
 
 impl Participant {
@@ -77,6 +87,8 @@ impl Participant {
     pub fn restore(&mut self, record: Bytes, now: Duration) -> Result<(), CorruptRecord> {
         let IntentRecord { transaction, vote, age, keys, spans } =
             IntentRecord::decode(record).map_err(CorruptRecord)?;
+        let spans =
+            spans.into_iter().map(|SpanRecord { start, end }| Span { start, end }).collect();
         let mode = Mode::Exclusive;
         self.intents.insert(transaction, Intent { vote, age, claim: Claim::new(mode), since: now });
         self.extend(transaction, Claim { mode, keys: keys.into_iter().collect(), spans });
@@ -147,7 +159,8 @@ impl Participant {
         // out at its end whether they were lost.
         if is_changed && claim.mode == Mode::Exclusive {
             let keys = claim.keys.iter().cloned().collect();
-            let spans = claim.spans.clone();
+            let spans = claim.spans.iter().cloned();
+            let spans = spans.map(|Span { start, end }| SpanRecord { start, end }).collect();
             let stored = IntentRecord { transaction, vote: *vote, age: *age, keys, spans };
             record = Some(stored.encode_to_vec().into());
         }
