@@ -14,15 +14,16 @@ pub use quota::Quota;
 pub(crate) use sketch::Sketch;
 
 /// The keys that a full journal deletes to make room.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Eviction {
     /// No key. A transaction that needs more room is [refused](crate::Reply::Full).
-    None = 0,
+    #[default]
+    None,
     /// Those that have not been used for the longest time, approximately.
-    Lru = 1,
+    Lru,
     /// The same, among the keys with an expiry.
-    VolatileLru = 2,
+    VolatileLru,
 }
 
 impl Eviction {
@@ -40,6 +41,24 @@ impl Eviction {
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::None, Self::Lru, Self::VolatileLru].into_iter().find(|policy| policy.name() == name)
+    }
+
+    /// The number that the ledger stores.
+    pub(crate) fn to_number(self) -> i32 {
+        match self {
+            Self::None => 0,
+            Self::Lru => 1,
+            Self::VolatileLru => 2,
+        }
+    }
+
+    /// The policy with a stored number. One that this version does not know evicts nothing.
+    fn from_number(number: i32) -> Self {
+        match number {
+            1 => Self::Lru,
+            2 => Self::VolatileLru,
+            _ => Self::None,
+        }
     }
 }
 

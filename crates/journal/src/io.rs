@@ -26,9 +26,6 @@ pub struct Config {
     /// The interval between flushes, unless memory is short. A busy journal with
     /// [lazy flushes](Conditions::flushes_lazily) waits up to ten times as long.
     pub flush_interval: Duration,
-    /// While an entry is in flight, the next batch is evaluated for this long. Later transactions
-    /// stay queued, so that they can be [withdrawn](crate::Journal::withdraw) from a stuck journal.
-    pub lookahead: Duration,
     /// For how long entries are kept, for feeds and retries.
     pub retention: Duration,
     /// Whether it asks for an [`Io::Link`] before its first write.
@@ -49,7 +46,6 @@ impl Default for Config {
             transaction_bytes: 16 << 20,
             load_keys: 256,
             flush_interval: Duration::from_secs(1),
-            lookahead: Duration::from_millis(50),
             retention: Duration::from_secs(300),
             adds_link: false,
             paged_bytes: |_| 0,

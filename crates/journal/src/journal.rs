@@ -509,17 +509,13 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Whether more rows have expired, or more pages are garbage, than its last sweep has removed.
-    #[must_use]
-    pub fn has_expiry_backlog(&self) -> bool {
-        self.sweep.is_behind && self.state.expiring + self.state.unowned > 0
-    }
-
-    /// The same, or whether it has yet to count its rows for a new [`Capacity`](crate::Capacity),
-    /// or to delete those of a range that it does not own.
+    /// Whether background work is left: expired rows or garbage pages that its last sweep has not
+    /// removed, rows to count for a new [`Capacity`](crate::Capacity), or rows to delete from a
+    /// range that it does not own.
     #[must_use]
     pub fn has_backlog(&self) -> bool {
-        self.has_expiry_backlog() || self.needs_census() || self.has_leftovers()
+        let needs_sweep = self.sweep.is_behind && self.state.expiring + self.state.unowned > 0;
+        needs_sweep || self.needs_census() || self.has_leftovers()
     }
 
     /// The committed [`Transaction::adoption`].

@@ -21,8 +21,8 @@ const TICKS_PER_LAP: u64 = 16;
 pub(crate) struct Ledger {
     #[prost(message, required, tag = "1")]
     pub(crate) fill: Fill,
-    /// `None` after the limit was removed. Nothing is counted then.
-    #[prost(enumeration = "Eviction", optional, tag = "2")]
+    /// The number of an [`Eviction`]. `None` after the limit was removed; nothing is counted then.
+    #[prost(int32, optional, tag = "2")]
     pub(crate) policy: Option<i32>,
     /// The [version](super::Capacity::version) of the settings that have chosen the policy.
     #[prost(uint64, tag = "3")]
@@ -122,8 +122,12 @@ pub(crate) fn segment_key(number: u64) -> Bytes {
 }
 
 impl Ledger {
+    pub(crate) fn eviction(&self) -> Eviction {
+        self.policy.map_or(Eviction::None, Eviction::from_number)
+    }
+
     pub(crate) fn is_evictable(&self, row: Weighed) -> bool {
-        match self.policy() {
+        match self.eviction() {
             Eviction::None => false,
             Eviction::Lru => true,
             Eviction::VolatileLru => row.has_expiry,
@@ -151,7 +155,7 @@ impl Ledger {
     }
 
     pub(crate) fn remove_range(&mut self, rows: Totals) {
-        let (keys, bytes) = match self.policy() {
+        let (keys, bytes) = match self.eviction() {
             Eviction::None => (0, 0),
             Eviction::Lru => (rows.keys, rows.bytes),
             Eviction::VolatileLru => (rows.expiring_keys, rows.expiring_bytes),

@@ -27,12 +27,12 @@ impl<C> Journal<C> {
     /// Takes over the caller's settings. The next commit records them.
     pub(super) fn adopt_capacity(&mut self) {
         let capacity = self.conditions.capacity;
-        let policy = capacity.max_bytes.map(|_| i32::from(capacity.eviction));
+        let policy = capacity.max_bytes.map(|_| capacity.eviction.to_number());
         if self.state.ledger.is_none() && policy.is_none() {
             return;
         }
         let ledger = self.state.ledger.get_or_insert_default();
-        if ledger.policy() == Eviction::None {
+        if ledger.eviction() == Eviction::None {
             self.sketch = Sketch::default();
         } else {
             self.sketch.advance(ledger.tick, self.conditions.now);
@@ -56,7 +56,7 @@ impl<C> Journal<C> {
         self.state.expiring += rows.expiring_keys;
         match self.state.ledger.as_mut().filter(|ledger| ledger.policy.is_some()) {
             None => {}
-            Some(ledger) if ledger.fill.is_complete && ledger.policy() == Eviction::None => {
+            Some(ledger) if ledger.fill.is_complete && ledger.eviction() == Eviction::None => {
                 ledger.fill.bytes += rows.bytes;
             }
             // The rows have to join the queue, or the census has passed some of them.

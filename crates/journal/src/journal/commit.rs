@@ -15,6 +15,10 @@ use crate::splice::Splice;
 use crate::table::Table;
 use crate::{Corrupt, Cursor, Effect, Io, Mutant, Reply};
 
+/// While an entry is in flight, the next batch is evaluated for this long. Later transactions stay
+/// queued, so that they can be [withdrawn](Journal::withdraw) from a stuck journal.
+const LOOKAHEAD: Duration = Duration::from_millis(50);
+
 #[derive(Debug)]
 pub(super) struct Sent<C> {
     phase: Phase,
@@ -95,7 +99,7 @@ impl<C> Journal<C> {
         let Batch { written, commit, replies, is_opaque, .. } = self.batch.take();
         self.sent = Sent { written, commit, replies, ..Sent::default() };
         if !is_opaque {
-            self.sent.lookahead_until = self.conditions.now.saturating_add(self.config.lookahead);
+            self.sent.lookahead_until = self.conditions.now.saturating_add(LOOKAHEAD);
         }
         if self.config.omits(Mutant::ReplyEarly) {
             self.send_replies();

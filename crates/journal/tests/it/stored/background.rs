@@ -58,14 +58,14 @@ fn a_backlog_of_expired_rows_goes_in_small_sweeps_and_waits_for_its_turn() {
     for unix_ms in [1000, 2000, 3000] {
         stored.tick(unix_ms);
     }
-    assert!(stored.journal.has_expiry_backlog());
+    assert!(stored.journal.has_backlog());
     assert!((950..1000).contains(&stored.count_keys()), "{}", stored.keys);
 
     stored.conditions.may_sweep_backlog = true;
     stored.run();
     assert!(entries(&stored) >= 20, "{}", entries(&stored));
     assert_eq!(stored.count_keys(), 0);
-    assert!(!stored.journal.has_expiry_backlog());
+    assert!(!stored.journal.has_backlog());
 }
 
 #[test]
