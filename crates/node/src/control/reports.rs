@@ -164,7 +164,7 @@ impl ShardReports {
         }
         let mut reports = self.conversions.values();
         let first = reports.next()?.highest?;
-        reports.try_fold(first, |all, report| all.and(report.highest?))
+        reports.try_fold(first, |all, report| all.try_merge(report.highest?))
     }
 
     /// This node's progress in a conversion and phase.

@@ -303,7 +303,7 @@ pub enum ShardEffect {
     },
     /// Pass the state of background verification to the control plane.
     VerifyReport(Box<VerifyReport>),
-    /// Pass the progress of a conversion to the control plane.
+    /// Pass the progress of a conversion or a truncation to the control plane.
     ConversionReport(ConversionReport),
     /// Pass the state of the journals' copies to the control plane.
     HistoryReport(HistoryReport),

@@ -32,8 +32,7 @@ impl InterpreterId {
     }
 
     /// The number that peers exchange.
-    #[must_use]
-    pub const fn number(self) -> u32 {
+    pub(crate) const fn number(self) -> u32 {
         self.0
     }
 }

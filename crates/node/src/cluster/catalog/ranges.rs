@@ -51,8 +51,7 @@ impl Catalog {
     }
 
     /// Whether the data under a keyspace's id or storage id can have keys in a partition.
-    #[must_use]
-    pub fn uses_partition(&self, id: KeyspaceId, partition: PartitionId) -> bool {
+    pub(crate) fn uses_partition(&self, id: KeyspaceId, partition: PartitionId) -> bool {
         match self.placement_of_storage(id) {
             Placement::Single(only) => only == partition,
             // The map names the target of a move only afterwards.

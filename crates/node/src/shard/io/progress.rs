@@ -128,11 +128,13 @@ impl HighestVersion {
         Some(Self { truncation, replica_sets, version: 0 })
     }
 
-    /// Also covers the partitions of another report. `None` if that is from another state.
-    pub(crate) fn and(self, other: Self) -> Option<Self> {
-        let is_same =
-            self.truncation == other.truncation && self.replica_sets == other.replica_sets;
-        is_same.then_some(Self { version: self.version.max(other.version), ..self })
+    /// The highest version in the partitions of both reports. `None` if they are about different
+    /// truncations or replica sets.
+    pub(crate) fn try_merge(self, other: Self) -> Option<Self> {
+        if self.truncation != other.truncation || self.replica_sets != other.replica_sets {
+            return None;
+        }
+        Some(Self { version: self.version.max(other.version), ..self })
     }
 }
 
