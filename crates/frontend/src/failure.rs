@@ -26,7 +26,7 @@ pub enum Failure {
 
 impl Failure {
     /// The failure in a [`Reply`](crate::Reply).
-    pub fn of_reply(error: RequestError, refusal: Option<RefusalKind>) -> Self {
+    pub(crate) fn of_reply(error: RequestError, refusal: Option<RefusalKind>) -> Self {
         match refusal {
             Some(kind) => Refusal { kind, message: error.message }.into(),
             None => error.into(),

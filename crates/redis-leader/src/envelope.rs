@@ -39,7 +39,7 @@ impl Envelope {
     }
 }
 
-pub fn wrap_output(needed_bytes: usize, outcome: &[u8]) -> Bytes {
+pub(crate) fn wrap_output(needed_bytes: usize, outcome: &[u8]) -> Bytes {
     [&[MARKER][..], &(needed_bytes as u32).to_be_bytes(), outcome].concat().into()
 }
 

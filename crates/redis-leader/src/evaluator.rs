@@ -11,7 +11,7 @@ use crate::tier::{SHARD, Tier};
 const CONTENDED: Budget = Budget::new(5_000_000).with_memory(8 << 20);
 /// A shard admits every request as if it needed about this much.
 const SMALL_CALL_BYTES: usize = 16 << 10;
-pub const UNKNOWN_TYPE: Error = Error::fixed(
+pub(crate) const UNKNOWN_TYPE: Error = Error::fixed(
     "ERR the value has a type that this version of Kvorum does not know; upgrade the node",
 );
 

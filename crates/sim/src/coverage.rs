@@ -122,13 +122,11 @@ pub struct Coverage {
     /// the fault to the deadline of the last update that failed at an intact node.
     pub outage_ms: u64,
     /// Reports of a journal's copy as disputed or set aside.
-    pub history_alarms: u64,
+    pub(crate) history_alarms: u64,
     /// Copies that were set aside at the end of a run with rollbacks.
     pub abandoned_copies: u64,
     /// Those of them whose values were brought back.
     pub adopted_copies: u64,
-    /// How often an operator had to choose a history.
-    pub histories_chosen: u64,
     /// For how long agreed truncations waited for a quorum of replicas.
     pub truncation_wait_ms: u64,
     /// Batches of which the receiver rejected some requests on arrival, but not all.

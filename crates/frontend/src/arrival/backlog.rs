@@ -102,7 +102,7 @@ impl Backlog {
 
     /// Whether the backlog was so large that the rest of it may still be on its way, although the
     /// socket is empty.
-    pub fn may_continue(&self) -> bool {
+    pub(crate) fn may_continue(&self) -> bool {
         let is_open = |pile: &Pile| {
             pile.bytes >= WINDOW_BYTES
                 && pile.noticed.elapsed() < GRACE

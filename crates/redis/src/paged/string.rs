@@ -30,8 +30,8 @@ pub struct Metadata {
 
 /// The bytes of a string's [`Entry`](crate::Entry) that has an extent.
 ///
-/// Page `n` holds the [`PAGE_BYTES`](Self::PAGE_BYTES) from `n` times that on. All pages exist, and
-/// a short one goes on with zeros.
+/// Page `n` holds the 16 KiB from `n` times that on. All pages exist, and a short one goes on with
+/// zeros.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StringRoot {
     /// The metadata.
@@ -43,7 +43,7 @@ pub struct StringRoot {
 
 impl StringRoot {
     /// The size of a full page.
-    pub const PAGE_BYTES: usize = 16 << 10;
+    pub(crate) const PAGE_BYTES: usize = 16 << 10;
     /// The most by which a root exceeds the string in it, even together with its extent.
     pub const OVERHEAD_BYTES: usize = 40;
 

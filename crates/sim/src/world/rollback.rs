@@ -192,7 +192,6 @@ impl Run<'_> {
         let kept = processes.find(|node| node.journal_copies.iter().any(|copy| copy.id == 0));
         let Some(kept) = kept.map(|node| node.view().me) else { return false };
         drop(processes);
-        self.world.env.coverage.histories_chosen += 1;
         self.acknowledged.clear();
         for host in self.running() {
             let input = ShardInput::History(HistoryChoice::Keep(kept, None));
