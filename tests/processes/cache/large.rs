@@ -16,6 +16,12 @@ fn a_string_may_have_64_mib() {
     client.run("APPEND large x").assert_error("ERR");
     client.call(&["SET", "large", &value]).assert_error("ERR");
     assert!(client.run("GET large") == Value::bulk(largest));
+
+    // A cache that kvctl creates takes the same values.
+    cluster.run("n1", &words("keyspace create db1 --max-size 1GB"));
+    let mut cache = connect(cluster.node("n1"), 1);
+    assert_eq!(cache.call(&["SET", "large", &value[..2 * MIB]]), Value::ok());
+    assert_eq!(cache.call(&["HSET", "hash", "field", &value[..MIB / 2]]), Value::Integer(1));
 }
 
 #[test]

@@ -13,6 +13,10 @@ use crate::args::{QuorumArgs, bytes};
 const PLACEMENTS: [&str; 4] = ["key", "tag", "single", "range"];
 /// These need journals, and so change the defaults of a new keyspace.
 const CACHE_FLAGS: [&str; 3] = ["max_size", "eviction", "max_value"];
+/// The default size limits of a cache are those of a keyspace that the Redis or memcached port
+/// creates, so that it takes the same values.
+const CACHE_PAIR_BYTES: u32 = 1 << 20;
+const CACHE_VALUE_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyspaceCommand {
@@ -199,7 +203,8 @@ pub(crate) struct CreateArgs {
     /// Default TTL for values, such as 500ms, 30s, 5m or 2h
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,
-    /// Size limit of a key and its value together, 1KiB to 1MiB [default: the cluster's limit]
+    /// Size limit of a key and its value together, 1KiB to 1MiB [default: the cluster's limit, or
+    /// 1MiB with --max-size]
     #[arg(long, value_name = "SIZE", value_parser = size_or_default)]
     pub(crate) max_pair: Option<SizeOrDefault>,
     /// Size limit of all keys and values together, such as 500MB
@@ -209,7 +214,8 @@ pub(crate) struct CreateArgs {
     /// none, so that writes fail
     #[arg(long, value_name = "POLICY")]
     pub(crate) eviction: Option<EvictionArg>,
-    /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB
+    /// Size limit of a Redis or memcached string above --max-pair, up to 64MiB [default: none, or
+    /// 64MiB with --max-size]
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_value: Option<u64>,
     #[command(flatten)]
@@ -405,7 +411,11 @@ fn cache(
 }
 
 impl CreateArgs {
-    pub(crate) fn into_keyspace(self) -> NewKeyspace {
+    pub(crate) fn into_keyspace(mut self) -> NewKeyspace {
+        if self.max_size.is_some_and(|bytes| bytes > 0) {
+            self.max_pair.get_or_insert(SizeOrDefault(Some(CACHE_PAIR_BYTES)));
+            self.max_value.get_or_insert(CACHE_VALUE_BYTES);
+        }
         let mode = match self.mode {
             ModeArg::Lww => "lww",
             ModeArg::Causal => "causal",
