@@ -38,7 +38,12 @@ fn refusals_name_their_remedies() {
         ("-k feeds range --from {u1}/0", "a complete tag"),
         ("-k feeds range --from {u1}/0 --to {u2}/0", "a complete tag"),
         ("keyspace create feeds --placement single", "exists"),
+        ("-k feeds range", "`range` needs a strong keyspace"),
         ("-k bank range", "kvctl keyspace convert bank"),
+        ("-k bank range", "then be converted to `range`"),
+        ("keyspace create pages --max-size 1GB --placement key", "create it with `--mode strong"),
+        ("keyspace alter bank --max-size 1GB", "kvctl keyspace convert bank"),
+        ("keyspace alter feeds --max-size 1GB", "create another keyspace"),
     ] {
         let message = assert_refused(&cluster, command, remedy);
         assert!(!message.contains("--show-context"), "unrelated advice: {message}");

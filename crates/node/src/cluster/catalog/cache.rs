@@ -113,12 +113,12 @@ impl Catalog {
         if self.has_journals(id) {
             self.entries[index].cache = settings.or(self.entries[index].cache);
         } else if settings.is_active() {
-            let why = format!(
-                "max-size, eviction and max-value need a strong keyspace with placement `single`, \
-                 `range` or `tag`; create one with `--mode strong --placement single`, or convert \
-                 an existing strong one with `kvctl keyspace convert {name} --placement single`"
-            );
-            return Err(CatalogError::Placement { name: name.to_owned(), why });
+            let remedy = if self.is_strong(id) {
+                format!("run `kvctl keyspace convert {name} --placement single` first")
+            } else {
+                format!("the mode of `{name}` cannot be changed, so create another keyspace")
+            };
+            return Err(needs_journals(name, &remedy));
         }
         Ok(self)
     }
@@ -130,12 +130,17 @@ impl Catalog {
         defaults: &[Arc<str>],
     ) -> Result<(Self, Keyspace), CatalogError> {
         let (changed, keyspace) = self.apply(change)?;
+        let is_new = self.by_id(keyspace.id).is_none();
+        if is_new && settings.is_active() && !changed.has_journals(keyspace.id) {
+            let remedy = "create it with `--mode strong --placement single`";
+            return Err(needs_journals(&keyspace.name, remedy));
+        }
         let mut next = changed.with_cache(&keyspace.name, settings)?;
         for name in defaults {
             next = next.with_default_cache(Arc::clone(name), settings);
         }
         // Creating a keyspace again must not change its settings.
-        if !change.is_alteration() && self.by_id(keyspace.id).is_some() {
+        if !change.is_alteration() && !is_new {
             if next.cache(keyspace.id) != self.cache(keyspace.id) {
                 return Err(CatalogError::Exists { name: keyspace.name.to_string() });
             }
@@ -158,4 +163,12 @@ impl KeyspaceChange {
             _ => false,
         }
     }
+}
+
+fn needs_journals(name: &str, remedy: &str) -> CatalogError {
+    let why = format!(
+        "max-size, eviction and max-value need a strong keyspace with placement `single`, `range` \
+         or `tag`; {remedy}"
+    );
+    CatalogError::Placement { name: name.to_owned(), why }
 }

@@ -58,6 +58,12 @@ pub(crate) fn admit(
     // Released backup programs take an unknown placement for `key`, and scan by hash. With
     // placement `range` they would store parts of transactions, so they must be refused.
     let is_by_hash = matches!(request.operation, ClientOperation::Scan(_));
+    // Only a strong keyspace with placement `single` can be converted to `range`.
+    let then_range = if cx.view().catalog.is_strong(request.keyspace) {
+        ", which can then be converted to `range` to spread it over the nodes"
+    } else {
+        "; placement `range` needs a strong keyspace"
+    };
     let message = match cursor {
         Some((_, partition)) if !partitions.contains(partition) => {
             let count = partitions.count();
@@ -81,12 +87,13 @@ pub(crate) fn admit(
         }
         None if placement == Placement::Tag => format!(
             "the range would cross partitions of keyspace `{name}`, which has placement `tag`: \
-             give a prefix with a complete tag, such as `{{user1}}`, or use an unordered scan"
+             give a prefix with a complete tag, such as `{{user1}}`, use an unordered scan, or \
+             order all keys with `kvctl keyspace convert {name} --placement single`{then_range}"
         ),
         None => format!(
             "keyspace `{name}` has placement `key`, which spreads keys over partitions and has no \
-             ranges: use an unordered scan, or run `kvctl keyspace convert {name} --placement \
-             tag` (or `single`)"
+             ranges: use an unordered scan, order the keys of each {{tag}} with `kvctl keyspace \
+             convert {name} --placement tag`, or all keys with `--placement single`{then_range}"
         ),
     };
     Err(RequestError::new(FailureKind::Precondition, message))
