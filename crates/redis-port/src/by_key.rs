@@ -11,7 +11,7 @@ use kvorum_node::View;
 use kvorum_redis::{Error, Program, Reason, Reply, Step};
 use kvorum_redis_leader::{Database, Resolved};
 
-use crate::db::{Db, JobResult};
+use crate::db::{Db, JobResult, not_strong};
 use crate::fault::Fault;
 use crate::shared::client::{Flaw, KeyWatch};
 
@@ -90,9 +90,14 @@ pub(crate) fn lacks_journal(error: &Error) -> bool {
 /// Adds to such an error how the database gets its journal.
 pub(crate) fn with_remedy(error: &Error, database: Database, view: &View) -> Error {
     let name = database.keyspace();
+    let keyspace = view.catalog.by_name(name);
+    // A conversion cannot change the mode.
+    if keyspace.is_some_and(|keyspace| !view.catalog.is_strong(keyspace.id)) {
+        return error.reworded(format!("{error}. Also, {}", not_strong(database)));
+    }
     let mut text =
         format!("{error}. To allow it, run `kvctl keyspace convert {name} --placement single`");
-    if view.catalog.by_name(name).is_none() {
+    if keyspace.is_none() {
         text += &format!(
             " or, while it does not exist, `kvctl keyspace create {name} --mode strong \
                  --placement single --max-pair 1MiB`"

@@ -294,6 +294,14 @@ impl<'a> Db<'a> {
         }
     }
 
+    /// Fails if the keyspace exists and is not strong.
+    pub(crate) fn check_mode(self, right: Right) -> Result<(), Fault> {
+        match self.presence() {
+            Presence::OtherMode => Err(self.other_mode(right)),
+            Presence::Strong(_) | Presence::Missing(_) => Ok(()),
+        }
+    }
+
     /// Creates the database if it is missing.
     pub(crate) async fn open_for_writing(self, retry: &Retry<'_>) -> Result<(), Fault> {
         let is_writable = || match self.presence() {
@@ -389,13 +397,7 @@ impl<'a> Db<'a> {
 
     /// Only a client with the right learns that the keyspace exists.
     fn other_mode(self, right: Right) -> Fault {
-        let name = self.database.keyspace();
-        self.authorize(right).err().unwrap_or_else(|| {
-            Fault::refused(format_args!(
-                "the keyspace `{name}` is not strong, so the Redis port cannot use it; select \
-                 another database, or drop the keyspace with `kvctl keyspace drop {name}`"
-            ))
-        })
+        self.authorize(right).err().unwrap_or_else(|| Fault::refused(not_strong(self.database)))
     }
 
     fn catalog_fault(self, verb: &str, fault: Fault) -> Fault {
@@ -427,6 +429,15 @@ pub(crate) fn parse_database(index: &[u8]) -> Result<u8, Error> {
     })?;
     let database = u8::try_from(index).ok().filter(|database| *database < DATABASES);
     database.ok_or(Error::fixed("ERR DB index is out of range"))
+}
+
+/// Why a keyspace of another mode cannot be a database, with the remedy.
+pub(crate) fn not_strong(database: Database) -> String {
+    let name = database.keyspace();
+    format!(
+        "the keyspace `{name}` is not strong, so the Redis port cannot use it; select another \
+         database, or drop the keyspace with `kvctl keyspace drop {name}`"
+    )
 }
 
 pub(crate) fn out_of_date() -> Fault {

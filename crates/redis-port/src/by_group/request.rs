@@ -48,7 +48,8 @@ const MAX_PAGE_READS: u32 = 2;
 pub(crate) fn cross_slot() -> Fault {
     Error::fixed(
         "CROSSSLOT Keys in request don't hash to the same slot; give them the same {tag}, or \
-         use a database with placement `single`",
+         use a database with placement `single` or `range`; `kvctl keyspace convert` changes a \
+         strong one to `single`, and from there to `range`",
     )
     .with_reason(Reason::MultiKeyTransaction)
     .into()

@@ -25,6 +25,8 @@ pub(crate) async fn run(
     Prepared { command, args, .. }: &Prepared,
 ) -> Result<Reply, Fault> {
     db.authorize(right_for(command))?;
+    // A write that fails below is indeterminate, because it may have run on other slots.
+    db.check_mode(right_for(command))?;
     sizes::check_sizes(db, command, args).await?;
     let mut memory = sizes::reserve(db, args.len() / 8).await?;
     let width = if command.needs_space() { 2 } else { 1 };

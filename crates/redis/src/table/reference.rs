@@ -16,14 +16,15 @@ same replies as in Redis 7.2, except for the difference beside it. [Redis](../ap
 describes what applies to all commands: the limits on keys and values, the order within a pipeline,
 and failures.
 
-With placement `single`, commands, transactions and scripts are atomic over any keys. With `tag`,
-their keys must share a slot; only `MGET`, `MSET`, `DEL` and the like are split by slot. With both,
-a collection can have any size. Streams need one of them.
+With placement `single` or `range`, commands, transactions and scripts are atomic over any keys.
+With `tag`, their keys must share a slot; only `MGET`, `MSET`, `DEL` and the like are split by slot.
+With all three, a collection can have any size. Streams need one of them.
+[Redis with placement `tag` or `key`](redis-placements.md) lists how those two differ.
 
 With placement `key`, a command marked † can run concurrently with the connection's commands on
 other keys, if it names one key. With ‡, it can unless an option makes it conditional or returns the
 old value, as `NX`, `XX` and `GET` do for `SET`. Other commands keep
-[their order](../applications/redis.md#pipelines).
+[their order](redis-placements.md#pipelines).
 ";
 
 const ONE_KEY_ONLY: &str = "With placement `key`, all keys must be the same.";

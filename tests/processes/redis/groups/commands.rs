@@ -29,6 +29,15 @@ fn a_refusal_names_the_conversion_that_allows_the_command() {
     for (command, reply) in commands {
         assert_eq!(client.run(command), reply, "{command}");
     }
+
+    // No conversion helps a keyspace that is not strong.
+    run(&cluster, "keyspace create db4");
+    let reply = connect(cluster.node("n1"), 4).run("XADD log 1 a b");
+    reply.assert_error("`kvctl keyspace drop db4`");
+    assert!(!reply.error().contains("convert"), "{reply:?}");
+    run(&cluster, "keyspace create db5 --placement tag");
+    let reply = connect(cluster.node("n1"), 5).run("MSET a 1 b 2");
+    reply.assert_error("ERR the keyspace `db5` is not strong");
 }
 
 #[test]
@@ -46,6 +55,7 @@ fn plain_commands_split_by_slot_and_atomic_ones_write_nothing_across_slots() {
     ] {
         client.pipeline(commands).last().unwrap().assert_error("CROSSSLOT");
     }
+    client.run("RENAME a b").assert_error("to `single`, and from there to `range`");
     assert_eq!(client.run("MGET a b {a}c b"), array("1 2 3 2"));
     let replies = client.pipeline(&["DBSIZE", "DEL a b none", "DBSIZE"]);
     assert_eq!(replies, [3, 2, 1].map(Value::Integer));
