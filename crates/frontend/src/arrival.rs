@@ -20,5 +20,5 @@ mod guard;
 mod stalls;
 
 pub use backlog::{Backlog, SharedBacklog};
-pub use guard::{StallGuard, Verdict};
+pub use guard::{CATCH_UP_TICK, StallGuard, Verdict};
 pub use stalls::{STALL, StallWatch};

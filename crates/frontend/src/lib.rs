@@ -3,6 +3,7 @@
 
 mod access;
 pub mod arrival;
+pub mod combiner;
 mod counts;
 pub mod coverage;
 mod failure;

@@ -13,12 +13,20 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
+use std::time::Duration;
 
 use kvorum_node::strong::CacheSettings;
 
 use crate::lock;
 
 pub use account::{Account, Cost, Grant, Permit, Reservation, Shortage, Ticket};
+
+/// A value is copied into the call, the entry, the record, the log and the messages.
+pub const VALUE_COPIES: usize = 5;
+/// How long a request waits for memory.
+pub const MEMORY_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a connection may hold memory that is short, without making progress.
+pub const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAX_ALLOWANCE_BYTES: u64 = 1 << 30;
 /// What a connection may hold for each purpose without asking, with many connections and with few.

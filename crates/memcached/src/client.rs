@@ -9,27 +9,24 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kvorum_frontend::memory::{Account, Cost, Permit, Reservation};
+use kvorum_frontend::memory::{Account, Cost, MEMORY_TIMEOUT, Permit, Reservation, VALUE_COPIES};
 use kvorum_frontend::{
     ApiRequest, Failure, Host, Link, Part, Principal, RequestKind, Retry, Right, Session, lock,
 };
 use kvorum_node::KeyspaceId;
 use prost::Message;
 
-use crate::combiner::Group;
+use crate::combiner::{Admitted, Group};
 use crate::command::{Answers, Call, Command, OVERHEAD_BYTES, Outcome, Pipeline, Status};
 use crate::stats::Counters;
 pub(crate) use keyspace::Port;
 
-/// A value is copied into the call, the entry, the record, the log and the messages.
-const VALUE_COPIES: usize = 5;
 /// A larger pipeline gains little from being combined, and would hold up the others.
 const MAX_COMBINED_BYTES: usize = 128 << 10;
 /// The values that one request returns, unless a single one is larger.
 const MAX_REPLY_BYTES: usize = 2 << 20;
 /// With placement `tag` or `range`, the groups that a `get` reads at once.
 const CONCURRENT_GROUPS: usize = 8;
-const MEMORY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Client {
     pub(crate) port: Arc<Port>,
@@ -184,8 +181,15 @@ impl Client {
             && permit.bytes <= MAX_COMBINED_BYTES
             && lock(&self.session).admit_part(part);
         let answers = if is_combined {
-            let group = self.group(keyspace, &commands[0], writes);
-            self.port.combiners[self.shard].run(group, pipeline, permit.bytes).await?
+            let answers = self.port.combiners[self.shard].join(Admitted {
+                group: self.group(keyspace, &commands[0], writes),
+                pipeline,
+                expected_bytes: permit.bytes,
+                since: self.host().elapsed(),
+            });
+            answers
+                .await
+                .unwrap_or_else(|_| Err(Failure::Indeterminate("the node has stopped".into())))?
         } else {
             Box::pin(self.send_alone(pipeline, right, timeout)).await?
         };

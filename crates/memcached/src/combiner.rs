@@ -1,24 +1,18 @@
-//! Combines the pipelines that one thread's connections have ready for a group into one call.
-//!
-//! The first pipeline spawns the task that sends it. That runs after all connections that are ready
-//! already, so no command waits for others to arrive.
+//! Sends the pipelines that the [combiner](kvorum_frontend::combiner) has collected for a group as
+//! one call, and divides the answers among them.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::time::Duration;
 
-use kvorum_frontend::{DEFAULT_TIMEOUT, Failure, Host, lock};
+use kvorum_frontend::combiner::{Caller, Member, Size};
+use kvorum_frontend::{DEFAULT_TIMEOUT, Failure, Host};
 use kvorum_node::{ClientRequest, KeyspaceId};
 use kvorum_ring::Token;
-use tokio::sync::oneshot;
 
 use crate::command::{Answers, Call, Pipeline};
 
-/// A call takes no further pipeline once it is expected to need this much memory.
-const FULL_BYTES: usize = 512 << 10;
-
-pub(crate) struct Combiner {
-    host: Arc<dyn Host>,
-    open: Mutex<BTreeMap<Group, Combined>>,
+pub(crate) struct MemcachedCaller {
+    pub(crate) host: Arc<dyn Host>,
 }
 
 /// What the pipelines of a call have in common. Reads go apart from writes, so that they are never
@@ -39,50 +33,42 @@ pub(crate) enum Location {
     Journal(u32),
 }
 
-#[derive(Default)]
-struct Combined {
-    pipelines: Vec<Pipeline>,
-    senders: Vec<oneshot::Sender<Result<Answers, Failure>>>,
-    bytes: usize,
+/// A pipeline whose client has the right and the memory to run it.
+pub(crate) struct Admitted {
+    pub(crate) group: Group,
+    pub(crate) pipeline: Pipeline,
+    pub(crate) expected_bytes: usize,
+    pub(crate) since: Duration,
 }
 
-impl Combiner {
-    pub(crate) fn new(host: Arc<dyn Host>) -> Arc<Self> {
-        Arc::new(Self { host, open: Mutex::default() })
+impl Caller for MemcachedCaller {
+    type Group = Group;
+    type Pipeline = Admitted;
+    type Returned = Result<Answers, Failure>;
+
+    /// Only the memory limits a call.
+    const FULL: Size = Size { arguments: usize::MAX, bytes: 512 << 10 };
+
+    fn group(admitted: &Admitted) -> Group {
+        admitted.group
     }
 
-    /// Runs a pipeline whose client has the right to run it, and `bytes` of memory for that.
-    pub(crate) async fn run(
-        self: &Arc<Self>,
-        group: Group,
-        pipeline: Pipeline,
-        bytes: usize,
-    ) -> Result<Answers, Failure> {
-        let (sender, answers) = oneshot::channel();
-        {
-            let mut open = lock(&self.open);
-            let combined = open.entry(group).or_default();
-            combined.pipelines.push(pipeline);
-            combined.senders.push(sender);
-            combined.bytes += bytes;
-            if combined.bytes >= FULL_BYTES {
-                tokio::spawn(Arc::clone(self).send(group, open.remove(&group)));
-            } else if combined.senders.len() == 1 {
-                tokio::spawn(Arc::clone(self).send(group, None));
-            }
-        }
-        answers.await.unwrap_or_else(|_| Err(Failure::Indeterminate("the node has stopped".into())))
+    fn size(admitted: &Admitted) -> Size {
+        Size { arguments: 0, bytes: admitted.expected_bytes }
     }
 
-    /// Sends a full call, or else the open one.
-    async fn send(self: Arc<Self>, group: Group, full: Option<Combined>) {
-        // No pipeline joins once the request has begun. The quorum that confirms the leader's term
-        // is thus asked after the last read has arrived.
-        let Some(combined) = full.or_else(|| lock(&self.open).remove(&group)) else { return };
-        let call = Call { pipelines: combined.pipelines, may_write: group.writes };
-        let request = ClientRequest::new(group.keyspace, DEFAULT_TIMEOUT, call.operation());
+    async fn call(&self, group: Group, mut members: Vec<Member<Self>>) {
+        // The node may have been paused since the first pipeline joined. That counts as waiting.
+        let (earliest, _) = &members[0];
+        let timeout = (earliest.since + DEFAULT_TIMEOUT).saturating_sub(self.host.elapsed());
+        let pipelines = members
+            .iter_mut()
+            .map(|(admitted, _)| std::mem::take(&mut admitted.pipeline))
+            .collect();
+        let call = Call { pipelines, may_write: group.writes };
+        let request = ClientRequest::new(group.keyspace, timeout, call.operation());
         let mut result = call.answers(self.host.call_combined(request).await);
-        for (index, sender) in combined.senders.into_iter().enumerate() {
+        for (index, (_, sender)) in members.into_iter().enumerate() {
             let _ = sender.send(match &mut result {
                 Ok(all) => Ok(std::mem::take(&mut all[index])),
                 Err(error) => Err(error.clone().into()),

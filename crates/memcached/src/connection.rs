@@ -5,6 +5,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use kvorum_frontend::memory::Account;
@@ -162,10 +163,7 @@ impl Connection {
             } else {
                 self.stream.check_abandoned(self.waited).await?;
                 let since = Instant::now();
-                let results = match self.client() {
-                    Ok(client) => client.run(commands).await,
-                    Err(failure) => Results::repeat(Err(failure), 1),
-                };
+                let results = self.run_unless_abandoned(commands, since).await?;
                 count = results.all.len();
                 self.waited = since.elapsed();
                 if self.waited >= NOTABLE_DELAY
@@ -180,6 +178,30 @@ impl Connection {
             styles = &styles[count..];
         }
         Ok(())
+    }
+
+    /// Runs the first command, and as many more as it can. Fails if the client has given up during
+    /// a pause of the node.
+    async fn run_unless_abandoned(
+        &mut self,
+        commands: &[Command],
+        since: Instant,
+    ) -> io::Result<Results> {
+        if let Err(failure) = self.client() {
+            return Ok(Results::repeat(Err(failure), 1));
+        }
+        let Login::Done(client) = &self.login else { unreachable!("the client has logged in") };
+        let stream = &mut self.stream;
+        let mut running = pin!(client.run(commands));
+        poll_fn(|cx| {
+            // Polling the commands could send or repeat them, although their client may have
+            // written newer values elsewhere by now.
+            if since.elapsed() >= NOTABLE_DELAY && stream.is_abandoned_after_pause() {
+                return Poll::Ready(Err(io::Error::from(io::ErrorKind::ConnectionAborted)));
+            }
+            running.as_mut().poll(cx).map(Ok)
+        })
+        .await
     }
 
     async fn reply(

@@ -8,8 +8,8 @@ use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use kvorum_frontend::arrival::{Backlog, StallGuard, Verdict};
-use kvorum_frontend::memory::{Account, Cost, Reservation};
+use kvorum_frontend::arrival::{Backlog, CATCH_UP_TICK, StallGuard, Verdict};
+use kvorum_frontend::memory::{Account, Cost, Reservation, STUCK_TIMEOUT};
 use kvorum_frontend::socket::Socket;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
@@ -18,12 +18,8 @@ use crate::client::acquire;
 
 /// The size of one read, and the replies that are collected for one write.
 const CHUNK_BYTES: usize = 16 << 10;
-/// A client that neither sends nor reads for this long loses its connection, if others wait for
-/// the memory that it holds.
-const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How much input is read after a stall, to see whether it ends with a close.
 const CATCH_UP_BYTES: usize = 1 << 20;
-const CATCH_UP_TICK: Duration = Duration::from_millis(2);
 
 pub(crate) struct Stream {
     socket: Socket,
@@ -100,6 +96,13 @@ impl Stream {
                 Verdict::Abandon { .. } => return Err(io::ErrorKind::ConnectionAborted.into()),
             }
         }
+    }
+
+    /// Whether the node has just been paused for long, and the client has closed the connection.
+    pub(crate) fn is_abandoned_after_pause(&mut self) -> bool {
+        self.guard.record_read(0, &self.socket, self.is_at_end);
+        let verdict = self.guard.judge(&self.socket, Instant::now(), Duration::ZERO, false);
+        verdict == Verdict::Abandon { was_paused: true }
     }
 
     /// Adds bytes to the output, and writes that once it is large.

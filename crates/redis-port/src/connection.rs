@@ -16,8 +16,8 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use kvorum_frontend::Accepted;
-use kvorum_frontend::arrival::{Backlog, StallGuard, Verdict};
-use kvorum_frontend::memory::Grant;
+use kvorum_frontend::arrival::{Backlog, CATCH_UP_TICK, StallGuard, Verdict};
+use kvorum_frontend::memory::{Grant, STUCK_TIMEOUT};
 use kvorum_frontend::socket::Socket;
 use kvorum_redis::Error;
 use kvorum_redis::pipeline::Pipeline;
@@ -34,8 +34,6 @@ use memory::Usage;
 use output::Output;
 use turn::Turn;
 
-/// How long a connection may hold memory that is short, without making progress.
-const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client may leave its last replies unread, once the node is closing the connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long input is still read after the last reply. Closing a socket with unread input resets
@@ -43,8 +41,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 const LINGER: Duration = Duration::from_millis(500);
 /// How often a connection checks its timeouts, and whether memory has become free.
 const TICK: Duration = Duration::from_millis(100);
-/// How often a connection checks whether the input from a stall has all arrived.
-const CATCH_UP_TICK: Duration = Duration::from_millis(2);
 
 const ABANDONED: Error = Error::fixed(
     "TRYAGAIN the command was not run, because it was delayed and the client has closed its side \

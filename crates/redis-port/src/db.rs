@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kvorum_frontend::memory::{Cost, Permit, Reservation, Shortage, Ticket};
+use kvorum_frontend::memory::{Cost, MEMORY_TIMEOUT, Permit, Reservation, Shortage, Ticket};
 use kvorum_frontend::{Dropped, Host, RequestKind, Right, Target, random, scan_in};
 use kvorum_node::strong::{Update, Updated};
 use kvorum_node::{
@@ -29,9 +29,6 @@ use crate::shared::Shared;
 use crate::shared::client::ClientState;
 
 pub(crate) use result::JobResult;
-
-/// How long a request waits for memory.
-const MEMORY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection's access to a database.
 #[derive(Clone, Copy)]

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use kvorum_frontend::combiner::Combiner;
 use kvorum_frontend::memory::Allowance;
 use kvorum_frontend::{Feed, Host};
 use kvorum_journal::Counts;
@@ -31,7 +32,7 @@ use crate::settings::Settings;
 use crate::shared::leading::Leading;
 use crate::shared::waiters::Waiters;
 use crate::usage::RedisUsage;
-use combiner::Combiner;
+use combiner::RedisCaller;
 use tracking::Tracker;
 
 pub(crate) type Key = (Database, Bytes);
@@ -48,7 +49,7 @@ pub(crate) struct Shared {
     pub(crate) memory: Arc<Allowance>,
     pub(crate) scripts: ScriptCache,
     /// By shard.
-    combiners: Vec<Arc<Combiner>>,
+    combiners: Vec<Arc<Combiner<RedisCaller>>>,
 
     /// By [`Database::index`], the id of the keyspace whose creation this node has waited for.
     writable: [AtomicU64; DATABASES as usize + 1],
@@ -72,7 +73,8 @@ impl Shared {
         Arc::new(Self {
             usage: RedisUsage::new(address, host.facts().shards),
             combiners: (0..host.facts().shards)
-                .map(|_| Combiner::new(Arc::clone(&host), Arc::clone(&tracker)))
+                .map(|_| RedisCaller { host: Arc::clone(&host), tracker: Arc::clone(&tracker) })
+                .map(Combiner::new)
                 .collect(),
             tracker,
             host,

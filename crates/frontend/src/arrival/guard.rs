@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use crate::arrival::Backlog;
 use crate::socket::Socket;
 
+/// How often a connection checks whether the input from a stall has all arrived.
+pub const CATCH_UP_TICK: Duration = Duration::from_millis(2);
 /// After this long, even a client that closed before the delay no longer expects its commands to
 /// run.
 const LONG_DELAY: Duration = Duration::from_secs(1);

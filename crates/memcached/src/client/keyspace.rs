@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kvorum_frontend::combiner::Combiner;
 use kvorum_frontend::{Failure, Host, Retry, Right, Target, count};
 use kvorum_journal::{Eviction, RangeMap};
 use kvorum_node::KeyspaceId;
@@ -12,7 +13,7 @@ use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 
 use super::Client;
-use crate::combiner::{Combiner, Location};
+use crate::combiner::{Location, MemcachedCaller};
 use crate::stats::{Counters, MAX_CONNECTIONS, Report};
 
 /// The limit of a keyspace that the port creates.
@@ -24,7 +25,7 @@ pub(crate) struct Port {
     pub(crate) target: Target,
     /// These two are by shard.
     pub(crate) counters: Vec<Counters>,
-    pub(super) combiners: Vec<Arc<Combiner>>,
+    pub(super) combiners: Vec<Arc<Combiner<MemcachedCaller>>>,
     /// The id of the keyspace whose creation this node has waited for.
     writable: AtomicU64,
 }
@@ -50,7 +51,9 @@ impl Port {
         Self {
             target: Target { keyspace, stored_in: None },
             counters: shards.clone().map(|_| Counters::default()).collect(),
-            combiners: shards.map(|_| Combiner::new(Arc::clone(&host))).collect(),
+            combiners: shards
+                .map(|_| Combiner::new(MemcachedCaller { host: Arc::clone(&host) }))
+                .collect(),
             writable: AtomicU64::new(u64::MAX),
             host,
         }

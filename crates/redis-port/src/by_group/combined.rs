@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kvorum_frontend::memory::{Cost, Permit};
+use kvorum_frontend::memory::{Cost, Permit, VALUE_COPIES};
 use kvorum_frontend::{DEFAULT_TIMEOUT, Outcome, Part, Right, Session, lock};
 use kvorum_node::FailureKind;
 use kvorum_redis::{Attribute, Reply};
@@ -16,7 +16,6 @@ use kvorum_redis_leader::{Database, Resolved, check_key};
 use kvorum_ring::Placement;
 use tokio::sync::oneshot;
 
-use crate::db::sizes::VALUE_COPIES;
 use crate::db::{JobResult, target_of};
 use crate::fault::Fault;
 use crate::shared::client::ClientState;

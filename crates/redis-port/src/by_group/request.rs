@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_frontend::memory::{Cost, Limits, TooLarge};
+use kvorum_frontend::memory::{Cost, Limits, TooLarge, VALUE_COPIES};
 use kvorum_frontend::{ApiRequest, RequestKind, Right, lock, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{Attempt, ClientOperation};
@@ -24,7 +24,7 @@ use prost::Message;
 use super::large_string::{self, Unconfirmed};
 use crate::db::Db;
 use crate::db::escalation::escalate;
-use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, VALUE_COPIES, most_keys};
+use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
 use crate::fault::{Fault, Retry, malformed};
 use crate::keyless::pubsub;
 use crate::shared::tracking::OwnWrite;

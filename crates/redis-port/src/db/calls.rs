@@ -1,7 +1,7 @@
 //! Sends a program to the leader of its key.
 
 use bytes::Bytes;
-use kvorum_frontend::memory::Cost;
+use kvorum_frontend::memory::{Cost, VALUE_COPIES};
 use kvorum_node::strong::{MAX_CALL_BYTES, Update};
 use kvorum_redis::{Entry, Error, Exhausted, Outcome, Program, Reply, Step};
 use kvorum_redis_leader::envelope::Envelope;
@@ -10,7 +10,6 @@ use kvorum_redis_leader::{check_key, envelope};
 
 use super::compat;
 use crate::db::Db;
-use crate::db::sizes::VALUE_COPIES;
 use crate::fault::{Fault, malformed};
 
 /// The replies of the key's leader, and the version that it has written; `None` if it declines.

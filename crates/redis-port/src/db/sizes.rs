@@ -8,9 +8,6 @@ use kvorum_redis_leader::check_key;
 use crate::db::Db;
 use crate::fault::Fault;
 
-/// A value is copied into the call, the entry, the record, the log and the messages.
-pub(crate) const VALUE_COPIES: usize = 5;
-
 /// The partitions that a command reads together. Their pages fit in a session's memory.
 pub(crate) const CONCURRENT_PARTITIONS: u32 = 32;
 /// The keys of one command that are in flight together.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
+use kvorum_frontend::combiner::Combiner;
 use kvorum_frontend::memory::{Account, Reservation};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Feed, Link, Principal, Session, lock};
@@ -14,7 +15,7 @@ use kvorum_ring::PartitionId;
 use tokio::sync::{Notify, oneshot};
 
 use super::caching::Caching;
-use super::combiner::Combiner;
+use super::combiner::RedisCaller;
 use crate::discovery::Discovery;
 use crate::shared::Shared;
 use crate::usage::RedisCounters;
@@ -133,7 +134,7 @@ impl ClientState {
         self.shared.usage.of_shard(self.shard)
     }
 
-    pub(crate) fn combiner(&self) -> &Arc<Combiner> {
+    pub(crate) fn combiner(&self) -> &Arc<Combiner<RedisCaller>> {
         &self.shared.combiners[self.shard]
     }
 

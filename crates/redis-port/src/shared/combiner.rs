@@ -1,14 +1,12 @@
-//! Combines the pipelines that one thread's connections have ready for a group into one procedure.
-//!
-//! The first pipeline spawns the task that sends it. That runs after all connections that are ready
-//! already, so no command waits for others to arrive.
+//! Sends the pipelines that the [combiner](kvorum_frontend::combiner) has collected for a group as
+//! one procedure, and divides the replies among them.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_frontend::{DEFAULT_TIMEOUT, Host, lock, random};
+use kvorum_frontend::combiner::{Caller, Member, Size};
+use kvorum_frontend::{DEFAULT_TIMEOUT, Host, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{
     Attempt, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, RequestError,
@@ -18,21 +16,15 @@ use kvorum_redis_leader::call::{GroupCall, Mode, Output, Part, Verdict, Words, d
 use kvorum_redis_leader::{Database, Resolved};
 use kvorum_ring::{PartitionId, Token};
 use prost::Message;
-use tokio::sync::oneshot;
 
 use crate::shared::tracking::Tracker;
 
-/// A procedure takes no further pipeline once it has this many arguments, or this much memory.
-const FULL_ARGUMENTS: usize = 1024;
-const FULL_BYTES: usize = 1 << 20;
 /// The replies in a larger output are copied, so that a slow client holds only its own.
 const MAX_SHARED_OUTPUT_BYTES: usize = 16 << 10;
 
-/// One for each shard thread, so its lock is never contended.
-pub(crate) struct Combiner {
-    host: Arc<dyn Host>,
-    tracker: Arc<Tracker>,
-    open: Mutex<BTreeMap<Group, Combined>>,
+pub(crate) struct RedisCaller {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) tracker: Arc<Tracker>,
 }
 
 /// What the pipelines of a procedure have in common. Reads go apart from writes, so that they are
@@ -68,44 +60,30 @@ pub(crate) struct Returned {
     pub(crate) journal: Option<u32>,
 }
 
-#[derive(Default)]
 struct Combined {
-    members: Vec<(Admitted, oneshot::Sender<Returned>)>,
-    arguments: usize,
-    expected_bytes: usize,
+    members: Vec<Member<RedisCaller>>,
 }
 
-impl Combiner {
-    pub(crate) fn new(host: Arc<dyn Host>, tracker: Arc<Tracker>) -> Arc<Self> {
-        Arc::new(Self { host, tracker, open: Mutex::default() })
+impl Caller for RedisCaller {
+    type Group = Group;
+    type Pipeline = Admitted;
+    type Returned = Returned;
+
+    const FULL: Size = Size { arguments: 1024, bytes: 1 << 20 };
+
+    fn group(pipeline: &Admitted) -> Group {
+        pipeline.group
     }
 
-    pub(crate) fn join(self: &Arc<Self>, pipeline: Admitted) -> oneshot::Receiver<Returned> {
-        let group = pipeline.group;
-        let (sender, receiver) = oneshot::channel();
-        let mut open = lock(&self.open);
-        let combined = open.entry(group).or_default();
-        combined.arguments +=
-            pipeline.commands.iter().map(|command| command.args.len()).sum::<usize>();
-        combined.expected_bytes += pipeline.expected_bytes;
-        combined.members.push((pipeline, sender));
-        if combined.arguments >= FULL_ARGUMENTS || combined.expected_bytes >= FULL_BYTES {
-            tokio::spawn(Arc::clone(self).send(group, open.remove(&group)));
-        } else if combined.members.len() == 1 {
-            tokio::spawn(Arc::clone(self).send(group, None));
-        }
-        receiver
+    fn size(pipeline: &Admitted) -> Size {
+        let arguments = pipeline.commands.iter().map(|command| command.args.len()).sum();
+        Size { arguments, bytes: pipeline.expected_bytes }
     }
 
-    /// Sends a full procedure, or else the open one.
-    async fn send(self: Arc<Self>, group: Group, full: Option<Combined>) {
-        // No pipeline joins once the request has begun. The quorum that confirms the leader's term
-        // is thus asked after the last read has arrived.
-        let Some(mut combined) = full.or_else(|| lock(&self.open).remove(&group)) else { return };
-        // The commands of a connection that has ended must not start.
-        combined.members.retain(|(_, sender)| !sender.is_closed());
-        let Some((earliest, _)) = combined.members.first() else { return };
+    async fn call(&self, group: Group, members: Vec<Member<Self>>) {
+        let (earliest, _) = &members[0];
         let timeout = (earliest.since + DEFAULT_TIMEOUT).saturating_sub(self.host.elapsed());
+        let mut combined = Combined { members };
         let operation = combined.operation(group, &self.tracker);
         let request = ClientRequest::new(group.keyspace, timeout, operation);
         let response = self.host.call_combined(request).await;
