@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep};
 
 use super::admin::NodeHandle;
 use super::quotas::is_first_member;
-use crate::runtime::control_loop::ControlEvent;
+use crate::runtime::monitor::labels::Announcer;
 use interval::Weight;
 use obstacles::Obstacle;
 
@@ -76,15 +76,12 @@ pub(crate) async fn keep_spread(node: Arc<NodeHandle>) {
         return shuffle::run(node).await;
     }
     let mut planner = Planner::default();
-    let mut announced = String::new();
+    let mut announcer = Announcer::new(node.control.clone(), UNSPLIT_LABEL);
     loop {
         planner.plan_all(&node).await;
         let stuck = planner.stuck.iter();
         let label = obstacles::label(stuck.map(|(id, (keyspace, why, _))| (*keyspace, id.1, *why)));
-        if label != announced {
-            let _ = node.control.send(ControlEvent::Label(UNSPLIT_LABEL, label.clone())).await;
-            announced = label;
-        }
+        let _ = announcer.announce(label).await;
         tokio::select! {
             Some(Ok(MoveState::Done)) = planner.watched.join_next() => {}
             () = sleep(INTERVAL) => {}

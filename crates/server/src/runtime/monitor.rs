@@ -5,6 +5,7 @@ mod clients;
 mod events;
 mod gather;
 pub(crate) mod held_up;
+pub(crate) mod labels;
 mod local;
 pub(crate) mod long_locks;
 mod reading;

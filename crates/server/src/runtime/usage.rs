@@ -14,10 +14,10 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kvorum_frontend::{Operation, PortSettings, SlowCommands};
+use kvorum_frontend::{Operation, PortSettings, SlowCommands, lock};
 use kvorum_stats::Histogram;
 use tokio::sync::watch;
 
@@ -177,8 +177,4 @@ impl Usage {
             ..totals
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

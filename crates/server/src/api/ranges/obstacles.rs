@@ -3,6 +3,8 @@
 
 use kvorum_node::{KeyspaceId, UNSPLIT_LABEL, View};
 
+use crate::runtime::monitor::labels;
+
 /// More would not fit into a label.
 const MAX_JOURNALS: usize = 10;
 
@@ -38,9 +40,7 @@ pub(super) fn label(stuck: impl Iterator<Item = (KeyspaceId, u32, Obstacle)>) ->
 
 /// For `health` and `status`.
 pub(crate) fn warnings(view: &View) -> Vec<String> {
-    let live = view.members.iter().filter(|(_, member)| member.state.is_live());
-    let labels = live.filter_map(|(id, _)| view.label(*id, UNSPLIT_LABEL));
-    let words = labels.flat_map(str::split_whitespace);
+    let words = labels::words(view, UNSPLIT_LABEL);
     let mut warnings: Vec<_> = words.filter_map(|word| warning(view, word)).collect();
     warnings.dedup();
     warnings

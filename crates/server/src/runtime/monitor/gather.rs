@@ -1,9 +1,10 @@
 //! Asks all members for their reports, within a deadline, and accounts for each one that has none.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kvorum_frontend::lock;
 use kvorum_gossip::State;
 use kvorum_node::control::{MemberState, MemberStatus};
 use kvorum_node::{Address, NodeId, ShardIndex};
@@ -66,9 +67,7 @@ impl Gatherer {
     }
 
     pub(super) async fn stats(&self, step: u32) -> Option<Arc<Stats>> {
-        let shared = Arc::clone(
-            self.stats.lock().unwrap_or_else(PoisonError::into_inner).entry(step).or_default(),
-        );
+        let shared = Arc::clone(lock(&self.stats).entry(step).or_default());
         let compute = async {
             let at_ms = self.local.sources.clock.now().unix_ms;
             let take = |content| match content {
@@ -137,7 +136,7 @@ impl Gatherer {
     }
 
     fn shared_reports(&self, topic: &Topic) -> SharedReports {
-        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = lock(&self.reports);
         if let Some((_, shared)) = reports.iter().find(|(known, _)| known == topic) {
             return Arc::clone(shared);
         }
@@ -151,7 +150,7 @@ impl Gatherer {
         loop {
             tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
             self.client.close_idle();
-            self.reports.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            lock(&self.reports).clear();
         }
     }
 
@@ -261,7 +260,7 @@ impl Gatherer {
     }
 
     fn last_known(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, (String, String)>> {
-        self.last_known.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.last_known)
     }
 }
 

@@ -8,7 +8,7 @@ use kvorum_frontend::HeldUp;
 use kvorum_node::View;
 
 use super::Sources;
-use crate::runtime::control_loop::ControlEvent;
+use super::labels::{self, Announcer};
 
 const LABEL: &str = "held-up";
 /// The totals are read once a second, and compared with those of a minute before.
@@ -27,23 +27,17 @@ struct Detector {
 
 pub(super) async fn keep_announcing(sources: &Sources) -> Option<()> {
     let mut detector = Detector::default();
-    let mut announced = String::new();
+    let mut announcer = Announcer::new(sources.control.clone(), LABEL);
     loop {
         detector.push(sources.usage.slow_commands.totals());
-        let label = detector.keyspaces.join(" ");
-        if label != announced {
-            sources.control.send(ControlEvent::Label(LABEL, label.clone())).await.ok()?;
-            announced = label;
-        }
+        announcer.announce(detector.keyspaces.join(" ")).await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// For `health` and `status`.
 pub(crate) fn warnings(view: &View) -> Vec<String> {
-    let live = view.members.iter().filter(|(_, member)| member.state.is_live());
-    let labels = live.filter_map(|(id, _)| view.label(*id, LABEL));
-    let keyspaces: BTreeSet<&str> = labels.flat_map(str::split_whitespace).collect();
+    let keyspaces: BTreeSet<&str> = labels::words(view, LABEL).collect();
     let warning = |keyspace| {
         format!(
             "{keyspace} is often held up: its clients have waited for slow commands for seconds \

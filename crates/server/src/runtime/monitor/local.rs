@@ -2,10 +2,10 @@
 //! its reports.
 
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kvorum_frontend::Service;
+use kvorum_frontend::{Service, lock};
 use kvorum_gossip::State;
 use kvorum_node::control::{MemberStatus, PartitionUsage, Status, UsageUnit};
 use kvorum_node::{Agreement, View};
@@ -294,8 +294,4 @@ impl Local {
             warnings,
         })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,7 +7,7 @@ use kvorum_node::{KeyspaceId, View};
 use kvorum_ring::PartitionId;
 
 use super::Sources;
-use crate::runtime::control_loop::ControlEvent;
+use super::labels::{self, Announcer};
 
 /// It has a word for each lock: the id of the keyspace, the partition with the lock, and that of
 /// the coordinator.
@@ -18,27 +18,21 @@ const MAX_LOCKS: usize = 10;
 const TOO_LONG: Duration = Duration::from_secs(3);
 
 pub(super) async fn keep_announcing(sources: &Sources) -> Option<()> {
-    let mut announced = String::new();
+    let mut announcer = Announcer::new(sources.control.clone(), LABEL);
     loop {
         let oldest = sources.shards.iter().filter_map(|shard| shard.journals().oldest_lock);
         let long = oldest.filter(|lock| lock.age >= TOO_LONG).take(MAX_LOCKS);
         let words: Vec<_> = long
             .map(|lock| format!("{}:{}:{}", lock.keyspace.0, lock.partition.0, lock.coordinator.0))
             .collect();
-        let label = words.join(" ");
-        if label != announced {
-            sources.control.send(ControlEvent::Label(LABEL, label.clone())).await.ok()?;
-            announced = label;
-        }
+        announcer.announce(words.join(" ")).await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// For `health` and `status`.
 pub(crate) fn warnings(view: &View) -> Vec<String> {
-    let live = view.members.iter().filter(|(_, member)| member.state.is_live());
-    let labels = live.filter_map(|(id, _)| view.label(*id, LABEL));
-    labels.flat_map(str::split_whitespace).filter_map(|word| warning(view, word)).collect()
+    labels::words(view, LABEL).filter_map(|word| warning(view, word)).collect()
 }
 
 fn warning(view: &View, word: &str) -> Option<String> {

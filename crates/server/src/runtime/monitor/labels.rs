@@ -1,0 +1,37 @@
+//! Gossip labels by which one member makes every node warn of something. Each has a word for each
+//! finding.
+
+use kvorum_node::View;
+use tokio::sync::mpsc;
+
+use crate::runtime::control_loop::ControlEvent;
+
+/// Keeps one label of this node up to date.
+pub(crate) struct Announcer {
+    control: mpsc::Sender<ControlEvent>,
+    name: &'static str,
+    announced: String,
+}
+
+impl Announcer {
+    pub(crate) fn new(control: mpsc::Sender<ControlEvent>, name: &'static str) -> Self {
+        Self { control, name, announced: String::new() }
+    }
+
+    /// Gossips the text if it has changed. Returns `None` if that fails because the node is
+    /// stopping.
+    pub(crate) async fn announce(&mut self, text: String) -> Option<()> {
+        if text != self.announced {
+            self.control.send(ControlEvent::Label(self.name, text.clone())).await.ok()?;
+            self.announced = text;
+        }
+        Some(())
+    }
+}
+
+/// The words that the live members have in this label.
+pub(crate) fn words<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = &'a str> {
+    let live = view.members.iter().filter(|(_, member)| member.state.is_live());
+    let labels = live.filter_map(move |(id, _)| view.label(*id, name));
+    labels.flat_map(str::split_whitespace)
+}
