@@ -13,14 +13,12 @@ use kvorum_wire::internal::v1;
 use kvorum_wire::internal::v1::monitor_client::MonitorClient;
 use tonic::{Response, Status};
 
-use crate::admin::calls;
+use crate::admin::calls::{self, MAX_RESPONSE_BYTES};
 use crate::compat::error_text::is_unknown_call;
 use crate::transport::channel::Channel;
 use crate::{Client, Error};
 
 type Service = MonitorClient<Channel>;
-
-const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
 /// A member that the responding node has asked.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -33,6 +33,10 @@ use crate::transport::dialer::CONNECT_TIMEOUT;
 use crate::transport::identity::{is_wrong_cluster, reported};
 use crate::transport::session::{Failure, OPEN_TIMEOUT, wrong_port};
 
+/// The limit on a response. A page of a journal's history, for example, ends with the register that
+/// fills it, which can be a large part of a commit.
+pub(crate) const MAX_RESPONSE_BYTES: usize = 64 << 20;
+
 pub(crate) async fn status(routes: &Routes, timeout: Duration) -> Result<StatusResponse, Error> {
     let call = async |mut node: AdminClient<Channel>| node.status(StatusRequest {}).await;
     ask(routes, timeout, call).await
@@ -321,7 +325,7 @@ pub(crate) async fn connect(node: &Node, by: Instant) -> Result<AdminClient<Chan
 }
 
 fn admin(channel: Channel) -> AdminClient<Channel> {
-    AdminClient::new(channel).max_decoding_message_size(64 * 1024 * 1024)
+    AdminClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
 /// A busy node gets the whole time for its handshake only if there is no other node to try.

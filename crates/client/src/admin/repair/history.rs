@@ -10,13 +10,10 @@ use kvorum_wire::internal::v1::maintenance_client::MaintenanceClient;
 use tokio::time::{Instant, timeout};
 use tonic::{Response, Status};
 
-use crate::admin::calls;
+use crate::admin::calls::{self, MAX_RESPONSE_BYTES};
 use crate::routing::node::Node;
 use crate::transport::channel::Channel;
 use crate::{Admin, Error, Unanswered};
-
-/// A page ends with the register that fills it, which can be a large part of a commit.
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// The result of [`Admin::journal_copies`].
 #[derive(Debug, Clone, Default)]

@@ -10,7 +10,7 @@ use tokio::sync::mpsc::Sender;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::{Code, Status, Streaming};
 
-use crate::admin::calls;
+use crate::admin::calls::{self, MAX_RESPONSE_BYTES};
 use crate::compat::error_text::{plain, recognise_older_node};
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::Failures;
@@ -26,7 +26,6 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 type Received = Result<WatchResponse, WatchError>;
 
