@@ -14,7 +14,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::node::start_request;
-use crate::readiness::{POLL, not_ready};
+use crate::readiness::{POLL, is_settling, not_ready};
 use crate::shell::quoted;
 use crate::{Directory, Error, Node, shell_command};
 use member::Member;
@@ -84,8 +84,9 @@ impl Cluster {
         result
     }
 
-    /// Starts the nodes, and waits until each is ready and sees all others up. A cluster with
-    /// [secrets](Directory::secrets) then gets an admin, and requires TLS and tokens.
+    /// Starts the nodes, and waits until each is ready, sees all others up, and reports that
+    /// bootstrap and recovery have finished. A cluster with [secrets](Directory::secrets) then gets
+    /// an admin, and requires TLS and tokens.
     ///
     /// # Errors
     /// A node exits, or the cluster is not formed and secured after a minute. Other nodes keep
@@ -109,6 +110,10 @@ impl Cluster {
             }
             let node = &self.members[waiting - 1].node;
             match not_ready(node, &credentials, self.members.len()).await {
+                // A long recovery must not fail the start, which would stop the nodes.
+                None if Instant::now() < deadline && is_settling(node, &credentials).await => {
+                    sleep(POLL).await;
+                }
                 None => waiting -= 1,
                 Some(reason) if Instant::now() > deadline => {
                     return Err(Error::State(format!(

@@ -41,6 +41,23 @@ pub(crate) async fn not_ready(
     }
 }
 
+/// Whether `node` reports a health problem that follows a start and passes by itself: the nodes of
+/// a new cluster agree on their peer protocol, and nodes that may have lost writes resync.
+pub(crate) async fn is_settling(node: &Node, credentials: &Credentials) -> bool {
+    let report =
+        match Client::connect(config(&node.client, credentials).timeout(CHECK_TIMEOUT)).await {
+            Ok(client) => client.admin().health().await,
+            Err(error) => Err(error),
+        };
+    match report {
+        Ok(report) => {
+            let mut kinds = report.details.iter().map(|problem| problem.kind.as_str());
+            kinds.any(|kind| matches!(kind, "not_ready" | "recovering"))
+        }
+        Err(error) => !is_refusal(&error),
+    }
+}
+
 /// A client that talks only to the node at `endpoint`.
 pub(crate) fn client(endpoint: &str, credentials: &Credentials) -> Result<Client, Error> {
     Client::lazy(config(endpoint, credentials)).map_err(|error| Error::Invalid(error.to_string()))

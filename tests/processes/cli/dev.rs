@@ -19,6 +19,7 @@ fn a_dev_cluster_starts_stops_and_keeps_its_data() {
     };
 
     let (mut process, endpoints) = start();
+    assert_success(&kvctl(&endpoints[0], &["health"], b""), "health");
     assert!(kvctl(&endpoints[0], &["put", "k", "v"], b"").status.success());
     process.signal(Signal::INT);
     assert!(process.wait().success());
