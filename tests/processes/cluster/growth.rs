@@ -108,6 +108,11 @@ fn joining_and_decommissioning_rebalance_the_data() {
     assert!(leave.contains("48 replicas to move") && leave.contains("from n2 to"), "{leave}");
     cluster.run("n3", &["node", "leave", "n2"]);
     cluster.wait_until_rebalanced("n1", 3);
+    // The total is right at once, although the members' reports still count the old replicas.
+    let status = wait_for("n1 shows background verification", || {
+        Some(cluster.run("n1", &["status"])).filter(|status| status.contains("verification: "))
+    });
+    assert!(status.contains(" of 192 replicas due"), "{status}");
     for node in ["n1", "n2", "n3", "n4"] {
         wait_for(&format!("{node} knows that n2 has left"), || {
             cluster.states(node)?.contains(&("n2".to_owned(), "left".to_owned())).then_some(())

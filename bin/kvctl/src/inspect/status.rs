@@ -39,7 +39,7 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
         for holdup in status.gc.iter().flat_map(|gc| &gc.held_back_by) {
             text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
         }
-        if let Some(line) = verification(&status.verification) {
+        if let Some(line) = verification(&status.status.members, &status.verification) {
             text += &wrapped(&one_line(&line), width);
         }
         if let Some(backup) = &status.last_backup {
@@ -66,11 +66,20 @@ async fn fetch_impact(target: &Target, status: &Status) -> Option<String> {
     problems.find(|problem| problem.kind == "no_quorum").map(|problem| problem.message)
 }
 
-/// Sums up background verification over all members.
-fn verification(members: &[VerifyProgress]) -> Option<String> {
-    let oldest = members.iter().max_by_key(|member| member.oldest_age)?;
-    let due: u64 = members.iter().map(|member| u64::from(member.due)).sum();
-    let replicas: u64 = members.iter().map(|member| u64::from(member.partitions)).sum();
+/// Sums up background verification over the members that report it. Their reports lag behind a
+/// rebalancing by some seconds, so the number of replicas comes from the layout.
+fn verification(members: &[Member], reports: &[VerifyProgress]) -> Option<String> {
+    let mut due = 0;
+    let mut replicas = 0;
+    let mut counted = Vec::new();
+    for member in members.iter().filter(|member| member.partitions > 0) {
+        if let Some(report) = reports.iter().find(|report| report.node == member.name) {
+            due += u64::from(report.due.min(member.partitions));
+            replicas += u64::from(member.partitions);
+            counted.push(report);
+        }
+    }
+    let oldest = counted.into_iter().max_by_key(|report| report.oldest_age)?;
     Some(format!(
         "verification: {due} of {replicas} replicas due; oldest: partition {} on {} ({})",
         oldest.oldest_partition?,
