@@ -205,7 +205,8 @@ fn forced_recovery_restores_a_lost_metadata_quorum() {
         message.contains("lost") && message.contains("--force"),
         "the error must explain the risk: {message}"
     );
-    cluster.run("n3", &["cluster", "recover", "--force"]);
+    let recovered = cluster.run("n3", &["cluster", "recover", "--force"]);
+    assert!(recovered.contains(", recovered once, "), "{recovered}");
     cluster.run("n3", &["keyspace", "create", "users"]);
     for name in ["n1", "n2"] {
         cluster.node_mut(name).launch();

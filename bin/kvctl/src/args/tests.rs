@@ -14,6 +14,19 @@ fn the_definition_is_consistent() {
 }
 
 #[test]
+fn the_examples_of_a_plan_only_plan() {
+    let kvctl = Args::command();
+    let plan = kvctl.find_subcommand("layout").unwrap().find_subcommand("plan").unwrap();
+    for change in plan.get_subcommands() {
+        let help = change.get_after_help().unwrap().to_string();
+        for example in help.lines().filter_map(|line| line.strip_prefix("  ")) {
+            assert!(example.starts_with("kvctl layout plan "), "{example}");
+            parse(example).unwrap();
+        }
+    }
+}
+
+#[test]
 fn global_flags_work_before_or_after_the_command() {
     let flags = "-e a:1,b:2 -k sessions -o json --timeout 300ms";
     for line in [format!("kvctl {flags} get key"), format!("kvctl get key {flags}")] {

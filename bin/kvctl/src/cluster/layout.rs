@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{Command, Subcommand};
 use kvorum_cli::{Exit, Failure, ProgressLine};
 use kvorum_client::{
     Error, Layout, LayoutReport, NodeChange, NodeChangeOptions, RebalanceError, RebalanceEstimate,
@@ -42,6 +42,7 @@ pub(crate) enum LayoutCommand {
   kvctl layout plan replicate 5
 
 If the change would be rejected, the plan fails with the same exit code.")]
+    #[command(mut_subcommands = with_plan_examples)]
     Plan {
         #[command(subcommand)]
         change: PlannedChange,
@@ -101,6 +102,27 @@ pub(crate) enum PlannedChange {
         #[arg(long)]
         force: bool,
     },
+}
+
+/// Replaces the examples that a planned change shares with `kvctl node`, which would apply it.
+fn with_plan_examples(change: Command) -> Command {
+    let name = change.get_name();
+    let (arguments, parent) = match name {
+        "add" => ("n4 --weight 2", "node"),
+        "leave" => ("n4 n5", "node"),
+        "remove" => ("--lost n3", "node"),
+        "replace" => ("n3 n7", "node"),
+        "set" => ("n1 --weight 4", "node"),
+        "replicate" => ("dc1=3,dc2=2", "layout"),
+        _ => return change,
+    };
+    let help = format!(
+        "Examples:
+  kvctl layout plan {name} {arguments}
+
+This changes nothing. To apply the change, see `kvctl {parent} {name} --help`."
+    );
+    change.after_help(help)
 }
 
 pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), Failure> {
@@ -313,7 +335,8 @@ fn text(layout: &Layout, workload: &Workload, estimate: Option<&RebalanceEstimat
         // Scripts wait for the words "nothing moves".
         0 => "nothing moves: no rebalancing in progress\n".to_owned(),
         count => {
-            format!("{count} replicas to move, about {}\n{}", size(*bytes), moves_by_route(layout))
+            let noun = if count == 1 { "replica" } else { "replicas" };
+            format!("{count} {noun} to move, about {}\n{}", size(*bytes), moves_by_route(layout))
         }
     };
     let time = estimate.map(|it| wrapped(&estimate_text(it), WIDTH)).unwrap_or_default();

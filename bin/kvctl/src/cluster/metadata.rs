@@ -64,6 +64,7 @@ pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), 
 fn text(state: &ClusterState) -> String {
     let recovered = match state.recoveries {
         0 => String::new(),
+        1 => ", recovered once".to_owned(),
         times => format!(", recovered {times} times"),
     };
     let ClusterState { cluster, version, protocol, answered_by, .. } = state;
