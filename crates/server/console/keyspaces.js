@@ -13,7 +13,7 @@ const COLUMNS = [
   { title: "Quorum", cell: (it) => it.consistency },
   { title: "Read / write level", cell: (it) => `${it.read} / ${it.write}` },
   { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : duration(it.ttl_ms)) },
-  { title: "Entry limit", class: "number", cell: (it) => bytes(it.max_pair_bytes || null) },
+  { title: "Size limit", class: "number", cell: (it) => bytes(it.max_pair_bytes || null) },
   { title: "Stored", class: "number", cell: (it) => bytes(it.bytes) },
   { title: "Reads/s", class: "number", cell: (it) => rate(it.reads) },
   { title: "Writes/s", class: "number", cell: (it) => rate(it.writes) },

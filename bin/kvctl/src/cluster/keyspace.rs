@@ -169,7 +169,7 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
         ("MIN W", Align::Right),
         ("TTL", Align::Left),
         ("CONSISTENCY", Align::Left),
-        ("MAX PAIR", Align::Left),
+        ("SIZE LIMIT", Align::Left),
         ("PLACEMENT", Align::Left),
     ]);
     for KeyspaceDescription { keyspace, max_pair_bytes, placement, .. } in keyspaces {
@@ -196,7 +196,7 @@ fn lines(description: &KeyspaceDescription) -> String {
     let mut text = format!(
         "name         {}\nid           {}\nmode         {}\nreplication  {}\nread         \
          {}\nwrite        {}\nmin r        {}\nmin w        {}\nttl          {}\nconsistency  {}\n\
-         max pair     {}\nplacement    {}\n",
+         size limit   {}\nplacement    {}\n",
         one_line(&keyspace.name),
         keyspace.id,
         one_line(&keyspace.mode),
@@ -287,16 +287,16 @@ mod tests {
         let text = table(&[limited(plain, 10 << 10), limited(carts(), 1 << 20)]);
         let expected = concat!(
             "NAME     ID  MODE    REPLICATION  READ     WRITE    MIN R  MIN W  TTL     \
-             CONSISTENCY  MAX PAIR  PLACEMENT\n",
+             CONSISTENCY  SIZE LIMIT  PLACEMENT\n",
             "default   1  lww     3            default  default      1      2  none    \
-             sloppy       10KiB     key\n",
+             sloppy       10KiB       key\n",
             "carts     2  causal  3            default  all          1      2  1h 30m  \
-             strict       1MiB      key\n",
+             strict       1MiB        key\n",
         );
         assert_eq!(text, expected);
         assert!(
             lines(&limited(carts(), 2000))
-                .ends_with("1h 30m\nconsistency  strict\nmax pair     2000B\nplacement    key\n")
+                .ends_with("1h 30m\nconsistency  strict\nsize limit   2000B\nplacement    key\n")
         );
     }
 }
