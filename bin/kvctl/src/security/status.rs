@@ -1,5 +1,7 @@
 //! `kvctl security status`: how far the cluster is secured, and the next step.
 
+use std::time::Duration;
+
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{NodeSecurity, SecurityPolicy, SecurityStatus, Unanswered};
 
@@ -7,6 +9,10 @@ use super::{date, fields};
 use crate::KVCTL;
 use crate::output::{Align, Cell, Table, advice, age, print, print_json, quoted};
 use crate::target::Target;
+
+/// How long after its last request a client makes the nodes reject `security require`. They list
+/// it for much longer.
+const ACTIVE_TIME: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     let status = target.client.security_status().await;
@@ -98,8 +104,9 @@ fn next_step(status: &SecurityStatus) -> Option<&'static str> {
         "upgrade and start all nodes; they then agree to require TLS of each other"
     } else if !status.has_admin {
         "kvctl user create NAME --admin"
-    } else if any(|node| !node.clients.is_empty()) {
-        "give these clients TLS and a token, then run kvctl security require"
+    } else if any(|node| node.clients.iter().any(|client| client.idle < ACTIVE_TIME)) {
+        "give these clients TLS and a token; when none has been seen for 30 s, run kvctl security \
+         require"
     } else {
         "kvctl security require"
     })
