@@ -140,4 +140,16 @@ mod acceptance {
         go.arg("run").env("CGO_ENABLED", "0");
         check(go, "main.go", &program("go", "go", &cluster));
     }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_java_program_works() {
+        let cluster = cluster_for("clients");
+        let crates = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates");
+        std::os::unix::fs::symlink(crates, cluster.path("crates")).unwrap();
+        fs::write(cluster.path("Hello.java"), program("clients", "java", &cluster)).unwrap();
+        let mut shell = user_command("bash", &cluster);
+        shell.args(["-ec", &program("clients", "bash", &cluster)]);
+        assert_eq!(succeed(shell), "hello\n");
+    }
 }
