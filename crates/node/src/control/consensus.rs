@@ -325,7 +325,8 @@ impl Consensus {
         let wants_change = self.changes.has_pending()
             || identity.data_loss_mut().wants_change(topo)
             || self.joining.wants_change(topo)
-            || self.maintenance.wants_change(topo);
+            || self.maintenance.wants_change(topo)
+            || self.acceptor.is_decision_overdue(topo);
         if !wants_change {
             return None;
         }
@@ -351,10 +352,18 @@ impl Consensus {
         if self.changes.has_pending() && current.layout.is_some() && protocol > current.protocol {
             return Some(current.with_protocol(protocol));
         }
-        self.changes
+        let next = self
+            .changes
             .next_state(topo, current, cx)
             .or_else(|| identity.data_loss_mut().next_state(topo, current))
             .or_else(|| self.joining.next_state(topo, current, cx))
-            .or_else(|| self.maintenance.next_state(topo, current, cx))
+            .or_else(|| self.maintenance.next_state(topo, current, cx));
+        // A voter that is down may have accepted a change. Unless this version is decided, even as
+        // an unchanged copy, that change could be made days later: a truncation would then delete
+        // all that was written in between.
+        if next.is_none() && self.acceptor.is_decision_overdue(topo) {
+            return Some(current.at(current.version.next()));
+        }
+        next
     }
 }

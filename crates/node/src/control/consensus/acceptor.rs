@@ -22,6 +22,10 @@ pub type Seat = kvorum_paxos::Seat<ClusterVersion, Ballot<ActorId>, Arc<Cluster>
 /// one corrupt message with the maximum round could block all further decisions.
 const MAX_ROUND_GAP: u64 = 1 << 32;
 
+/// How long the vote on a version may stay undecided, not counting round trips, before the voters
+/// finish it themselves.
+const UNDECIDED_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Whether a ballot's round is too high to have resulted from normal proposals.
 pub(in crate::control) fn exceeds_max_round_gap(
     ballot: &Ballot<ActorId>,
@@ -54,6 +58,8 @@ pub(super) struct Acceptor {
     seat: Seat,
     votes: Vec<UnsavedVote>,
     turns: Turns,
+    /// Since when this process has had a promise for the next version.
+    promised_since: Option<Duration>,
 }
 
 impl Acceptor {
@@ -61,7 +67,7 @@ impl Acceptor {
     pub(super) fn new(saved: Option<Seat>, next: ClusterVersion) -> Self {
         let mut seat = saved.unwrap_or_else(|| Seat::new(next));
         seat.go_on(next);
-        Self { seat, votes: Vec::new(), turns: Turns::default() }
+        Self { seat, votes: Vec::new(), turns: Turns::default(), promised_since: None }
     }
 
     /// The state to persist.
@@ -72,6 +78,16 @@ impl Acceptor {
     /// Moves on to the next version to be decided.
     pub(super) fn advance(&mut self, next: ClusterVersion) {
         self.seat.go_on(next);
+        self.promised_since = None;
+    }
+
+    /// Whether the vote on the next version began long ago, so that its proposer may be gone.
+    pub(super) fn is_decision_overdue(&mut self, topo: Topology<'_>) -> bool {
+        if self.seat.acceptor().promised().is_none() {
+            return false;
+        }
+        let since = *self.promised_since.get_or_insert(topo.now);
+        topo.now >= since + UNDECIDED_TIMEOUT + 3 * topo.members.longest_round_trip()
     }
 
     /// When [`Self::serve_waiting`] may have work without a further input.

@@ -182,6 +182,44 @@ fn a_timeout_is_indeterminate_only_after_the_proposal() {
     assert!(all.iter().all(|names| *names == all[0]), "{all:?}");
 }
 
+/// Node 1 gets the promises for a change, loses these links, and dies.
+fn die_while_proposing(bench: &mut Bench, links: [(u64, u64); 2]) -> Process {
+    bench.delay = Duration::from_millis(10);
+    ask(bench, 1, 1, create("carts", Mode::Lww));
+    bench.run(Duration::from_millis(15));
+    for (from, to) in links {
+        bench.partition_link(from, to);
+    }
+    bench.run(seconds(1));
+    let left = bench.kill(1);
+    assert!(left.disk.votes.as_ref().unwrap().acceptor().accepted().is_some());
+    assert_eq!(names(bench, 2), ["default"]);
+    for (from, to) in links {
+        bench.heal(from, to);
+    }
+    left
+}
+
+#[test]
+fn the_voters_finish_a_change_whose_proposer_has_died() {
+    let mut bench = bootstrapped();
+    die_while_proposing(&mut bench, [(2, 1), (3, 1)]);
+    bench.run(seconds(4));
+    assert_eq!(names(&mut bench, 2), ["default", "carts"]);
+}
+
+#[test]
+fn a_change_that_only_a_dead_voter_has_accepted_is_not_made_on_its_return() {
+    let mut bench = bootstrapped();
+    let left = die_while_proposing(&mut bench, [(1, 2), (1, 3)]);
+    bench.run(seconds(4));
+    bench.start(again(1, &left));
+    bench.run(seconds(3));
+    ask(&mut bench, 1, 2, create("users", Mode::Lww));
+    bench.run(seconds(3));
+    assert_eq!(names(&mut bench, 2), ["default", "users"]);
+}
+
 #[test]
 fn concurrent_changes_are_serialised() {
     let mut bench = bootstrapped();
