@@ -113,14 +113,18 @@ impl Catalog {
         if self.has_journals(id) {
             self.entries[index].cache = settings.or(self.entries[index].cache);
         } else if settings.is_active() {
-            let remedy = if self.is_strong(id) {
-                format!("run `kvctl keyspace convert {name} --placement single` first")
-            } else {
-                format!("the mode of `{name}` cannot be changed, so create another keyspace")
-            };
-            return Err(needs_journals(name, &remedy));
+            return Err(needs_journals(name, &self.way_to_journals(id, name)));
         }
         Ok(self)
+    }
+
+    /// The remedy for a keyspace without journals, when a setting needs them.
+    pub(super) fn way_to_journals(&self, id: KeyspaceId, name: &str) -> String {
+        if self.is_strong(id) {
+            format!("run `kvctl keyspace convert {name} --placement single` first")
+        } else {
+            format!("the mode of `{name}` cannot be changed, so create another keyspace")
+        }
     }
 
     pub(super) fn apply_with_cache(

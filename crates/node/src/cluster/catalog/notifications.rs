@@ -59,10 +59,12 @@ impl Catalog {
     /// Fails if the keyspace is missing, or if a bit is set and it has no journals.
     pub fn with_notifications(mut self, name: &str, bits: u32) -> Result<Self, CatalogError> {
         let index = self.index_of(name)?;
-        if bits != 0 && !self.has_journals(self.keyspaces[index].id) {
+        let id = self.keyspaces[index].id;
+        if bits != 0 && !self.has_journals(id) {
             let why = format!(
                 "notifications need a strong keyspace with placement `single`, `range` or `tag`; \
-                 run `kvctl keyspace convert {name} --placement single`"
+                 {}",
+                self.way_to_journals(id, name)
             );
             return Err(CatalogError::Placement { name: name.to_owned(), why });
         }
