@@ -1,6 +1,10 @@
 //! What the memcached port has beyond the replies that `differential` compares.
 
 use std::io::{Read, Write};
+use std::thread;
+use std::time::Duration;
+
+use rustix::process::Signal;
 
 use super::{SHARED, Text, connect, start};
 use crate::harness::{Secrets, wait_for};
@@ -47,6 +51,32 @@ fn a_binary_client_is_told_to_use_the_text_protocol() {
     assert_eq!(reply[0], 0x81);
     assert_eq!(usize::from(reply[11]), reply.len() - 24);
     assert!(String::from_utf8_lossy(&reply).contains("text"));
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn after_a_pause_only_the_commands_of_open_connections_run() {
+    let mut cluster = start(1, &[]);
+    let [mut patient, mut gone] = [(); 2].map(|()| Text::connect(cluster.node("n1").memcached()));
+    for client in [&mut patient, &mut gone] {
+        wait_for("the port takes writes", || {
+            Some(client.run("set ready 0 0 1|a")).filter(|reply| reply == "STORED")
+        });
+    }
+
+    cluster.node_mut("n1").process().signal(Signal::STOP);
+    patient.0.get_mut().write_all(b"set patient 0 0 1\r\nb\r\n").unwrap();
+    gone.0.get_mut().write_all(b"set gone 0 0 1\r\nc\r\n").unwrap();
+    drop(gone);
+    thread::sleep(Duration::from_millis(1100));
+    cluster.node_mut("n1").process().signal(Signal::CONT);
+
+    wait_for("the closed connection has ended", || {
+        let open = cluster.node("n1").metric_with("kvorum_connections", "memcached");
+        (open == Some(1.0)).then_some(())
+    });
+    assert_eq!(patient.run("get patient gone"), "STORED|VALUE patient 0 1|b|END");
 }
 
 #[cfg(feature = "slow")]
