@@ -199,7 +199,7 @@ impl Client {
 }
 
 fn service(channel: Channel) -> Service {
-    SecurityClient::new(channel).max_decoding_message_size(64 * 1024 * 1024)
+    SecurityClient::new(channel).max_decoding_message_size(calls::MAX_RESPONSE_BYTES)
 }
 
 /// Encodes a token's lifetime. Never returns 0 for one that is set, which would mean no expiry.
