@@ -187,6 +187,25 @@ pub(super) fn campaign(env: &mut Env<'_>, partition: PartitionId, waiter: Option
     }
 }
 
+/// Gives a rival that has outbid this replica's campaign the time to win.
+///
+/// Two replicas that are near each other, and far from the rest, would otherwise outbid each other
+/// again before the promises of a majority can arrive.
+pub(super) fn yield_if_outbid(env: &mut Env<'_>, partition: PartitionId) {
+    let Some(register) = env.store.register(partition) else { return };
+    let promised = register.presumed_leader().and_then(|place| env.cx.node_at(partition, place));
+    if promised.is_none_or(|replica| replica.id == env.cx.me().node) {
+        return;
+    }
+    // The rival needs one round trip, and the others another to probe the previous leader.
+    let until = env.cx.now().elapsed + 2 * allowance(env.cx, partition);
+    if let Some(state) = env.state.partitions.get_mut(partition)
+        && !state.election.waiting.is_empty()
+    {
+        state.election.campaign_at = state.election.campaign_at.max(until);
+    }
+}
+
 /// Removes an operation that no longer waits for a campaign.
 pub(super) fn stop_waiting(env: &mut Env<'_>, partition: PartitionId, waiter: Op) {
     if let Some(state) = env.state.partitions.get_mut(partition) {

@@ -7,7 +7,7 @@ use kvorum_register::{Ballot, Effect, Message, Replica};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
-use super::election::{Election, ask_leader_to_collect, is_polite};
+use super::election::{Election, ask_leader_to_collect, is_polite, yield_if_outbid};
 use super::round::Queue;
 use super::{ChildResult, Env, journals};
 use crate::message::strong::Leadership;
@@ -124,6 +124,7 @@ pub(super) fn on_leader_changed(env: &mut Env<'_>, partition: PartitionId) {
 /// Notes a change of the leader, and returns the operations that depend on who leads.
 pub(crate) fn note_new_leader(env: &mut Env<'_>, partition: PartitionId) -> Vec<Op> {
     journals::on_new_leader(env, partition);
+    yield_if_outbid(env, partition);
     let Some(state) = env.state.partitions.get_mut(partition) else { return Vec::new() };
     let mut ops = state.election.on_change(env.cx.now().elapsed);
     ops.extend(state.queues.values().map(|queue| queue.round));

@@ -36,6 +36,18 @@ fn ranges_move_beside_transactions_scripts_and_eviction() {
     }
 }
 
+/// The only voter accepted a truncation, died, and never made or gave up that change.
+#[test]
+fn a_truncation_that_a_crash_interrupts_is_finished() {
+    clean_outcome(with_ranges(StrongScenario::Any, 3197));
+}
+
+/// Two replicas in one site outbid each other for as long as the others were a second away.
+#[test]
+fn neighbours_elect_a_leader_although_the_majority_is_far_away() {
+    clean_outcome(with_ranges(StrongScenario::Any, 3283));
+}
+
 #[test]
 fn a_restarted_node_may_get_the_old_messages_of_only_one_journal() {
     clean_outcome(with_ranges(StrongScenario::Pairs, 2039));
