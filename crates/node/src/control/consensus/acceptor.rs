@@ -13,7 +13,7 @@ use crate::control::context::Context;
 use crate::control::identity::Identity;
 use crate::control::identity::incarnation::IncarnationGuard;
 use crate::control::topology::Topology;
-use crate::{ActorId, Address, Cluster, ClusterVersion, ControlBody, NodeId, VoteRequest};
+use crate::{ActorId, Address, Cluster, ClusterVersion, ControlBody, NodeId, VoteRequest, Voter};
 
 /// A node's promises and accepted value for the next cluster version.
 pub type Seat = kvorum_paxos::Seat<ClusterVersion, Ballot<ActorId>, Arc<Cluster>>;
@@ -81,13 +81,20 @@ impl Acceptor {
         self.promised_since = None;
     }
 
-    /// Whether the vote on the next version began long ago, so that its proposer may be gone.
+    /// Whether a proposal for the next version may have been left unfinished.
     pub(super) fn is_decision_overdue(&mut self, topo: Topology<'_>) -> bool {
-        if self.seat.acceptor().promised().is_none() {
+        let votes = self.seat.acceptor();
+        if votes.promised().is_none() {
             return false;
         }
         let since = *self.promised_since.get_or_insert(topo.now);
-        topo.now >= since + UNDECIDED_TIMEOUT + 3 * topo.members.longest_round_trip()
+        // Often no proposal follows the promises, because nothing has to change. If one did, a
+        // voter that is up finishes it, and only one that is down can hide it.
+        let is_down = |voter: &Voter| !topo.members.is_live(voter.node);
+        let may_have_proposal = votes.accepted().is_some()
+            || topo.current().is_some_and(|current| current.voters.iter().any(is_down));
+        may_have_proposal
+            && topo.now >= since + UNDECIDED_TIMEOUT + 3 * topo.members.longest_round_trip()
     }
 
     /// When [`Self::serve_waiting`] may have work without a further input.

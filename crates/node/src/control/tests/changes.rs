@@ -212,7 +212,7 @@ fn the_voters_finish_a_change_whose_proposer_has_died() {
 fn a_change_that_only_a_dead_voter_has_accepted_is_not_made_on_its_return() {
     let mut bench = bootstrapped();
     let left = die_while_proposing(&mut bench, [(1, 2), (1, 3)]);
-    bench.run(seconds(4));
+    bench.run(seconds(7));
     bench.start(again(1, &left));
     bench.run(seconds(3));
     ask(&mut bench, 1, 2, create("users", Mode::Lww));
