@@ -21,7 +21,10 @@ struct Pair {
 }
 
 fn open(number: u32) -> Journal<Call> {
-    let mut config = Config::default();
+    open_with(number, Config::default())
+}
+
+fn open_with(number: u32, mut config: Config) -> Journal<Call> {
     config.load_keys = 5;
     let mut journal = Journal::new(config);
     let whole = RangeMap::new(vec![(Bytes::new(), 0)]).expect("one range has all keys");
@@ -152,14 +155,21 @@ fn a_value_that_changes_under_a_key_outside_the_range_is_read_again() {
 #[test]
 fn a_recent_delete_is_noticed_after_a_move() {
     let mut pair = Pair::new();
-    // The versions of the source get ahead of the target's.
-    for _ in 0..10 {
-        pair.commit(Call::Put(KEYS, 1));
+    // The target stores the first deletes in entries before that of the handover.
+    let mut config = Config::default();
+    config.entry_bytes = 30;
+    pair.sides[1].journal = open_with(1, config);
+    // The source's clock, and so its versions, are ahead of the target's.
+    pair.sides[0].conditions.unix_ms = 1_001_000;
+    pair.sides[1].conditions.unix_ms = 1_000_000;
+    for key in 15..18 {
+        pair.commit(Call::Delete(key));
     }
-    pair.commit(Call::Delete(15));
-    pair.pull(1, &numbered(15, 16));
+    pair.pull(1, &numbered(15, 18));
     pair.run(STEPS);
-    pair.check(1, Call::CheckDeleted(15));
+    for key in 15..18 {
+        pair.check(1, Call::CheckDeleted(key));
+    }
 }
 
 #[test]
