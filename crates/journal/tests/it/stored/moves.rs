@@ -157,17 +157,17 @@ fn a_recent_delete_is_noticed_after_a_move() {
     let mut pair = Pair::new();
     // The target stores the first deletes in entries before that of the handover.
     let mut config = Config::default();
-    config.entry_bytes = 30;
+    config.entry_bytes = 100;
     pair.sides[1].journal = open_with(1, config);
     // The source's clock, and so its versions, are ahead of the target's.
     pair.sides[0].conditions.unix_ms = 1_001_000;
     pair.sides[1].conditions.unix_ms = 1_000_000;
-    for key in 15..18 {
+    for key in 10..50 {
         pair.commit(Call::Delete(key));
     }
-    pair.pull(1, &numbered(15, 18));
+    pair.pull(1, &numbered(10, 50));
     pair.run(STEPS);
-    for key in 15..18 {
+    for key in 10..50 {
         pair.check(1, Call::CheckDeleted(key));
     }
 }
