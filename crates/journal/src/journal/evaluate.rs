@@ -240,6 +240,15 @@ impl<C> Journal<C> {
             && !scan.range.of_pages
         {
             access.check_span(access.site.ranges.covered_by(&scan.range, &page))?;
+            // An expired row under another's shared lock can be neither shown nor deleted yet.
+            let must_wait = |found: &&PageRow| {
+                found.row.is_expired(expired_ms)
+                    && self.is_locked(&Row::register(&found.key))
+                    && !access.holds(&found.key)
+            };
+            if let Some(found) = page.rows.iter().find(must_wait) {
+                return Err(Miss::locked(Claim::of_key(Mode::Exclusive, found.key.clone())));
+            }
         }
         let is_due = |found: &mut PageRow| {
             found.row.is_expired(expired_ms) && !self.is_locked(&Row::register(&found.key))

@@ -51,6 +51,10 @@ enum Call {
     CheckPage(u8),
     /// Checks that a transaction that read this key just before its delete would notice that.
     CheckDeleted(u32),
+    /// Counts the keys of all journals, under a shared lock.
+    Count,
+    /// Checks that a range read does not find this key.
+    CheckNotListed(u32),
     /// The request of another journal.
     Peer(Ticket),
 }
@@ -243,6 +247,13 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
                 |version| rows.deleted_since(version).find(|(deleted, _)| *deleted == key);
             let (_, version) = delete_since(1).expect("the delete is remembered");
             assert!(delete_since(version - 1).is_some());
+        }
+        Call::Count => assert!(rows.count_keys()? > 0),
+        Call::CheckNotListed(key) => {
+            let mut range = Range::default();
+            range.start = Bytes::copy_from_slice(&key.to_be_bytes());
+            range.end = Some(Bytes::copy_from_slice(&(key + 1).to_be_bytes()));
+            assert!(rows.scan(&range)?.rows.is_empty());
         }
         Call::EditPageOf(key, byte) => {
             rows.put_page(2, 0, edited_page(byte));

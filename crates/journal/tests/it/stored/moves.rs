@@ -62,25 +62,29 @@ impl Pair {
 
     /// In each step, each journal completes one read or write, and its messages are delivered.
     fn run(&mut self, steps: usize) {
-        for (own, other) in [(0, 1), (1, 0)].repeat(steps) {
-            let side = &mut self.sides[own];
-            side.conditions.now += Duration::from_millis(10);
-            side.max_io = 1;
-            let replies = side.run();
-            side.max_io = usize::MAX;
-            let is_send = |effect: &mut _| matches!(effect, Effect::Io(_, Io::Send { .. }));
-            let sends: Vec<_> = side.waiting.extract_if(.., is_send).collect();
-            let peer = &mut self.sides[other].journal;
-            for effect in sends {
-                if let Effect::Io(ticket, Io::Send { request, .. }) = effect {
-                    peer.receive(Call::Peer(ticket), request);
-                }
+        for own in [0, 1].repeat(steps) {
+            self.step(own);
+        }
+    }
+
+    fn step(&mut self, own: usize) {
+        let side = &mut self.sides[own];
+        side.conditions.now += Duration::from_millis(10);
+        side.max_io = 1;
+        let replies = side.run();
+        side.max_io = usize::MAX;
+        let is_send = |effect: &mut _| matches!(effect, Effect::Io(_, Io::Send { .. }));
+        let sends: Vec<_> = side.waiting.extract_if(.., is_send).collect();
+        let peer = &mut self.sides[1 - own].journal;
+        for effect in sends {
+            if let Effect::Io(ticket, Io::Send { request, .. }) = effect {
+                peer.receive(Call::Peer(ticket), request);
             }
-            for (call, reply) in replies {
-                match call {
-                    Call::Peer(ticket) => drop(peer.complete_send(ticket, reply.into_response())),
-                    _ => self.replies.push((call, reply)),
-                }
+        }
+        for (call, reply) in replies {
+            match call {
+                Call::Peer(ticket) => drop(peer.complete_send(ticket, reply.into_response())),
+                _ => self.replies.push((call, reply)),
             }
         }
     }
@@ -170,6 +174,23 @@ fn a_recent_delete_is_noticed_after_a_move() {
     for key in 10..50 {
         pair.check(1, Call::CheckDeleted(key));
     }
+}
+
+#[test]
+fn a_range_read_waits_for_the_shared_lock_on_an_expired_row() {
+    let mut pair = Pair::new();
+    pair.pull(1, &numbered(10, 50));
+    pair.run(STEPS);
+    pair.commit(Call::Set { key: 5, bytes: 1, expires_at_ms: Some(1000) });
+    pair.sides[1].journal.submit(Request::new(Call::Count));
+    pair.step(1);
+    pair.step(0);
+    assert_eq!(pair.sides[0].journal.intents().count(), 1);
+
+    pair.sides[0].conditions.expired_ms = Some(2000);
+    assert_eq!(pair.sides[0].call(Call::CheckNotListed(5)), []);
+    pair.run(STEPS);
+    assert!(pair.replies.contains(&(Call::CheckNotListed(5), Reply::Done)), "{:?}", pair.replies);
 }
 
 #[test]
