@@ -69,4 +69,6 @@ pub enum BroadcastMutant {
     SubscribeAtOnce,
     /// What a sender has left out under an outdated filter is not reported.
     StaleFilterIgnored,
+    /// A late peer still gets the messages of a range, which those of others may have overtaken.
+    RangesOvertake,
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use kvorum_node::broadcast::BroadcastMutant::{
-    self, GapIgnored, NoDedupe, NoResend, StaleFilterIgnored, SubscribeAtOnce,
+    self, GapIgnored, NoDedupe, NoResend, RangesOvertake, StaleFilterIgnored, SubscribeAtOnce,
 };
 use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, GC_PROTOCOL, Mode, PlacementMutant};
@@ -188,7 +188,7 @@ struct Options {
         long,
         value_name = "BUG",
         value_parser = |text: &str| {
-            let all = [NoResend, NoDedupe, GapIgnored, SubscribeAtOnce, StaleFilterIgnored];
+            let all = [NoResend, NoDedupe, GapIgnored, SubscribeAtOnce, StaleFilterIgnored, RangesOvertake];
             parse_mutant(text, &all)
         },
         requires = "journal"

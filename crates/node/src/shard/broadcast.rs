@@ -15,7 +15,7 @@ use bytes::Bytes;
 use kvorum_journal::Notice;
 use prost::Message;
 
-use crate::broadcast::Broadcast;
+use crate::broadcast::{Broadcast, BroadcastMutant};
 use crate::shard::context::{Announcement, Context, Local, Origin};
 use crate::{
     ActorId, ClientResponse, FailureKind, KeyspaceId, NodeId, RequestError, ShardIndex, View,
@@ -160,7 +160,16 @@ impl Sender {
 
     /// Sends the frames that are due, and responds to those who need wait no longer.
     pub(crate) fn advance(&mut self, cx: &mut Context) {
-        self.streams.values_mut().for_each(|stream| stream.advance(cx));
+        let may_overtake = cx.mutants().broadcast == Some(BroadcastMutant::RangesOvertake);
+        for stream in self.streams.values_mut() {
+            stream.advance(cx);
+            // Subscribers must not silently get a key's notifications out of order.
+            if stream.may_be_overtaken() && !may_overtake {
+                stream.force_gap();
+                // A later stream to the same process starts here, and must not reuse a number.
+                self.next += 1;
+            }
+        }
         self.next_timeout = self.streams.values().filter_map(|stream| stream.resend_at).min();
         let awaited = self.streams.values().filter(|stream| stream.is_awaited());
         let delivered = awaited
@@ -185,6 +194,7 @@ impl Sender {
             positions: None,
             published_at,
             is_question: item.question.is_some(),
+            is_of_range: item.part.is_some_and(|part| has_ranges(cx, KeyspaceId(part.storage_id))),
         };
         let mut topics = Vec::new();
         if let Some(audience) = &cx.options().audience
@@ -201,7 +211,12 @@ impl Sender {
                 // A journal's part goes even without messages, or its absence would be a gap.
                 let messages = positions.iter().map(|at| item.messages[*at].clone()).collect();
                 let item = Item { messages, question: None, part: item.part }.encode_to_vec();
-                stream.push(Queued { item: item.into(), positions: Some(positions), ..whole });
+                stream.push(Queued {
+                    item: item.into(),
+                    is_of_range: whole.is_of_range && !positions.is_empty(),
+                    positions: Some(positions),
+                    ..whole
+                });
             }
         }
         self.last_published_at = self.last_published_at.max(published_at);
@@ -246,6 +261,11 @@ fn has_majority(view: &View) -> bool {
         let members = layout.members().iter().filter(|member| !layout.is_removed(member.id));
         2 * members.clone().filter(|member| view.is_up(member.id)).count() > members.count()
     })
+}
+
+fn has_ranges(cx: &Context, storage_id: KeyspaceId) -> bool {
+    let catalog = &cx.view().catalog;
+    catalog.by_storage_id(storage_id).is_some_and(|keyspace| catalog.ranges(keyspace.id).is_some())
 }
 
 /// The messages about an expired or evicted key.

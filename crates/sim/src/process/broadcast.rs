@@ -123,12 +123,13 @@ impl Process {
     }
 
     pub(super) fn check_heard(&self, env: &mut Environment) {
+        let has_ranges = env.strong.is_some_and(|strong| strong.has_ranges);
         for heard in self.heard.try_iter() {
             env.trace.record(env.now, format_args!("n{} hears {heard:?}", self.host));
             match heard {
                 Heard::Message(post) => {
                     env.coverage.messages += 1;
-                    env.messages.receive(self.host, post);
+                    env.messages.receive(self.host, post, has_ranges);
                 }
                 Heard::Article(article) => env.messages.receive_article(self.host, article),
                 Heard::TopicLoss { topics, ago } => {
@@ -137,7 +138,7 @@ impl Process {
                 }
                 Heard::Loss { ago } => {
                     env.messages.signal_loss(self.host, env.now.saturating_sub(ago));
-                    if ago.is_zero() && env.strong.is_some_and(|strong| strong.has_ranges) {
+                    if ago.is_zero() && has_ranges {
                         env.messages.allow_outdated(self.host);
                     }
                 }

@@ -50,6 +50,8 @@ struct Inbox {
     lost_until: Duration,
     /// The ids of the announcements from before a loss that it may still get, in any order.
     outdated: BTreeSet<u64>,
+    /// The first announcement since the last loss signal that came out of order, with ranges.
+    disorder: Option<String>,
 }
 
 impl Post {
@@ -103,7 +105,9 @@ impl Messages {
         }
     }
 
-    pub(crate) fn receive(&mut self, host: HostIndex, post: Post) {
+    /// With ranges, an announcement can overtake those of a leader that has stopped waiting for
+    /// this node. That leader then owes it a loss signal.
+    pub(crate) fn receive(&mut self, host: HostIndex, post: Post, has_ranges: bool) {
         self.observe(post);
         self.check_skipped(host, post.stream, post.number);
         let inbox = self.inboxes.entry(host).or_default();
@@ -114,10 +118,15 @@ impl Messages {
             return;
         }
         let expected = inbox.next.insert(post.stream, post.number + 1).unwrap_or(0);
-        let may_skip =
-            inbox.unbroken.insert(post.stream) || self.broadcasts.contains_key(&post.stream);
+        let is_broadcast = self.broadcasts.contains_key(&post.stream);
+        let may_skip = inbox.unbroken.insert(post.stream) || is_broadcast;
         if post.number < expected || post.number > expected && !may_skip {
-            self.violations.push(format!("n{host} gets {post:?} instead of number {expected}"));
+            let account = format!("n{host} gets {post:?} instead of number {expected}");
+            if has_ranges && !is_broadcast {
+                inbox.disorder.get_or_insert(account);
+            } else {
+                self.violations.push(account);
+            }
         }
     }
 
@@ -131,6 +140,7 @@ impl Messages {
         let inbox = self.inboxes.entry(host).or_default();
         inbox.lost_until = inbox.lost_until.max(until);
         inbox.unbroken.clear();
+        inbox.disorder = None;
         self.subscriptions.signal_loss(host, None, until);
     }
 
@@ -150,6 +160,7 @@ impl Messages {
         if let Some(id) = self.subscriptions.owed_to(host) {
             self.violations.push(format!("n{host} silently misses article {id}"));
         }
+        self.violations.extend(self.inboxes.get_mut(&host).and_then(|inbox| inbox.disorder.take()));
         for last in self.senders.clone().into_values() {
             self.check_skipped(host, last.stream, last.number + 1);
         }

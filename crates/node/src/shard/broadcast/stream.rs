@@ -33,6 +33,8 @@ pub(super) struct Queued {
     /// `None` if no subscriber would miss it.
     pub(super) published_at: Option<Duration>,
     pub(super) is_question: bool,
+    /// Whether it has messages of a journal whose keyspace has placement `range`.
+    pub(super) is_of_range: bool,
 }
 
 impl Queued {
@@ -54,6 +56,10 @@ pub(super) struct Stream {
     bytes: usize,
     /// When the newest dropped message was published, until the peer knows of the gap.
     dropped: Option<Duration>,
+    /// The first number of the last frame that reported a gap, until the peer responds to that.
+    reported_gap: Option<u64>,
+    /// The number of the last item with messages of a range.
+    last_of_range: Option<u64>,
     /// Set while a frame is in flight.
     pub(super) resend_at: Option<Duration>,
     timeouts: u32,
@@ -71,6 +77,8 @@ impl Stream {
             queue: VecDeque::new(),
             bytes: 0,
             dropped,
+            reported_gap: None,
+            last_of_range: None,
             resend_at: None,
             timeouts: 0,
             filter: Filter::default(),
@@ -92,8 +100,23 @@ impl Stream {
     }
 
     pub(super) fn push(&mut self, queued: Queued) {
+        if queued.is_of_range {
+            self.last_of_range = Some(self.first + self.queue.len() as u64);
+        }
         self.bytes += queued.weight();
         self.queue.push_back(queued);
+    }
+
+    /// Whether a journal has gone on without this peer. The next message about the same keys may
+    /// come from another journal's leader, and arrive first.
+    pub(super) fn may_be_overtaken(&self) -> bool {
+        !self.is_awaited() && self.last_of_range.is_some_and(|number| number >= self.first)
+    }
+
+    /// Drops all items, and skips a number. So the peer sees a gap even if it gets those in flight.
+    pub(super) fn force_gap(&mut self) {
+        self.dropped = self.remove(self.queue.len()).max(self.dropped);
+        self.first += 1;
     }
 
     /// Drops the items that cannot be kept, and sends a frame if one is due.
@@ -124,7 +147,16 @@ impl Stream {
     }
 
     pub(super) fn acknowledge(&mut self, next: u64) {
-        let Some(count) = next.checked_sub(self.first) else { return };
+        let has_seen_gap = self.reported_gap.take_if(|first| next >= *first).is_some();
+        let Some(count) = next.checked_sub(self.first) else {
+            // More was dropped while that frame travelled. Unless publishers wait for the peer
+            // again, all its responses to a busy stream would be outdated like this one.
+            if has_seen_gap {
+                self.timeouts = 0;
+                self.resend_at = None;
+            }
+            return;
+        };
         let has_progress = count > 0 || self.queue.is_empty();
         if has_progress {
             self.timeouts = 0;
@@ -159,9 +191,30 @@ impl Stream {
             dropped_ago_us: self.dropped.map(|at| now.saturating_sub(at).as_micros() as u64),
             filter: self.filter.report(now),
         };
+        self.reported_gap = self.dropped.map(|_| self.first);
         let packed = Bytes::from(frame.encode_to_vec());
         let transfer = Duration::from_millis((packed.len() / BYTES_PER_MS) as u64);
         cx.ask(self.node, RowVersion::default(), Duration::MAX, Body::Broadcast { packed });
         now + RESEND_AFTER + cx.view().round_trip(self.node) + transfer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_peer_is_awaited_again_although_more_was_dropped_since_its_frame() {
+        let mut stream = Stream::new(NodeId(1), ActorId(1), 10, Some(Duration::ZERO));
+        stream.is_up = true;
+        stream.timeouts = DROP_AFTER;
+        stream.reported_gap = Some(stream.first);
+        stream.force_gap();
+
+        stream.acknowledge(9);
+        assert!(!stream.is_awaited(), "that response is older than the gap");
+        stream.acknowledge(10);
+        assert!(stream.is_awaited());
+        assert!(stream.dropped.is_some(), "the peer has yet to learn of the second gap");
     }
 }

@@ -2,6 +2,7 @@
 
 use kvorum_journal::Mutant;
 use kvorum_node::PlacementMutant;
+use kvorum_node::broadcast::BroadcastMutant;
 use kvorum_sim::{SimConfig, Simulation, StrongScenario};
 
 use crate::common::clean_outcome;
@@ -51,6 +52,15 @@ fn neighbours_elect_a_leader_although_the_majority_is_far_away() {
 #[test]
 fn a_restarted_node_may_get_the_old_messages_of_only_one_journal() {
     clean_outcome(with_ranges(StrongScenario::Pairs, 2039));
+}
+
+/// One leader was cut off from a node, which meanwhile got later messages from another.
+#[test]
+fn a_node_that_gets_the_messages_of_ranges_out_of_order_learns_of_a_loss() {
+    let run = with_ranges(StrongScenario::Pairs, 3599).with_moves();
+    let silent = run.clone().with_broadcast_sabotage(BroadcastMutant::RangesOvertake);
+    assert!(silent.run(None).violation_kinds().any(|kind| kind == "messages"));
+    clean_outcome(run);
 }
 
 #[test]
