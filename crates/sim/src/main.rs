@@ -188,7 +188,9 @@ struct Options {
         long,
         value_name = "BUG",
         value_parser = |text: &str| {
-            let all = [NoResend, NoDedupe, GapIgnored, SubscribeAtOnce, StaleFilterIgnored, RangesOvertake];
+            let all = [
+                NoResend, NoDedupe, GapIgnored, SubscribeAtOnce, StaleFilterIgnored, RangesOvertake,
+            ];
             parse_mutant(text, &all)
         },
         requires = "journal"
