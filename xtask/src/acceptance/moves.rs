@@ -9,7 +9,7 @@ const TESTS: [&str; 4] = ["redis::", "journal::", "cache::", "ranges::backup::"]
 const DIFFERENTIAL_TEST: &str = "redis::differential::long::a_single_database";
 const TOO_SLOW: [&str; 4] = ["acceptance::", "speed::", "::measure_", "long::"];
 /// These check what differs with `range`.
-const DIFFERENT: [&str; 15] = [
+const DIFFERENT: [&str; 16] = [
     // It cannot be converted.
     "a_full_keyspace_refuses_growth",
     "backups_exports_and_imports_carry_large_values",
@@ -24,6 +24,7 @@ const DIFFERENT: [&str; 15] = [
     "clients_find_the_leader_and_then_its_successor",
     // A move expires cursors, and blocked clients then try again in any order.
     "journal::watch::",
+    "stalled_watches_hold_up_no_other",
     "kvbench_verifies_and_measures_transactions_and_watches",
     "are_served_in_the_order_in_which_they_blocked",
     // `NOLOOP` has no effect, and a move invalidates all keys.
