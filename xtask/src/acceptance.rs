@@ -150,9 +150,11 @@ fn crates(context: &Context<'_>) -> Result<()> {
 }
 
 fn tests(context: &Context<'_>) -> Result<()> {
+    // Its acceptance tests search thousands of seeds, which takes too long without optimisation.
+    let optimised = ["kvorum-journal"];
     let filter = ["acceptance::", "--skip", backup::MODULE, &ci::one_thread_per_cpu()];
     let programs = context.optimised_programs()?;
-    let mut tests = ci::ignored_tests(context.root)?;
+    let mut tests = ci::ignored_tests(context.root, &optimised)?;
     cargo::run(tests.env("TESTS_PROGRAMS", programs.directory()).args(filter))?;
-    cargo::run(ci::simulations(context.root).args(filter))
+    cargo::run(ci::simulations(context.root, &optimised).args(filter))
 }

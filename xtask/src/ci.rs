@@ -12,7 +12,7 @@ use crate::{api, cargo, columns, crates, layers, links, purity, step};
 /// The one selection that clippy and all tests use. Another would compile the libraries again.
 const EVERYTHING: [&str; 3] = ["--workspace", "--all-features", "--locked"];
 /// The crates whose test binary `it` has `test = false`, because it needs optimisation.
-const SIMULATED: [&str; 2] = ["--package=kvorum-sim", "--package=kvorum-gossip"];
+const SIMULATED: [&str; 2] = ["kvorum-sim", "kvorum-gossip"];
 /// The ignored tests that CI leaves out: acceptance checks and benchmarks.
 const NOT_IN_CI: [&str; 3] = ["--skip=acceptance::", "--skip=speed::", "--skip=::measure_"];
 /// Names the file of the Redis compatibility suite, which is not part of this project.
@@ -26,7 +26,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("links", || links::check(root))?;
     step("crates", || crates::check(root))?;
     // They run in virtual time, so they can use the CPU that the other steps leave idle.
-    let simulating = Background::start(simulations(root).args(NOT_IN_CI))?;
+    let simulating = Background::start(simulations(root, &[]).args(NOT_IN_CI))?;
     step("clippy", || {
         // `--all-targets` omits those with `test = false`.
         ["--all-targets", "--test=it"].into_iter().try_for_each(|targets| {
@@ -40,11 +40,11 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("default tests", || run(tests(root)?.args(["--lib", "--tests"])))?;
     step("doc tests", || run(tests(root)?.arg("--doc")))?;
     step("ignored tests", || {
-        let mut command = ignored_tests(root)?;
+        let mut command = ignored_tests(root, &[])?;
         skip_missing_suite(&mut command);
         run(command.args(NOT_IN_CI).arg("--skip=long::"))
     })?;
-    step("long tests", || run(ignored_tests(root)?.args(["long::", &one_thread_per_cpu()])))?;
+    step("long tests", || run(ignored_tests(root, &[])?.args(["long::", &one_thread_per_cpu()])))?;
     step("simulations", || simulating.finish())?;
     let skipped = std::fs::read_to_string(skip_log.path())?;
     let count = skipped.lines().count();
@@ -84,9 +84,11 @@ impl Background {
     }
 }
 
-/// The command that runs the ignored tests. Further arguments go to the test binaries.
-pub(crate) fn ignored_tests(root: &Path) -> Result<Command> {
+/// The command that runs the ignored tests of all crates but the `excluded` ones. Further arguments
+/// go to the test binaries.
+pub(crate) fn ignored_tests(root: &Path, excluded: &[&str]) -> Result<Command> {
     let mut command = tests(root)?;
+    command.args(excluded.iter().map(|name| format!("--exclude={name}")));
     // Most of these wait for timeouts, and they run on a machine that does nothing else.
     command.env("TESTS_NODES_PER_CORE", "7");
     command.args(["--lib", "--tests", "--", "--ignored"]);
@@ -101,11 +103,13 @@ pub(crate) fn process_tests(root: &Path) -> Command {
     command
 }
 
-/// Like [`ignored_tests`], for all tests of the [`SIMULATED`] crates' binaries.
-pub(crate) fn simulations(root: &Path) -> Command {
+/// Like [`ignored_tests`], for all tests in the binary `it` of the [`SIMULATED`] and the `added`
+/// crates, optimised.
+pub(crate) fn simulations(root: &Path, added: &[&str]) -> Command {
     let mut command = cargo::command(root);
     command.args(["test", "--profile=simulation", "--all-features", "--locked", "--test=it"]);
-    command.args(SIMULATED).args(["--no-fail-fast", "--", "--include-ignored"]);
+    command.args(SIMULATED.iter().chain(added).map(|name| format!("--package={name}")));
+    command.args(["--no-fail-fast", "--", "--include-ignored"]);
     command
 }
 

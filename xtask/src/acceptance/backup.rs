@@ -12,7 +12,7 @@ pub(super) const MODULE: &str = "backup::acceptance::";
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let programs = context.optimised_programs()?;
     cargo::run(
-        ci::ignored_tests(context.root)?
+        ci::ignored_tests(context.root, &[])?
             .args(["--nocapture", "--test-threads=1", MODULE])
             .env("TESTS_PROGRAMS", programs.directory())
             // The data takes several gigabytes, and the usual directory may be in memory.
