@@ -96,7 +96,8 @@ impl Shard {
             scan::admit(cx, layout.partitions(), request)?;
         }
         // A forwarded read of a strong key is a command too. `Route` tells them apart.
-        if request.operation.is_write() && !cx.view().catalog.is_strong(request.keyspace) {
+        let is_strong = cx.view().catalog.is_strong(request.keyspace);
+        if request.operation.is_write() && !is_strong {
             cx.admit_write(request.keyspace)?;
         }
         if request.timeout.is_zero() {
@@ -108,7 +109,7 @@ impl Shard {
         }
         if cx.view().conditions.stalled_disks.contains(&cx.me().node)
             && (self.is_busy() || request.operation.is_write() && store.is_full(cx))
-            && cx.view().catalog.is_strong(request.keyspace)
+            && is_strong
         {
             // Clients would back off after `Overloaded`, and return to this node.
             let message = format!("{}'s disk is stalled; use another node", cx.my_name());
@@ -125,7 +126,9 @@ impl Shard {
             return reject(FailureKind::Overloaded, message);
         }
         self.ops.admit(cx, request.operation.entry_bytes())?;
-        if request.operation.is_write() && store.is_full(cx) {
+        // A leader goes on with its majority, so its slowest replica is often full. That one can
+        // still forward, and `Route` holds a write back if the leader itself is full.
+        if request.operation.is_write() && store.is_full(cx) && !is_strong {
             let message = "this node's disk cannot keep up with writes; slow down and retry";
             return reject(FailureKind::Overloaded, message.to_owned());
         }
@@ -142,13 +145,19 @@ impl Shard {
             Body::StrongKey { key, .. } => cx.view().catalog.has_journals(key.keyspace()),
             _ => false,
         };
+        let waits_for_disk = || match message {
+            Body::Forward { request, .. } => cx.view().catalog.is_strong(request.keyspace),
+            _ => false,
+        };
         let (kind, why) = if let Some(error) = store.log().failure() {
             (FailureKind::Rejected, format!(": {error}"))
         } else if let Some(bar) = cx.view().fitness().bar {
             (FailureKind::Rejected, format!(" is not ready: {bar}"))
         } else if matches!(message, Body::Forward { request, .. } if is_from_journal(request)) {
             return Ok(());
-        } else if self.is_busy() && !(is_of_journal() && has_headroom()) || store.is_full(cx) {
+        } else if self.is_busy() && !(is_of_journal() && has_headroom())
+            || store.is_full(cx) && !waits_for_disk()
+        {
             (FailureKind::Overloaded, " is overloaded".to_owned())
         } else {
             return Ok(());

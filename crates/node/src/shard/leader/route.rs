@@ -243,6 +243,18 @@ impl Route {
         self.wake(env.cx, POLL_INTERVAL * (1 + u32::from(self.rounds)));
     }
 
+    /// Waits for at most half of the command's time. If it started just before its deadline, its
+    /// outcome would be indeterminate.
+    fn wait_for_disk(&self, cx: &mut Context) {
+        let patience = self.request.deadline.saturating_sub(self.started_at) / 2;
+        if cx.now().elapsed < self.started_at + patience {
+            return self.wake(cx, POLL_INTERVAL);
+        }
+        let why =
+            format!("{}'s disk cannot keep up with writes; slow down and retry", cx.my_name());
+        self.fail(cx, RequestError::new(FailureKind::Overloaded, why));
+    }
+
     fn fail_without_leader(&mut self, cx: &mut Context) {
         let failure = self.reason.take().unwrap_or_else(|| {
             let name = cx.my_name();
@@ -445,7 +457,14 @@ impl InFlight<Leader> for Route {
                 || hops > 0 && matches!(origin, Origin::Peer(sender) if sender.shard.node == node)
                 || node == env.cx.me().node && obstacle.is_some()
         };
+        // Other journals may hold locks until their requests have run here.
+        let adds_appends =
+            (command.update().is_some() || needs_space) && !command.is_from_journal();
         match destination(env, partition, hops > 0, is_excluded) {
+            // A leader never rejects its own proposal, so this bounds its undurable bytes.
+            Some(Destination::Here(_)) if adds_appends && env.store.is_full(env.cx) => {
+                self.wait_for_disk(env.cx);
+            }
             Some(Destination::Here(term)) => {
                 enqueue(env, &key, term, LeaderJob { op, origin, command, attempt, deadline });
                 self.stage = Stage::Queued(key);

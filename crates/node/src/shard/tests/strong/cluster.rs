@@ -48,6 +48,8 @@ pub(super) struct Cluster {
     pub(super) anchor: Option<ClientAnchor>,
     replies: Vec<Option<ClientResponse>>,
     processes: u64,
+    /// The limit of the processes that start from now on.
+    pub(super) undurable_bytes: usize,
 }
 
 pub(super) struct Node {
@@ -121,6 +123,7 @@ impl Cluster {
             anchor: None,
             replies: Vec::new(),
             processes: 0,
+            undurable_bytes: Limits::default().undurable_bytes,
         };
         for me in NODES {
             let shard = cluster.process(me);
@@ -150,7 +153,12 @@ impl Cluster {
             clock_floor: Timestamp::MIN,
             max_drift_ms: 30_000,
             hedge_after: ms(50),
-            limits: Limits { repair_every, tree_bytes: 1 << 16, ..Limits::default() },
+            limits: Limits {
+                repair_every,
+                tree_bytes: 1 << 16,
+                undurable_bytes: self.undurable_bytes,
+                ..Limits::default()
+            },
             seed: (1000 * self.processes) << 32 | self.processes,
         };
         let mut options =

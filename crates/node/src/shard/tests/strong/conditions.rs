@@ -75,6 +75,54 @@ fn a_leader_with_a_stalled_disk_hands_over_unless_a_quorum_needs_it() {
     }
 }
 
+/// `A` leads, and `node` has fallen so far behind the majority that it takes no more appends.
+fn with_full_log(node: u64) -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.undurable_bytes = 3000;
+    cluster.restart(node);
+    cluster.wait(ms(5000));
+    cluster.put(A, "first", "write");
+    cluster.wait(ms(2000));
+    assert_eq!(cluster.leaders(), [A]);
+    cluster.node(node).holds_log = true;
+    cluster.put(D, "large", &"v".repeat(3000));
+    assert!(cluster.node(node).shard.undurable_bytes() >= 3000);
+    cluster
+}
+
+#[test]
+fn a_replica_whose_disk_lags_still_forwards_writes() {
+    let mut cluster = with_full_log(B);
+    assert_eq!(sum(cluster.call(B, increment("k"))), 1);
+}
+
+#[test]
+fn a_leader_whose_disk_lags_serves_reads_and_delays_writes() {
+    for node in [A, B, D] {
+        let mut cluster = with_full_log(A);
+        assert_eq!(cluster.get(node, "first").unwrap(), "write");
+        let appends = cluster.appends();
+        let write = cluster.ask(node, increment("k"));
+        cluster.wait(ms(200));
+        assert!(cluster.reply(write).is_none());
+        assert_eq!(cluster.appends(), appends);
+        cluster.sync(A);
+        assert_eq!(sum(cluster.finish(write)), 1);
+    }
+}
+
+#[test]
+fn a_write_is_rejected_if_the_disk_of_its_leader_does_not_catch_up() {
+    for node in [A, B, D] {
+        let mut cluster = with_full_log(A);
+        let response = cluster.call(node, increment("k"));
+        assert_eq!(failure(&response).kind, FailureKind::Overloaded);
+        assert!(failure(&response).message.contains("disk cannot keep up"), "{response:?}");
+        cluster.sync(A);
+        assert_eq!(cluster.get(node, "k"), None);
+    }
+}
+
 #[test]
 fn a_write_that_waits_for_a_stalled_read_goes_to_the_next_leader() {
     let mut cluster = Cluster::led();
