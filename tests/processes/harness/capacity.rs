@@ -32,7 +32,7 @@ impl Drop for Reservation {
 }
 
 /// Raises the current test's reservation to `nodes`. A cluster above the limit runs alone.
-pub(super) fn reserve(nodes: usize) {
+pub(crate) fn reserve(nodes: usize) {
     let limit = limit();
     let held = OWN.with(|own| own.nodes.replace(own.nodes.get().max(nodes)));
     // A thread without a name belongs to a test, which may hold the room that it would wait for.

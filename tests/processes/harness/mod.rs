@@ -2,7 +2,7 @@
 //! and runs `kvctl`. Processes are killed when they are dropped. The harness never sleeps to
 //! synchronise: it waits for a condition, with a deadline.
 
-mod capacity;
+pub(crate) mod capacity;
 mod capture;
 mod client;
 mod cluster;
