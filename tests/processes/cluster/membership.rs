@@ -172,7 +172,7 @@ mod acceptance {
     fn a_large_cluster_converges_in_time_and_idles_cheaply() {
         let flags = ["--engine", "memory", "--memory", "64MiB", "--shards", "1"];
         // Waiting for other tests to end must not count as time to converge.
-        crate::harness::capacity::reserve(MANY);
+        crate::harness::run_alone();
         let start = Instant::now();
         let mut cluster = Cluster::start_concurrently(MANY, &flags);
         wait_for("all are up for all", || {

@@ -32,7 +32,7 @@ impl Drop for Reservation {
 }
 
 /// Raises the current test's reservation to `nodes`. A cluster above the limit runs alone.
-pub(crate) fn reserve(nodes: usize) {
+pub(super) fn reserve(nodes: usize) {
     let limit = limit();
     let held = OWN.with(|own| own.nodes.replace(own.nodes.get().max(nodes)));
     // A thread without a name belongs to a test, which may hold the room that it would wait for.
@@ -43,6 +43,13 @@ pub(crate) fn reserve(nodes: usize) {
     let _next = NEXT_IN_LINE.lock().unwrap();
     let is_full = |reserved: &mut usize| *reserved > 0 && *reserved + nodes > limit;
     *RELEASED.wait_while(RESERVED.lock().unwrap(), is_full).unwrap() += nodes;
+}
+
+/// Waits until no other test has nodes, and keeps all others waiting. A test that saturates the
+/// machine for minutes calls this first, because it would break their bounds on time.
+#[cfg(feature = "slow")]
+pub(crate) fn run_alone() {
+    reserve(limit());
 }
 
 fn limit() -> usize {

@@ -2,7 +2,7 @@
 //! and runs `kvctl`. Processes are killed when they are dropped. The harness never sleeps to
 //! synchronise: it waits for a condition, with a deadline.
 
-pub(crate) mod capacity;
+mod capacity;
 mod capture;
 mod client;
 mod cluster;
@@ -25,6 +25,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+#[cfg(feature = "slow")]
+pub(crate) use capacity::run_alone;
 pub(crate) use capture::{Capture, Port};
 pub(crate) use client::{
     assert_equal_replicas, block_on, client, config, for_each, hints, scan_one, wait_until_no_hints,

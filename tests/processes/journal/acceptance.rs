@@ -8,7 +8,9 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::{NODES, PLACEMENTS, create, leader, start_watch};
-use crate::harness::{Cluster, Network, Node, Process, assert_success, binary, wait_for};
+use crate::harness::{
+    Cluster, Network, Node, Process, assert_success, binary, run_alone, wait_for,
+};
 use crate::placement::run;
 use bank::{Bank, assert_balanced, stored};
 
@@ -143,6 +145,7 @@ fn memory_and_disk_use_level_off_while_a_node_is_down_and_a_watcher_is_stuck() {
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn a_large_busy_group_fails_over() {
+    run_alone();
     let size_mib = setting("JOURNAL_MIB", 2048);
     let mut cluster = Cluster::start(3, &["--partitions", "16", "--memory", "512MiB"]);
     create(&cluster, "bank", "single");

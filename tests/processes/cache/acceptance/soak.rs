@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use crate::cache::{connect, info, start};
-use crate::harness::{Cluster, wait_for};
+use crate::harness::{Cluster, run_alone, wait_for};
 use crate::journal::leader;
 use crate::redis::harness::{Raw, Value, random, request, words};
 
@@ -20,6 +20,7 @@ const JOBS: usize = 5000;
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn ten_times_the_limit_is_written_through_kills() {
+    run_alone();
     let mut cluster = start(3, &["--memory", &format!("{BUDGET_MIB}MiB")]);
     let create = format!("keyspace create db0 --max-size {MAX_BYTES} --eviction volatile-lru");
     cluster.run("n1", &words(&create));

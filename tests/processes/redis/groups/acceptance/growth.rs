@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value as Json;
 
 use super::workers::{LIBRARIES, command};
-use crate::harness::{Cluster, Process, REDIS, assert_success, finish, wait_for};
+use crate::harness::{Cluster, Process, REDIS, assert_success, finish, run_alone, wait_for};
 use crate::placement::{json, run};
 use crate::redis::groups::connect;
 use crate::redis::harness::{Raw, Value, random, start};
@@ -23,6 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(1800);
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn sessions_spread_over_nine_nodes_and_every_job_runs() {
+    run_alone();
     let install = "npm install bullmq@6 ioredis@6 --prefix";
     assert_success(&command(install, "").arg(LIBRARIES).output().expect(install), install);
     let mebibytes = std::env::var("GROWTH_MIB").map_or(2048, |text| text.parse().unwrap());
