@@ -11,9 +11,7 @@ fn main() {
 
     let transfer = alices_bank.begin();
     let claim = Claim::of_key(Mode::Exclusive, "bob".into());
-    let vote = bobs_bank
-        .lock(Requester::first(transfer, 0), claim, now)
-        .vote;
+    let vote = bobs_bank.lock(Requester::first(transfer, 0), claim, now).vote;
     assert!(alices_bank.on_vote(transfer, 1, vote));
     let decision = alices_bank.commit(transfer, [(1, "+10".into())].into());
     let log = decision.record.expect("another site has writes");
