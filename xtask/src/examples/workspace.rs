@@ -25,7 +25,7 @@ pub(super) fn manifest(
     let names = projects.iter().map(|project| project.name.as_str()).chain([FEATURES_MEMBER]);
     let members: Vec<_> = names.map(|name| format!("members/{name}")).collect();
     let mut patches = Table::new();
-    for package in metadata.published().filter(|package| package.published_library().is_some()) {
+    for package in metadata.published() {
         let path = format!("packages/{}", package.name);
         patches.insert(package.name.clone(), toml! { path = path }.into());
     }
@@ -130,6 +130,15 @@ mod tests {
         };
         assert_eq!(found["dependencies"], expected.into());
         assert_eq!(found["build-dependencies"]["tokio"]["features"], vec!["fs", "net"].into());
+    }
+
+    #[test]
+    fn an_internal_crate_comes_from_its_package_too() {
+        let metadata = serde_json::json!({ "internal": true });
+        let packages = vec![Package { name: "part".into(), metadata, ..Package::default() }];
+        let text = manifest(&Metadata { packages, ..Metadata::default() }, &[], Table::new());
+        let manifest: Table = text.unwrap().parse().unwrap();
+        assert_eq!(manifest["patch"], toml! { crates-io.part.path = "packages/part" }.into());
     }
 
     #[test]
