@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::cluster::*;
 use crate::strong::{Condition, Expiry, Update};
-use crate::{ClientOperation, FailureKind, KeyspaceChange, NodeId, Placement};
+use crate::{
+    ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, NodeId, Placement,
+};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -75,51 +77,82 @@ fn a_leader_with_a_stalled_disk_hands_over_unless_a_quorum_needs_it() {
     }
 }
 
-/// `A` leads, and `node` has fallen so far behind the majority that it takes no more appends.
-fn with_full_log(node: u64) -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.undurable_bytes = 3000;
-    cluster.restart(node);
-    cluster.wait(ms(5000));
-    cluster.put(A, "first", "write");
-    cluster.wait(ms(2000));
-    assert_eq!(cluster.leaders(), [A]);
-    cluster.node(node).holds_log = true;
-    cluster.put(D, "large", &"v".repeat(3000));
-    assert!(cluster.node(node).shard.undurable_bytes() >= 3000);
-    cluster
+/// The placements with registers, and with a journal.
+const PLACEMENTS: [Placement; 2] = [Placement::Key, Placement::Single(PARTITION)];
+
+/// A keyspace that `A` leads, and a node that is so far behind the majority that it takes no more
+/// appends.
+struct FullLog {
+    cluster: Cluster,
+    keyspace: KeyspaceId,
+}
+
+impl FullLog {
+    fn on(node: u64, placement: Placement) -> Self {
+        let mut cluster = Cluster::new();
+        let create =
+            KeyspaceChange::CreateStrong { name: "jobs".into(), ttl_ms: None, pair_bytes: None };
+        let place = KeyspaceChange::Place { create: Box::new(create), placement };
+        let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
+        cluster.spec.catalog = Arc::new(catalog);
+        cluster.protocol = crate::strong::INTERPRETER_PROTOCOL;
+        cluster.publish();
+        cluster.undurable_bytes = 3000;
+        cluster.restart(node);
+        cluster.wait(ms(5000));
+
+        let mut this = Self { cluster, keyspace: keyspace.id };
+        this.call(A, put("first", "write"));
+        this.cluster.wait(ms(2000));
+        assert_eq!(this.cluster.leaders(), [A]);
+        this.cluster.node(node).holds_log = true;
+        this.call(D, put("large", &"v".repeat(3000)));
+        assert!(this.cluster.node(node).shard.undurable_bytes() >= 3000);
+        this
+    }
+
+    fn call(&mut self, node: u64, operation: ClientOperation) -> ClientResponse {
+        let ticket = self.cluster.ask_in(node, self.keyspace, operation);
+        self.cluster.finish(ticket)
+    }
 }
 
 #[test]
 fn a_replica_whose_disk_lags_still_forwards_writes() {
-    let mut cluster = with_full_log(B);
-    assert_eq!(sum(cluster.call(B, increment("k"))), 1);
+    for placement in PLACEMENTS {
+        assert_eq!(sum(FullLog::on(B, placement).call(B, increment("k"))), 1);
+    }
 }
 
 #[test]
 fn a_leader_whose_disk_lags_serves_reads_and_delays_writes() {
-    for node in [A, B, D] {
-        let mut cluster = with_full_log(A);
-        assert_eq!(cluster.get(node, "first").unwrap(), "write");
-        let appends = cluster.appends();
-        let write = cluster.ask(node, increment("k"));
-        cluster.wait(ms(200));
-        assert!(cluster.reply(write).is_none());
-        assert_eq!(cluster.appends(), appends);
-        cluster.sync(A);
-        assert_eq!(sum(cluster.finish(write)), 1);
+    for placement in PLACEMENTS {
+        for node in [A, B, D] {
+            let mut full = FullLog::on(A, placement);
+            assert_eq!(text(&full.call(node, get("first"))).as_deref(), Some("write"));
+            let FullLog { mut cluster, keyspace } = full;
+            let appends = cluster.appends();
+            let write = cluster.ask_in(node, keyspace, increment("k"));
+            cluster.wait(ms(200));
+            assert!(cluster.reply(write).is_none());
+            assert_eq!(cluster.appends(), appends);
+            cluster.sync(A);
+            assert_eq!(sum(cluster.finish(write)), 1);
+        }
     }
 }
 
 #[test]
 fn a_write_is_rejected_if_the_disk_of_its_leader_does_not_catch_up() {
-    for node in [A, B, D] {
-        let mut cluster = with_full_log(A);
-        let response = cluster.call(node, increment("k"));
-        assert_eq!(failure(&response).kind, FailureKind::Overloaded);
-        assert!(failure(&response).message.contains("disk cannot keep up"), "{response:?}");
-        cluster.sync(A);
-        assert_eq!(cluster.get(node, "k"), None);
+    for placement in PLACEMENTS {
+        for node in [A, B, D] {
+            let mut full = FullLog::on(A, placement);
+            let response = full.call(node, increment("k"));
+            assert_eq!(failure(&response).kind, FailureKind::Overloaded);
+            assert!(failure(&response).message.contains("disk cannot keep up"), "{response:?}");
+            full.cluster.sync(A);
+            assert_eq!(text(&full.call(node, get("k"))), None);
+        }
     }
 }
 
@@ -190,7 +223,7 @@ fn an_expired_value_is_deleted_unread_while_a_replica_is_down() {
 /// Expiry stands still while a conversion waits for a node that is down.
 #[test]
 fn no_expired_value_is_read_before_a_conversion_switches() {
-    for placement in [Placement::Key, Placement::Single(PARTITION)] {
+    for placement in PLACEMENTS {
         let mut cluster = Cluster::led();
         let create =
             KeyspaceChange::CreateStrong { name: "leases".into(), ttl_ms: None, pair_bytes: None };
