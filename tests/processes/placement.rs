@@ -6,6 +6,7 @@ mod commands;
 mod conversion;
 pub(crate) mod ranges;
 mod released;
+#[cfg(feature = "slow")]
 mod restore;
 
 use base64::prelude::{BASE64_STANDARD, Engine};

@@ -4,6 +4,7 @@ use super::{PLACEMENTS, assert_intact, create, import, placement_of, run};
 use crate::harness::Cluster;
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_new_keyspace_takes_the_placement_of_the_backup_and_an_existing_one_keeps_its_own() {
     let start = |count: &str| Cluster::start(1, &["--partitions", count, "--replication", "1"]);
     let source = start("8");

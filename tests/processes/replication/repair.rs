@@ -1,6 +1,7 @@
 //! Anti-entropy repair: a replica receives its missing writes automatically, without hints or
 //! reads. No other data is transferred.
 
+#[cfg(feature = "slow")]
 mod restarts;
 
 use std::collections::BTreeMap;

@@ -102,6 +102,7 @@ mod acceptance {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn every_broken_rule_is_caught() {
     // Two concern a node's disks and its idle journals. The third needs thousands of seeds, and
     // `stored::shortcuts` has the fourth.

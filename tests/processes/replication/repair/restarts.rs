@@ -82,6 +82,7 @@ fn wait_until_due(cluster: &Cluster, due: f64) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_clean_restart_and_an_outage_read_far_less_than_the_data() {
     let mut cluster = loaded_cluster();
     cluster.node_mut("n3").stop();
@@ -104,7 +105,6 @@ fn a_clean_restart_and_an_outage_read_far_less_than_the_data() {
     assert!(read_bytes(&cluster) - before > 3 * DATA_BYTES, "reads of tables must be counted");
 }
 
-#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_killed_node_catches_up_without_trees_and_rebuilds_them_at_the_verify_rate() {
@@ -136,7 +136,6 @@ fn a_killed_node_catches_up_without_trees_and_rebuilds_them_at_the_verify_rate()
     assert_little_read_since(&cluster, before);
 }
 
-#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn purging_goes_on_after_the_crash_of_a_node_that_would_take_hours_to_read() {
@@ -162,7 +161,6 @@ fn purging_goes_on_after_the_crash_of_a_node_that_would_take_hours_to_read() {
     assert!((1..DATA_BYTES / 3).contains(&read), "repair on n3 has read {read} bytes");
 }
 
-#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn corrupt_or_stale_saved_trees_are_ignored() {

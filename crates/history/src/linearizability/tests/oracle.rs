@@ -185,25 +185,45 @@ fn load(random: &mut Random, second_percent: u64) -> Load {
     }
 }
 
-#[test]
-fn registers_match_the_oracle() {
-    compare(Register { initial: 0 }, 12_000, |random| load(random, 0));
+fn compare_registers(rounds: u64) {
+    compare(Register { initial: 0 }, rounds, |random| load(random, 0));
+    compare(Register { initial: 0 }, rounds, |random| load(random, 70));
+}
+
+fn compare_sets(rounds: u64) {
+    compare(Set::default(), rounds, |random| load(random, 0));
+}
+
+fn compare_texts(rounds: u64) {
+    compare(Text, rounds, |random| {
+        let second_percent = [60, 100][random.below(2) as usize];
+        load(random, second_percent)
+    });
 }
 
 #[test]
-fn registers_with_compare_and_set_match_the_oracle() {
-    compare(Register { initial: 0 }, 12_000, |random| load(random, 70));
+fn registers_with_and_without_compare_and_set_match_the_oracle() {
+    compare_registers(2000);
 }
 
 #[test]
 fn sets_match_the_oracle() {
-    compare(Set::default(), 12_000, |random| load(random, 0));
+    compare_sets(2000);
 }
 
 #[test]
 fn texts_match_the_oracle() {
-    compare(Text, 12_000, |random| {
-        let second_percent = [60, 100][random.below(2) as usize];
-        load(random, second_percent)
-    });
+    compare_texts(2000);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn all_models_match_the_oracle() {
+        compare_registers(12_000);
+        compare_sets(12_000);
+        compare_texts(12_000);
+    }
 }
