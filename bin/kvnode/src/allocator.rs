@@ -6,8 +6,9 @@ use mimalloc::{MiMalloc, sys};
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Huge pages, and a delay before free memory is returned, make a node faster and cost some tens of
-/// megabytes. The reserve in a smaller budget does not cover that.
-const MIN_GENEROUS_BUDGET: u64 = 1 << 30;
+/// megabytes, or hundreds during a Redis command on a million keys. The reserve in a smaller budget
+/// does not cover that.
+const MIN_GENEROUS_BUDGET: u64 = 1536 << 20;
 
 pub(crate) fn fit_into(budget: u64) {
     if budget < MIN_GENEROUS_BUDGET {
