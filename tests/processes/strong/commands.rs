@@ -1,4 +1,4 @@
-//! `kvctl` and the Rust client on a strong keyspace. One cluster serves all checks.
+//! `kvctl` and the Rust client on a strong keyspace.
 
 use std::process::Stdio;
 
@@ -19,7 +19,6 @@ fn the_commands_work_on_a_strong_keyspace() {
     assert_eq!(bank.json("keyspace show bank")["mode"], "strong");
 
     check_commands(&cluster, "bank");
-    lock_signals_and_loss(&bank);
     withdrawals(&mut cluster);
 }
 
@@ -150,7 +149,11 @@ fn lock(bank: &Bank) {
     bank.exits(1, "get job");
 }
 
-fn lock_signals_and_loss(bank: &Bank) {
+#[test]
+fn a_lock_passes_signals_on_and_its_loss_stops_the_command() {
+    let cluster = Cluster::start(3, &[]);
+    let bank = Bank::new(&cluster, "bank");
+    bank.run("keyspace create bank --mode strong");
     let mut holder =
         bank.start("lock job --ttl 1h -- trap 'exit 9' TERM; echo held; sleep 100 & wait");
     holder.line("held");

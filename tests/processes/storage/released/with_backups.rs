@@ -7,7 +7,7 @@ use kvorum_client::Client;
 use serde_json::json;
 
 use super::{Release, start_all_but, wait_until_replicas_agree};
-use crate::harness::{Cluster, REDIS, block_on, client, config, wait_until_no_hints};
+use crate::harness::{Cluster, REDIS, block_on, client, config, for_each, wait_until_no_hints};
 use crate::redis::harness::stock;
 
 /// The stored clusters have the same fixed ports. A poisoned lock excludes too.
@@ -107,14 +107,9 @@ impl Sample {
         block_on(async {
             for keyspace in ["default", "bank"] {
                 let client = Client::lazy(config(&cluster, &["n3"]).keyspace(keyspace)).unwrap();
-                for key in (1..=30).flat_map(|n| [format!("deleted{n}"), format!("purged{n}")]) {
-                    let why = client.admin().why(key.clone()).await.unwrap().why;
-                    let deleted = why.replicas.iter().filter(|replica| {
-                        replica.error.is_none()
-                            && replica.versions.iter().all(|version| version.tombstone)
-                    });
-                    assert_eq!(deleted.count(), 3, "{key} in {keyspace}: {why:?}");
-                    assert_eq!(client.get(key.clone()).await.unwrap().value(), None, "{key}");
+                for prefix in ["deleted", "purged"] {
+                    let key = |number| format!("{prefix}{number}");
+                    for_each(1..31, 10, |number| assert_deleted(client.clone(), key(number))).await;
                 }
             }
         });
@@ -152,8 +147,12 @@ impl Sample {
 
     /// Asserts the data, the keyspaces and the user. The exports have none of the deleted keys.
     fn assert_state(&self, cluster: &Cluster, nodes: &[&str]) {
+        std::thread::scope(|scope| {
+            for [keyspace, ..] in self.keyspaces {
+                scope.spawn(|| self.release.assert_exports(cluster, keyspace, nodes));
+            }
+        });
         for &[keyspace, mode, placement] in self.keyspaces {
-            self.release.assert_exports(cluster, keyspace, nodes);
             let settings = cluster.json("n1", &["keyspace", "show", keyspace]);
             assert_eq!(settings["mode"], mode, "{settings}");
             assert_eq!(settings["placement"], placement, "{settings}");
@@ -174,4 +173,14 @@ impl Sample {
         let version: u64 = next["version"].as_str().unwrap().parse().unwrap();
         assert!(version > self.version_of_account1, "{next}");
     }
+}
+
+/// Asserts that none of the three replicas has a value.
+async fn assert_deleted(client: Client, key: String) {
+    let why = client.admin().why(key.clone()).await.unwrap().why;
+    let deleted = why.replicas.iter().filter(|replica| {
+        replica.error.is_none() && replica.versions.iter().all(|version| version.tombstone)
+    });
+    assert_eq!(deleted.count(), 3, "{key}: {why:?}");
+    assert_eq!(client.get(key.clone()).await.unwrap().value(), None, "{key}");
 }
