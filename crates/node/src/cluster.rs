@@ -26,6 +26,10 @@ use crate::{
     LayoutChange, LayoutError, LayoutMember, NodeId, RowVersion, Secret,
 };
 
+/// The first peer protocol in which every default is the safe choice. Until a cluster switches to
+/// it, old and new nodes must agree on the meaning of a setting that was never named.
+pub const SAFE_DEFAULTS_PROTOCOL: u32 = 16;
+
 /// Number of recent change ids kept for deduplication.
 pub(crate) const RECENT_CHANGES: usize = 256;
 /// Minimum jump of the version number on recovery, to skip any versions that were decided but are

@@ -48,7 +48,9 @@ pub use cluster::layout::{
 };
 pub use cluster::security::SECURITY_PROTOCOL;
 pub use cluster::view::{Replica, View, ViewMember};
-pub use cluster::{Candidate, ChangeId, Cluster, ClusterVersion, Plan, Voter};
+pub use cluster::{
+    Candidate, ChangeId, Cluster, ClusterVersion, Plan, SAFE_DEFAULTS_PROTOCOL, Voter,
+};
 #[expect(deprecated, reason = "released paths")]
 pub use compat::{
     Effect, Failure, Input, Message, Operation, Request, Response, partition_of_message,

@@ -82,7 +82,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 pub const RELEASE: &str = "0.3.0";
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=15;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=16;
 
 #[cfg(test)]
 mod tests {

@@ -246,7 +246,7 @@ fn the_earlier_of_two_duplicate_processes_serves() {
 }
 
 /// The peer protocol range of a future release.
-const NEXT: &str = "7-16";
+const NEXT: &str = "7-17";
 
 #[cfg(feature = "slow")]
 #[test]
@@ -274,7 +274,7 @@ fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
     };
     restart_as(&mut cluster, "n1", Some(NEXT));
     restart_as(&mut cluster, "n2", Some(NEXT));
-    assert_eq!(protocol(&cluster), 15, "n3 does not support the next protocol");
+    assert_eq!(protocol(&cluster), 16, "n3 does not support the next protocol");
     cluster.run("n1", &["cluster", "upgrade", "hold"]);
     assert!(cluster.node("n1").data().join("upgrade-hold").exists());
     restart_as(&mut cluster, "n3", Some(NEXT));
@@ -282,11 +282,11 @@ fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
     cluster.run("n3", &["keyspace", "create", "carts"]);
     restart_as(&mut cluster, "n2", None);
     restart_as(&mut cluster, "n2", Some(NEXT));
-    assert!(cluster.run("n1", &["status"]).contains("held at peer protocol 15"));
+    assert!(cluster.run("n1", &["status"]).contains("held at peer protocol 16"));
     let finished = cluster.run("n3", &["cluster", "upgrade", "finish"]);
-    assert_eq!(finished, "finished: the cluster uses peer protocol 16\n");
+    assert_eq!(finished, "finished: the cluster uses peer protocol 17\n");
     assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
-    wait_for("n1 has switched", || (shown(&cluster, "n1")["protocol"] == 16).then_some(()));
+    wait_for("n1 has switched", || (shown(&cluster, "n1")["protocol"] == 17).then_some(()));
     // An older version logs why its peers reject it.
     let node = cluster.node_mut("n1");
     node.kill();

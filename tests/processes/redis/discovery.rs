@@ -184,7 +184,7 @@ fn only_a_new_cluster_creates_single_databases() {
         node.restart();
         let cluster = Cluster::of_nodes(vec![node], directory);
         wait_for("the upgrade is complete", || {
-            cluster.run("n1", &["cluster", "show"]).contains("protocol 15").then_some(())
+            cluster.run("n1", &["cluster", "show"]).contains("protocol 16").then_some(())
         });
         assert_eq!(Raw::connect(&cluster.nodes[0].redis).run("SET k v"), Value::ok());
         assert_eq!(cluster.json("n1", &["keyspace", "show", "db0"])["placement"], placement);

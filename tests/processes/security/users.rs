@@ -102,7 +102,7 @@ fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
     let state = std::fs::read(data.join("cluster.state")).unwrap();
     assert!(!String::from_utf8_lossy(&state).contains(secret));
     assert!(!cluster.node("n2").log().contains(secret));
-    assert_contains(&std::fs::read_to_string(data.join("identity.toml")).unwrap(), "format = 8");
+    assert_contains(&std::fs::read_to_string(data.join("identity.toml")).unwrap(), "format = 9");
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn an_upgraded_cluster_serves_strong_keyspaces() {
         wait_for("every node knows the keyspace", || knows().then_some(()));
     }
     let identity = std::fs::read_to_string(cluster.node("n2").data().join("identity.toml"));
-    assert!(identity.unwrap().contains("format = 8"));
+    assert!(identity.unwrap().contains("format = 9"));
 
     block_on(async {
         let mut nodes = Vec::new();

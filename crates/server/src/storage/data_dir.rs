@@ -30,7 +30,8 @@ use kvorum_node::control::{SavedState, UpgradeHold};
 use kvorum_node::strong::STRONG_PROTOCOL;
 use kvorum_node::strong::history::HISTORY_PROTOCOL;
 use kvorum_node::{
-    BACKUP_PROTOCOL, CURSOR_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL,
+    BACKUP_PROTOCOL, CURSOR_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SAFE_DEFAULTS_PROTOCOL,
+    SECURITY_PROTOCOL,
 };
 use kvorum_vclock::Timestamp;
 use kvorum_wire::internal::v1;
@@ -64,9 +65,12 @@ const VOLUME_ENTRIES: [&str; 9] = [
     "quota.group",
 ];
 
+/// Format 9 marks a directory whose cluster uses peer protocol 16. Earlier builds would apply their
+/// own defaults, and serve partitions that have lost all copies as empty.
+const FORMAT: u32 = 9;
 /// Format 8 marks a directory whose cluster uses peer protocol 15. Earlier builds would write to
 /// journals without their stamps, and take a copy that is half set aside for a whole one.
-const FORMAT: u32 = 8;
+const HISTORY_FORMAT: u32 = 8;
 /// Format 7 marks a directory whose cluster uses peer protocol 14. Earlier builds would record no
 /// openings of the store, so its peers' cursors could skip writes.
 const CURSOR_FORMAT: u32 = 7;
@@ -381,7 +385,8 @@ impl DataDir {
         let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
         let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
         match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
-            HISTORY_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            SAFE_DEFAULTS_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            HISTORY_PROTOCOL => self.raise_format(HISTORY_FORMAT).map_err(io::Error::other)?,
             CURSOR_PROTOCOL => self.raise_format(CURSOR_FORMAT).map_err(io::Error::other)?,
             BACKUP_PROTOCOL => self.raise_format(BACKUP_FORMAT).map_err(io::Error::other)?,
             STRONG_PROTOCOL.. => self.raise_format(STRONG_FORMAT).map_err(io::Error::other)?,
