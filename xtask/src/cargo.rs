@@ -92,11 +92,11 @@ impl Package {
         self.publish.as_ref().is_none_or(|registries| !registries.is_empty())
     }
 
-    /// The crate name of the package's library, if it is published with a stable API.
-    pub(crate) fn published_library(&self) -> Option<String> {
+    /// Whether the package is a published library, and not one of the internal parts.
+    pub(crate) fn is_public_library(&self) -> bool {
         let has_library = self.targets.iter().any(|target| target.kind == ["lib"]);
         let is_internal = self.metadata["internal"] == true;
-        (self.is_published() && has_library && !is_internal).then(|| self.name.replace('-', "_"))
+        self.is_published() && has_library && !is_internal
     }
 }
 

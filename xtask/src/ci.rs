@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use tempfile::NamedTempFile;
 
 use crate::process::OwnedChild;
-use crate::{api, cargo, columns, crates, layers, links, purity, step};
+use crate::{cargo, columns, crates, examples, layers, links, purity, release, step};
 
 /// The one selection that clippy and all tests use. Another would compile the libraries again.
 const EVERYTHING: [&str; 3] = ["--workspace", "--all-features", "--locked"];
@@ -33,12 +33,13 @@ pub(crate) fn run(root: &Path) -> Result<()> {
             cargo::run(everything(root, "clippy").args([targets, "--", "-D", "warnings"]))
         })
     })?;
-    step("docs and api", || api::check(root, None))?;
+    step("docs", || lint_docs(root))?;
     let skip_log = NamedTempFile::new()?;
     let run = |command: &mut Command| cargo::run(command.env("TESTS_SKIP_LOG", skip_log.path()));
     // Naming `--lib` adds the unit tests of `lsm`, and leaves out the doc tests.
     step("default tests", || run(tests(root)?.args(["--lib", "--tests"])))?;
     step("doc tests", || run(tests(root)?.arg("--doc")))?;
+    step("released programs", || examples::released::check(root, release::LATEST))?;
     step("ignored tests", || {
         let mut command = ignored_tests(root, &[])?;
         skip_missing_suite(&mut command);
@@ -50,6 +51,14 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     let count = skipped.lines().count();
     println!("{skipped}tests skipped for lack of a privilege or kernel feature: {count}");
     Ok(())
+}
+
+/// Fails on a warning of rustdoc, such as a broken link.
+fn lint_docs(root: &Path) -> Result<()> {
+    let mut command = cargo::command(root);
+    command.args(["doc", "--quiet", "--workspace", "--lib", "--no-deps", "--locked"]);
+    command.arg(cargo::metadata(root)?.public_features());
+    cargo::run(command.env("RUSTDOCFLAGS", "--deny=warnings"))
 }
 
 fn skip_missing_suite(tests: &mut Command) {
@@ -136,7 +145,8 @@ fn programs(root: &Path) -> Result<PathBuf> {
     Ok(cargo::metadata(root)?.target_directory.join("debug"))
 }
 
-fn everything(root: &Path, task: &str) -> Command {
+/// A Cargo command with the selection that reuses what CI has compiled.
+pub(crate) fn everything(root: &Path, task: &str) -> Command {
     let mut command = cargo::command(root);
     command.arg(task).args(EVERYTHING);
     command

@@ -33,7 +33,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
 }
 
 /// The project's Markdown, Rust and protobuf files.
-pub(crate) fn texts(root: &Path) -> Result<Vec<PathBuf>> {
+fn texts(root: &Path) -> Result<Vec<PathBuf>> {
     let mut texts = Vec::new();
     for entry in entries(root)? {
         if is_text(&entry) {

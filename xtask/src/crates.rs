@@ -29,7 +29,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         found.extend(missing_files(files, &licences));
         found.extend(crate::links::problems(files));
         let project = Path::new(examples::FOLDER).join(cargo::short_name(&package.name));
-        if package.published_library().is_some() && !root.join(&project).is_dir() {
+        if package.is_public_library() && !root.join(&project).is_dir() {
             found.push(format!("add a project that uses it in {}", project.display()));
         }
         problems.extend(found.iter().map(|problem| format!("{}: {problem}", package.name)));

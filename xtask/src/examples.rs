@@ -1,9 +1,10 @@
 //! Builds the projects in `examples/crates` from the packaged crates alone, and runs them.
 //!
 //! `project` holds the rules for one project, and `workspace` generates the workspace in which all
-//! are built.
+//! are built. `released` checks the programs of an earlier commit instead.
 
 mod project;
+pub(crate) mod released;
 mod workspace;
 
 use std::fs;
@@ -34,9 +35,15 @@ pub(crate) struct Args {
     /// Also check that each project compiles with only the features that it asks for. Slow.
     #[arg(long)]
     pub(crate) alone: bool,
+    /// Only check that the examples and the user docs of this commit compile with the working tree.
+    #[arg(long, value_name = "COMMIT", conflicts_with_all = ["crates", "programs", "alone"])]
+    pub(crate) from: Option<String>,
 }
 
 pub(crate) fn check(root: &Path, args: &Args) -> Result<()> {
+    if let Some(commit) = &args.from {
+        return released::check(root, commit);
+    }
     let metadata = cargo::metadata(root)?;
     let directory = metadata.target_directory.join("outside");
     archives::unpack(&archives::package(root, &metadata)?, &directory.join("packages"))?;

@@ -1,9 +1,7 @@
 //! The layer table: the workspace crates that each crate may import. Dependencies only point down.
 //! `server`, `node` and `redis_port` check the same rule inside those crates, and `folders` limits
-//! the size of folders. `required` checks that the packages of the design stay in use, and
-//! `deprecated` that deprecated items do not.
+//! the size of folders. `required` checks that the packages of the design stay in use.
 
-mod deprecated;
 mod folders;
 mod imports;
 mod node;
@@ -215,7 +213,6 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     wrong.extend(server::violations(&root.join("crates/server/src"))?);
     wrong.extend(node::violations(&root.join("crates/node/src"))?);
     wrong.extend(redis_port::violations(&root.join("crates/redis-port/src"))?);
-    wrong.extend(deprecated::violations(root)?);
     wrong.extend(folders::violations(root)?);
     wrong.extend(required::violations(root)?);
     if !wrong.is_empty() {

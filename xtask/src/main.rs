@@ -1,7 +1,6 @@
 //! Project checks. CI runs `cargo xtask ci`.
 
 mod acceptance;
-mod api;
 mod archives;
 mod cargo;
 mod ci;
@@ -33,7 +32,6 @@ use xtask::process;
 Examples:
   cargo xtask ci          run all CI checks
   cargo xtask layers      check dependencies and folder sizes
-  cargo xtask api         check the public API of the libraries
   cargo xtask columns     check line lengths
   cargo xtask crates      check the crates' metadata, files and links
   cargo xtask examples    run a small project for each packaged crate
@@ -49,10 +47,10 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Run all CI checks: format, layers, purity, columns, links, crates, clippy, docs, API,
-    /// tests and simulations.
+    /// Run all CI checks: format, layers, purity, columns, links, crates, clippy, docs, tests,
+    /// the programs of the last release's docs, and simulations.
     Ci,
-    /// Check the dependency layers between and inside crates, deprecated uses, and folder sizes.
+    /// Check the dependency layers between and inside crates, and folder sizes.
     Layers,
     /// Check that pure crates ban clocks, threads and sockets, and forbid unsafe code.
     Purity,
@@ -60,19 +58,6 @@ enum Task {
     Columns,
     /// Check the relative links and anchors of all Markdown files.
     Links,
-    /// Check that the libraries still offer the public API of every release in tests/released,
-    /// and that xtask/unreleased-api.txt lists every other public item.
-    Api {
-        /// Check this commit instead of the working tree.
-        #[arg(long, value_name = "COMMIT")]
-        of: Option<String>,
-        /// Record the API of this released commit instead of checking.
-        #[arg(long, value_name = "COMMIT", conflicts_with = "of")]
-        record: Option<String>,
-        /// Rewrite the list of unreleased public items instead of checking.
-        #[arg(long, conflicts_with_all = ["of", "record"])]
-        update: bool,
-    },
     /// Check the metadata, files and links in the package of every published crate.
     Crates,
     /// Check that each published crate compiles alone, with no default features and with all.
@@ -81,7 +66,8 @@ enum Task {
         #[arg(value_name = "CRATE")]
         crates: Vec<String>,
     },
-    /// Build the projects in examples/crates from the packaged crates, and check their output.
+    /// Build the projects in examples/crates from the packaged crates, and check their output. With
+    /// --from, check that the programs in the docs of a release still compile.
     Examples(examples::Args),
     /// Run the checks that are too slow for CI, such as a rolling upgrade from a released commit.
     Acceptance(acceptance::Args),
@@ -122,9 +108,6 @@ const STANDALONE: [&str; 18] = [
 ];
 
 fn main() -> Result<()> {
-    if let Some(result) = api::rustdoc::run_as_wrapper() {
-        return result;
-    }
     let root = root()?;
     match Args::parse().task {
         Task::Ci => ci::run(&root),
@@ -132,9 +115,6 @@ fn main() -> Result<()> {
         Task::Purity => purity::check(&root),
         Task::Columns => columns::check(&root),
         Task::Links => links::check(&root),
-        Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
-        Task::Api { update: true, .. } => api::update(&root),
-        Task::Api { of, .. } => api::check(&root, of.as_deref()),
         Task::Crates => crates::check(&root),
         Task::Features { crates } => features::check(&root, &crates),
         Task::Release(args) => release::prepare::run(&root, &args),

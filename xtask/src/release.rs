@@ -14,7 +14,7 @@ use crate::cargo;
 use crate::process::{NAMES, Programs};
 
 /// The newest released commit.
-pub(crate) const LATEST: &str = "9bfa14d";
+pub(crate) const LATEST: &str = "5cb9c4f";
 
 /// The packages whose names belong to other projects on crates.io, each with the library that its
 /// `documentation` links to instead. They are versioned and packaged, but not published.
@@ -77,7 +77,10 @@ pub(crate) fn abbreviated(root: &Path, revision: &str) -> Result<String> {
     let commit = format!("{revision}^{{commit}}");
     let hash = cargo::output(git(root).args(["rev-parse", "--verify", "--short=7", &commit]))
         .with_context(|| {
-            format!("cannot find commit {revision}; in a shallow clone run `git fetch --unshallow`")
+            format!(
+                "cannot find commit {revision}; this needs a Git clone with its history, so in a \
+                 shallow one run `git fetch --unshallow`"
+            )
         })?;
     Ok(String::from_utf8(hash)?.trim().to_owned())
 }

@@ -9,7 +9,6 @@ use std::path::Path;
 use anyhow::Result;
 use semver::{Version, VersionReq};
 
-use crate::api::Comparison;
 use crate::archives::Files;
 use crate::cargo::{self, Metadata, Package};
 
@@ -45,12 +44,7 @@ struct Bump {
     new: Version,
 }
 
-/// `apis` has the libraries by crate name, with underscores.
-pub(super) fn plan(
-    released: &Workspace,
-    current: &Workspace,
-    apis: &BTreeMap<String, Comparison>,
-) -> Result<Plan> {
+pub(super) fn plan(released: &Workspace, current: &Workspace) -> Result<Plan> {
     let mut plan = Plan::default();
     let mut bumps = BTreeMap::new();
     for package in cargo::in_dependency_order(current.metadata.published())? {
@@ -61,11 +55,12 @@ pub(super) fn plan(
         };
         let old = released.version(name).map(str::parse).transpose()?;
         let bump = Bump { old, new: package.version.parse()? };
-        let api = package.published_library().and_then(|library| apis.get(&library));
+        let changelog = files.get(Path::new("CHANGELOG.md")).map_or(&[][..], Vec::as_slice);
+        let changelog = String::from_utf8_lossy(changelog);
 
-        let mut problems = Vec::from_iter(bump.problem(api.and_then(|it| breakage(it, &bumps))));
+        let mut problems = Vec::from_iter(bump.problem(&changelog));
         problems.extend(stale_requirements(package, &bumps));
-        if !has_entry(files, &package.version) {
+        if !has_entry(&changelog, &package.version) {
             problems.push(format!("describe it in CHANGELOG.md under `## {}`", package.version));
         }
         plan.problems.extend(problems.iter().map(|problem| format!("{name}: {problem}")));
@@ -94,19 +89,21 @@ impl Bump {
         })
     }
 
-    fn problem(&self, breakage: Option<String>) -> Option<String> {
+    fn problem(&self, changelog: &str) -> Option<String> {
         let old = self.old.as_ref()?;
-        match breakage {
-            Some(breakage) if !self.is_breaking() => Some(format!(
-                "a breaking change needs version {}, or must be undone: {breakage}",
+        if lists_break_since(changelog, old) && !self.is_breaking() {
+            return Some(format!(
+                "its changelog has a section `Breaking`, so it needs version {}",
                 next_breaking(old)
-            )),
-            _ if self.new.cmp_precedence(old).is_le() => Some(format!(
+            ));
+        }
+        if self.new.cmp_precedence(old).is_le() {
+            return Some(format!(
                 "it has changed since version {old}; raise its version to {}",
                 Version::new(old.major, old.minor, old.patch + 1)
-            )),
-            _ => None,
+            ));
         }
+        None
     }
 }
 
@@ -139,17 +136,6 @@ fn reason(
     }
 }
 
-/// What breaks the users of a library: its own API, or a new incompatible version of a crate whose
-/// types are in that API.
-fn breakage(api: &Comparison, bumps: &BTreeMap<&str, Bump>) -> Option<String> {
-    if !api.breaks.is_empty() {
-        return Some(api.breaks.join("\n"));
-    }
-    let is_exposed = |name: &str| api.released.contains(&format!("{}::", name.replace('-', "_")));
-    let (name, bump) = bumps.iter().find(|(name, bump)| bump.is_breaking() && is_exposed(name))?;
-    Some(format!("its API has types of {name}, whose version {} is incompatible", bump.new))
-}
-
 /// A crate is tested only with the current version of its siblings, so it must accept no older one.
 fn stale_requirements(package: &Package, bumps: &BTreeMap<&str, Bump>) -> BTreeSet<String> {
     let siblings = package.dependencies.iter().filter(|it| it.is_published_sibling());
@@ -166,10 +152,28 @@ fn stale_requirements(package: &Package, bumps: &BTreeMap<&str, Bump>) -> BTreeS
 }
 
 /// Whether the changelog has text under a heading that starts with this version.
-fn has_entry(files: &Files, version: &str) -> bool {
-    let Some(changelog) = files.get(Path::new("CHANGELOG.md")) else { return false };
-    String::from_utf8_lossy(changelog).split("\n## ").skip(1).any(|section| {
+fn has_entry(changelog: &str, version: &str) -> bool {
+    entries(changelog).any(|entry| entry.version == version && !entry.text.trim().is_empty())
+}
+
+/// Whether an entry above that of the `released` version has the heading `### Breaking`.
+fn lists_break_since(changelog: &str, released: &Version) -> bool {
+    let released = released.to_string();
+    let mut newer = entries(changelog).take_while(|entry| entry.version != released);
+    newer.any(|entry| entry.text.lines().any(|line| line.trim_end() == "### Breaking"))
+}
+
+/// The part of a changelog under one heading of level two.
+struct Entry<'a> {
+    /// The first word of the heading: a version, or `Unreleased`.
+    version: &'a str,
+    text: &'a str,
+}
+
+/// The entries of a changelog, newest first.
+fn entries(changelog: &str) -> impl Iterator<Item = Entry<'_>> {
+    changelog.split("\n## ").skip(1).map(|section| {
         let (heading, text) = section.split_once('\n').unwrap_or((section, ""));
-        heading.split(' ').next() == Some(version) && !text.trim().is_empty()
+        Entry { version: heading.split(' ').next().unwrap_or(heading), text }
     })
 }

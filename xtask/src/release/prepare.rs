@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use super::plan::{self, Workspace};
 use super::{Checkout, LATEST, NAMES_TAKEN};
-use crate::{api, archives, cargo, verify};
+use crate::{archives, cargo, verify};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -23,7 +23,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
     let (released, current) = (read(&Checkout::of(root, LATEST)?.source)?, read(root)?);
-    let plan = plan::plan(&released, &current, &api::compare(root)?)?;
+    let plan = plan::plan(&released, &current)?;
     if plan.steps.is_empty() {
         println!("no crate has changed since {LATEST}");
         return Ok(());

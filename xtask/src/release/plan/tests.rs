@@ -21,7 +21,7 @@ const APP: Crate<'_> = ("app", "0.1.0", "", &[("my-core", "^0.1.0")]);
 const CORE: Crate<'_> = ("my-core", "0.1.0", "", &[]);
 
 fn after(crates: &[Crate<'_>]) -> Plan {
-    plan(&workspace(&[APP, CORE]), &workspace(crates), &BTreeMap::new()).unwrap()
+    plan(&workspace(&[APP, CORE]), &workspace(crates)).unwrap()
 }
 
 fn steps(plan: &Plan) -> Vec<String> {
@@ -32,7 +32,7 @@ fn steps(plan: &Plan) -> Vec<String> {
 fn only_changed_and_new_crates_are_published() {
     let mut same = workspace(&[APP, CORE]);
     same.packages.get_mut("app").unwrap().extend(files(&[("Cargo.toml.orig", "# a comment")]));
-    assert!(plan(&workspace(&[APP, CORE]), &same, &BTreeMap::new()).unwrap().steps.is_empty());
+    assert!(plan(&workspace(&[APP, CORE]), &same).unwrap().steps.is_empty());
 
     let app = ("app", "0.1.1", "new", &[("my-core", "^0.1.0"), ("young", "^0.1.0")][..]);
     let plan = after(&[app, CORE, ("young", "0.1.0", "", &[])]);
@@ -65,39 +65,40 @@ fn a_dependent_must_require_the_new_version_and_is_published_too() {
     assert_eq!(after(&[("app", "0.1.1", "", &[("my-core", "^0.1.1")]), core]).problems, [""; 0]);
 }
 
+/// The problems of a release of one crate from version `old` to `new`, with this changelog.
+fn problems_with(changelog: &str, old: &str, new: &str) -> Vec<String> {
+    let released = workspace(&[("my-core", old, "", &[])]);
+    let mut current = workspace(&[("my-core", new, "", &[])]);
+    current.packages.insert("my-core".into(), files(&[("CHANGELOG.md", changelog)]));
+    plan(&released, &current).unwrap().problems
+}
+
 #[test]
-fn a_break_needs_a_breaking_version() {
-    let broken = Comparison { breaks: vec!["f is gone".into()], ..Comparison::default() };
-    let apis = [("my_core".to_owned(), broken)].into();
+fn a_section_breaking_needs_a_breaking_version() {
     for (old, new, needed) in [
-        ("0.1.0", "0.1.0", Some("0.2.0")),
         ("0.1.0", "0.1.9", Some("0.2.0")),
         ("1.2.3", "1.3.0", Some("2.0.0")),
         ("0.1.0", "0.2.0", None),
         ("0.0.1", "0.0.2", None),
         ("1.2.3", "2.0.0-rc.1", None),
     ] {
-        let released = workspace(&[("my-core", old, "f", &[])]);
-        let plan = plan(&released, &workspace(&[("my-core", new, "", &[])]), &apis).unwrap();
+        let changelog = format!("#\n## {new}\n\n### Breaking\n\n- A.\n\n## {old}\n\n- B.\n");
         let expected = needed.map(|version| {
             format!(
-                "my-core: a breaking change needs version {version}, or must be undone: f is gone"
+                "my-core: its changelog has a section `Breaking`, so it needs version {version}"
             )
         });
-        assert_eq!(plan.problems, Vec::from_iter(expected), "{old} -> {new}");
+        assert_eq!(problems_with(&changelog, old, new), Vec::from_iter(expected), "{old} -> {new}");
     }
 }
 
 #[test]
-fn a_breaking_version_spreads_to_the_crates_that_expose_its_types() {
-    let problems = |api: &str| {
-        let current =
-            [("app", "0.1.1", "", &[("my-core", "^0.2.0")][..]), ("my-core", "0.2.0", "", &[])];
-        let apis = [("app".to_owned(), Comparison { released: api.into(), breaks: vec![] })].into();
-        plan(&workspace(&[APP, CORE]), &workspace(&current), &apis).unwrap().problems
-    };
-    assert_eq!(problems("app::f\n    fn() -> u32"), [""; 0]);
-    assert!(problems("app::f\n    fn() -> my_core::Id")[0].contains("has types of my-core"));
+fn only_a_break_since_the_last_release_counts() {
+    let unreleased = "#\n## Unreleased\n\n### Breaking\n\n- A.\n\n## 0.2.0\n\n- B.\n";
+    assert!(problems_with(unreleased, "0.2.0", "0.2.0")[0].ends_with("needs version 0.3.0"));
+
+    let released = "#\n## 0.2.1\n\n- A.\n\n## 0.2.0\n\n### Breaking\n\n- B.\n";
+    assert_eq!(problems_with(released, "0.2.0", "0.2.1"), [""; 0]);
 }
 
 #[test]
@@ -110,7 +111,7 @@ fn a_published_version_needs_text_in_the_changelog() {
     ] {
         let mut current = workspace(&[("new", "0.1.1", "", &[])]);
         current.packages.insert("new".into(), files(&[("CHANGELOG.md", changelog)]));
-        let plan = plan(&Workspace::default(), &current, &BTreeMap::new()).unwrap();
+        let plan = plan(&Workspace::default(), &current).unwrap();
         assert_eq!(plan.problems.is_empty(), is_enough, "{changelog}");
     }
 }
