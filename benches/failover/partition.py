@@ -65,7 +65,7 @@ def configure(args, system, host, directory):
     if system == "kvorum":
         seeds = ",".join(f"{seed}:7401" for seed in HOSTS)
         flags = f"""--name n{host[-1]} --data-dir data --seeds {seeds} --listen {host}:7400
-            --peer-listen {host}:7401 --redis-listen {host}:6379
+            --peer-listen {host}:7401 --redis-listen {host}:6379 --open
             --redis-sentinel-listen {host}:26379"""
         return [[args.programs.resolve() / "kvnode", "run", *flags.split()]]
     server = "protected-mode no\n"

@@ -16,7 +16,8 @@ use crate::flags::Flags;
 Examples:
   kvnode dev                                  start a local three-node cluster
   kvnode run --data-dir /var/lib/kvorum       bootstrap a single-node cluster
-  kvnode run --seeds 10.0.0.1:7401            join the cluster of the member at that address
+  kvnode run --seeds 10.0.0.1:7401 --tls-dir certs --cluster-key-file certs/cluster.key
+                                              join the cluster of the member at that address
   kvnode config > node.toml                   write an annotated configuration file
 
 Exit codes: 0 success, 2 invalid flag, environment variable or file, 5 any other error."
@@ -42,13 +43,17 @@ Every setting can also be given in the --config file (keys match the flags: `dat
 in a KVORUM_* environment variable. Flags override the environment, which overrides the file.
 `kvnode config` shows the effective values and their origins.
 
+Other machines need a credential: a cluster key to join, and a token to be served. `kvctl cert
+create` makes the key and a certificate. On a trusted network, --open turns this protected mode off.
+
 Examples:
   kvnode run                                  bootstrap a single-node cluster in ./kvorum-data
   kvnode run --initial-nodes 3                bootstrap a cluster that starts serving once three
                                               nodes are present
-  kvnode run --seeds 10.0.0.1:7401            join the cluster of the member at that peer address
-  kvnode run --listen 0.0.0.0:7400 --advertise db1.example:7400 \\
-             --peer-listen 0.0.0.0:7401 --peer-advertise db1.example:7401
+  kvnode run --seeds db1:7401,db2:7401,db3:7401 --tls-dir certs --cluster-key-file certs/cluster.key
+                                              on each of three machines: bootstrap a secured
+                                              cluster; on a further machine: join it
+  kvnode run --seeds 10.0.0.1:7401 --open     join an open cluster
   kvnode run --redis-listen 127.0.0.1:6379    also serve Redis clients
 
 The node prints one line when it is ready to serve, with any further ports added at its end:

@@ -52,7 +52,9 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
         // A setting points to an invalid key or certificate, or is missing: a usage error.
         ServerError::ClusterKey(_)
         | ServerError::Tls(_)
-        | ServerError::NoPeerCredentials { .. } => Failure::usage(error),
+        | ServerError::NoPeerCredentials { .. }
+        | ServerError::UnprotectedPeerPort { .. }
+        | ServerError::UpgradeClosesPorts { .. } => Failure::usage(error),
         error => error.into(),
     })
 }

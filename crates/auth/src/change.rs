@@ -86,7 +86,7 @@ pub enum Change {
         /// Whether [`ANONYMOUS`] also gets all rights back.
         restores_anonymous: bool,
     },
-    /// Adds or replaces users, and adds audited keyspaces. Refused if it would not have the planned
+    /// Adds or replaces users, and adds to the policy. Refused if it would not have the planned
     /// effect.
     Import(Import),
 }
@@ -165,7 +165,9 @@ impl Security {
         };
         match change {
             _ if has_admin(&next) || !has_admin(self) => Ok(next),
-            Change::Import(_) => Err(SecurityError::ReplacesLastAdmin),
+            Change::Import(_) if self.has_admin_token(given.now_ms) => {
+                Err(SecurityError::ReplacesLastAdmin)
+            }
             _ if given.has_cluster_key => Ok(next),
             _ => Err(SecurityError::LastAdmin),
         }
@@ -233,6 +235,7 @@ impl Draft {
                 let users = import.users(before)?.into_iter();
                 self.users.extend(users.map(|user| (Arc::clone(user.name()), user)));
                 self.policy = self.policy.clone().with_audited(import.audited().iter().cloned());
+                self.policy.clients_need_tls |= import.requires_tls();
             }
         }
         Ok(())

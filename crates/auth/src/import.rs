@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::{Pattern, Security, SecurityError, User};
 
-/// What an import does to each exported user. It never removes a user, and never changes
-/// [`ANONYMOUS`](crate::ANONYMOUS), the caller's own user or the TLS requirements.
+/// What an import does to each exported user, and to the policy. It never removes a user, changes
+/// the caller's named user, makes [`ANONYMOUS`](crate::ANONYMOUS) an admin, or lifts a requirement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Import {
     exported: Arc<Security>,
@@ -25,10 +25,12 @@ struct Plan {
     replaced: Vec<Arc<str>>,
     kept: Vec<Arc<str>>,
     audited: Vec<Pattern>,
+    restores_anonymous: bool,
+    requires_tls: bool,
 }
 
 impl Import {
-    /// Plans to add the users and audited keyspaces of `exported` to `current`. If `replaces` is
+    /// Plans to add the users and the policy of `exported` to `current`. If `replaces` is
     /// set, existing users other than `caller` get the exported rights, limits and tokens.
     #[must_use]
     pub fn plan(
@@ -65,12 +67,31 @@ impl Import {
         &self.plan.audited
     }
 
+    /// Whether [`ANONYMOUS`](crate::ANONYMOUS) gets its exported rights and limits.
+    #[must_use]
+    pub fn restores_anonymous(&self) -> bool {
+        self.plan.restores_anonymous
+    }
+
+    /// Whether clients start to need TLS. That is planned only where nodes require TLS of each
+    /// other, as [`Change::Require`](crate::Change::Require) demands.
+    #[must_use]
+    pub fn requires_tls(&self) -> bool {
+        self.plan.requires_tls
+    }
+
     /// The counts, followed by the names, so that a log that shortens it keeps the counts.
     pub(crate) fn subject(&self) -> String {
-        let Plan { added, replaced, audited, .. } = &self.plan;
+        let Plan { added, replaced, audited, restores_anonymous, requires_tls, .. } = &self.plan;
         let names: Vec<&str> = added.iter().chain(replaced).map(|name| &**name).collect();
         let (added, replaced, audited) = (added.len(), replaced.len(), audited.len());
-        let counts = format!("{added} added, {replaced} replaced, {audited} audited");
+        let mut counts = format!("{added} added, {replaced} replaced, {audited} audited");
+        if *restores_anonymous {
+            counts += ", anonymous restored";
+        }
+        if *requires_tls {
+            counts += ", tls required";
+        }
         if names.is_empty() { counts } else { format!("{counts}: {}", names.join(", ")) }
     }
 
@@ -79,7 +100,10 @@ impl Import {
         if self.plan_for(current) != self.plan {
             return Err(SecurityError::Outdated);
         }
-        let stored: BTreeSet<_> = self.added().iter().chain(self.replaced()).collect();
+        let mut stored: BTreeSet<_> = self.added().iter().chain(self.replaced()).collect();
+        if self.restores_anonymous() {
+            stored.insert(self.exported.anonymous().name());
+        }
         Ok(self.exported.users().filter(|user| stored.contains(user.name())).cloned().collect())
     }
 
@@ -96,6 +120,23 @@ impl Import {
         }
         let is_new = |new: &&Pattern| !current.policy().audited().iter().any(|it| it.covers(new));
         plan.audited = self.exported.policy().audited().iter().filter(is_new).cloned().collect();
+        plan.restores_anonymous = self.should_restore_anonymous(current);
+        plan.requires_tls = self.exported.policy().clients_need_tls()
+            && current.policy().peers_need_tls()
+            && !current.policy().clients_need_tls();
         plan
+    }
+
+    fn should_restore_anonymous(&self, current: &Security) -> bool {
+        let exported = self.exported.anonymous();
+        // An export from before the cluster was secured must not open it again.
+        if exported.rights().is_admin() || exported == current.anonymous() {
+            return false;
+        }
+        // Like any user, `anonymous` keeps rights that an operator has chosen, unless it is
+        // replaced. Those that a cluster starts with, open or closed, are nobody's choice.
+        let has_initial_rights =
+            current.anonymous().rights().is_admin() || current.users().count() == 1;
+        has_initial_rights || self.replaces
     }
 }

@@ -74,7 +74,17 @@ impl Security {
         Ok(state)
     }
 
-    /// Whether nothing differs from a new cluster.
+    /// The state of a cluster that starts closed: clients and nodes need TLS, and [`ANONYMOUS`] has
+    /// no rights. It has no admin, so only a cluster key can create the first user.
+    #[must_use]
+    pub fn closed() -> Self {
+        let anonymous = Arc::new(User::initial_anonymous().without_admin());
+        let users = BTreeMap::from([(Arc::clone(anonymous.name()), anonymous)]);
+        let policy = Policy::default().with_client_tls(true).with_peer_tls(true);
+        Self { users, tokens: BTreeMap::new(), policy }
+    }
+
+    /// Whether nothing differs from the default.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.users.len() == 1 && *self == Self::default()

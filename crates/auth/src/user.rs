@@ -47,6 +47,14 @@ impl User {
         Self { name: ANONYMOUS.into(), rights, limits, tokens: Vec::new() }
     }
 
+    /// This user with only the rights that were granted beside `admin`.
+    #[must_use]
+    pub fn without_admin(&self) -> Self {
+        let mut user = self.clone();
+        user.rights.remove(&Rights::all());
+        user
+    }
+
     /// The name.
     #[must_use]
     pub fn name(&self) -> &Arc<str> {

@@ -44,7 +44,7 @@ pub struct RestoreOptions {
     pub prefix: Bytes,
     /// How to treat existing keys.
     pub mode: RestoreMode,
-    /// Also restores the users, after the data.
+    /// Also restores the users and the security policy, after the data.
     pub users: bool,
     /// The most bytes of keys and values to write per second; unlimited by default.
     pub rate: Option<u64>,

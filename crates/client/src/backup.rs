@@ -88,6 +88,13 @@ pub struct ImportedUsers {
     pub audited: Vec<String>,
     /// The members that have not confirmed the change. They apply it when they hear of it.
     pub unconfirmed: Vec<String>,
+    /// Whether `anonymous` gets its exported rights and limits.
+    pub restores_anonymous: bool,
+    /// Whether clients start to need TLS.
+    pub requires_tls: bool,
+    /// The exported cluster required TLS of clients, and this one lacks a key or certificate for
+    /// that.
+    pub lacks_tls: bool,
 }
 
 impl Client {
@@ -118,7 +125,7 @@ impl Client {
         Ok(self.read_for_backup(call).await?.last_backup.map(LastBackup::from_wire))
     }
 
-    /// Returns the users with their rights, limits and token hashes, and the audited keyspaces, in
+    /// Returns the users with their rights, limits and token hashes, and the security policy, in
     /// an opaque form for [`Client::import_users`]. Needs the right `admin`.
     ///
     /// # Errors
@@ -128,9 +135,10 @@ impl Client {
         Ok(self.read_for_backup(call).await?.users)
     }
 
-    /// Adds the users and audited keyspaces from [`Client::export_users`] of any cluster, in one
-    /// change. Their tokens work afterwards. It removes no user, and changes neither `anonymous`,
-    /// the caller's own user nor the TLS requirements. Needs the right `admin`.
+    /// Adds the users and the policy from [`Client::export_users`] of any cluster, in one change.
+    /// Their tokens work afterwards, and if that cluster required tokens or TLS, so does this one.
+    /// It never removes a user, changes the caller's named user, makes `anonymous` an admin, or
+    /// lifts a TLS requirement. Needs the right `admin`.
     ///
     /// # Errors
     /// As [`Client::record_backup`]; [`Error::Invalid`] if the bytes are damaged or from a later
@@ -145,9 +153,17 @@ impl Client {
             let users = users.clone();
             node.import_users(v1::ImportUsersRequest { users, replace, dry_run, timeout_ms }).await
         };
-        let v1::ImportUsersResponse { added, replaced, kept, audited, unconfirmed } =
-            self.change_for_backup(call).await?;
-        Ok(ImportedUsers { added, replaced, kept, audited, unconfirmed })
+        let response = self.change_for_backup(call).await?;
+        Ok(ImportedUsers {
+            added: response.added,
+            replaced: response.replaced,
+            kept: response.kept,
+            audited: response.audited,
+            unconfirmed: response.unconfirmed,
+            restores_anonymous: response.restores_anonymous,
+            requires_tls: response.requires_tls,
+            lacks_tls: response.lacks_tls,
+        })
     }
 
     /// Makes all later versions in a `strong` keyspace higher than `version`, which is the number

@@ -118,6 +118,8 @@ impl Target {
 pub enum RefusalKind {
     /// The credentials are missing or not valid, or the connection must be encrypted.
     Unauthenticated,
+    /// The client is on another machine and has no credential, and the node is in protected mode.
+    Protected,
     /// The user lacks a right.
     PermissionDenied,
     /// This node does not know the users yet. Another node may accept the request.
@@ -138,7 +140,9 @@ impl From<Refusal> for RequestError {
     /// another node may decide differently.
     fn from(refusal: Refusal) -> Self {
         let kind = match refusal.kind {
-            RefusalKind::Unauthenticated | RefusalKind::PermissionDenied => FailureKind::Invalid,
+            RefusalKind::Unauthenticated
+            | RefusalKind::Protected
+            | RefusalKind::PermissionDenied => FailureKind::Invalid,
             RefusalKind::NotReady => FailureKind::Rejected,
             RefusalKind::RateLimited { .. } => FailureKind::Overloaded,
         };

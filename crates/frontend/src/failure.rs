@@ -47,7 +47,7 @@ impl Transient for Failure {
 impl From<Refusal> for Failure {
     fn from(Refusal { kind, message: why }: Refusal) -> Self {
         match kind {
-            RefusalKind::Unauthenticated => Self::Unauthenticated(why),
+            RefusalKind::Unauthenticated | RefusalKind::Protected => Self::Unauthenticated(why),
             RefusalKind::PermissionDenied => Self::PermissionDenied(why),
             RefusalKind::NotReady => Self::Unavailable(why),
             RefusalKind::RateLimited { retry_after_ms } => {

@@ -120,7 +120,9 @@ impl From<ApiError> for Answer {
 impl From<Refusal> for ApiError {
     fn from(Refusal { kind, message }: Refusal) -> Self {
         match kind {
-            RefusalKind::Unauthenticated => Self::new(&Code::UNAUTHENTICATED, message),
+            RefusalKind::Unauthenticated | RefusalKind::Protected => {
+                Self::new(&Code::UNAUTHENTICATED, message)
+            }
             RefusalKind::PermissionDenied => Self::new(&Code::FORBIDDEN, message),
             RefusalKind::NotReady => Self::new(&Code::UNAVAILABLE, message),
             RefusalKind::RateLimited { retry_after_ms } => Self {

@@ -450,6 +450,19 @@ impl Control {
         self.members.offer_client_tls(insecure_clients);
     }
 
+    /// If this node proposes the first cluster state, that state requires TLS of clients and peers,
+    /// and gives `anonymous` no rights. The caller must have another admin, such as a cluster key.
+    /// Call it before any input.
+    pub fn bootstrap_closed(&mut self) {
+        self.consensus.bootstrap_mut().close();
+    }
+
+    /// If its seeds name no other node, this node bootstraps a cluster only once there is a node in
+    /// contact for each replica. Call it before any input.
+    pub fn forbid_lone_bootstrap(&mut self) {
+        self.consensus.bootstrap_mut().forbid_lone();
+    }
+
     /// Announces this node's placement for new Redis databases. Status warns if members disagree.
     pub fn announce_redis_placement(&mut self, placement: Placement) {
         self.members.announce_redis_placement(placement);

@@ -43,7 +43,7 @@ pub use self::error::SettingsError;
 pub use self::layers::Settings;
 pub use self::memcached::MemcachedSettings;
 pub use self::redis::RedisSettings;
-pub use self::security::{CertificateSource, PeerTlsFiles, SecuritySettings};
+pub use self::security::{CertificateSource, PeerTlsFiles, Protection, SecuritySettings};
 pub use self::table::{Setting, format_size};
 pub use self::unknown_variables::unknown_variable_warnings;
 pub use self::validate::Validated;
@@ -65,7 +65,8 @@ pub struct Config {
     pub advertise: Option<String>,
     /// The address advertised to other nodes. Defaults to `peer_listen`.
     pub peer_advertise: Option<String>,
-    /// The file with the key that all members share. Without it, peer traffic is not authenticated.
+    /// The file with the key that all members share. Without it, peer traffic is not authenticated,
+    /// and a peer port beyond loopback needs [`Protection::Open`].
     pub cluster_key_file: Option<PathBuf>,
     /// Peer addresses of some members. Empty nodes that are themselves seeds bootstrap a cluster,
     /// as does an empty node without seeds.
@@ -161,6 +162,11 @@ pub fn default_shards() -> usize {
 #[must_use]
 pub fn default_memory() -> u64 {
     (crate::host::memory_limit::available() / 4).max(MIN_MEMORY)
+}
+
+/// Whether an address can be reached, or comes, only from this machine. A wildcard is not loopback.
+pub(crate) fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
 }
 
 /// Whether `text` is a valid node, data centre or rack name. Names appear in output and in lists

@@ -13,6 +13,7 @@ pub(crate) mod monitor_thread;
 mod peer_tls;
 pub(crate) mod ports;
 pub(crate) mod process;
+mod protection;
 pub(crate) mod running;
 pub(crate) mod server;
 pub(crate) mod shard_thread;

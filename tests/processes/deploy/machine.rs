@@ -33,7 +33,8 @@ fn a_node_with_only_seeds_needs_a_route_and_then_serves_loopback_too() {
         let mut command = Command::new("unshare");
         command.current_dir(temp.path()).args(namespaces).args(["sh", "-ec", MACHINE, "sh"]);
         command.arg(binaries().join("kvnode"));
-        command.args([action, "--partitions=16", "--log=error", "--seeds", seeds]);
+        command.args([action, "--partitions=16", "--log=error", "--open", "--initial-nodes=1"]);
+        command.args(["--seeds", seeds]);
         command
     };
     let warns = |seeds| {

@@ -13,6 +13,7 @@ pub(crate) struct Secrets {
     pub(crate) dir: String,
     pub(crate) ca: String,
     pub(crate) cluster_key: String,
+    tls_dir_flag: String,
     certificates: CertificateDir,
     _directory: TempDir,
 }
@@ -26,6 +27,7 @@ impl Secrets {
             dir: text(directory.path()),
             ca: text(&certificates.ca_file()),
             cluster_key: text(&certificates.cluster_key_file()),
+            tls_dir_flag: format!("--tls-dir={}", text(directory.path())),
             certificates,
             _directory: directory,
         };
@@ -33,10 +35,15 @@ impl Secrets {
         secrets
     }
 
-    /// The flags of a node with TLS for clients and peers. It still serves anonymous clients
-    /// without TLS, until `kvctl security require`.
+    /// The flags of a node with TLS for clients and peers, whose cluster starts open: it serves
+    /// anonymous clients without TLS, until `kvctl security require`.
     pub(crate) fn node_flags(&self) -> [&str; 4] {
-        ["--tls-dir", &self.dir, "--cluster-key-file", &self.cluster_key]
+        ["--open", &self.tls_dir_flag, "--cluster-key-file", &self.cluster_key]
+    }
+
+    /// The flags of a node whose cluster starts closed.
+    pub(crate) fn closed_node_flags(&self) -> [&str; 3] {
+        [&self.tls_dir_flag, "--cluster-key-file", &self.cluster_key]
     }
 
     /// `arguments` for `kvctl` or `kvbench`, with TLS and without a credential.

@@ -89,3 +89,43 @@ fn an_import_respects_the_limits_and_takes_over_no_token() {
     let thief = user("thief", Rights::default(), Some(1));
     assert!(matches!(import(vec![thief]), Err(SecurityError::Unfit { .. })));
 }
+
+fn import_into(current: &Security, exported: Security, replaces: bool) -> Security {
+    apply(current, &Import::plan(exported.into(), current, replaces, None)).unwrap()
+}
+
+#[test]
+fn an_import_closes_an_open_cluster_and_requires_tls_where_the_nodes_do() {
+    let keyless = import_into(&Security::default(), current(), false);
+    assert!(keyless.anonymous().rights().is_empty() && !keyless.policy().clients_need_tls());
+
+    let with_key =
+        Security::default().apply(&Change::RequirePeerTls, Circumstances::new(NOW, true));
+    let closed = import_into(&with_key.unwrap(), current(), false);
+    assert!(closed.anonymous().rights().is_empty() && closed.policy().clients_need_tls());
+}
+
+#[test]
+fn an_import_never_opens_a_cluster() {
+    assert_eq!(import_into(&Security::closed(), Security::default(), true), Security::closed());
+}
+
+#[test]
+fn anonymous_gets_its_exported_rights_unless_an_operator_has_chosen_others() {
+    let monitors = user(ANONYMOUS, Rights::default().with_monitor(), None);
+    let exported = Security::from_parts([monitors], Policy::default()).unwrap();
+    let can_monitor = |current: &Security, replaces| {
+        import_into(current, exported.clone(), replaces).anonymous().rights().can_monitor()
+    };
+    assert!(can_monitor(&Security::closed(), false));
+    assert!(!can_monitor(&current(), false));
+    assert!(can_monitor(&current(), true));
+}
+
+#[test]
+fn an_import_without_an_admin_closes_only_a_cluster_with_a_key() {
+    let open = Security::default();
+    let import = Change::Import(Import::plan(Security::closed().into(), &open, false, None));
+    assert_eq!(open.apply(&import, Circumstances::new(NOW, false)), Err(SecurityError::LastAdmin));
+    assert!(open.apply(&import, Circumstances::new(NOW, true)).is_ok());
+}

@@ -65,6 +65,7 @@ impl Restore {
         }
         let floor = steps.iter().find_map(|step| step.floor);
         planner.warnings.extend(floor.and_then(|floor| floor.warning(unix_ms())));
+        planner.warnings.extend(users.as_ref().and_then(users::missing_tls));
         if let Some(users) = users.as_ref().filter(|_| planner.is_source_cluster()) {
             planner.warnings.extend(users::revivals(users));
         }

@@ -32,3 +32,14 @@ pub(super) fn revivals(users: &ImportedUsers) -> impl Iterator<Item = String> {
     let groups = groups.into_iter().filter(|(_, names)| !names.is_empty());
     groups.map(|(effect, names)| format!("{effect}: {}", names.join(", ")))
 }
+
+/// The warning that a part of the backup's policy cannot be restored.
+pub(super) fn missing_tls(users: &ImportedUsers) -> Option<String> {
+    if !users.lacks_tls {
+        return None;
+    }
+    let warning = "the backup's cluster required TLS, which this one cannot, so clients need only \
+                   a token; start the nodes with --tls-dir and --cluster-key-file, and run `kvctl \
+                   security require`";
+    Some(warning.to_owned())
+}

@@ -16,4 +16,7 @@ shape!(ImportedUsers, |it| {
     kept: it.kept,
     audited: it.audited,
     unconfirmed: it.unconfirmed,
+    restores_anonymous: it.restores_anonymous,
+    requires_tls: it.requires_tls,
+    lacks_tls: it.lacks_tls,
 });

@@ -44,6 +44,15 @@ impl Cluster {
         Self { catalog: Arc::new(catalog), ..self }
     }
 
+    /// This first state, which has not been proposed yet, with [`Security::closed`].
+    pub(crate) fn closed(self) -> Self {
+        let catalog =
+            Arc::unwrap_or_clone(self.catalog).with_security(Arc::new(Security::closed()));
+        // A node of an older protocol would ignore the policy and serve everybody.
+        let protocol = self.protocol.max(SECURITY_PROTOCOL);
+        Self { catalog: Arc::new(catalog), protocol, ..self }
+    }
+
     /// Whether nodes require TLS of each other.
     #[must_use]
     pub fn requires_peer_tls(&self) -> bool {

@@ -119,6 +119,16 @@ impl<'a> Topology<'a> {
         if all_are_known { protocols.min().unwrap_or(0) } else { 0 }
     }
 
+    /// Whether a node can get data only through an admin's command: a client without a token may
+    /// not add nodes, and the node has presented no credential either.
+    pub(super) fn needs_admission(&self, id: NodeId) -> bool {
+        let Some(current) = self.current() else { return false };
+        // Unless the cluster is open to peers, the node could not have been heard without one.
+        current.is_open_to_peers()
+            && !current.catalog.security().anonymous().rights().is_admin()
+            && !self.members.offers_tls(id)
+    }
+
     /// The candidates for the first layout: members that are up and have a weight, one per name.
     pub(super) fn initial_members(&self) -> Vec<Candidate> {
         let mut names = BTreeSet::from([Arc::clone(&self.own().name)]);

@@ -4,6 +4,8 @@
 //! credentials that are not valid are refused, whatever `anonymous` may do. But a cluster without
 //! users ignores what is not a Kvorum token at all, such as the header that a proxy or Prometheus
 //! adds to every request.
+//!
+//! In protected mode, `anonymous` has its initial right `admin` only from loopback.
 
 #[cfg(test)]
 mod tests;
@@ -17,6 +19,7 @@ use kvorum_node::View;
 
 use super::action::Action;
 use super::refusal;
+use crate::config::{Protection, is_loopback};
 
 /// How a client has tried to authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +75,7 @@ pub(super) struct Facts<'a> {
     pub(super) has_peer_credentials: bool,
     /// This node has a certificate for clients, as every member of a closed cluster does.
     pub(super) has_certificate: bool,
+    pub(super) protection: Protection,
     /// The client's token is that of one of this node's cluster keys.
     pub(super) is_cluster_key: bool,
 }
@@ -132,7 +136,7 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
         Proof::None => {
             let name = facts.view.catalog.security().anonymous().name();
             (caller.method, caller.user) = (Method::Anonymous, Some(Arc::clone(name)));
-            anonymous(facts)
+            anonymous(origin, facts)
         }
         Proof::Certificate(name) => {
             caller.method = Method::Certificate;
@@ -177,16 +181,31 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
     Identity { caller, expires_at_ms: expires_at_ms.filter(|_| holder.is_ok()), holder }
 }
 
-fn anonymous(facts: Facts<'_>) -> Result<Holder, Refusal> {
+fn anonymous(origin: Origin, facts: Facts<'_>) -> Result<Holder, Refusal> {
     let anonymous = facts.view.catalog.security().anonymous();
+    // A client whose address is unknown may be anywhere.
+    let is_stranger =
+        facts.protection == Protection::Protected && !origin.address.is_some_and(is_loopback);
     if facts.has_peer_credentials && !knows_cluster(facts.view) {
         let refusal = refusal::not_ready(facts.view);
-        if facts.has_certificate { Err(refusal) } else { Ok(Holder::Waiting(refusal)) }
+        if facts.has_certificate || is_stranger {
+            Err(refusal)
+        } else {
+            Ok(Holder::Waiting(refusal))
+        }
     } else if anonymous.rights().is_empty() {
         Err(refusal::unauthenticated(
             "this cluster requires a token; pass it with --token-file or KVORUM_TOKEN, or in the \
              header `authorization: Bearer TOKEN`",
         ))
+    } else if is_stranger && anonymous.rights().is_admin() {
+        // Every cluster starts with `admin`, so nobody has chosen to give it to other machines.
+        // Any other right was granted by name.
+        let granted = anonymous.without_admin();
+        if granted.rights().is_empty() {
+            return Err(refusal::protected());
+        }
+        Ok(Holder::User(Arc::new(granted)))
     } else {
         Ok(Holder::User(Arc::clone(anonymous)))
     }

@@ -75,13 +75,22 @@ impl Observer {
         }
     }
 
-    /// An observer on loopback, without an audit log.
+    /// The observer of an open node on loopback, without an audit log.
     #[cfg(test)]
     pub(crate) fn detached() -> Self {
         let address = (std::net::Ipv4Addr::LOCALHOST, 0).into();
-        let listeners =
-            Listeners { client: address, peer: address, http: address, protocols: Vec::new() };
+        let listeners = Listeners {
+            client: address,
+            peer: address,
+            http: address,
+            protocols: Vec::new(),
+            protection: crate::config::Protection::Open,
+        };
         Self::new("n1", Clock::start(), listeners, None)
+    }
+
+    pub(super) fn listeners(&self) -> &Listeners {
+        &self.listeners
     }
 
     pub(crate) fn audit_log(&self) -> Option<&AuditLog> {
@@ -141,7 +150,7 @@ impl Observer {
     /// Counts a refusal, and returns the name of its reason.
     fn count(&self, kind: RefusalKind) -> &'static str {
         let index = match kind {
-            RefusalKind::Unauthenticated => 0,
+            RefusalKind::Unauthenticated | RefusalKind::Protected => 0,
             RefusalKind::PermissionDenied => 1,
             RefusalKind::NotReady => 2,
             RefusalKind::RateLimited { .. } => 3,

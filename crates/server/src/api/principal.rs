@@ -53,6 +53,7 @@ impl Principal {
             unix_ms: gate.clock.now().unix_ms,
             has_peer_credentials: gate.peer_credentials.is_configured(),
             has_certificate: gate.has_certificate,
+            protection: gate.observer.listeners().protection,
             is_cluster_key: key_token
                 .is_some_and(|token| gate.peer_credentials.accepts_token(token)),
         };

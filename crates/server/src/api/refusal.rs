@@ -10,6 +10,14 @@ pub(super) fn unauthenticated(why: impl std::fmt::Display) -> Refusal {
     Refusal { kind: RefusalKind::Unauthenticated, message: format!("unauthenticated: {why}") }
 }
 
+pub(super) fn protected() -> Refusal {
+    let message = "unauthenticated: this node is in protected mode, so clients without a token \
+                   are served only on loopback; secure the cluster and send a token (see `kvctl \
+                   security --help`), or, if every machine that reaches it may read and change \
+                   all data, restart the nodes with --open";
+    Refusal { kind: RefusalKind::Protected, message: message.to_owned() }
+}
+
 /// The message is the same whether or not the keyspace exists.
 pub(super) fn permission_denied(caller: &Caller, action: Action<'_>) -> Refusal {
     let user = caller.user.as_deref().unwrap_or_default();

@@ -44,9 +44,7 @@ pub(crate) fn backup_from_wire(backup: &v1::LastBackup) -> Result<BackupRecord, 
 }
 
 pub(crate) fn encode_users(security: &Security) -> Bytes {
-    let (clients_need_tls, peers_need_tls) = (false, false);
-    let state = v1::SecurityState { clients_need_tls, peers_need_tls, ..security_state(security) };
-    seal(&state.encode_to_vec())
+    seal(&security_state(security).encode_to_vec())
 }
 
 fn seal(body: &[u8]) -> Bytes {
@@ -85,10 +83,10 @@ mod tests {
     }
 
     #[test]
-    fn users_round_trip_without_the_tls_requirements() {
-        let closed = security().apply(&Change::RequirePeerTls, Circumstances::new(1, false));
-        assert_eq!(decode_users(&encode_users(&closed.unwrap())), Ok(security()));
-        assert_eq!(decode_users(&encode_users(&Security::default())), Ok(Security::default()));
+    fn users_round_trip_with_the_policy() {
+        for state in [security(), Security::closed(), Security::default()] {
+            assert_eq!(decode_users(&encode_users(&state)), Ok(state));
+        }
     }
 
     #[test]

@@ -1,16 +1,18 @@
-//! The settings for TLS and the audit log, and the combinations of them that make sense. Only paths
-//! are checked here. The files are read when the node starts, and again while it runs.
+//! The settings for protected mode, TLS and the audit log, and the combinations of them that make
+//! sense. Only paths are checked here. The files are read when the node starts, and while it runs.
 
 use std::path::PathBuf;
 
 use super::error::{Result, invalid};
 use super::layers::Settings;
-use super::validate::path;
+use super::validate::{path, switch};
 
-/// The settings for TLS and the audit log. The default has neither.
+/// The settings for protected mode, TLS and the audit log. The default has only protected mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SecuritySettings {
+    /// Whether other machines need a credential.
+    pub protection: Protection,
     /// The certificate of the client, HTTP and Redis ports.
     pub tls: Option<CertificateSource>,
     /// The CA whose client certificates identify users.
@@ -19,6 +21,17 @@ pub struct SecuritySettings {
     pub peer_tls: Option<PeerTlsFiles>,
     /// The file to which audit records are appended.
     pub audit_log: Option<PathBuf>,
+}
+
+/// How a node treats other machines that present no credential.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Protection {
+    /// Protected mode: `anonymous` is an admin only from loopback, and a peer port beyond loopback
+    /// needs a cluster key or a peer certificate.
+    #[default]
+    Protected,
+    /// `--open`: other machines are treated like this one.
+    Open,
 }
 
 /// Where a certificate and its private key are.
@@ -59,7 +72,10 @@ pub(super) fn parse(settings: &Settings) -> Result<SecuritySettings> {
     }
     let peer_tls = together(settings, ["peer-tls-cert", "peer-tls-key", "peer-tls-ca"])?
         .map(|[cert, key, ca]| PeerTlsFiles { cert, key, ca });
-    Ok(SecuritySettings { tls, tls_client_ca, peer_tls, audit_log: path(settings, "audit-log")? })
+    let audit_log = path(settings, "audit-log")?;
+    let protection =
+        if switch(settings, "open")? { Protection::Open } else { Protection::Protected };
+    Ok(SecuritySettings { protection, tls, tls_client_ca, peer_tls, audit_log })
 }
 
 fn certificate(settings: &Settings) -> Result<Option<CertificateSource>> {
@@ -110,6 +126,7 @@ mod tests {
         let peers = ["peer-tls-cert", "peer-tls-key", "peer-tls-ca"];
         let [cert, key, ca] = peers.map(PathBuf::from);
         let expected = SecuritySettings {
+            protection: Protection::Protected,
             tls: Some(CertificateSource::Files { cert: "tls-cert".into(), key: "tls-key".into() }),
             tls_client_ca: Some("tls-client-ca".into()),
             peer_tls: Some(PeerTlsFiles { cert, key, ca }),

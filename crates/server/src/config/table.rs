@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 54] = [
+pub(super) static SETTINGS: [Setting; 55] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -242,9 +242,19 @@ pub(super) static SETTINGS: [Setting; 54] = [
         kind: Kind::List,
         placeholder: "HOST:PORT,...",
         meaning: "Peer addresses of some cluster members; an empty node without seeds bootstraps a \
-                  new cluster",
+                  new cluster (see --initial-nodes)",
         allowed: "a list of HOST:PORT, such as 10.0.0.1:7401,10.0.0.2:7401",
         fallback: Fallback::Open("none"),
+    },
+    Setting {
+        key: "open",
+        kind: Kind::Switch,
+        placeholder: "BOOL",
+        meaning: "Turn protected mode off, so that clients and nodes on other machines need no \
+                  credential until the cluster is secured; a new cluster then starts open even \
+                  with a key and a certificate",
+        allowed: BOOLEAN,
+        fallback: Fallback::Value("false"),
     },
     Setting {
         key: "cluster-key-file",
@@ -253,7 +263,7 @@ pub(super) static SETTINGS: [Setting; 54] = [
         meaning: "File with the shared key that authenticates nodes to each other",
         allowed: "the path of a file with 64 hexadecimal digits, such as the output of `openssl \
                   rand -hex 32`",
-        fallback: Fallback::Open("none: nodes are not authenticated"),
+        fallback: Fallback::Open("none: a peer port beyond loopback needs --open"),
     },
     Setting {
         key: "tls-dir",
@@ -394,7 +404,10 @@ pub(super) static SETTINGS: [Setting; 54] = [
         meaning: "Number of nodes to wait for before creating the first layout; used only at \
                   bootstrap",
         allowed: "a whole number, at least 1",
-        fallback: Fallback::Value("1"),
+        fallback: Fallback::Open(
+            "1, or the replication factor if the peer port is beyond loopback and the seeds name \
+             no other node",
+        ),
     },
     Setting {
         key: "max-pair",

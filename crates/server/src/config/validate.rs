@@ -25,7 +25,7 @@ use super::security::{self, SecuritySettings};
 use super::table::Setting;
 use super::{
     Config, DEFAULT_GC_GRACE, DEFAULT_SLOW_REQUEST, PAIR_BYTES_RANGE, Plan, Tuning, VerifySettings,
-    is_name,
+    is_loopback, is_name,
 };
 
 /// The default ports.
@@ -51,7 +51,7 @@ pub struct Validated {
     pub tuning: Tuning,
     /// The minimum age of a tombstone before it is purged.
     pub gc_grace: Duration,
-    /// The settings for TLS and the audit log.
+    /// The settings for protected mode, TLS and the audit log.
     pub security: SecuritySettings,
     /// The settings of the Redis protocol.
     pub redis: RedisSettings,
@@ -72,6 +72,8 @@ pub struct Validated {
     pub(crate) redacted: String,
     /// Whether the client port's address comes from the route to the seeds.
     pub(crate) is_listen_detected: bool,
+    /// Whether this node may bootstrap a cluster although no other node is in contact.
+    pub(crate) may_bootstrap_alone: bool,
 }
 
 impl From<Config> for Validated {
@@ -92,6 +94,7 @@ impl From<Config> for Validated {
             log_json: false,
             redacted: "# This node is embedded in a program, which has configured it.\n".into(),
             is_listen_detected: false,
+            may_bootstrap_alone: true,
         }
     }
 }
@@ -111,6 +114,8 @@ impl Settings {
             log_json,
             redacted: self.to_redacted_toml(),
             is_listen_detected: value(self, "listen")?.source == Source::Seeds,
+            may_bootstrap_alone: is_loopback(config.peer_listen)
+                || self.given(setting("initial-nodes")).is_some(),
             redis: redis::parse(self, &config)?,
             memcached: memcached::parse(self, &config)?,
             redis_advertise: redis::advertised(self)?,
@@ -141,6 +146,8 @@ fn config(settings: &Settings) -> Result<Config> {
     ];
     let advertise = advertised(settings, "advertise", CLIENT_PORT)?;
     let peer_advertise = advertised(settings, "peer-advertise", PEER_PORT)?;
+    let initial_nodes =
+        parse_given(settings, "initial-nodes", |text| number(text).filter(|nodes| *nodes > 0))?;
     Ok(Config {
         name: parse(settings, "name", word)?,
         data_dir: parse(settings, "data-dir", |text| (!text.is_empty()).then(|| text.into()))?,
@@ -164,9 +171,7 @@ fn config(settings: &Settings) -> Result<Config> {
         engine: parse(settings, "engine", |text| one_of(&engines, text))?,
         durability: parse(settings, "durability", |text| one_of(&durabilities, text))?,
         founding: Plan {
-            nodes: parse(settings, "initial-nodes", |text| {
-                number(text).filter(|nodes| *nodes > 0)
-            })?,
+            nodes: initial_nodes.unwrap_or(1),
             partitions: parse(settings, "partitions", |text| Partitions::new(number(text)?).ok())?,
             replication: parse(settings, "replication", |text| text.parse::<Replication>().ok())?,
             pair_bytes: parse(settings, "max-pair", |text| {

@@ -80,7 +80,7 @@ impl PeerCredentials {
             TlsSource::Files(tls, path) => (Some(tls), Some(path)),
         };
         let own = Arc::new(Loaded { seal: Seal::new(&keys), keys, tls, certificate_file });
-        let trust = watch::Sender::new(Trust { own, stage: Stage::default() });
+        let trust = watch::Sender::new(Trust { own, ..Trust::default() });
         Ok(Self { trust, generation: Arc::default() })
     }
 
@@ -90,6 +90,11 @@ impl PeerCredentials {
         let credentials = Self::new(vec![ClusterKey([7; 32])], TlsSource::ClusterKeys).unwrap();
         credentials.trust.send_modify(|trust| trust.stage = Stage::TlsRequired);
         credentials
+    }
+
+    /// Refuses peers without credentials from now on, even while the cluster accepts them.
+    pub(crate) fn protect(&self) {
+        self.trust.send_modify(|trust| trust.is_protected = true);
     }
 
     /// Whether this node has a cluster key or a certificate for its peers.

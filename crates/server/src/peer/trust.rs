@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | no credentials | any | are accepted |
 //! | credentials | open | are accepted, until every member has credentials |
+//! | credentials, and a protected port beyond loopback | open | are refused |
 //! | a cluster key | none yet, or before peer protocol 10 | need the MAC of `seal.rs` |
 //! | only a certificate | none yet, or before peer protocol 10 | are refused |
 //! | credentials | requires TLS | are refused |
@@ -48,12 +49,14 @@ impl Stage {
 pub(crate) struct Trust {
     pub(super) own: Arc<Loaded>,
     pub(super) stage: Stage,
+    /// Protected mode guards the peer port, so even an open cluster does not open it.
+    pub(super) is_protected: bool,
 }
 
 impl Trust {
     /// Whether peers need no credentials.
     pub(crate) fn is_open(&self) -> bool {
-        !self.own.is_configured() || self.stage == Stage::Open
+        !self.own.is_configured() || self.stage == Stage::Open && !self.is_protected
     }
 
     pub(crate) fn requires_tls(&self) -> bool {

@@ -7,6 +7,7 @@ use crate::config::{Config, SecuritySettings, Tuning};
 use crate::host::reload::Reloads;
 use crate::peer::cluster_key::ClusterKey;
 use crate::peer::credentials::{PeerCredentials, TlsSource};
+use crate::wiring::protection;
 use crate::wiring::server::ServerError;
 
 /// The credentials of a process. They outlive restarts within it, which must not fail on files that
@@ -20,6 +21,9 @@ pub(crate) struct PeerSecurity {
 
 impl PeerSecurity {
     /// Reads the files, and keeps the credentials up to date until the runtime ends.
+    ///
+    /// # Errors
+    /// A file cannot be used, or protected mode needs credentials and there are none.
     pub(crate) fn load(
         config: &Config,
         tuning: &Tuning,
@@ -38,6 +42,12 @@ impl PeerSecurity {
             None => TlsSource::ClusterKeys,
         };
         let credentials = PeerCredentials::new(keys, source)?;
+        if protection::guards_peer_port(config, security) {
+            if !credentials.is_configured() {
+                return Err(ServerError::UnprotectedPeerPort { address: config.peer_listen });
+            }
+            credentials.protect();
+        }
         if credentials.is_configured() {
             let key_file = config.cluster_key_file.clone();
             tokio::spawn(credentials.clone().watch(key_file, Reloads::subscribe()));
@@ -58,7 +68,7 @@ impl PeerSecurity {
             return Err(ServerError::NoPeerCredentials { data_dir: config.data_dir.clone() });
         }
         self.credentials.begin(saved);
-        if self.credentials.is_configured() && saved.is_some_and(Cluster::is_open_to_peers) {
+        if self.credentials.is_configured() && self.credentials.trust().is_open() {
             tracing::info!(
                 "peers without TLS are still accepted, until every member has a cluster key or a \
                  peer certificate"

@@ -27,7 +27,7 @@ use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
 use crate::wiring::running::{Ended, Running};
 use crate::wiring::shard_thread::runtime;
-use crate::wiring::{checkup, client_tls};
+use crate::wiring::{checkup, client_tls, protection};
 
 /// Why a node could not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -51,6 +51,36 @@ pub enum ServerError {
     NoPeerCredentials {
         /// The data directory.
         data_dir: PathBuf,
+    },
+    /// Protected mode is on, the peer port is beyond loopback, and peers cannot be authenticated.
+    #[error(
+        "protected mode: other machines can reach the peer port {address}, and without a cluster \
+         key any of them could join and read all data. Secure the cluster: run `kvctl cert create \
+         HOST...`, and start every node with --cluster-key-file and --tls-dir. Or, if all those \
+         machines are trusted, set --open (`open = true`, KVORUM_OPEN=true). A running cluster \
+         without a key needs --open to be upgraded or secured node by node. The data directory \
+         was not changed"
+    )]
+    UnprotectedPeerPort {
+        /// The peer port's address.
+        address: SocketAddr,
+    },
+    /// The data is that of an earlier release, whose cluster serves machines that protected mode
+    /// would refuse.
+    #[error(
+        "protected mode would refuse other machines without a credential on {}, where the cluster \
+         of {} has served them so far. To keep serving them, set --open (`open = true`, \
+         KVORUM_OPEN=true) on every upgraded node. Or start the earlier version again, and secure \
+         the cluster first (`kvctl security status` names the steps). The data directory was not \
+         changed",
+        ports.join(", "),
+        data_dir.display()
+    )]
+    UpgradeClosesPorts {
+        /// The data directory.
+        data_dir: PathBuf,
+        /// The flag and address of each such port.
+        ports: Vec<String>,
     },
     /// The peer address is too long to advertise.
     #[error(
@@ -161,6 +191,11 @@ pub fn serve_with(
             ports: protocols.iter().map(|protocol| protocol.ports()).collect(),
             protocols,
         };
+        // The identity comes first, because its format says whether the state can be read.
+        lasting.data_dir.identity()?;
+        let saved = lasting.data_dir.state()?;
+        protection::check_upgrade(&settings, &lasting.ports, saved.cluster.as_deref())?;
+        drop(saved);
         // The task ends with the runtime.
         tokio::spawn(checkup::check(config.clone()));
         tokio::pin!(stop);

@@ -30,6 +30,7 @@ pub const NODE_SETTINGS: &[&str] = &[
     "ADVERTISE",
     "PEER_ADVERTISE",
     "SEEDS",
+    "OPEN",
     "CLUSTER_KEY_FILE",
     "TLS_DIR",
     "TLS_CERT",

@@ -127,8 +127,14 @@ fn label(keyspace: &KeyspaceRestore) -> String {
 fn user_changes(users: &ImportedUsers) -> String {
     let groups = [("added", &users.added), ("replaced", &users.replaced), ("kept", &users.kept)];
     let groups = groups.into_iter().filter(|(_, names)| !names.is_empty());
-    let parts: Vec<_> =
+    let mut parts: Vec<_> =
         groups.map(|(verb, names)| format!("{verb} {}", names.join(", "))).collect();
+    if users.restores_anonymous {
+        parts.push("clients without a token get the rights in the backup".to_owned());
+    }
+    if users.requires_tls {
+        parts.push("clients need TLS".to_owned());
+    }
     if parts.is_empty() { "no change".to_owned() } else { parts.join("; ") }
 }
 

@@ -7,9 +7,13 @@
 //! A seed that is not a node's advertised address is *indirect*: a name shared by many nodes, or a
 //! load balancer. It may show each node a different part of the cluster, so such a bootstrap also
 //! waits until `--initial-nodes` nodes are in contact.
+//!
+//! A node that is the only initial member has nobody who could remember a cluster for it. If it has
+//! lost its directory while its peers are down, it would start a second cluster at the old address.
+//! So it can be told to wait until as many new nodes are in contact as there are replicas.
 
 use core::time::Duration;
-use kvorum_ring::{PartitionId, Placement};
+use kvorum_ring::{PartitionId, Placement, Replication};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::proposer::Elector;
@@ -19,7 +23,8 @@ use crate::control::context::{Context, due};
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
 use crate::{
-    Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, PLACEMENT_PROTOCOL, Plan, Secret,
+    Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, PLACEMENT_PROTOCOL, Plan,
+    SECURITY_PROTOCOL, Secret,
 };
 
 /// How long a node listens before it bootstraps. Peers retry a broken connection within a second.
@@ -53,6 +58,10 @@ pub struct Founding {
 pub(in crate::control) struct Bootstrap {
     /// `None` once a cluster is known, or if bootstrap is impossible.
     founding: Option<Founding>,
+    /// Whether the first state requires TLS and tokens.
+    is_closed: bool,
+    /// Whether this node may bootstrap as the only initial member without waiting for other nodes.
+    allows_lone: bool,
     /// Why this node cannot bootstrap a cluster.
     error: Option<String>,
     /// This node's `--seeds`.
@@ -81,10 +90,20 @@ struct SeedResponse {
     seeds: Vec<Address>,
 }
 
+/// Too few nodes are in contact for a bootstrap.
+struct Shortfall<'a> {
+    /// The indirect seed that makes this node wait; `None` if it waits because it is alone.
+    seed: Option<&'a Address>,
+    found: usize,
+    required: usize,
+}
+
 impl Bootstrap {
     pub(in crate::control) fn new(founding: Option<Founding>, own_seeds: Vec<Address>) -> Self {
         Self {
             founding,
+            is_closed: false,
+            allows_lone: true,
             error: None,
             seeds: own_seeds.clone(),
             is_seed: own_seeds.is_empty(),
@@ -95,6 +114,16 @@ impl Bootstrap {
             greeted: None,
             complete: None,
         }
+    }
+
+    /// See [`Control::bootstrap_closed`](crate::Control::bootstrap_closed).
+    pub(in crate::control) fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    /// See [`Control::forbid_lone_bootstrap`](crate::Control::forbid_lone_bootstrap).
+    pub(in crate::control) fn forbid_lone(&mut self) {
+        self.allows_lone = false;
     }
 
     /// Ends the bootstrap, because a cluster is known.
@@ -173,15 +202,32 @@ impl Bootstrap {
         seeds
     }
 
-    /// An indirect seed, the nodes in contact and the nodes required, if those are too few.
-    fn shortfall(&self, me: NodeId, now: Duration) -> Option<(&Address, usize, usize)> {
-        let required = self.founding.as_ref()?.plan.nodes as usize;
-        let seed = self.indirect().next()?;
+    /// The number of nodes to wait for, if this node is the only initial member and may not
+    /// bootstrap alone.
+    fn nodes_for_lone_member(&self, me: NodeId, plan: &Plan) -> Option<u32> {
+        let has_others = self.responses.values().any(|response| response.founder.member.id != me);
+        if self.allows_lone || has_others {
+            return None;
+        }
+        let replicas = match &plan.replication {
+            Replication::PerCentre(factor) => u32::from(*factor),
+            Replication::Centres(factors) => factors.values().copied().map(u32::from).sum(),
+        };
+        Some(replicas.max(plan.nodes))
+    }
+
+    fn shortfall(&self, me: NodeId, now: Duration) -> Option<Shortfall<'_>> {
+        let plan = &self.founding.as_ref()?.plan;
+        let (seed, required) = match self.nodes_for_lone_member(me, plan) {
+            Some(nodes) => (None, nodes as usize),
+            None => (Some(self.indirect().next()?), plan.nodes as usize),
+        };
         let greeters = self.greeters.iter().filter(|(_, at)| now < **at + GREETING_TTL);
         let initial_members = self.responses.values().map(|response| response.founder.member.id);
         let nodes: BTreeSet<NodeId> =
             greeters.map(|(id, _)| *id).chain(initial_members).chain([me]).collect();
-        (nodes.len() < required).then_some((seed, nodes.len(), required))
+        let found = nodes.len();
+        if found < required { Some(Shortfall { seed, found, required }) } else { None }
     }
 
     /// Why this node's settings do not allow a bootstrap.
@@ -292,8 +338,8 @@ impl Bootstrap {
         (now >= first + PROPOSAL_STAGGER * u32::try_from(turn).unwrap_or(u32::MAX)).then_some(asked)
     }
 
-    /// Whether only more nodes are needed for a bootstrap through an indirect seed. The node then
-    /// reports that it has started: a script may wait for that before it starts the next one.
+    /// Whether only more nodes are needed for a bootstrap. The node then reports that it has
+    /// started: a script may wait for that before it starts the next one.
     pub(in crate::control) fn awaits_initial_nodes(
         &self,
         topo: Topology<'_>,
@@ -327,7 +373,13 @@ impl Bootstrap {
             );
         }
         match self.shortfall(topo.me, topo.now) {
-            Some((seed, found, required)) if self.is_seed => format!(
+            Some(Shortfall { seed: None, found, required }) if self.is_seed => format!(
+                "this node has no cluster, and does not bootstrap one alone, because it may be a \
+                 member that has lost its data directory: only {found} of {required} nodes are in \
+                 contact; start the others, or list them in --seeds. For a new cluster of one \
+                 node, set --initial-nodes 1 or --replication 1"
+            ),
+            Some(Shortfall { seed: Some(seed), found, required }) if self.is_seed => format!(
                 "{NO_CLUSTER}, and does not bootstrap one: {seed} may stand for several nodes, and \
                  only {found} of {required} (--initial-nodes) are in contact; start the others, \
                  make the name resolve to all of them, or list their --peer-advertise addresses in \
@@ -343,7 +395,10 @@ impl Bootstrap {
         topo: Topology<'_>,
         cx: &mut Context,
     ) -> Option<Cluster> {
-        let Founding { cluster, secret, plan } = self.founding.clone()?;
+        let Founding { cluster, secret, mut plan } = self.founding.clone()?;
+        if let Some(nodes) = self.nodes_for_lone_member(topo.me, &plan) {
+            plan.nodes = nodes;
+        }
         let others = self.responses.values().map(|response| &response.founder);
         let others = others.filter(|founder| founder.member.id != topo.me).cloned();
         let mut initial_members: Vec<Candidate> = others.collect();
@@ -354,8 +409,11 @@ impl Bootstrap {
         let is_alone = initial_members.len() == 1 && plan.nodes <= 1;
         let protocol =
             *if is_alone { topo.state.protocols().end() } else { topo.state.protocols().start() };
-        let found = |plan| Cluster::found(cluster, secret, protocol, plan, &initial_members);
-        match found(plan.clone()) {
+        let mut found = Cluster::found(cluster, secret, protocol, plan, &initial_members);
+        if self.is_closed && topo.state.supports(SECURITY_PROTOCOL) {
+            found = found.map(Cluster::closed);
+        }
+        match found {
             Ok(cluster) if *topo.state.protocols().end() < PLACEMENT_PROTOCOL => Some(cluster),
             Ok(cluster) => {
                 // An older founder drops this, and the cluster then counts as upgraded.

@@ -1,8 +1,9 @@
 //! Which nodes join without an operator's command, and why the others wait.
 //!
 //! A new node joins automatically, unless it was started with `--join manual`, is in a data centre
-//! that the cluster does not have, or is excluded (`layout/exclusion.rs`). A decommissioned node
-//! counts as new once its process has been restarted, however short the pause was.
+//! that the cluster does not have, is excluded (`layout/exclusion.rs`), or has no credential while
+//! clients need one. A decommissioned node counts as new once its process has been restarted,
+//! however short the pause was.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -116,8 +117,40 @@ pub(in crate::control) fn why_not_admitted(
             "{name} was decommissioned with --keep-out, so it does not rejoin. To take it \
              back, run `kvctl node add {name}`"
         )),
-        None => why_centre_is_unknown(topo, id, meta),
+        None => why_centre_is_unknown(topo, id, meta)
+            .or_else(|| why_credential_is_needed(topo, layout, id, meta)),
     }
+}
+
+/// Why a node that would join, or take over a lost member's place, waits for an admin.
+fn why_credential_is_needed(
+    topo: Topology<'_>,
+    layout: &Layout,
+    id: NodeId,
+    meta: &MemberMeta,
+) -> Option<String> {
+    if !topo.needs_admission(id) {
+        return None;
+    }
+    let name = &meta.name;
+    let is_name_taken = layout
+        .members()
+        .iter()
+        .any(|member| member.name == *name && member.id != id && !layout.is_removed(member.id));
+    let remedy = if is_name_taken {
+        format!(
+            "If it replaces the lost member of that name, an admin can run `kvctl node remove \
+             --lost {name}` and `kvctl node add {name}`"
+        )
+    } else if asks_to_join(meta) {
+        format!("An admin can admit it with `kvctl node add {name}`")
+    } else {
+        return None;
+    };
+    Some(format!(
+        "{name} has no cluster key, and clients of this cluster need tokens, so it gets no data. \
+         {remedy}. Nodes join by themselves once all have the same --cluster-key-file"
+    ))
 }
 
 /// Why a node that would join automatically waits for its data centre to be added.

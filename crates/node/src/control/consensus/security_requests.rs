@@ -58,6 +58,13 @@ pub(super) fn with_security_request(
             )));
         }
     }
+    if matches!(&request.change, Change::Import(import) if import.requires_tls())
+        && let Some(obstacle) = missing_certificates(topo, current)
+    {
+        return Err(ChangeError::refused(format!(
+            "the users come from a cluster that requires TLS, but {obstacle}"
+        )));
+    }
     Ok(Cluster { protocol, ..next? })
 }
 

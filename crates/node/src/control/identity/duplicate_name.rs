@@ -92,6 +92,10 @@ impl DuplicateName {
             None if topo.now.saturating_sub(topo.members.started()) >= timeout => 0,
             None => return None,
         };
+        // The member's replicas would be streamed to this node, and a name is no credential.
+        if topo.needs_admission(topo.me) {
+            return None;
+        }
         self.has_taken_over = true;
         Some(NameAction::TakeOver { id: name_owner, boot })
     }

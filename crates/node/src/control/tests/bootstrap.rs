@@ -255,6 +255,42 @@ fn a_member_that_bootstrapped_a_second_cluster_detects_the_split_brain() {
 }
 
 #[test]
+fn a_node_that_may_not_bootstrap_alone_waits_for_a_node_for_each_replica() {
+    for seeds in [Vec::new(), vec![address(1)]] {
+        let mut bench = Bench::default();
+        bench.start(ControlConfig { seeds, ..new_node(1) });
+        bench.at(1).control.forbid_lone_bootstrap();
+        bench.start(new_node(2));
+        bench.run(seconds(10));
+        assert_eq!(bench.at(1).disk.cluster, None);
+        bench.start(new_node(3));
+        bench.run(seconds(10));
+        assert_eq!(bench.at(1).disk.cluster.as_ref().unwrap().members().len(), 3);
+    }
+}
+
+#[test]
+fn a_member_without_seeds_or_data_that_may_not_bootstrap_alone_returns_to_its_cluster() {
+    let mut bench = bootstrapped();
+    bench.kill(1);
+    for n in [2, 3] {
+        bench.partition_link(n, 1);
+    }
+    bench.run(seconds(5));
+    let founding = Some(Founding { cluster: ClusterId(0xbad), ..founding(1, 1) });
+    let empty = ControlConfig { me: NodeId(70), directory: DirectoryId(0x70), ..founder(1, 1) };
+    bench.start(ControlConfig { founding, ..empty });
+    bench.at(1).control.forbid_lone_bootstrap();
+    bench.run(seconds(30));
+    assert_eq!(bench.at(1).disk.cluster, None);
+    for n in [2, 3] {
+        bench.heal(n, 1);
+    }
+    bench.run(seconds(10));
+    assert_eq!(bench.at(1).disk.cluster.as_ref().unwrap().id, CLUSTER);
+}
+
+#[test]
 fn a_node_without_seeds_joins_no_cluster_that_does_not_know_it() {
     let mut bench = bootstrapped();
     bench.kill(3);

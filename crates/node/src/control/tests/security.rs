@@ -2,10 +2,11 @@
 
 use core::net::IpAddr;
 
-use kvorum_auth::{Access, Change, RateLimits, Rights, Token};
+use kvorum_auth::{ANONYMOUS, Access, Change, RateLimits, Rights, Security, Token};
 
 use super::super::*;
 use super::bench::*;
+use super::layout_requests::{ask, layout};
 use crate::SECURITY_PROTOCOL;
 
 fn secured(config: ControlConfig) -> ControlConfig {
@@ -174,4 +175,70 @@ fn a_change_needs_the_right_that_its_requester_names() {
         bench.run(seconds(2));
         assert_eq!(bench.at(1).outcomes[&ticket].is_ok(), is_allowed, "case {ticket}");
     }
+}
+
+#[test]
+fn a_cluster_that_is_bootstrapped_closed_is_closed_in_its_first_state() {
+    let mut bench = Bench::default();
+    bench.offers_tls = true;
+    for n in 1..=3 {
+        let seeds = (1..=3).map(address).collect();
+        bench.start(secured(ControlConfig { seeds, ..new_node(n) }));
+        bench.at(n).control.bootstrap_closed();
+    }
+    bench.run(seconds(10));
+    for n in 1..=3 {
+        assert!(bench.at(n).control.is_ready());
+        for view in bench.at(n).views.iter().filter(|view| view.layout.is_some()) {
+            assert_eq!(**view.catalog.security(), Security::closed());
+        }
+    }
+}
+
+/// A cluster without a key, whose clients need tokens.
+fn with_tokens_only() -> Bench {
+    let mut bench = three_nodes();
+    change(&mut bench, 1, create_root(1)).unwrap();
+    let revoke = Change::Revoke { name: ANONYMOUS.into(), rights: Rights::all() };
+    change(&mut bench, 1, revoke).unwrap();
+    bench
+}
+
+fn start_joiner(bench: &mut Bench, n: u64, name: &str) {
+    let config = new_node(n);
+    let meta = MemberMeta { joins: true, name: name.into(), ..config.meta.clone() };
+    bench.start(secured(ControlConfig { meta, ..config }));
+    bench.run(seconds(15));
+}
+
+#[test]
+fn where_clients_need_tokens_a_node_joins_only_with_a_key_or_through_an_admin() {
+    let mut bench = with_tokens_only();
+    start_joiner(&mut bench, 4, "n4");
+    assert_eq!(layout(&mut bench, 1).index_of(NodeId(4)), None);
+    let why = bench.at(4).control.not_admitted_because().unwrap();
+    assert!(why.contains("`kvctl node add n4`"), "{why}");
+
+    bench.offers_tls = true;
+    start_joiner(&mut bench, 5, "n5");
+    assert!(layout(&mut bench, 1).index_of(NodeId(5)).is_some());
+    assert_eq!(layout(&mut bench, 1).index_of(NodeId(4)), None, "it does not join along");
+
+    ask(&mut bench, 1, NodeChange::Add { name: "n4".into(), weight: None }).unwrap();
+    assert!(layout(&mut bench, 1).index_of(NodeId(4)).is_some());
+}
+
+#[test]
+fn where_clients_need_tokens_a_name_alone_takes_over_no_member() {
+    let mut bench = with_tokens_only();
+    bench.kill(3);
+    bench.run(seconds(30));
+    start_joiner(&mut bench, 4, "n3");
+    assert_eq!(bench.at(4).taken_over, None);
+    let why = bench.at(4).control.not_admitted_because().unwrap();
+    assert!(why.contains("`kvctl node remove --lost n3`"), "{why}");
+
+    ask(&mut bench, 1, NodeChange::Remove { name: "n3".into(), is_forced: false }).unwrap();
+    ask(&mut bench, 1, NodeChange::Add { name: "n3".into(), weight: None }).unwrap();
+    assert!(layout(&mut bench, 1).index_of(NodeId(4)).is_some());
 }

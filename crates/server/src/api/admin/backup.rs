@@ -22,6 +22,8 @@ const MAX_FLOOR_LEAD_MINUTES: u64 = 10;
 #[derive(Debug)]
 pub(crate) struct Imported {
     pub(crate) import: Import,
+    /// The exported cluster required TLS of clients, and this one cannot.
+    pub(crate) lacks_tls: bool,
     /// The names of the members that have not confirmed the change.
     pub(crate) unconfirmed: Vec<String>,
 }
@@ -68,10 +70,10 @@ impl Admin {
         exported: Security,
         replaces: bool,
     ) -> Result<Imported, AdminError> {
-        let (import, current) = self.import_into_own_state(exported, replaces)?;
+        let (imported, current) = self.import_into_own_state(exported, replaces)?;
         let given = Circumstances::new(self.unix_ms(), self.node.has_cluster_key());
-        current.apply(&Change::Import(import.clone()), given)?;
-        Ok(Imported { import, unconfirmed: Vec::new() })
+        current.apply(&Change::Import(imported.import.clone()), given)?;
+        Ok(imported)
     }
 
     pub(crate) async fn import_users(
@@ -80,19 +82,31 @@ impl Admin {
         replaces: bool,
         timeout: Duration,
     ) -> Result<Imported, AdminError> {
-        let (import, _) = self.import_into_own_state(exported, replaces)?;
-        let changed = self.change_security(Change::Import(import.clone()), timeout).await?;
-        Ok(Imported { import, unconfirmed: changed.unconfirmed })
+        let (imported, _) = self.import_into_own_state(exported, replaces)?;
+        let changed =
+            self.change_security(Change::Import(imported.import.clone()), timeout).await?;
+        Ok(Imported { unconfirmed: changed.unconfirmed, ..imported })
     }
 
     fn import_into_own_state(
         &self,
         exported: Security,
         replaces: bool,
-    ) -> Result<(Import, Arc<Security>), AdminError> {
+    ) -> Result<(Imported, Arc<Security>), AdminError> {
         let current = self.authorize(Action::new("user.import", Right::Admin))?.security()?;
         let caller = self.principal.user_name().cloned();
-        Ok((Import::plan(exported.into(), &current, replaces, caller), current))
+        let needs_tls = exported.policy().clients_need_tls();
+        let exported = match self.node.certificate {
+            Some(_) => exported,
+            // Requiring TLS would shut out every client. Tokens are required all the same.
+            None => {
+                let policy = exported.policy().clone().with_client_tls(false);
+                Security::from_parts(exported.users().cloned(), policy)?
+            }
+        };
+        let import = Import::plan(exported.into(), &current, replaces, caller);
+        let lacks_tls = needs_tls && !import.requires_tls() && !current.policy().clients_need_tls();
+        Ok((Imported { import, lacks_tls, unconfirmed: Vec::new() }, current))
     }
 
     /// Raises a version floor, and waits until no quorum is left that would accept a proposal from

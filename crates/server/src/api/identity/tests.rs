@@ -1,5 +1,5 @@
 use kvorum_auth::{Change, Circumstances, RateLimits, Rights, Security};
-use kvorum_frontend::RefusalKind::{self, NotReady, Unauthenticated};
+use kvorum_frontend::RefusalKind::{self, NotReady, Protected, Unauthenticated};
 use kvorum_node::{ActorId, Address, Catalog, NodeId, ViewMember};
 
 use super::*;
@@ -18,6 +18,7 @@ fn facts(view: &View) -> Facts<'_> {
         unix_ms: NOW_MS,
         has_peer_credentials: true,
         has_certificate: true,
+        protection: Protection::Open,
         is_cluster_key: false,
     }
 }
@@ -25,6 +26,11 @@ fn facts(view: &View) -> Facts<'_> {
 fn presenting(token: Bearer<'_>) -> Credentials<'_> {
     let origin = Origin { address: None, is_encrypted: true };
     Credentials { remote: None, origin, token, certificate_user: None }
+}
+
+fn from<'a>(address: &str, token: Bearer<'a>) -> Credentials<'a> {
+    let origin = Origin { address: Some(address.parse().unwrap()), is_encrypted: true };
+    Credentials { origin, ..presenting(token) }
 }
 
 fn certified(user: &str) -> Credentials<'_> {
@@ -110,7 +116,9 @@ fn a_node_with_a_key_but_no_certificate_can_be_monitored_while_it_waits_for_its_
     let catalog = Arc::new(Catalog::default());
     let empty = View::new(NodeId(1), None, None, catalog, Default::default(), "dc", None);
     let facts = Facts { has_certificate: false, ..facts(&empty) };
-    let holder = anonymous(facts).unwrap();
+    let protected = Facts { protection: Protection::Protected, ..facts };
+    assert_eq!(user(from("192.0.2.9:1", Bearer::Absent), protected), Err(NotReady));
+    let holder = anonymous(from("127.0.0.1:1", Bearer::Absent).origin, protected).unwrap();
     assert!(holder.may(Action::new("status", Right::Monitor)));
     assert!(!holder.may(Action::new("cluster.recover", Right::Admin)));
     assert!(!holder.may(Action::new("get", Right::Read).on_keyspace("default")));
@@ -123,4 +131,32 @@ fn a_cluster_without_users_ignores_a_header_that_is_not_a_token() {
         assert_eq!(user(presenting(header), facts(&view)), Ok("anonymous".into()));
     }
     assert_eq!(user(presenting(Bearer::Text(token.expose())), facts(&view)), Err(Unauthenticated));
+}
+
+#[test]
+fn in_protected_mode_a_client_without_a_token_is_served_only_from_loopback() {
+    let view = view(shop());
+    let protected = Facts { protection: Protection::Protected, ..facts(&view) };
+    for address in ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
+        assert_eq!(user(from(address, Bearer::Absent), protected), Ok("anonymous".into()));
+    }
+    let token = token(1);
+    for address in ["192.0.2.9:1", "[2001:db8::1]:1", "[::ffff:192.0.2.9]:1"] {
+        assert_eq!(user(from(address, Bearer::Absent), protected), Err(Protected));
+        assert_eq!(user(from(address, Bearer::Absent), facts(&view)), Ok("anonymous".into()));
+        assert_eq!(user(from(address, Bearer::Text(token.expose())), protected), Ok("shop".into()));
+    }
+    assert_eq!(user(presenting(Bearer::Absent), protected), Err(Protected), "no known address");
+}
+
+#[test]
+fn in_protected_mode_other_machines_have_the_rights_that_were_granted_by_name() {
+    let rights = Rights::default().with_grant(Access::Read, "public".parse().unwrap());
+    let grant = Change::Grant { name: ANONYMOUS.into(), rights };
+    let view = view(Security::default().apply(&grant, Circumstances::new(0, true)).unwrap());
+    let protected = Facts { protection: Protection::Protected, ..facts(&view) };
+    let holder = anonymous(from("192.0.2.9:1", Bearer::Absent).origin, protected).unwrap();
+    assert!(holder.may(Action::new("get", Right::Read).on_keyspace("public")));
+    assert!(!holder.may(Action::new("get", Right::Read).on_keyspace("default")));
+    assert!(!holder.may(Action::new("user.create", Right::Admin)));
 }

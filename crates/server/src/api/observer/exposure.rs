@@ -2,30 +2,39 @@
 
 use std::net::SocketAddr;
 
-use kvorum_auth::Security;
+use kvorum_auth::{Security, User};
 
-/// The addresses that a node's ports are bound to.
+use crate::config::{Protection, is_loopback};
+
+/// The addresses that a node's ports are bound to, and whom they serve without a credential.
 #[derive(Clone, Debug)]
 pub(crate) struct Listeners {
     pub(crate) client: SocketAddr,
     pub(crate) peer: SocketAddr,
     pub(crate) http: SocketAddr,
     pub(crate) protocols: Vec<SocketAddr>,
+    pub(crate) protection: Protection,
 }
 
 impl Listeners {
     pub(super) fn warning(&self, node: &str, security: &Security) -> Option<String> {
-        let (rights, policy) = (security.anonymous().rights(), security.policy());
+        let is_open = self.protection == Protection::Open;
+        let stranger = match self.protection {
+            Protection::Open => User::clone(security.anonymous()),
+            Protection::Protected => security.anonymous().without_admin(),
+        };
+        let rights = stranger.rights();
+        let policy = security.policy();
         // Whether a stranger gains anything by reaching the port.
         let ports = [
             (self.client, true),
-            (self.peer, !policy.peers_need_tls()),
+            (self.peer, is_open && !policy.peers_need_tls()),
             (self.http, rights.can_monitor()),
         ];
         let exposed: Vec<String> = ports
             .into_iter()
             .chain(self.protocols.iter().map(|address| (*address, true)))
-            .filter(|(address, is_open)| *is_open && !address.ip().to_canonical().is_loopback())
+            .filter(|(address, is_useful)| *is_useful && !is_loopback(*address))
             .map(|(address, _)| address.to_string())
             .collect();
         if rights.is_empty() || exposed.is_empty() {
@@ -60,6 +69,7 @@ mod tests {
             peer: at(peer, 2),
             http: at(http, 3),
             protocols: Vec::new(),
+            protection: Protection::Open,
         }
         .warning("n1", security)
     }
@@ -69,12 +79,19 @@ mod tests {
     }
 
     #[test]
-    fn an_exposed_redis_port_is_named() {
+    fn an_exposed_redis_port_is_named_unless_it_is_protected() {
         let [local, redis] = ["127.0.0.1:1", "0.0.0.0:6379"].map(|it| it.parse().unwrap());
-        let listeners =
-            Listeners { client: local, peer: local, http: local, protocols: vec![redis] };
+        let listeners = Listeners {
+            client: local,
+            peer: local,
+            http: local,
+            protocols: vec![redis],
+            protection: Protection::Open,
+        };
         let warning = listeners.warning("n1", &Security::default()).unwrap();
         assert!(warning.contains("beyond loopback, on 0.0.0.0:6379, and"), "{warning}");
+        let protected = Listeners { protection: Protection::Protected, ..listeners };
+        assert_eq!(protected.warning("n1", &Security::default()), None);
     }
 
     #[test]

@@ -270,7 +270,9 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
 
 pub(super) fn failure_to_wire(failure: RequestError, refusal: Option<RefusalKind>) -> v1::Error {
     let denial = match refusal {
-        Some(RefusalKind::Unauthenticated) => v1::error::Denial::Unauthenticated,
+        Some(RefusalKind::Unauthenticated | RefusalKind::Protected) => {
+            v1::error::Denial::Unauthenticated
+        }
         Some(RefusalKind::PermissionDenied) => v1::error::Denial::PermissionDenied,
         Some(RefusalKind::RateLimited { retry_after_ms }) => {
             return v1::Error { retry_after_ms, ..error_to_wire(failure) };

@@ -61,7 +61,7 @@ async fn check(
 fn refuse(Refusal { kind, message }: Refusal) -> Response {
     let body = message + "\n";
     match kind {
-        RefusalKind::Unauthenticated => {
+        RefusalKind::Unauthenticated | RefusalKind::Protected => {
             (StatusCode::UNAUTHORIZED, [(WWW_AUTHENTICATE, "Bearer")], body).into_response()
         }
         RefusalKind::PermissionDenied => (StatusCode::FORBIDDEN, body).into_response(),

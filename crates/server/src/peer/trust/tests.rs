@@ -85,3 +85,10 @@ fn the_requirement_is_never_lifted() {
     assert_eq!(Stage::TlsRequired.after(None), Stage::TlsRequired);
     assert_eq!(Stage::Open.after(None), Stage::Unknown);
 }
+
+#[test]
+fn a_protected_peer_port_refuses_keyless_peers_even_while_the_cluster_is_open() {
+    let trust = Trust { is_protected: true, ..trust(&[KEY], TlsSource::ClusterKeys, Stage::Open) };
+    assert_eq!(verdicts(&trust)[0], Err(Rejection::Unsealed));
+    assert_eq!(sends_mac(&trust), None);
+}

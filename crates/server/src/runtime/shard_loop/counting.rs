@@ -56,9 +56,14 @@ fn outcome(
     refusal: Option<RefusalKind>,
 ) -> Outcome {
     match (response, refusal) {
-        (_, Some(RefusalKind::Unauthenticated | RefusalKind::PermissionDenied)) => {
-            Outcome::Rejected
-        }
+        (
+            _,
+            Some(
+                RefusalKind::Unauthenticated
+                | RefusalKind::Protected
+                | RefusalKind::PermissionDenied,
+            ),
+        ) => Outcome::Rejected,
         (ClientResponse::Failed(failure), _) => failure.kind.into(),
         // Only the result tells that the value was not a number.
         _ if matches!(operation, Operation::Increment | Operation::Update) => {

@@ -21,6 +21,7 @@ use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
 use crate::wiring::identity::random;
 use crate::wiring::monitor_thread::reachable_address;
+use crate::wiring::protection;
 use crate::wiring::server::ServerError;
 
 /// Returns the tasks, which must not run before the shards do.
@@ -28,7 +29,7 @@ pub(crate) fn prepare(
     parts: &Parts<'_>,
     ends: ControlEnds,
 ) -> Result<Vec<BoxFuture<'static, ()>>, ServerError> {
-    let Validated { config, tuning, gc_grace, .. } = parts.settings;
+    let Validated { config, tuning, gc_grace, security, may_bootstrap_alone, .. } = parts.settings;
     let ControlEnds { saved, inbox, snapshot, last_event, took_over } = ends;
     let clock = parts.process.clock;
     let seeds: Vec<Address> = config.seeds.iter().map(|seed| seed.as_str().into()).collect();
@@ -44,6 +45,12 @@ pub(crate) fn prepare(
     let mut control =
         Control::with_gc_grace(control_config, *gc_grace, clock.now(), &mut first_effects);
     announce(parts, &mut control);
+    if protection::founds_closed(config, security) {
+        control.bootstrap_closed();
+    }
+    if !may_bootstrap_alone {
+        control.forbid_lone_bootstrap();
+    }
     let duplicate_of = parts.lasting.data_dir.duplicate_of()?;
     if let Some(member) = duplicate_of {
         control.restore_duplicate_of(member);
@@ -105,7 +112,7 @@ pub(crate) fn prepare(
             parts.snapshots.clone(),
         )));
     }
-    if is_new && !config.seeds.is_empty() {
+    if is_new && !(config.seeds.is_empty() && *may_bootstrap_alone) {
         let report = seed_names::report_bootstrap(
             names,
             parts.process.peer.clone(),

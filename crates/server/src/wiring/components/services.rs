@@ -60,6 +60,7 @@ fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
         peer: config.peer_listen,
         http: config.http_listen,
         protocols: listens.map(|listen| listen.address).collect(),
+        protection: parts.settings.security.protection,
     };
     let observer = Observer::new(&config.name, clock, listeners, parts.audit_log.clone());
     let gate = Gate::new(

@@ -55,13 +55,16 @@ impl v1::backup_server::Backup for AdminService {
             true => admin.plan_import(exported, replace),
             false => admin.import_users(exported, replace, timeout(timeout_ms)).await,
         };
-        let Imported { import, unconfirmed } =
+        let Imported { import, lacks_tls, unconfirmed } =
             imported.map_err(|error| status_of(error, &admin, SECURITY_PROTOCOL))?;
         Ok(Response::new(v1::ImportUsersResponse {
             added: texts(import.added()),
             replaced: texts(import.replaced()),
             kept: texts(import.kept()),
             audited: texts(import.audited()),
+            restores_anonymous: import.restores_anonymous(),
+            requires_tls: import.requires_tls(),
+            lacks_tls,
             unconfirmed,
         }))
     }

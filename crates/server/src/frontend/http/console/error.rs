@@ -78,7 +78,7 @@ impl IntoResponse for ApiError {
 impl From<Refusal> for ApiError {
     fn from(Refusal { kind, message }: Refusal) -> Self {
         let kind = match kind {
-            RefusalKind::Unauthenticated => ErrorKind::Unauthenticated,
+            RefusalKind::Unauthenticated | RefusalKind::Protected => ErrorKind::Unauthenticated,
             RefusalKind::PermissionDenied => ErrorKind::PermissionDenied,
             RefusalKind::NotReady => ErrorKind::Unavailable,
             RefusalKind::RateLimited { .. } => ErrorKind::Overloaded,
