@@ -178,8 +178,8 @@ only values that are durable on a write quorum.")]
   kvctl del cart -k carts --context AQAAAAIB...        delete the versions read
 
 Deleting a key that does not exist is reported, but is not an error. --prefix
-asks for confirmation on a terminal, unless --yes is given, and prints the
-number of keys deleted.
+asks for confirmation, or needs --yes without a terminal, and prints the number
+of keys deleted.
 
 In a causal keyspace, without --context, the key is read first, and the versions
 returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help.")]

@@ -80,6 +80,8 @@ backup:
   # Keeps every backup of this period, and the last one of each of so many days.
   keepWithin: 2d
   keepDaily: 14
+  # Confirms a keepWithin under an hour. Otherwise the job refuses to prune, because 6m is minutes.
+  allowShortRetention: false
   # A Secret whose entries become environment variables: AWS_ACCESS_KEY_ID and
   # AWS_SECRET_ACCESS_KEY for a bucket, and KVORUM_TOKEN for a secured cluster.
   credentialsSecret: ""

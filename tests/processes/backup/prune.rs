@@ -107,7 +107,7 @@ fn prune_spares_what_a_running_backup_needs() {
         let refused = place.run(None, "backup prune", &["--backup", &newest]);
         assert!(!refused.status.success() && stderr(&refused).contains("newest"));
         // No backup is young enough for this rule.
-        place.prune(&["--keep-within", "1ms"]);
+        place.prune(&["--keep-within", "1ms", "--yes"]);
         assert_eq!(place.ids(), [newest]);
         assert_same(&place.export(&[]), &expected, place);
     }

@@ -65,7 +65,7 @@ impl Sample {
             self.assert_settings(cluster);
             self.assert_user(cluster);
 
-            cluster.run("n1", &["user", "drop", "shop"]);
+            cluster.run("n1", &["user", "drop", "shop", "--yes"]);
             cluster.run("n1", &["keyspace", "truncate", "default", "--yes"]);
             for keyspace in &KEYSPACES[1..] {
                 cluster.run("n1", &["keyspace", "drop", keyspace, "--yes"]);

@@ -236,7 +236,7 @@ fn users_are_restored_only_on_request() {
     let place = Place::directory();
     run(&source, "user create clerk --write default");
     place.create(&source, &[]);
-    run(&source, "user drop shop");
+    run(&source, "user drop shop --yes");
     run(&source, "user revoke clerk --write default");
     let warnings =
         |mode| place.restore(&source, &["--users", "--dry-run", mode])["warnings"].to_string();

@@ -78,7 +78,7 @@ fn a_full_keyspace_refuses_growth_in_every_protocol() {
     assert!(text.run(&set).starts_with("SERVER_ERROR out of memory"));
     assert_eq!(text.run(&format!("delete key:0|{set}")), "DELETED|STORED");
 
-    let convert = cluster.kvctl("n1", &words("keyspace convert db0 --placement key"));
+    let convert = cluster.kvctl("n1", &words("keyspace convert db0 --placement key --yes"));
     assert!(String::from_utf8_lossy(&convert.stderr).contains("max-size"), "{convert:?}");
     cluster.run("n1", &words("keyspace alter db0 --max-size none"));
     fill(&mut client, 0..20, "");

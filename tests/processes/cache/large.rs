@@ -54,7 +54,7 @@ fn backups_exports_and_imports_carry_large_values_and_flags() {
     kvctl(&format!("restore {backup} -k db0"));
     assert!(text.run("get large small") == expected);
     assert!(text.run("stats").contains("limit_maxbytes 1000000000|"));
-    kvctl("keyspace convert db0 --placement tag");
+    kvctl("keyspace convert db0 --placement tag --yes");
     assert!(text.run("get large small") == expected);
 
     let real = RedisServer::start();

@@ -137,7 +137,7 @@ fn a_backup_shows_its_progress_and_a_signal_stops_it() {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_retention_of_minutes_needs_confirmation_on_a_terminal() {
+fn a_retention_of_minutes_needs_confirmation() {
     let shell = Shell::new();
     shell.ok("backup create here");
     shell.ok("backup create here");
@@ -153,7 +153,10 @@ fn a_retention_of_minutes_needs_confirmation_on_a_terminal() {
     assert!(prune("59m", "y\n", 0).contains("[y/N]"));
     prune("6m --yes", "", 0);
     prune("6m --dry-run", "", 0);
-    let scripted = shell.json("backup prune here --keep-within 6m");
+    let unasked = finish(shell.command("backup prune here --keep-within 1ms"));
+    assert_eq!(unasked.status.code(), Some(2), "{unasked:?}");
+    assert_eq!(shell.json("backup list here")["backups"].as_array().unwrap().len(), 2);
+    let scripted = shell.json("backup prune here --keep-within 6m --yes");
     assert!(scripted["warnings"][0].as_str().unwrap().contains("minutes"));
     assert!(scripted["cutoff_at"].is_u64());
 }

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, binary, finish, on_terminal, wait_for};
+use crate::harness::{Cluster, binary, finish, kvctl, on_terminal, wait_for};
 
 /// Runs `kvctl` on a terminal with `typed` as input. Returns its output and exit code.
 fn at_terminal(cluster: &Cluster, arguments: &[&str], typed: &str) -> (String, Option<i32>) {
@@ -55,10 +55,32 @@ fn deleting_by_prefix_prompts_on_a_terminal() {
     let (done, code) = at_terminal(&cluster, &delete, "yes\n");
     assert!(code == Some(0) && done.contains("deleted 2 keys"), "{done}");
     assert_eq!(cluster.run("n1", &["scan", "--keys-only"]), "b:1\n");
-    // A script gets no prompt, but must explicitly confirm deleting all keys.
-    assert_eq!(cluster.kvctl("n1", &["del", "--prefix", ""]).status.code(), Some(2));
-    assert_eq!(cluster.run("n1", &["count", "--prefix", "b"]), "1\n");
-    assert_eq!(cluster.run("n1", &["del", "--prefix", "b"]), "deleted 1 key\n");
+    assert_eq!(cluster.run("n1", &["del", "--prefix", "b", "--yes"]), "deleted 1 key\n");
+}
+
+#[test]
+fn without_a_terminal_a_command_that_would_ask_needs_yes() {
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "8"]);
+    cluster.run("n1", &["keyspace", "create", "orders"]);
+    cluster.run("n1", &["user", "create", "shop", "--read", "orders"]);
+    cluster.run("n1", &["-k", "orders", "put", "order:1", "paid"]);
+    for line in [
+        "keyspace drop orders",
+        "keyspace truncate orders",
+        "keyspace convert orders --placement single",
+        "-k orders del --prefix order:",
+        "-k orders del --prefix absent:",
+        "user drop shop",
+        "security relax",
+    ] {
+        let arguments: Vec<_> = line.split(' ').collect();
+        // Piped input is not an answer.
+        let output = kvctl(&cluster.node("n1").client, &arguments, b"y\n");
+        assert_eq!(output.status.code(), Some(2), "{line}: {output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("add --yes"), "{output:?}");
+    }
+    assert_eq!(cluster.run("n1", &["-k", "orders", "get", "order:1"]), "paid\n");
+    cluster.run("n1", &["user", "show", "shop"]);
 }
 
 #[test]

@@ -72,7 +72,9 @@ fn clients_warn_of_variables_that_no_program_reads() {
 #[test]
 fn kvctl_names_the_keyspace_that_it_used() {
     let cluster = CLUSTER.get();
-    for verb in ["get", "why", "del", "ring", "scan --prefix", "count --prefix", "del --prefix"] {
+    for verb in
+        ["get", "why", "del", "ring", "scan --prefix", "count --prefix", "del --yes --prefix"]
+    {
         let printed = stderr(finish(command(&cluster, &format!("kvctl {verb} absent"))));
         assert!(printed.contains("in keyspace `default`"), "{verb}: {printed}");
     }

@@ -40,7 +40,7 @@ fn keyspace_changes_need_any_majority_of_voters() {
     cluster.node_mut("n1").kill();
     cluster.run("n2", &["keyspace", "create", "later"]);
     cluster.run("n3", &["keyspace", "alter", "carts", "--ttl", "5m"]);
-    cluster.run("n2", &["keyspace", "drop", "later"]);
+    cluster.run("n2", &["keyspace", "drop", "later", "--yes"]);
     cluster.run("n3", &["-k", "carts", "put", "ada", "milk"]);
     assert_eq!(cluster.run("n2", &["-k", "carts", "get", "ada"]), "milk\n");
 
@@ -49,7 +49,9 @@ fn keyspace_changes_need_any_majority_of_voters() {
         let states = cluster.states("n3")?;
         states.iter().all(|(name, state)| name == "n3" || state != "up").then_some(())
     });
-    for change in [&["create", "never"][..], &["alter", "carts", "--no-ttl"], &["drop", "carts"]] {
+    for change in
+        [&["create", "never"][..], &["alter", "carts", "--no-ttl"], &["drop", "carts", "--yes"]]
+    {
         let output = cluster.kvctl("n3", &[&["keyspace"], change].concat());
         refused(&output, 3, "2 of 3 voters must agree, and n1 and n2 are not up");
     }
@@ -125,8 +127,8 @@ fn invalid_keyspace_changes_are_rejected_with_the_reason() {
         (&["create", "a", "-r", "3"], 4, "the default r cannot be met"),
         (&["alter", "default"], 2, "required"),
         (&["alter", "a", "--no-ttl"], 1, "there is no keyspace `a`"),
-        (&["drop", "default"], 4, "cannot be dropped"),
-        (&["drop", "a"], 1, "there is no keyspace `a`"),
+        (&["drop", "default", "--yes"], 4, "cannot be dropped"),
+        (&["drop", "a", "--yes"], 1, "there is no keyspace `a`"),
         (&["show", "a"], 1, "see kvctl keyspace list"),
     ] {
         refused(&cluster.kvctl("n1", &[&["keyspace"], arguments].concat()), code, words);
@@ -155,7 +157,7 @@ fn dropping_a_keyspace_deletes_only_its_data() {
         // Read the data once, to fill the caches.
         assert_eq!(cluster.run("n1", &["-k", "dropped", "export"]).lines().count(), 300);
         assert_eq!(
-            keyspace(&cluster, "n3", &["drop", "dropped"]),
+            keyspace(&cluster, "n3", &["drop", "dropped", "--yes"]),
             json(r#"{"dropped":"dropped"}"#)
         );
         for node in ["n1", "n2", "n3"] {
@@ -174,7 +176,7 @@ fn dropping_a_keyspace_deletes_only_its_data() {
             wait_for("the data is removed", removed);
         }
         refused(
-            &cluster.kvctl("n3", &["keyspace", "drop", "dropped"]),
+            &cluster.kvctl("n3", &["keyspace", "drop", "dropped", "--yes"]),
             1,
             "there is no keyspace `dropped`",
         );

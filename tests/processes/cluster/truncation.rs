@@ -55,9 +55,14 @@ fn truncated_data_stays_away_after_a_node_returns() {
     }
     cluster.run("n1", &["why", "new"]);
     cluster.run("n1", &["trace", "new"]);
-    cluster.run("n1", &["keyspace", "truncate", "other"]);
+    cluster.run("n1", &["keyspace", "truncate", "other", "--yes"]);
     assert_eq!(keyspace(&cluster, "n1", &["show", "other"]), other);
-    assert_fails(&cluster, &["keyspace", "truncate", "none"], 1, "there is no keyspace `none`");
+    assert_fails(
+        &cluster,
+        &["keyspace", "truncate", "none", "--yes"],
+        1,
+        "there is no keyspace `none`",
+    );
 }
 
 #[cfg(feature = "slow")]
@@ -97,7 +102,7 @@ fn both_features_wait_for_peer_protocol_9() {
     node.wait_until_ready();
     let cluster = Cluster::of_nodes(vec![node], directory);
     for change in [
-        &["truncate", "default"][..],
+        &["truncate", "default", "--yes"][..],
         &["create", "large", "--max-pair", "1MiB"],
         &["alter", "default", "--max-pair", "1MiB"],
     ] {

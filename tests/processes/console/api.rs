@@ -194,7 +194,7 @@ fn a_secured_cluster_applies_rights_limits_and_audit_even_with_console_data() {
     });
     admin("user limit reader --requests 1");
     wait_for("the limit applies", || (reader.get("/api/key?key=k").status == 429).then_some(()));
-    admin("user drop reader");
+    admin("user drop reader --yes");
     reader.get("/api/value?key=k").assert_refused(401, "unauthenticated");
 }
 

@@ -193,7 +193,8 @@ fn two_pods_and_their_backups_are_secured_by_their_secrets() {
 
     let job = chart::cron_job(&format!(
         "{values},backup.location=/backups,backup.claim=disk,backup.keySecret=backup-key,\
-         backup.credentialsSecret=backup,backup.keepWithin=1ms,backup.keepDaily=0"
+         backup.credentialsSecret=backup,backup.keepWithin=1ms,backup.keepDaily=0,\
+         backup.allowShortRetention=true"
     ));
     pods.set_secret("backup-key", "backup.key", "ab".repeat(32));
     pods.set_secret("backup", "KVORUM_TOKEN", "");

@@ -83,9 +83,9 @@ fn users_and_tokens_are_created_changed_and_removed() {
     assert_eq!(json("security audit app-* off")["policy"]["audited_keyspaces"], json!([]));
     assert!(run("security status").contains("next: restart each node with --tls-dir"));
 
-    assert_eq!(run("user drop shop"), "dropped shop\n");
+    assert_eq!(run("user drop shop --yes"), "dropped shop\n");
     assert_fails(&finish(with(second, "get k")), 4, "token");
-    for line in ["user show shop", "user drop shop", "token create shop"] {
+    for line in ["user show shop", "user drop shop --yes", "token create shop"] {
         assert_fails(&finish(kvctl(line)), 1, "shop");
     }
 }
@@ -119,9 +119,9 @@ fn the_status_names_each_step_until_security_is_required() {
         })
     };
     wait_for_get(4, "--tls-ca");
-    admin("security relax --tls-only");
+    admin("security relax --tls-only --yes");
     wait_for_get(4, "KVORUM_TOKEN");
-    admin("security relax");
+    admin("security relax --yes");
     assert_eq!(wait_for_get(0, ""), b"v\n");
 }
 
@@ -142,6 +142,7 @@ fn the_last_admin_is_warned_before_it_is_locked_out() {
     for line in ["user drop root", "user revoke root --admin", &format!("token revoke {token}")] {
         let shown = on_terminal(as_root(line), "n\n").0;
         assert!(shown.contains("last admin") && shown.contains("nothing was"), "{shown}");
+        assert_fails(&finish(as_root(line)), 2, "add --yes");
     }
-    assert_fails(&finish(as_root("user drop root")), 0, "last admin");
+    assert_fails(&finish(as_root("user drop root --yes")), 0, "last admin");
 }

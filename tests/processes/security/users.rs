@@ -137,13 +137,13 @@ fn required_security_locks_out_only_strangers() {
     refusal(cluster.kvctl("n1", &secrets.with_tls(&["get", "k"])));
     refusal(cluster.kvctl("n1", &with_token(&root, &["get", "k"])));
 
-    cluster.run("n1", &secrets.as_admin(&["security", "relax"]));
+    cluster.run("n1", &secrets.as_admin(&["security", "relax", "--yes"]));
     cluster.run("n1", &["get", "k"]);
     cluster.run("n1", &forced);
 
     // The last admin token is lost, and the cluster key makes a new one.
     let lost = std::fs::read_to_string(&root).unwrap();
-    let revoke = secrets.as_admin(&["token", "revoke", lost.split('_').nth(1).unwrap()]);
+    let revoke = secrets.as_admin(&["token", "revoke", lost.split('_').nth(1).unwrap(), "--yes"]);
     cluster.run("n1", &revoke);
     refusal(cluster.kvctl("n1", &secrets.with_tls(&with_token(&root, &["user", "list"]))));
     let create = secrets.as_admin(&["token", "create", "root"]);

@@ -182,7 +182,7 @@ fn bulk_commands(bank: &Bank, cluster: &Cluster) {
         .unwrap();
     bank.run(&format!("import {}", input.display()));
     assert_eq!(bank.run("count --prefix item:"), "50\n");
-    assert_eq!(bank.run("del --prefix item:1"), "deleted 11 keys\n");
+    assert_eq!(bank.run("del --prefix item:1 --yes"), "deleted 11 keys\n");
     let (count, version) = (bank.run("count"), bank.version("get item:7"));
     let expiry = || bank.json("get visits")["values"][0]["expires_at"].clone();
     let exported_expiry = expiry();

@@ -80,7 +80,7 @@ pub(crate) struct DelArgs {
     /// Keys to delete
     #[arg(value_name = "KEY", required_unless_present = "prefix")]
     pub(crate) keys: Vec<OsString>,
-    /// Delete all keys with this prefix; asks for confirmation on a terminal
+    /// Delete all keys with this prefix; asks for confirmation
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["keys", "context"])]
     pub(crate) prefix: Option<OsString>,
     /// Do not ask for confirmation

@@ -161,7 +161,8 @@ pub(crate) struct VerifyArgs {
 
 A backup stays if any --keep rule covers it, and the newest always stays.
 Without a rule, only backups named by --backup and abandoned ones are removed.
-It is safe to prune while a backup runs. No cluster is needed.")]
+It is safe to prune while a backup runs. No cluster is needed. A --keep-within
+under an hour asks for confirmation, or needs --yes without a terminal.")]
 pub(crate) struct PruneArgs {
     /// Keep the N newest backups
     #[arg(long, value_name = "N", env = "KVORUM_BACKUP_KEEP", value_parser = parse_count)]

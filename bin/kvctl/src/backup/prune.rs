@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvorum_backup::{BackupId, PruneOptions, Pruned};
-use kvorum_cli::{Exit, Failure};
+use kvorum_cli::Failure;
 use serde_json::json;
 
 use super::args::PruneArgs;
@@ -25,11 +25,9 @@ pub(super) async fn run(args: PruneArgs, json: bool) -> Result<(), Failure> {
     let repository = unless_stopped(&mut stop, UNCHANGED, args.location.open_existing()).await?;
     let short = args.keep_within.filter(|within| *within < SHORT_RETENTION).map(short_retention);
     warn(short.as_slice());
-    if short.is_some() && !args.yes && !args.dry_run && ask::is_possible() {
-        let asking = ask::confirmed("remove all older backups that no other rule keeps?".into());
-        if !unless_stopped(&mut stop, UNCHANGED, asking).await? {
-            return Err(Failure::new(Exit::Refused, UNCHANGED));
-        }
+    if short.is_some() && !args.dry_run {
+        let question = "remove all older backups that no other rule keeps?".into();
+        unless_stopped(&mut stop, UNCHANGED, ask::require(args.yes, question, UNCHANGED)).await?;
     }
 
     let cutoff = args.keep_within.map(cutoff_ms);

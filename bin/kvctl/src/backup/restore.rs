@@ -25,10 +25,10 @@ const UNCHANGED: &str = "nothing was restored";
 
 pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failure> {
     let must_ask = args.replace && !args.yes && !args.dry_run;
-    if must_ask && !ask::is_possible() {
-        let message = "--replace overwrites and deletes keys, and there is no terminal to confirm \
-                       that; see the counts with --dry-run, then pass --yes";
-        return Err(Failure::new(Exit::Usage, message));
+    if must_ask {
+        ask::require_terminal(
+            "--replace overwrites and deletes keys (--dry-run counts them); nothing was restored",
+        )?;
     }
     let started = Instant::now();
     let mut stop = interrupt::on_signals();
@@ -132,11 +132,7 @@ async fn confirm(target: &Target, report: &Report) -> Result<(), Failure> {
         number_of_keys(counts.overwritten),
         counts.deleted,
     );
-    if ask::confirmed(question).await? {
-        Ok(())
-    } else {
-        Err(Failure::new(Exit::Refused, UNCHANGED))
-    }
+    ask::confirm(question, UNCHANGED).await
 }
 
 fn explain(error: RestoreError) -> Failure {

@@ -4,21 +4,33 @@ use std::io::{IsTerminal, Write as _};
 
 use kvorum_cli::{Exit, Failure, one_line};
 
-/// Whether standard input is a terminal.
-pub(crate) fn is_possible() -> bool {
-    std::io::stdin().is_terminal()
+/// Fails unless standard input is a terminal. Piped input is no answer: it may be meant for
+/// something else, as in a `while read` loop. `unchanged` says what has not happened.
+pub(crate) fn require_terminal(unchanged: &str) -> Result<(), Failure> {
+    if std::io::stdin().is_terminal() {
+        return Ok(());
+    }
+    let message =
+        format!("{unchanged}: there is no terminal to ask for confirmation; add --yes to go ahead");
+    Err(Failure::new(Exit::Usage, message))
 }
 
-/// On a terminal, and without `--yes`, fails with `unchanged` unless the user confirms.
+/// Fails with `unchanged` unless the user has passed `--yes`, or confirms on a terminal.
 pub(crate) async fn require(yes: bool, question: String, unchanged: &str) -> Result<(), Failure> {
-    if !yes && is_possible() && !confirmed(question).await? {
-        return Err(Failure::new(Exit::Refused, unchanged));
+    if yes {
+        return Ok(());
     }
-    Ok(())
+    require_terminal(&format!("{unchanged} ({question})"))?;
+    confirm(question, unchanged).await
+}
+
+/// Fails with `unchanged` unless the user confirms. Call [`require_terminal`] first.
+pub(crate) async fn confirm(question: String, unchanged: &str) -> Result<(), Failure> {
+    if confirmed(question).await? { Ok(()) } else { Err(Failure::new(Exit::Refused, unchanged)) }
 }
 
 /// Asks a yes/no question. Any answer other than yes counts as no.
-pub(crate) async fn confirmed(question: String) -> Result<bool, Failure> {
+async fn confirmed(question: String) -> Result<bool, Failure> {
     let asked = tokio::task::spawn_blocking(move || {
         let mut stderr = std::io::stderr();
         write!(stderr, "{} [y/N] ", one_line(&question))?;

@@ -74,8 +74,8 @@ keep the right through a wider one.")]
     #[command(after_help = "Examples:
   kvctl user drop shop
 
-The user's data stays. Asks for confirmation on a terminal, unless --yes is
-given.")]
+The user's data stays. Asks for confirmation, or needs --yes without a
+terminal.")]
     Drop {
         /// Name of the user
         name: String,
@@ -167,8 +167,8 @@ security status` lists them.")]
   kvctl security relax
   kvctl security relax --tls-only              tokens stay required
 
-Users stay, and the nodes still require TLS of each other. Asks for confirmation
-on a terminal, unless --yes is given.")]
+Users stay, and the nodes still require TLS of each other. Asks for
+confirmation, or needs --yes without a terminal.")]
     Relax {
         /// Only make TLS optional; leave the rights of `anonymous` as they are
         #[arg(long)]

@@ -89,6 +89,9 @@ spec:
     {{- with $backup.keepDaily }}
     - --keep-daily={{ int . }}
     {{- end }}
+    {{- if $backup.allowShortRetention }}
+    - --yes
+    {{- end }}
     {{- else }}
     - --endpoint={{ include "kvorum.name" .root }}.$(POD_NAMESPACE).svc.{{ $values.clusterDomain }}:7400
     {{- if and $values.secrets.tls (not .files.tls) }}

@@ -57,7 +57,7 @@ fn a_token_shows_only_what_its_user_may_see() {
     browser.evaluate("history.back()");
     browser.wait_for_text("pre", "confidential");
 
-    admin("user drop reader");
+    admin("user drop reader --yes");
     browser.text("#token");
     assert!(!browser.text("body").contains("confidential"));
     let has_token = |url: &&String| url.contains(&watcher) || url.contains(&reader);

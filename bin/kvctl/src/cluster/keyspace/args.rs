@@ -140,7 +140,7 @@ back.
 Any other conversion copies the keyspace, and rejects its writes meanwhile.
 Reads go on. All nodes must be up, with disk space for a second copy. One
 keyspace is converted at a time. kvctl says how long it will take and what will
-stop working, and asks for confirmation on a terminal, unless --yes is given.
+stop working, and asks for confirmation. Without a terminal, it needs --yes.
 
 Shows the progress, and prints the keyspace once it accepts writes again. The
 nodes do the work, so Ctrl-C stops only the waiting: repeat the command to watch
@@ -154,7 +154,7 @@ Exits with 4 if the conversion is refused, or if someone aborts it.")]
   kvctl keyspace truncate default --yes
   kvctl keyspace truncate sessions --yes -o json
 
-Asks for confirmation on a terminal, unless --yes is given. Returns once all
+Asks for confirmation, or needs --yes without a terminal. Returns once all
 live nodes have applied the change, and names the nodes that did not confirm.
 Those discard their data as soon as they reach another node. Disk space is
 reclaimed in the background.")]
@@ -164,7 +164,7 @@ reclaimed in the background.")]
   kvctl keyspace drop sessions
   kvctl keyspace drop sessions --yes
 
-Asks for confirmation on a terminal, unless --yes is given. A keyspace created
+Asks for confirmation, or needs --yes without a terminal. A keyspace created
 later with the same name starts empty.")]
     Drop(RemoveArgs),
 }

@@ -2,7 +2,7 @@
 //! nor a transaction.
 
 use kvorum_bulk::{DeleteError, delete_keys};
-use kvorum_cli::{Exit, Failure};
+use kvorum_cli::Failure;
 use kvorum_client::{Bytes, DeleteOptions, Level, ScanOptions};
 
 use crate::data::count;
@@ -19,21 +19,21 @@ pub(super) async fn run(
     yes: bool,
 ) -> Result<(), Failure> {
     let scan = ScanOptions::new().prefix(prefix.clone()).level(level);
-    if !yes && ask::is_possible() {
+    if !yes {
+        // Before the count, so that a script fails also while no key matches.
+        ask::require_terminal(&format!(
+            "cannot delete by prefix {} in keyspace `{}`",
+            quoted(&prefix),
+            target.keyspace
+        ))?;
         let matching = count::keys(target, scan.clone(), "-w").await?;
         let which = match (matching, prefix.is_empty()) {
             (0, _) => return print_deleted(target, 0),
             (_, true) => format!("all {}", number_of_keys(matching)),
             (_, false) => format!("{} with prefix {}", number_of_keys(matching), quoted(&prefix)),
         };
-        if !ask::confirmed(format!("delete {which} in keyspace `{}`?", target.keyspace)).await? {
-            return Err(Failure::new(Exit::Refused, "nothing was deleted"));
-        }
-    } else if !yes && prefix.is_empty() {
-        // Typically a script with an unset variable.
-        let message =
-            "cannot delete by an empty prefix: it matches every key; pass --yes to delete them all";
-        return Err(Failure::new(Exit::Usage, message));
+        let question = format!("delete {which} in keyspace `{}`?", target.keyspace);
+        ask::confirm(question, "nothing was deleted").await?;
     }
     match delete_keys(&target.client, scan, &options).await {
         Ok(deleted) => print_deleted(target, deleted),
