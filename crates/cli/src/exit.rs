@@ -145,6 +145,7 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
         Error::Config(_) => (Exit::Usage, "see --help"),
         Error::NotFound { .. } => (Exit::Nothing, ""),
         Error::Invalid { .. }
+        | Error::WrongType { .. }
         | Error::Unauthenticated { .. }
         | Error::PermissionDenied { .. }
         | Error::Unsupported { .. } => (Exit::Refused, ""),

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::admin::calls;
 use crate::config::{MIN_TIMEOUT, check_timeout};
 use crate::data::options::Ttl;
+use crate::data::typed::require_plain;
 use crate::data::{consistency, level};
 use crate::retry::budget::Budget;
 use crate::retry::failures::{Failures, unreachable};
@@ -147,10 +148,11 @@ impl Client {
         self.core.routes.dialer.cluster.id()
     }
 
-    /// Reads a key. For a Redis collection this returns its encoding; see [`Client::get_typed`].
+    /// Reads a key.
     ///
     /// # Errors
-    /// Any error except [`Error::Indeterminate`].
+    /// Any error except [`Error::Indeterminate`]. A Redis collection causes [`Error::WrongType`];
+    /// [`Client::get_typed`] reads it.
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Got, Error> {
         self.get_with(key, &GetOptions::new()).await
     }
@@ -164,7 +166,10 @@ impl Client {
         key: impl Into<Bytes>,
         options: &GetOptions,
     ) -> Result<Got, Error> {
-        self.read(key.into(), options).await.map(Got::from)
+        let key = key.into();
+        let get = self.read(key.clone(), options).await?;
+        require_plain(&key, &get.versions)?;
+        Ok(get.into())
     }
 
     pub(crate) async fn read(

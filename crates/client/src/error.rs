@@ -5,6 +5,9 @@ use core::time::Duration;
 use std::error::Error as StdError;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
+use crate::ValueType;
 use crate::transport::session::Failure;
 use crate::transport::socket::TlsFailure;
 
@@ -36,6 +39,20 @@ pub enum Error {
         endpoint: String,
         /// The node's message.
         message: String,
+    },
+
+    /// A call that returns plain bytes found a Redis collection or stream. Nothing changed.
+    #[error(
+        "the key `{}` holds a Redis {value_type}, not plain bytes; use a Redis client, or \
+         `get_typed` and `next_typed_page`",
+        key.escape_ascii()
+    )]
+    #[non_exhaustive]
+    WrongType {
+        /// The key.
+        key: Bytes,
+        /// The type of its value.
+        value_type: ValueType,
     },
 
     /// The named keyspace does not exist. Nothing changed.
@@ -199,6 +216,7 @@ impl Error {
             Error::Config(_)
             | Error::Invalid { .. }
             | Error::Precondition { .. }
+            | Error::WrongType { .. }
             | Error::NotFound { .. }
             | Error::Rejected { .. }
             | Error::Overloaded { .. }

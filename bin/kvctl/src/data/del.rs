@@ -79,6 +79,6 @@ async fn exists(target: &Target, key: &Bytes) -> Option<bool> {
     let timeout = (target.timeout / 10).clamp(MIN_EXISTS_TIMEOUT, MAX_EXISTS_TIMEOUT);
     let timeout = timeout.min(target.timeout / 4).max(Duration::from_millis(1));
     let options = GetOptions::new().timeout(timeout);
-    let got = target.client.get_with(key.clone(), &options).await;
-    got.ok().map(|got| !got.versions.is_empty())
+    let got = target.client.get_typed(key.clone(), &options).await;
+    got.ok().map(|typed| !typed.got.versions.is_empty())
 }

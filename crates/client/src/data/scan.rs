@@ -9,6 +9,7 @@ use kvorum_wire::internal::v1;
 
 use crate::convert::timeout_ms;
 use crate::data::level;
+use crate::data::typed::require_plain;
 use crate::routing::route::Target;
 use crate::{Client, Error, Placement, Replicas, ScanOptions, TypedPage, Version};
 
@@ -85,20 +86,36 @@ impl Scan {
     /// position unchanged, so the call can be retried.
     ///
     /// # Errors
-    /// Any error except [`Error::Indeterminate`], as for a get.
+    /// Any error except [`Error::Indeterminate`], as for a get. A page with a Redis collection
+    /// causes [`Error::WrongType`], unless the scan is for keys only.
     pub async fn next_page(&mut self) -> Result<Option<Page>, Error> {
-        Ok(self.advance().await?.map(Page::from))
+        Ok(self.advance_plain().await?.map(Page::from))
     }
 
     /// Like [`Scan::next_page`], with the type of each value.
     ///
     /// # Errors
-    /// As [`Scan::next_page`].
+    /// As [`Scan::next_page`], except for [`Error::WrongType`].
     pub async fn next_typed_page(&mut self) -> Result<Option<TypedPage>, Error> {
-        Ok(self.advance().await?.map(TypedPage::from))
+        let Some(page) = self.fetch().await? else { return Ok(None) };
+        self.move_past(&page);
+        Ok(Some(page.into()))
     }
 
-    async fn advance(&mut self) -> Result<Option<v1::ScanResponse>, Error> {
+    /// Returns the next page to a caller that takes all values for plain bytes.
+    async fn advance_plain(&mut self) -> Result<Option<v1::ScanResponse>, Error> {
+        let Some(page) = self.fetch().await? else { return Ok(None) };
+        // A caller that asks for roots or pages expects encodings.
+        if !(self.options.keys_only || self.options.roots || self.options.pages) {
+            for row in &page.rows {
+                require_plain(&row.key, &row.versions)?;
+            }
+        }
+        self.move_past(&page);
+        Ok(Some(page))
+    }
+
+    async fn fetch(&self) -> Result<Option<v1::ScanResponse>, Error> {
         if self.complete || self.options.limit == Some(0) {
             return Ok(None);
         }
@@ -122,6 +139,10 @@ impl Scan {
         };
         let mut page = self.client.page(target, request, timeout).await?;
         page.next.take_if(|next| options.pages && next.after.is_none());
+        Ok(Some(page))
+    }
+
+    fn move_past(&mut self, page: &v1::ScanResponse) {
         if let Some(limit) = &mut self.options.limit {
             *limit = limit.saturating_sub(page.rows.len() as u64);
         }
@@ -129,18 +150,17 @@ impl Scan {
         if let Some(next) = &page.next {
             self.options.from = Some(next.clone().into());
         }
-        Ok(Some(page))
     }
 
     /// Fetches the next page, with the position at which it starts.
     pub(super) async fn next_with_start(&mut self) -> Result<Option<(Cursor, Page)>, Error> {
         let mut start = self.options.from.clone();
-        let mut result = self.advance().await;
+        let mut result = self.advance_plain().await;
         // `Rows` has this cursor until a node names the placement, but `tag` refuses it.
         if start == Some(Cursor::FIRST) && matches!(result, Err(Error::Precondition { .. })) {
             start = None;
             self.options.from = None;
-            result = self.advance().await;
+            result = self.advance_plain().await;
         }
         Ok(result?.map(|page| {
             let placement = page.placement;

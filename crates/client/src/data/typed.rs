@@ -108,6 +108,17 @@ impl ValueType {
     }
 }
 
+/// Fails unless `versions` are plain bytes. A caller that took the encoding of a collection for its
+/// value would misread it, and replace the collection with a string when it writes that back.
+pub(crate) fn require_plain(key: &Bytes, versions: &[v1::Version]) -> Result<(), Error> {
+    let value_type = ValueType::of(versions);
+    if value_type.is_string() {
+        Ok(())
+    } else {
+        Err(Error::WrongType { key: key.clone(), value_type })
+    }
+}
+
 impl fmt::Display for ValueType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match ["string", "hash", "list", "set", "zset", "stream"]
@@ -123,7 +134,7 @@ impl Client {
     /// Like [`Client::get_with`], and also returns the type of the value.
     ///
     /// # Errors
-    /// As [`Client::get`].
+    /// As [`Client::get`], except for [`Error::WrongType`].
     pub async fn get_typed(
         &self,
         key: impl Into<Bytes>,

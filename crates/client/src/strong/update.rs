@@ -42,8 +42,7 @@ pub struct Updated {
 impl Client {
     /// Atomically replaces a key's value with a function of it. If another writer changes the key
     /// first, `change` is called again with the new value, after a random delay, so it should have
-    /// no side effects. An existing key keeps its expiry. The new value is a string, so do not use
-    /// this on a Redis collection.
+    /// no side effects. An existing key keeps its expiry.
     ///
     /// ```no_run
     /// # async fn example(client: kvorum_client::Client) -> Result<(), kvorum_client::Error> {
@@ -62,7 +61,7 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::compare_and_set`]. [`Error::Contended`] after 100 repeats, or if a conflict
-    /// comes after the timeout.
+    /// comes after the timeout. [`Error::WrongType`] if the key holds a Redis collection.
     pub async fn update(
         &self,
         key: impl Into<Bytes>,
