@@ -1,12 +1,12 @@
-//! `kvctl scan` and `kvctl range`: stream keys and values page by page. Text output is the TSV of
-//! `export`, except for collections; JSON output is one document.
+//! `kvctl scan` and `kvctl range`: stream keys and values page by page. Text output is TSV, with a
+//! line for each sibling; JSON output is one document.
 
 use std::collections::VecDeque;
 
 use kvorum_bulk::{flatten_next, to_record};
 use kvorum_cli::Failure;
 use kvorum_client::{Error, RangeOptions, Replicas, Row, ScanOptions, TypedRow, WatchCursor, json};
-use kvorum_dump::{OutputFormat, add_bom_if_ambiguous, write_tsv_key};
+use kvorum_dump::{OutputFormat, Record, add_bom_if_ambiguous, write_tsv_key};
 use kvorum_json::Shown;
 
 use crate::KVCTL;
@@ -22,8 +22,8 @@ struct ScanOutput {
     json: bool,
     keys_only: bool,
     rows: u64,
-    /// Number of keys whose older siblings the text output omits.
-    siblings_hidden: u64,
+    /// Number of keys that take several lines of the text output.
+    keys_with_siblings: u64,
     /// Number of collections in the text output.
     collections: u64,
     /// Replica counts of the page with the fewest responses.
@@ -107,10 +107,10 @@ async fn print_pages(
     if printer.rows == 0 {
         target.note_nothing_found();
     }
-    if printer.siblings_hidden > 0 {
+    if printer.keys_with_siblings > 0 {
         KVCTL.complain(&format!(
-            "siblings of {} are hidden: only the newest value is shown; -o json shows all",
-            number_of_keys(printer.siblings_hidden)
+            "note: the siblings of {} take one line each, with the newest last",
+            number_of_keys(printer.keys_with_siblings)
         ));
     }
     if printer.collections > 0 {
@@ -137,7 +137,7 @@ impl ScanOutput {
             json,
             keys_only,
             rows: 0,
-            siblings_hidden: 0,
+            keys_with_siblings: 0,
             collections: 0,
             replicas: None,
             cursor: None,
@@ -175,9 +175,12 @@ impl ScanOutput {
                     self.collections += 1;
                 }
                 (false, false, None) => {
-                    self.siblings_hidden += u64::from(
-                        OutputFormat::Tsv.write(&to_record(row, false), &mut out).siblings,
-                    );
+                    // The newest comes last, because it then wins in a reader's map.
+                    for value in to_record(row, false).values.into_iter().rev() {
+                        let line = Record::new(row.key.clone(), vec![value]);
+                        OutputFormat::Tsv.write(&line, &mut out);
+                    }
+                    self.keys_with_siblings += u64::from(row.versions.len() > 1);
                 }
             }
             self.rows += 1;
@@ -257,17 +260,17 @@ mod tests {
     }
 
     #[test]
-    fn text_is_tsv_with_the_newest_value_of_each_key() {
+    fn text_is_tsv_with_a_line_for_each_sibling() {
         let (out, printer) = printer(ScanOutput::new(false, false), &pages());
-        assert_eq!(out, b"a\\tb\t1\n\xff\tx\\ny\n");
-        assert_eq!((printer.rows, printer.siblings_hidden), (2, 1));
+        assert_eq!(out, b"a\\tb\t2\na\\tb\t1\n\xff\tx\\ny\n");
+        assert_eq!((printer.rows, printer.keys_with_siblings), (2, 1));
     }
 
     #[test]
     fn keys_alone_are_escaped_as_in_tsv() {
         let (out, printer) = printer(ScanOutput::new(false, true), &pages());
         assert_eq!(out, b"a\\tb\n\xff\n");
-        assert_eq!(printer.siblings_hidden, 0);
+        assert_eq!(printer.keys_with_siblings, 0);
     }
 
     #[test]
