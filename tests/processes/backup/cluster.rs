@@ -107,8 +107,9 @@ fn the_last_backup_waits_for_the_upgrade_never_moves_back_and_survives_a_restart
 
 #[test]
 fn users_move_to_another_cluster_and_every_call_checks_its_right() {
-    let source = Cluster::start(1, &["--engine", "memory"]);
     let directory = tempfile::tempdir().unwrap();
+    let source_log = directory.path().join("source.log").display().to_string();
+    let source = Cluster::start(1, &["--engine", "memory", "--audit-log", &source_log]);
     let log = directory.path().join("audit.log");
     let target = Cluster::start(1, &["--engine", "memory", "--audit-log", log.to_str().unwrap()]);
     source.run("n1", &["security", "audit", "bank", "on"]);

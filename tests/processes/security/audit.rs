@@ -159,9 +159,8 @@ fn an_exposed_node_warns_and_lists_its_open_clients_until_it_is_secured() {
         node.http("/metrics");
         assert!(clients().await.contains(&("127.0.0.1".into(), "anonymous".into(), true)));
 
-        anonymous.audit("default").await;
         let warnings = anonymous.warnings().await;
-        for part in [WARNING, "`kvctl security require`", "restart it with --audit-log"] {
+        for part in [WARNING, "`kvctl security require`"] {
             assert!(warnings.contains(part), "{warnings}");
         }
     });
@@ -178,4 +177,25 @@ fn an_exposed_node_warns_and_lists_its_open_clients_until_it_is_secured() {
     start_exposed(cluster.node_mut("n1"));
     assert!(!cluster.run("n1", &secrets.as_admin(&["status"])).contains("loopback"));
     assert_eq!(cluster.node("n1").log().matches(WARNING).count(), 1, "only the first start warns");
+}
+
+#[test]
+fn a_node_without_a_log_refuses_to_audit() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("audit.log").display().to_string();
+    let mut node = Node::configured(directory.path(), "n1", &["--replication", "1"]);
+    node.variables.push(("KVORUM_AUDIT_LOG", log));
+    node.restart();
+    let mut cluster = Cluster::of_nodes(vec![node], directory);
+    let turn = |cluster: &Cluster, switch| cluster.kvctl("n1", &["security", "audit", "a", switch]);
+    wait_for("auditing starts", || turn(&cluster, "on").status.success().then_some(()));
+
+    cluster.nodes[0].kill();
+    cluster.nodes[0].variables.retain(|(name, _)| *name != "KVORUM_AUDIT_LOG");
+    cluster.nodes[0].restart();
+    assert!(cluster.run("n1", &["status"]).contains("restart it with --audit-log"));
+    wait_for("auditing stops", || turn(&cluster, "off").status.success().then_some(()));
+    let refused = turn(&cluster, "on");
+    assert_eq!(refused.status.code(), Some(4), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("n1 has no audit log"));
 }

@@ -32,7 +32,10 @@ pub(super) fn assert_fails(output: &Output, code: i32, phrase: &str) {
 
 #[test]
 fn users_and_tokens_are_created_changed_and_removed() {
-    let cluster = Cluster::start(1, &["--engine", "memory", "--replication", "1"]);
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("audit.log").display().to_string();
+    let cluster =
+        Cluster::start(1, &["--engine", "memory", "--replication", "1", "--audit-log", &log]);
     let kvctl = |line: &str| program("kvctl", &cluster, line);
     let run = |line: &str| stdout(kvctl(line));
     let json =

@@ -182,6 +182,7 @@ confirmation, or needs --yes without a terminal.")]
   kvctl security audit payments on
   kvctl security audit 'app-*' off
 
+Every node needs --audit-log, and a node without one refuses `on`.
 Administration and refusals are always recorded. Values never are.")]
     Audit {
         /// A keyspace, or a prefix followed by *

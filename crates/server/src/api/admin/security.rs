@@ -143,6 +143,18 @@ impl Admin {
         let action = Action::new(request.change.action(), Right::Admin).on(&subject);
         let requester = self.requester(&[action]);
         self.administer(action, async |node| {
+            // Each node records only the requests that it receives. Other nodes without a log warn
+            // in their status.
+            if matches!(request.change, Change::Audit { is_on: true, .. })
+                && node.gate.observer.audit_log().is_none()
+            {
+                let message = format!(
+                    "{} has no audit log, and would record nothing; restart every node with \
+                     --audit-log FILE first",
+                    node.name
+                );
+                return Err(AdminError::change(ChangeErrorKind::Refused, message));
+            }
             if request.change == Change::Require {
                 node.announce_clients().await;
             }
