@@ -3,6 +3,7 @@
 pub(crate) mod connections;
 #[cfg(feature = "etcd")]
 mod etcd;
+mod foreign_data;
 #[cfg(feature = "redis")]
 mod redis;
 pub(crate) mod store;

@@ -143,6 +143,12 @@ impl Workload {
         Workload { distribution, ..self }
     }
 
+    /// Whether the workload changes any key.
+    pub fn writes(&self) -> bool {
+        let is_read = |operation| matches!(operation, Operation::Read | Operation::Scan);
+        Operation::ALL.into_iter().any(|operation| self.has(operation) && !is_read(operation))
+    }
+
     pub(crate) fn has(&self, operation: Operation) -> bool {
         self.mix[operation as usize] > 0
     }

@@ -2,6 +2,8 @@
 
 use std::process::{Command, Output};
 
+use kvorum_client::{Change, Client, Config, Error, OptimisticTransaction, ScanOptions};
+
 use crate::harness::{
     Cluster, REDIS, SharedCluster, assert_success, binaries, binary, block_on, finish, kvctl,
     on_terminal,
@@ -28,6 +30,13 @@ fn notes(cluster: &Cluster, line: &str) -> String {
     let output = finish(command(cluster, line));
     assert_success(&output, line);
     stderr(output)
+}
+
+/// Asserts that a command fails with this exit code and these words.
+fn assert_refused(output: Output, code: i32, words: &str) {
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    let printed = stderr(output);
+    assert!(printed.contains(words), "{printed}");
 }
 
 fn stderr(output: Output) -> String {
@@ -70,6 +79,37 @@ fn clients_warn_of_variables_that_no_program_reads() {
 }
 
 #[test]
+fn untyped_calls_do_not_take_a_collection_for_bytes() {
+    let cluster = CLUSTER.get();
+    let mut redis = stock(&cluster.node("n1").redis);
+    ::redis::cmd("RPUSH").arg("jobs").arg("first").exec(&mut redis).unwrap();
+    block_on(async {
+        let config = Config::new([&cluster.node("n1").client]).keyspace("db0");
+        let client = Client::connect(config).await.unwrap();
+        let jobs = ScanOptions::new().prefix("jobs");
+        let mut scan = client.scan(jobs.clone());
+        let copy = async |transaction: &mut OptimisticTransaction| {
+            let value = transaction.get("jobs").await?;
+            transaction.put("jobs", value.unwrap_or_default());
+            Ok::<(), Error>(())
+        };
+        for error in [
+            client.get("jobs").await.unwrap_err(),
+            client.update("jobs", |_| Change::Set("text".into())).await.unwrap_err(),
+            client.transaction(copy).await.unwrap_err(),
+            client.scan_rows(jobs.clone()).next_row().await.unwrap_err(),
+            scan.next_page().await.unwrap_err(),
+        ] {
+            assert!(matches!(error, Error::WrongType { .. }), "{error}");
+        }
+        assert_eq!(scan.next_typed_page().await.unwrap().unwrap().rows.len(), 1);
+        assert!(client.scan_rows(jobs.keys_only()).next_row().await.unwrap().is_some());
+    });
+    assert_eq!(::redis::cmd("LLEN").arg("jobs").query::<u64>(&mut redis).unwrap(), 1);
+    assert_eq!(cluster.json("n1", &["del", "-k", "db0", "jobs"])["existed"], true);
+}
+
+#[test]
 fn kvctl_names_the_keyspace_that_it_used() {
     let cluster = CLUSTER.get();
     for verb in
@@ -107,6 +147,31 @@ fn a_wrong_argument_is_found_before_anything_is_written() {
         assert!(!finish(run).status.success(), "{wrong_flag:?}");
         assert_eq!(cluster.run("n1", &["scan", "-k", "untouched"]), "kept\t1\n", "{wrong_flag:?}");
     }
+}
+
+#[test]
+fn kvbench_spares_the_keys_of_an_application() {
+    const LOAD: &str = "kvbench load --records 20 --value-size 100";
+    let cluster = start();
+    notes(&cluster, "kvctl put user000000000007 Ada");
+    for line in [LOAD, "kvbench run --ops 1", "kvbench run --records 20 --ops 1"] {
+        assert_refused(finish(command(&cluster, line)), 2, "user000000000007 holds another");
+    }
+    assert_eq!(cluster.run("n1", &["scan"]), "user000000000007\tAda\n");
+    notes(&cluster, &format!("{LOAD} --force"));
+    notes(&cluster, LOAD);
+
+    let load_cache = || {
+        let mut load = binary("kvbench");
+        load.args(LOAD.split(' ').skip(1));
+        load.args(["--target", "redis", "-e", &cluster.node("n1").redis]);
+        finish(load)
+    };
+    notes(&cluster, "kvctl keyspace create db0 --mode strong --placement single --max-size 64MiB");
+    assert_success(&load_cache(), "into an empty cache");
+    assert_success(&load_cache(), "again");
+    notes(&cluster, "kvctl put -k db0 page html");
+    assert_refused(load_cache(), 2, "such as page, which could be evicted");
 }
 
 #[test]

@@ -65,6 +65,9 @@ pub(crate) struct Target {
     /// Random seed for keys and values
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub(crate) seed: u64,
+    /// Write even if that overwrites or evicts another program's keys
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -109,6 +112,12 @@ impl Target {
         };
         target.consistency = self.strict.then_some(Consistency::Strict);
         target
+    }
+
+    /// Whether to look for an application's data before writing. A user who names a keyspace has
+    /// chosen it for the records; the other stores have no such choice.
+    pub(crate) fn needs_check(&self) -> bool {
+        !self.force && (self.kind != Kind::Kvorum || self.cluster.keyspace == "default")
     }
 
     pub(crate) fn to_dataset(&self) -> Dataset {

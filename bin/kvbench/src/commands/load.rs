@@ -12,7 +12,12 @@ use crate::args::LoadArgs;
 use crate::terminal::Progress;
 
 pub(crate) async fn load(args: &LoadArgs, credentials: Credentials) -> Result<(), Error> {
-    load_dataset(&args.target.to_target(credentials), args.target.to_dataset(), args.clients).await
+    let target = args.target.to_target(credentials);
+    let dataset = args.target.to_dataset();
+    if args.target.needs_check() {
+        target.check_for_foreign_data(dataset).await?;
+    }
+    load_dataset(&target, dataset, args.clients).await
 }
 
 /// Also the first step of `kvbench run --load`.

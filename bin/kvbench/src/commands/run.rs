@@ -21,6 +21,9 @@ pub(crate) async fn run(args: &RunArgs, credentials: Credentials) -> Result<(), 
     }
     let mut benchmark = Benchmark::new(options.clone(), Arc::new(Progress::default()))?;
     benchmark.connect().await?;
+    if args.target.needs_check() && (args.load || options.workload.writes()) {
+        options.target.check_for_foreign_data(options.dataset).await?;
+    }
     if args.load {
         load_dataset(&options.target, options.dataset, options.clients).await?;
     }

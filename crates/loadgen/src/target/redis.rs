@@ -56,6 +56,26 @@ impl Redis {
         Ok(())
     }
 
+    /// False also if the server does not tell, as managed services do not.
+    pub(super) async fn has_memory_limit(&self) -> bool {
+        let reply = self.call(redis::cmd("CONFIG").arg("GET").arg("maxmemory"), false).await;
+        reply.is_ok_and(|(_, bytes): (String, u64)| bytes > 0)
+    }
+
+    /// The first keys that a scan finds; none only if the database is empty.
+    pub(super) async fn first_keys(&self) -> Result<Vec<Vec<u8>>, Error> {
+        let mut cursor = "0".to_owned();
+        loop {
+            let mut scan = redis::cmd("SCAN");
+            scan.arg(&cursor).arg("COUNT").arg(1000);
+            let (next, keys): (String, Vec<Vec<u8>>) = self.call(&scan, false).await?;
+            if next == "0" || !keys.is_empty() {
+                return Ok(keys);
+            }
+            cursor = next;
+        }
+    }
+
     async fn call<T: FromRedisValue>(&self, command: &Cmd, is_write: bool) -> Result<T, Error> {
         let response = command.query_async(&mut self.connection.clone()).await;
         response.map_err(|error: RedisError| {

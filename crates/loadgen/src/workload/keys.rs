@@ -24,6 +24,13 @@ pub(crate) struct Keys {
     is_tagged: bool,
 }
 
+/// Whether `key` has the form of an untagged record or counter.
+#[cfg(feature = "redis")]
+pub(crate) fn is_generated(key: &[u8]) -> bool {
+    let number = key.strip_prefix(PREFIX).or_else(|| key.strip_prefix(COUNTER_PREFIX));
+    key.len() == LENGTH && number.is_some_and(|number| number.iter().all(u8::is_ascii_digit))
+}
+
 impl Keys {
     pub(crate) fn new(placement: Placement) -> Keys {
         Keys { buffer: BytesMut::new(), is_tagged: placement == Placement::Tag }

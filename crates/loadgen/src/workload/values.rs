@@ -80,6 +80,12 @@ impl Values {
     }
 }
 
+/// Whether a generator may have written `value`. One that is too short for the marker counts only
+/// if `sizes` are that short too.
+pub(crate) fn may_be_generated(value: &[u8], sizes: ValueSize) -> bool {
+    if value.len() < TRAILER { sizes.shortest < TRAILER } else { value.ends_with(MARK) }
+}
+
 /// A JSON string that identifies a value: its random number or, if it has no trailer, a checksum.
 pub(crate) fn identity(value: &[u8]) -> String {
     match value.strip_suffix(MARK).and_then(|rest| rest.last_chunk::<{ NUMBER + 4 }>()) {
