@@ -157,11 +157,12 @@ once. If the nodes cannot determine the outcome, it is still an error.")]
   kvctl put cart milk -k carts --context \"$(kvctl get cart -k carts --show-context)\"
 
 Siblings (concurrent values in a causal keyspace) are printed one per line. A
-put with the context of this get replaces them. In a strong keyspace, JSON
-output has the `version` for cas --if-version. Exits with 1 if the key does not
-exist. A Redis collection or stream is shown on one line, with its type and
-elements; in JSON it has a `type`, and its `value` is an object or an array.
-Above 1 MiB, use export or the Redis port.
+put with the context of this get replaces them. If they differ, --raw exits with
+4, unless --newest is given. In a strong keyspace, JSON output has the `version`
+for cas --if-version. Exits with 1 if the key does not exist. A Redis collection
+or stream is shown on one line, with its type and elements; in JSON it has a
+`type`, and its `value` is an object or an array. Above 1 MiB, use export or the
+Redis port.
 
 --sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
 too few replicas are reachable, fallback nodes respond with the data they have,
@@ -201,8 +202,8 @@ returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help."
   kvctl scan --prefix user: --keys-only -r one
   kvctl scan -o json
 
-Prints key<TAB>value lines, in the format that import reads. If a key has
-siblings, only the newest is printed. Keys are ordered by partition, then by
+Prints key<TAB>value lines, in the format that import reads. Each sibling of
+a key has its own line, the newest last. Keys are ordered by partition, then by
 key. A scan is not a snapshot: concurrent writes may or may not be included. An
 empty result is not an error. Redis collections are shown as in get, which
 import does not read: use export to copy them.
@@ -273,16 +274,19 @@ and -w in an lww keyspace. Without --ttl, a key that has no TTL gets none.")]
     Import(ImportArgs),
     /// Export all key-value pairs to a file or to standard output
     #[command(after_help = "Examples:
-  kvctl export > dump.tsv
   kvctl export dump.jsonl
+  kvctl export | kvctl import - -k copy
+  kvctl export --format tsv > pairs.tsv        only keys and their newest values
   kvctl export dump.jsonl --resume             resume an interrupted export
 
 The output is written to FILE.partial, and renamed to FILE when it is complete.
-Keys are ordered by partition, then by key. An export is not a snapshot:
-concurrent writes may or may not be included. tsv omits expiry times and
-siblings; jsonl includes both, and import restores them. Redis collections and
-streams need jsonl: an export as tsv stops at the first one. One above 1 MiB
-passes through a file in TMPDIR, and takes several lines.")]
+FILE, or a file that is standard output, gets mode 600. Keys are ordered by
+partition, then by key. An export is not a snapshot: concurrent writes may or
+may not be included.
+
+jsonl keeps everything, and import restores it. tsv omits expiry times, siblings
+and memcached flags, and stops at the first Redis collection or stream. One
+above 1 MiB passes through a file in TMPDIR, and takes several lines.")]
     Export(ExportArgs),
     /// Create, list, verify, prune and export backups, in a directory or an S3 bucket
     #[command(after_help = "Examples:

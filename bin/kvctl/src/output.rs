@@ -2,6 +2,7 @@
 
 pub(crate) mod advice;
 pub(crate) mod ask;
+pub(crate) mod private;
 pub(crate) mod terminal;
 
 use std::time::{SystemTime, UNIX_EPOCH};

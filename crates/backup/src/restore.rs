@@ -51,6 +51,9 @@ pub struct RestoreOptions {
     /// Restores the values that have expired since the backup, with this TTL. By default they are
     /// skipped.
     pub revive_expired: Option<Duration>,
+    /// Restores the newest siblings of a key that has more than can be written. By default such a
+    /// key is [skipped](RestoreCounts::skipped).
+    pub accept_loss: bool,
 }
 
 /// How a restore treats the keys that the target already has.
@@ -128,6 +131,8 @@ pub struct KeyspaceRestore {
     pub settings: Vec<SettingDifference>,
     /// The changes of its keys.
     pub counts: RestoreCounts,
+    /// The first 1,000 keys that are [skipped](RestoreCounts::skipped).
+    pub skipped_keys: Vec<Bytes>,
 }
 
 /// What a restore does to the definition of a keyspace.
@@ -172,6 +177,8 @@ pub struct RestoreCounts {
     pub deleted: u64,
     /// Keys of the backup that are skipped, because all their values have expired.
     pub expired: u64,
+    /// Keys of the backup that are skipped, because not all their siblings can be written.
+    pub skipped: u64,
     /// The size of the written keys and values, in bytes.
     pub bytes: u64,
 }
@@ -244,6 +251,7 @@ impl AddAssign for RestoreCounts {
         self.kept += other.kept;
         self.deleted += other.deleted;
         self.expired += other.expired;
+        self.skipped += other.skipped;
         self.bytes += other.bytes;
     }
 }

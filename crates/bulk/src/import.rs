@@ -22,6 +22,9 @@ pub struct ImportOptions {
     pub level: Option<Level>,
     /// The TTL of values whose expiry the dump does not specify.
     pub ttl: Ttl,
+    /// Stores what the keyspace can hold of a key, such as its newest siblings. By default a key
+    /// that would lose something is skipped and reported.
+    pub accept_loss: bool,
 }
 
 /// The TTL of values whose expiry a dump does not specify.

@@ -25,7 +25,7 @@ pub use elements::Elements;
 pub use error::Error;
 pub use format::{Format, OutputFormat};
 pub use kvorum_textfile::{Encoding, Position};
-pub use partial::{Checkpoint, PartialFile};
+pub use partial::{Checkpoint, PartialFile, make_private};
 pub use read::{BadLine, Entry, ReadOptions, Reader};
 pub use record::{Expiry, Part, Record, Value};
 pub use write::{Loss, add_bom_if_ambiguous, write_tsv_key};

@@ -3,6 +3,8 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
+#[cfg(unix)]
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -11,8 +13,11 @@ use crate::OutputFormat;
 
 /// Maximum bytes read from a cursor file, which holds only one key and a few names.
 const MAX_CHECKPOINT_BYTES: u64 = 64 * 1024;
+#[cfg(unix)]
+const PRIVATE_MODE: u32 = 0o600;
 
-/// An output file that gets its name only when it is complete. A lock excludes a second writer.
+/// An output file that gets its name only when it is complete. A lock excludes a second writer. On
+/// Unix, it has mode 600, even if it replaces a file that others could read.
 #[derive(Debug)]
 pub struct PartialFile {
     name: PathBuf,
@@ -84,8 +89,8 @@ impl PartialFile {
         // Resolve symlinks, so that the target is replaced and the link is preserved.
         let name = if name.exists() { fs::canonicalize(name)? } else { name.to_owned() };
         let path = with_suffix(&name, ".partial");
-        let file =
-            OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path)?;
+        let is_left_over = path.exists();
+        let file = private_file().truncate(false).read(true).open(&path)?;
         file.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => io::Error::new(
                 io::ErrorKind::ResourceBusy,
@@ -93,9 +98,8 @@ impl PartialFile {
             ),
             TryLockError::Error(error) => error,
         })?;
-        // The new file must not be more widely readable than the one it replaces.
-        if let Ok(old) = fs::metadata(&name) {
-            restrict(&file, old.permissions())?;
+        if is_left_over {
+            make_private(&file)?;
         }
         let mut partial = PartialFile { name, path, file, written: 0 };
         let checkpoint = find(&partial)?;
@@ -152,7 +156,8 @@ impl PartialFile {
         self.file.sync_data()?;
         let path = self.checkpoint_path();
         let new = with_suffix(&path, ".new");
-        let mut file = File::create(&new)?;
+        // The cursor has a key.
+        let mut file = private_file().truncate(true).open(&new)?;
         file.write_all(&serde_json::to_vec(checkpoint)?)?;
         file.sync_data()?;
         fs::rename(&new, &path)
@@ -197,21 +202,27 @@ impl PartialFile {
     }
 }
 
-/// Copies the permissions of an older file, but keeps the file writable by its owner.
-#[cfg(unix)]
-fn restrict(file: &File, like: fs::Permissions) -> io::Result<()> {
-    use std::os::unix::fs::PermissionsExt;
-    let mode = like.mode() & 0o777 | 0o200;
-    // Some file systems have one mode for all files, and reject any change.
-    if file.metadata()?.permissions().mode() & 0o777 == mode {
-        return Ok(());
+/// Takes away the rights of other users to an open file, before data or a secret is written to it.
+/// Does nothing to a pipe, a terminal or a device, or outside Unix.
+///
+/// # Errors
+/// If other users have rights that cannot be taken away, because the file belongs to one of them.
+pub fn make_private(file: &File) -> io::Result<()> {
+    let metadata = file.metadata()?;
+    #[cfg(unix)]
+    if metadata.is_file() && metadata.permissions().mode() & 0o077 != 0 {
+        file.set_permissions(fs::Permissions::from_mode(PRIVATE_MODE))?;
     }
-    file.set_permissions(fs::Permissions::from_mode(mode))
+    Ok(())
 }
 
-#[cfg(not(unix))]
-fn restrict(_: &File, _: fs::Permissions) -> io::Result<()> {
-    Ok(())
+/// Opens a file for writing, and creates it for its owner alone.
+fn private_file() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.create(true).write(true);
+    #[cfg(unix)]
+    options.mode(PRIVATE_MODE);
+    options
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -320,17 +331,20 @@ mod tests {
     }
 
     #[test]
-    fn the_new_file_keeps_the_old_permissions() {
-        use std::os::unix::fs::PermissionsExt;
+    fn only_the_owner_can_read_the_files_whatever_was_there_before() {
         let directory = tempfile::tempdir().unwrap();
         let name = directory.path().join("dump.tsv");
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        fs::write(&name, "old").unwrap();
-        fs::set_permissions(&name, fs::Permissions::from_mode(0o600)).unwrap();
-        let partial = PartialFile::create(&name).unwrap();
-        assert_eq!(mode(partial.path()), 0o600);
-        partial.finish().unwrap();
-        assert_eq!(mode(&name), 0o600);
+        for old in ["other", "dump.tsv", "dump.tsv.partial"] {
+            let old = directory.path().join(old);
+            fs::write(&old, "old").unwrap();
+            fs::set_permissions(&old, fs::Permissions::from_mode(0o644)).unwrap();
+            let partial = PartialFile::create(&name).unwrap();
+            partial.checkpoint(&checkpoint(0)).unwrap();
+            assert_eq!((mode(partial.path()), mode(&partial.checkpoint_path())), (0o600, 0o600));
+            partial.finish().unwrap();
+            assert_eq!(mode(&name), 0o600);
+        }
     }
 
     #[test]

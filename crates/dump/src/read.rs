@@ -16,7 +16,8 @@ use crate::{Error, Format, Record};
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ReadOptions {
-    /// The format; by default the one that the file's extension implies, or TSV.
+    /// The format; by default the one that the file's extension implies. Without such an extension,
+    /// input that starts like JSON and has no tab is JSON Lines, and any other is TSV.
     pub format: Option<Format>,
     /// The text encoding; detected by default.
     pub encoding: Encoding,
@@ -75,7 +76,7 @@ impl Reader {
     /// If it cannot be read, or its start does not fit the format or the options.
     pub fn open(path: &Path, options: ReadOptions) -> Result<Reader, Error> {
         let text = TextFile::open(path, options.encoding).map_err(Error::opening)?;
-        Reader::start(text, Format::of(options.format, path), options)
+        Reader::start(text, Format::of(path), options)
     }
 
     /// Reads from a stream.
@@ -87,7 +88,7 @@ impl Reader {
         options: ReadOptions,
     ) -> Result<Reader, Error> {
         let text = TextFile::new(input, options.encoding).map_err(Error::opening)?;
-        Reader::start(text, options.format.unwrap_or(Format::Tsv), options)
+        Reader::start(text, None, options)
     }
 
     /// The format that is read.
@@ -127,7 +128,16 @@ impl Reader {
         self.position.clone()
     }
 
-    fn start(mut text: TextFile, format: Format, options: ReadOptions) -> Result<Reader, Error> {
+    /// `named` is the format that the input's name implies.
+    fn start(
+        mut text: TextFile,
+        named: Option<Format>,
+        options: ReadOptions,
+    ) -> Result<Reader, Error> {
+        let format = match options.format.or(named) {
+            Some(format) => format,
+            None => detect(&mut text).map_err(Error::reading)?,
+        };
         // TSV may arrive line by line through a pipe, and must not wait for more. The other formats
         // need the whole head to find a header or an expiry.
         let suffices = |head: &[u8]| format == Format::Tsv && head.contains(&b'\n');
@@ -193,6 +203,16 @@ impl BadLine {
     }
 }
 
+/// Tells apart the two formats of an export. Every line of TSV has a tab, and JSON Lines escapes it.
+fn detect(text: &mut TextFile) -> io::Result<Format> {
+    let has_line = |head: &[u8]| head.trim_ascii_start().contains(&b'\n');
+    let head = text.head_until(HEAD, has_line)?;
+    Ok(match looks_like(&head, Format::Tsv) {
+        Some(Format::Jsonl) => Format::Jsonl,
+        _ => Format::Tsv,
+    })
+}
+
 /// The parser for a text that starts with `head`.
 pub(crate) fn parser(
     format: Format,
@@ -213,6 +233,20 @@ pub(crate) fn parser(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn input_without_a_named_format_is_tsv_or_json_lines() {
+        for (input, format, key) in [
+            ("{\"key\":\"a\",\"value\":\"b\\tc\"}\n", Format::Jsonl, "a"),
+            ("\n{\"key\":\"a\",\"value\":\"b\"}", Format::Jsonl, "a"),
+            ("a\tb\n", Format::Tsv, "a"),
+            ("{\"key\":1}\tb\n", Format::Tsv, "{\"key\":1}"),
+        ] {
+            let mut reader = Reader::new(input.as_bytes(), ReadOptions::default()).unwrap();
+            assert_eq!(reader.format(), format, "{input}");
+            assert_eq!(reader.next().unwrap().unwrap().record.unwrap().key, key);
+        }
+    }
 
     #[test]
     fn reading_starts_at_the_requested_line_and_ends_after_an_error() {

@@ -9,13 +9,14 @@ mod misreads;
 mod signals;
 
 use std::io::Write;
-use std::process::Output;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use tempfile::TempDir;
 
-use crate::harness::{Cluster, SharedCluster, assert_success, kvctl};
+use crate::harness::{Cluster, SharedCluster, assert_success, binary, finish, kvctl};
 
 static CLUSTER: SharedCluster =
     SharedCluster::new(|| Cluster::start(1, &["--engine", "memory", "--partitions", "8"]));
@@ -327,8 +328,9 @@ fn json_is_read_as_lines_an_array_or_an_object() {
         ONE,
     );
     fixture.assert_imports("lines.ndjson", TWO.as_bytes(), &[], TWO);
+    fixture.assert_imports("lines.txt", TWO.as_bytes(), &[], TWO);
     fixture.assert_rejects(
-        "object.txt",
+        "object.tsv",
         ONE.as_bytes(),
         &[],
         &["looks like jsonl", "--format jsonl"],
@@ -469,5 +471,71 @@ fn an_export_rejects_unsupported_extensions() {
         assert_eq!(output.status.code(), Some(2), "{}", stderr_of(&output));
         assert_words(&output, &[name, "tsv or jsonl"]);
         assert!(!path.exists());
+    }
+}
+
+#[test]
+fn an_export_and_an_import_without_flags_lose_nothing() {
+    let fixture = Fixture::new();
+    let causal = || fixture.keyspace(&["--mode", "causal"]);
+    let source = causal();
+    for put in [&["code", "839201", "--ttl", "1h"][..], &["cart", "milk"], &["cart", "bread"]] {
+        fixture.cluster.run("n1", &[&["-k", &source, "put"], put].concat());
+    }
+    let dump = fixture.cluster.run("n1", &["-k", &source, "export"]);
+    let from_file = causal();
+    assert_success(&fixture.import_into(&from_file, "dump", dump.as_bytes(), &[]), "a file");
+    let from_pipe = causal();
+    let import = ["-k", &from_pipe, "import", "-"];
+    assert_success(&kvctl(&fixture.cluster.node("n1").client, &import, dump.as_bytes()), "a pipe");
+    for copy in [from_file, from_pipe] {
+        let exported = fixture.export(&copy);
+        assert_eq!(exported.lines().last(), fixture.export(&source).lines().last());
+        for part in ["expires_at", "milk", "bread"] {
+            assert!(exported.contains(part), "{exported}");
+        }
+    }
+}
+
+#[test]
+fn only_the_owner_can_read_exports_and_redirected_tokens() {
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "8"]);
+    let directory = tempfile::tempdir().unwrap();
+    cluster.run("n1", &["put", "card", "4111-0000"]);
+    let script = "umask 022 && $0 backup create backups && $0 export 1 && $0 export > 2 && \
+                  $0 backup export backups 3 && $0 backup export backups > 4 && \
+                  $0 user create root --admin > 5 && $0 token create root -o json > 6";
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script]).arg(binary("kvctl").get_program()).current_dir(directory.path());
+    shell.env("KVORUM_ENDPOINT", &cluster.node("n1").client);
+    assert_success(&finish(shell), script);
+    for name in ["1", "2", "3", "4", "5", "6"] {
+        let file = std::fs::metadata(directory.path().join(name)).unwrap();
+        assert!(file.len() > 0, "{name}");
+        assert_eq!(file.permissions().mode() & 0o777, 0o600, "{name}");
+    }
+}
+
+#[test]
+fn a_key_that_would_lose_siblings_is_imported_only_if_that_is_accepted() {
+    let fixture = Fixture::new();
+    let line = |count: usize, bytes: usize| {
+        let value = |number| format!(r#"{{"value":"{number:0bytes$}"}}"#);
+        let values: Vec<_> = (0..count).map(value).collect();
+        format!("{ONE}\n{{\"key\":\"cart\",\"values\":[{}]}}\n", values.join(","))
+    };
+    for (mode, dump, kept) in
+        [("causal", line(101, 3), 100), ("causal", line(20, 10_000), 13), ("lww", line(2, 3), 1)]
+    {
+        let keyspace = fixture.keyspace(&["--mode", mode]);
+        let refused = fixture.import_into(&keyspace, "dump", dump.as_bytes(), &[]);
+        assert_eq!((refused.status.code(), fixture.export(&keyspace)), (Some(4), ONE.into()));
+        assert_words(&refused, &["`cart`", "--accept-loss"]);
+        let accepted = fixture.import_into(&keyspace, "dump", dump.as_bytes(), &["--accept-loss"]);
+        assert_success(&accepted, mode);
+        let stored = fixture.cluster.run("n1", &["-k", &keyspace, "get", "cart"]);
+        let mut numbers: Vec<usize> = stored.lines().map(|line| line.parse().unwrap()).collect();
+        numbers.sort_unstable();
+        assert_eq!(numbers, Vec::from_iter(0..kept));
     }
 }

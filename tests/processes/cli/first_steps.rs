@@ -47,7 +47,7 @@ fn import_and_export_through_different_nodes_match_exactly() {
     let imported =
         kvctl(&cluster.node("n1").client, &["import", "-", "--timeout", "1m"], pairs.as_bytes());
     assert_success(&imported, "import");
-    let exported = cluster.kvctl("n3", &["export"]);
+    let exported = cluster.kvctl("n3", &["export", "--format", "tsv"]);
     assert_success(&exported, "export");
     assert!(
         lines(&exported.stdout) == lines(pairs.as_bytes()),

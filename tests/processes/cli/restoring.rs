@@ -185,7 +185,7 @@ fn an_interrupted_export_resumes_and_is_complete() {
     let name = path.to_str().unwrap();
     let partial = directory.path().join("dump.tsv.partial");
     // The gate holds back the last page, so the export cannot finish before it is interrupted.
-    let exported = cluster.run("n1", &["export"]);
+    let exported = cluster.run("n1", &["export", "--format", "tsv"]);
     let last_value = exported.trim_end().rsplit('\t').next().unwrap();
     let gate = Gate::start(cluster.node("n1"), last_value);
     let child = start_at(&gate.address, &["export", name, "--timeout", "1m"]);

@@ -61,7 +61,7 @@ impl Cluster {
     }
 
     fn assert_filled(&self, node: &str, entries: usize) {
-        let output = self.kvctl(node, &["export", "-r", "all"]);
+        let output = self.kvctl(node, &["export", "--format", "tsv", "-r", "all"]);
         assert_success(&output, "export");
         // The values that `kvbench` writes are not UTF-8.
         let text = String::from_utf8_lossy(&output.stdout);

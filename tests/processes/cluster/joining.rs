@@ -10,7 +10,7 @@ fn a_node_without_replicas_forwards_requests() {
     cluster.run("n4", &["put", "k", "v"]);
     assert_eq!(cluster.run("n1", &["get", "k"]), "v\n");
     assert_eq!(cluster.run("n4", &["get", "k"]), "v\n");
-    assert_eq!(cluster.run("n4", &["export"]), "k\tv\n");
+    assert_eq!(cluster.run("n4", &["export", "--format", "tsv"]), "k\tv\n");
     cluster.run("n4", &["del", "k"]);
     assert_eq!(cluster.kvctl("n4", &["get", "k"]).status.code(), Some(1));
 

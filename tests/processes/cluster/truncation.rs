@@ -47,7 +47,7 @@ fn truncated_data_stays_away_after_a_node_returns() {
     cluster.wait_until_up(3);
     block_on(async { wait_until_no_hints(&client(&cluster, &["n1"])).await });
     for node in ["n3", "n2", "n1"] {
-        assert_eq!(cluster.run(node, &["export", "-r", "all"]), "new\tv\n");
+        assert_eq!(cluster.run(node, &["export", "--format", "tsv", "-r", "all"]), "new\tv\n");
         assert_eq!(cluster.run(node, &["-k", "other", "get", "kept"]), "v\n");
         let removed = || cluster.node(node).log().contains("removed the data").then_some(());
         wait_for("the old data is deleted", removed);
@@ -179,7 +179,7 @@ mod long {
             assert_eq!(causal.get("s1").await.unwrap().versions.len(), 2);
             causal.truncate_keyspaces(["copy"]).await.unwrap();
         });
-        let exported = cluster.run("n2", &["export", "--timeout", "60s"]);
+        let exported = cluster.run("n2", &["export", "--format", "tsv", "--timeout", "60s"]);
         assert_eq!(exported.len(), KEYS * (MIB + 2));
         let import = ["-k", "copy", "import", "-", "--timeout", "60s"];
         assert_success(&kvctl(&cluster.node("n3").client, &import, exported.as_bytes()), "import");

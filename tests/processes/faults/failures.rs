@@ -11,7 +11,7 @@ fn put_many(cluster: &Cluster, node: &str, prefix: &str, count: usize) {
 }
 
 fn assert_all(cluster: &Cluster, node: &str, prefix: &str, count: usize, level: &str) {
-    let exported = cluster.run(node, &["export", "-r", level]);
+    let exported = cluster.run(node, &["export", "--format", "tsv", "-r", level]);
     let found = exported.lines().filter(|line| line.starts_with(prefix)).count();
     assert_eq!(found, count, "keys {prefix}* through {node} at level {level}");
     let (key, value) =
@@ -119,7 +119,7 @@ fn without_a_quorum_requests_fail_in_time_and_name_the_missing_replicas() {
         }
         assert_eq!(
             cluster
-                .run("n1", &["export", "-r", "one"])
+                .run("n1", &["export", "--format", "tsv", "-r", "one"])
                 .lines()
                 .filter(|line| line.starts_with("k0\t"))
                 .count(),

@@ -47,7 +47,10 @@ fn a_transaction_runs_one_branch_with_one_version() {
         });
         txn(&cluster, shop, 0, &order);
         assert!(txn(&cluster, shop, 1, &order).contains("Ada"));
-        assert_eq!(run(&cluster, &format!("-k {shop} export")), "{a}order\tAda\n{a}stock\t0\n");
+        assert_eq!(
+            run(&cluster, &format!("-k {shop} export --format tsv")),
+            "{a}order\tAda\n{a}stock\t0\n"
+        );
         assert_eq!(get("{a}order")["version"], get("{a}stock")["version"]);
     }
 }

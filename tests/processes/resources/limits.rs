@@ -248,7 +248,8 @@ fn any_bytes_are_listed_by_a_scan() {
         .collect();
     assert_eq!(found, pairs);
     // The text output of a scan equals a TSV export.
-    let (scanned, exported) = (cluster.kvctl("n1", &["scan"]), cluster.kvctl("n1", &["export"]));
+    let (scanned, exported) =
+        (cluster.kvctl("n1", &["scan"]), cluster.kvctl("n1", &["export", "--format", "tsv"]));
     assert_success(&scanned, "scan");
     assert!(scanned.stdout == exported.stdout, "{}", String::from_utf8_lossy(&scanned.stdout));
     for prefix in [&b"nul"[..], b"\xff", b"new\n", b"--"] {

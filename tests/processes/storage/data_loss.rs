@@ -81,7 +81,7 @@ pub(crate) fn wait_until_recovered(cluster: &Cluster, name: &str) {
     // R = all needs every replica to be readable.
     assert_eq!(
         cluster
-            .run("n1", &["export", "-r", "all"])
+            .run("n1", &["export", "--format", "tsv", "-r", "all"])
             .lines()
             .filter(|line| line.starts_with('k'))
             .count(),

@@ -262,7 +262,7 @@ mod long {
         wait_for("the node accepts writes", || {
             cluster.kvctl("n1", &["put", "one", "more"]).status.success().then_some(())
         });
-        let exported = cluster.run("n1", &["export"]);
+        let exported = cluster.run("n1", &["export", "--format", "tsv"]);
         let stored: std::collections::HashMap<&str, &str> =
             exported.lines().map(|line| line.split_once('\t').unwrap()).collect();
         for n in acknowledged {

@@ -171,7 +171,7 @@ pub(crate) struct ImportArgs {
     /// Write consistency level for each entry
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
-    /// Input format [default: from the file extension, otherwise tsv]
+    /// Input format [default: from the file extension, otherwise tsv or jsonl from the content]
     #[arg(long, value_enum, ignore_case = true)]
     pub(crate) format: Option<ImportFormat>,
     /// Text encoding: auto, bytes (no decoding), or a name such as windows-1252
@@ -192,6 +192,9 @@ pub(crate) struct ImportArgs {
     /// Never expire values that have no expiry in the file, even if the keyspace has a default TTL
     #[arg(long, conflicts_with = "ttl")]
     pub(crate) no_ttl: bool,
+    /// Import keys that would lose something, such as older siblings, instead of skipping them
+    #[arg(long)]
+    pub(crate) accept_loss: bool,
     /// Start at this line, skipping earlier ones
     #[arg(
         long,
@@ -226,7 +229,7 @@ pub(crate) struct ExportArgs {
     /// Read consistency level for each partition
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// Output format [default: jsonl if the file extension indicates it, otherwise tsv]
+    /// Output format [default: tsv for a file named .tsv, otherwise jsonl]
     #[arg(long, value_enum, ignore_case = true)]
     pub(crate) format: Option<ExportFormat>,
     /// Resume an interrupted export to the same file, if there is one

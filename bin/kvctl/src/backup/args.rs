@@ -237,7 +237,8 @@ An existing keyspace keeps its placement. If the backup has another, its keys
 may be sorted on disk: TMPDIR needs room for twice their size.
 
 Exits with 1 if there is no such backup or keyspace, with 3 if the cluster or
-the bucket is unavailable, and with 4 if the restore is rejected.")]
+the bucket is unavailable, and with 4 if the restore is rejected, or has skipped
+keys with more siblings than can be written.")]
 pub(crate) struct RestoreArgs {
     /// Restore the keyspace of -k under this name
     #[arg(long, value_name = "NAME")]
@@ -256,6 +257,9 @@ pub(crate) struct RestoreArgs {
     /// Also restore the values that have expired since the backup, with this TTL, such as 1d
     #[arg(long, value_name = "TTL", value_parser = duration::parse_positive)]
     pub(crate) revive_expired: Option<Duration>,
+    /// Restore the newest siblings of a key that has too many, instead of skipping the key
+    #[arg(long)]
+    pub(crate) accept_loss: bool,
     /// Also restore the users, with their rights and tokens
     #[arg(long)]
     pub(crate) users: bool,

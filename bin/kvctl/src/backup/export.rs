@@ -14,7 +14,7 @@ use super::args::ExportArgs;
 use super::progress::Meter;
 use super::{describe, failure, unless_stopped};
 use crate::KVCTL;
-use crate::output::terminal::Screen;
+use crate::output::private::stdout_for_export;
 use crate::output::{number_of_keys, quoted, size};
 use crate::transfer::interrupt;
 use crate::transfer::progress::print_summary;
@@ -28,7 +28,7 @@ pub(super) async fn run(args: ExportArgs, keyspace: &str, json: bool) -> Result<
             check_file(&path)?;
             Destination::File { path, resume: false }
         }
-        None => Destination::Stream(Box::new(Screen)),
+        None => stdout_for_export()?,
     };
     let mut stop = interrupt::on_signals();
     let opening = async {

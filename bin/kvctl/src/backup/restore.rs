@@ -63,7 +63,7 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
             number_of_keys(counts.expired)
         ));
     }
-    if args.choice.backup.is_none() && counts.written + counts.deleted == 0 {
+    if args.choice.backup.is_none() && counts.written + counts.deleted + counts.skipped == 0 {
         let noting = async {
             note_earlier_backups(&repository, backup.info()).await;
             Ok(())
@@ -84,11 +84,14 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
         report.complete(restored);
     }
     let seconds = describe::seconds(started);
-    if target.wants_json() {
+    let printed = if target.wants_json() {
         print_json(&report.as_json(backup.info(), seconds))
     } else {
         print(report.details() + &report.summary(seconds))
-    }
+    };
+    // First, because a closed pipe counts as success.
+    report.require_nothing_skipped()?;
+    printed
 }
 
 fn options(args: &RestoreArgs) -> RestoreOptions {
@@ -103,6 +106,7 @@ fn options(args: &RestoreArgs) -> RestoreOptions {
     };
     options.users = args.users;
     options.revive_expired = args.revive_expired;
+    options.accept_loss = args.accept_loss;
     options.rate = args.rate.and_then(|Rate(limit)| limit);
     options
 }

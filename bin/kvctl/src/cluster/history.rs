@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::KVCTL;
 use crate::backup::export::check_file;
-use crate::output::terminal::Screen;
+use crate::output::private::stdout_for_export;
 use crate::output::{
     Align, Cell, Table, advice, ask, number_of_keys, print, print_json, quoted, size,
 };
@@ -206,11 +206,13 @@ async fn export(
     let file = file.filter(|file| file != Path::new("-"));
     let name = file.as_ref().map_or("standard output".into(), |file| file.display().to_string());
     let is_file = file.is_some();
-    let mut destination = Destination::Stream(Box::new(Screen));
-    if let Some(path) = file {
-        check_file(&path)?;
-        destination = Destination::File { path, resume: false };
-    }
+    let destination = match file {
+        Some(path) => {
+            check_file(&path)?;
+            Destination::File { path, resume: false }
+        }
+        None => stdout_for_export()?,
+    };
     let writer = DumpWriter::open(destination).map_err(|error| Failure::writing(&name, &error))?;
     let done =
         export_copies(&target.client, copies, writer).await.map_err(|error| match error {

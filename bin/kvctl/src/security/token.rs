@@ -9,12 +9,14 @@ use super::args::TokenCommand;
 use super::last_admin::{self, Loss};
 use super::{date, note_unconfirmed, print_change};
 use crate::KVCTL;
+use crate::output::private::protect_stdout;
 use crate::output::{amended, print, print_json, quoted};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, command: TokenCommand) -> Result<(), Failure> {
     match command {
         TokenCommand::Create { user, ttl } => {
+            protect_stdout()?;
             let action = format!("create a token for {}", quoted(user.as_bytes()));
             let issued = target.client.create_token(&user, ttl).await;
             print_issued(target, &issued.map_err(|error| Failure::of(&action, &error))?)
@@ -31,7 +33,8 @@ pub(crate) async fn run(target: &Target, command: TokenCommand) -> Result<(), Fa
     }
 }
 
-/// Prints only the token on standard output, so that it can be redirected to a file.
+/// Prints only the token on standard output, so that it can be redirected to a file. Call
+/// [`protect_stdout`] before the token is created, so that a refusal leaves none behind.
 pub(super) fn print_issued(target: &Target, issued: &IssuedToken) -> Result<(), Failure> {
     let IssuedToken { token, info, user, unconfirmed, .. } = issued;
     note_unconfirmed(unconfirmed);

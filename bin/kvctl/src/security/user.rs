@@ -8,6 +8,7 @@ use super::last_admin::{self, Loss};
 use super::token::print_issued;
 use super::{date, fields, print_change};
 use crate::KVCTL;
+use crate::output::private::protect_stdout;
 use crate::output::{Align, Cell, Table, amended, ask, print, print_json, quoted, size};
 use crate::target::Target;
 
@@ -79,6 +80,7 @@ pub(crate) async fn who_am_i(target: &Target) -> Result<(), Failure> {
 }
 
 async fn create(target: &Target, new: &NewUser) -> Result<(), Failure> {
+    protect_stdout()?;
     let name = &new.name;
     let issued = target.client.create_user(new).await.map_err(|error| {
         let failure = failure("create", name, &error);

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::interrupt;
 use super::progress::{Progress, print_summary};
 use crate::args::ExportArgs;
-use crate::output::terminal::Screen;
+use crate::output::private::stdout_for_export;
 use crate::output::{amended, number_of_keys, quoted};
 use crate::target::Target;
 
@@ -41,7 +41,7 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
             return Err(Failure::new(Exit::Usage, message));
         }
         Some(path) => Destination::File { path, resume: args.resume },
-        None => Destination::Stream(Box::new(Screen)),
+        None => stdout_for_export()?,
     };
     let keyspace = target.keyspace(&format!("export to {name}")).await?;
     let export = Export::open(&target.client, keyspace, args.read, format, destination).await;

@@ -51,6 +51,7 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
 fn options(args: &ImportArgs) -> ImportOptions {
     let mut options = ImportOptions::default();
     options.level = args.write;
+    options.accept_loss = args.accept_loss;
     options.ttl = args.ttl.map_or(if args.no_ttl { Ttl::Never } else { Ttl::Auto }, Ttl::After);
     options
 }

@@ -34,6 +34,7 @@ pub(super) struct Job {
     pub(super) prefix: Bytes,
     pub(super) mode: RestoreMode,
     pub(super) revive_expired: Option<Duration>,
+    pub(super) accept_loss: bool,
     pub(super) read: Level,
     pub(super) write: Level,
 }

@@ -13,7 +13,6 @@ use super::select::select;
 use super::settings::{Settings, at_least_quorum, cache, notifications, size_limit};
 use super::survey::Survey;
 use super::walk::{Pass, Walk};
-use super::write::MAX_SIBLINGS;
 use super::{
     KeyspaceAction, KeyspaceRestore, Restore, RestoreError, RestoreMode, RestoreOptions, Step,
     users,
@@ -179,6 +178,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             mode,
             action,
             counts: survey.counts,
+            skipped_keys: survey.skipped_keys,
         };
         let job = Arc::new(Job {
             read: at_least_quorum(settings.read, &self.outline.replicas),
@@ -219,6 +219,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             prefix: self.options.prefix.clone(),
             mode: self.options.mode,
             revive_expired: self.options.revive_expired,
+            accept_loss: self.options.accept_loss,
             read: at_least_quorum(settings.read, replicas),
             write: at_least_quorum(settings.write, replicas),
         }))
@@ -239,6 +240,8 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                 return Err(RestoreError::NotEmpty { keyspace: job.target().to_owned(), key });
             }
             survey.counts += batch.counts;
+            survey.trimmed_keys += batch.trimmed_keys;
+            batch.name_skipped_keys(&mut survey.skipped_keys);
             for change in &batch.changes {
                 survey.add(change);
                 self.seen.bytes += change.size as u64;
@@ -295,11 +298,11 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                 job.target_placement, source.placement
             ));
         }
-        if survey.crowded_keys > 0 {
+        if survey.trimmed_keys > 0 {
             self.warnings.push(format!(
-                "keyspace `{name}`: only the newest {MAX_SIBLINGS} siblings of a key can be \
-                 written (keys with more: {}); `kvctl backup export` shows all",
-                survey.crowded_keys
+                "keyspace `{name}`: keys with more siblings than can be written lose the older \
+                 ones (keys: {}); `kvctl backup export` shows all",
+                survey.trimmed_keys
             ));
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use kvorum_bulk::{InFlight, StopSignal, WriteWindow};
+use kvorum_client::Bytes;
 use kvorum_ring::Placement;
 
 use super::job::Job;
@@ -39,6 +40,7 @@ impl Restore {
             planned: work(&self.counts()),
             total: RestoreCounts::default(),
             keyspace: RestoreCounts::default(),
+            skipped_keys: Vec::new(),
             progress,
         };
         let result = tokio::select! {
@@ -64,6 +66,8 @@ struct Runner<'a, F> {
     total: RestoreCounts,
     /// The counts of the current keyspace.
     keyspace: RestoreCounts,
+    /// The first keys of the current keyspace that were skipped.
+    skipped_keys: Vec<Bytes>,
     progress: F,
 }
 
@@ -82,6 +86,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         let mut keyspaces = self.restore.keyspaces.clone();
         for ((step, job), report) in steps.iter().zip(jobs).zip(&mut keyspaces) {
             report.counts = self.restore_keys(step, job, &window, &pacer).await?;
+            report.skipped_keys = std::mem::take(&mut self.skipped_keys);
             if options.mode != RestoreMode::Missing && report.counts.kept > 0 {
                 warnings.push(format!(
                     "keyspace `{}` differs from the backup, because other clients wrote to it \
@@ -116,6 +121,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         let mut walk = step.walk(job).await?;
         while let Some(batch) = walk.next().await? {
             self.count(batch.counts);
+            batch.name_skipped_keys(&mut self.skipped_keys);
             for change in batch.changes {
                 // The writer paces the pages.
                 let page_bytes = change.pages.as_ref().map_or(0, |pages| pages.bytes);
@@ -231,7 +237,8 @@ impl Step {
 }
 
 fn keys(counts: &RestoreCounts) -> u64 {
-    counts.written + counts.deleted + counts.unchanged + counts.kept + counts.expired
+    let unwritten = counts.unchanged + counts.kept + counts.expired + counts.skipped;
+    counts.written + counts.deleted + unwritten
 }
 
 fn work(counts: &RestoreCounts) -> u64 {

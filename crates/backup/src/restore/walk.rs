@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use futures_util::future::try_join_all;
+use kvorum_bulk::writable_siblings;
 use kvorum_client::Bytes;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -14,6 +15,7 @@ use super::job::Job;
 use super::join::{Join, Pair};
 use super::paged::{self, Prepared};
 use super::slices::Slices;
+use super::survey::MAX_PAIR_BYTES;
 use super::{RestoreCounts, RestoreError, RestoreMode};
 use crate::backup::paged::Pages;
 use crate::format::manifest::Partition;
@@ -26,6 +28,8 @@ const BATCH_BYTES: usize = 64 << 10;
 const BATCH_PAGE_BYTES: usize = 512 << 10;
 const BATCH_ENTRIES: u64 = 1024;
 const QUEUED_BATCHES: usize = 4;
+/// Further skipped keys of a keyspace are only counted.
+const MAX_NAMED_KEYS: usize = 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pass {
@@ -49,6 +53,10 @@ pub(super) struct Batch {
     pub(super) entries: u64,
     /// A key that the mode does not allow in the target. It is counted as kept.
     pub(super) conflict: Option<Bytes>,
+    /// The keys that are counted as skipped.
+    pub(super) skipped_keys: Vec<Bytes>,
+    /// The number of changes that leave out older siblings.
+    pub(super) trimmed_keys: u64,
     pub(super) is_end_of_slice: bool,
 }
 
@@ -190,12 +198,15 @@ impl Worker {
                 .is_some_and(|entry| entry.is_original(held.value_type, &held.versions));
         let mut wanted = Wanted::default();
         let (mut size, mut pair_size) = (key.len(), key.len());
+        // The number of the newest siblings that a keyspace can take.
+        let mut writable = 0;
         if let Some(entry) = entry {
             let is_restored = |expiry| new_ttl.is_some() || is_live(expiry, now_ms);
             let live = || entry.values.iter().filter(|value| is_restored(value.expires_at_ms));
             let lengths = || live().map(|value| value.len as usize);
-            size += lengths().sum::<usize>();
-            pair_size += lengths().max().unwrap_or(0);
+            writable = writable_siblings(lengths(), MAX_PAIR_BYTES);
+            size += lengths().take(writable).sum::<usize>();
+            pair_size += lengths().take(writable).max().unwrap_or(0);
             let live = live().count();
             self.job.check_mode(&entry, live)?;
             batch.entries += 1;
@@ -223,7 +234,13 @@ impl Worker {
                 batch.counts.kept += 1;
                 batch.conflict.get_or_insert(key);
             }
+            _ if wanted.values.len() > writable && !self.job.accept_loss => {
+                batch.counts.skipped += 1;
+                batch.skipped_keys.push(Bytes::copy_from_slice(&key));
+            }
             decision => {
+                batch.trimmed_keys += u64::from(wanted.values.len() > writable);
+                wanted.values.truncate(writable);
                 if decision == Decision::Delete {
                     pages = None;
                 } else {
@@ -254,6 +271,12 @@ impl Worker {
 }
 
 impl Batch {
+    /// Adds the skipped keys to `named`, as far as there is room.
+    pub(super) fn name_skipped_keys(&self, named: &mut Vec<Bytes>) {
+        let room = MAX_NAMED_KEYS - named.len();
+        named.extend(self.skipped_keys.iter().take(room).cloned());
+    }
+
     fn is_full(&self) -> bool {
         self.changes.len() >= BATCH_CHANGES
             || self.changes.iter().map(|change| change.size).sum::<usize>() >= BATCH_BYTES

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvorum_bulk::WriteWindow;
+use kvorum_bulk::{MAX_SIBLINGS, WriteWindow};
 use kvorum_client::{Bytes, Consistency, DeleteOptions, Error, Expected, GetOptions, PutOptions};
 use tokio::sync::Mutex;
 
@@ -18,9 +18,6 @@ use crate::pace::Pacer;
 use crate::retry::retrying;
 use crate::unix_ms;
 
-/// A write that would add a sibling beyond this number is rejected. Replicas that merge concurrent
-/// writes can hold more.
-pub(super) const MAX_SIBLINGS: usize = 100;
 /// How often the siblings of a key are written before they are found in place.
 const ROUNDS: u32 = 8;
 
@@ -129,7 +126,6 @@ impl Writer {
     async fn set_siblings(&self, change: &Change, is_absent: bool) -> Result<Outcome, Error> {
         let key = &change.key;
         let mut wanted = change.wanted.clone();
-        wanted.values.truncate(MAX_SIBLINGS);
         let (mut held, mut context) =
             if is_absent { Default::default() } else { self.read(key).await? };
         for round in 0..ROUNDS {

@@ -9,8 +9,8 @@ use super::builder::{Builder, Capacity};
 use super::store::unix_ms;
 use super::writes::{Done, Write, Writes};
 use super::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, input};
-use crate::StopSignal;
 use crate::keyspace::describe;
+use crate::{MAX_SIBLINGS, StopSignal, writable_siblings};
 
 /// Writes the records of a dump to the client's keyspace, whose settings are `keyspace`.
 ///
@@ -37,6 +37,7 @@ pub async fn import(
         stop,
         stop_requests: 0,
         on_event,
+        accept_loss: options.accept_loss,
         summary: ImportSummary::default(),
         writes: Writes::new(client, keyspace, options.level, ttl),
         lines: BTreeMap::new(),
@@ -72,6 +73,7 @@ struct Pipeline<F> {
     stop: StopSignal,
     stop_requests: u32,
     on_event: F,
+    accept_loss: bool,
     summary: ImportSummary,
     /// Labelled with their lines.
     writes: Writes<u64>,
@@ -81,7 +83,7 @@ struct Pipeline<F> {
     next_line: u64,
     /// The first line that could not be stored, with its key and error.
     failed: Option<(u64, Bytes, Error)>,
-    /// Looked up for the first record, in a strong keyspace.
+    /// Looked up for the first record in a strong keyspace, and elsewhere for the first siblings.
     capacity: Option<Capacity>,
     /// The value whose last part is still to come, with its first line.
     building: Option<(u64, Builder)>,
@@ -111,7 +113,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         }
     }
 
-    async fn accept(&mut self, line: u64, record: Record) {
+    async fn accept(&mut self, line: u64, mut record: Record) {
         if self.building.as_ref().is_some_and(|(_, builder)| !builder.expects(&record)) {
             self.abandon_parts();
         }
@@ -119,17 +121,22 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
             return self.bad_line(line, &reason);
         }
         let client = &self.writes.store.client;
-        if self.capacity.is_none() && self.writes.store.is_strong {
+        let has_siblings = record.values.len() > 1;
+        if self.capacity.is_none() && (self.writes.store.is_strong || has_siblings) {
             match describe(client).await {
                 Ok(found) => self.capacity = found.as_ref().map(Capacity::of),
                 Err(error) => return self.fail(line, record.key, error),
             }
         }
         let capacity = self.capacity.unwrap_or_default();
+        if has_siblings && !self.fit_siblings(line, &mut record, capacity) {
+            return;
+        }
         if !capacity.needs_builder(&record) {
             return self.write(line, record.into()).await;
         }
-        let new = || (line, Builder::new(record.key.clone(), client.keyspace_name(), capacity));
+        let keyspace = self.writes.store.client.keyspace_name();
+        let new = || (line, Builder::new(record.key.clone(), keyspace, capacity));
         let (first_line, mut builder) = self.building.take().unwrap_or_else(new);
         if !builder.add(&record.values[0]).await {
             self.building = Some((first_line, builder));
@@ -139,6 +146,36 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
             Ok(write) => self.write(first_line, write).await,
             Err(reason) => self.bad_line(first_line, &reason),
         }
+    }
+
+    /// Returns whether the record is to be stored. If the keyspace cannot hold all its siblings, it
+    /// is a bad line, or with `accept_loss` keeps only the newest.
+    fn fit_siblings(&mut self, line: u64, record: &mut Record, capacity: Capacity) -> bool {
+        let store = &self.writes.store;
+        let keyspace = store.client.keyspace_name();
+        let count = record.values.len();
+        let lengths = record.values.iter().map(|value| value.bytes.len());
+        let writable =
+            if store.is_causal { writable_siblings(lengths, capacity.pair_bytes) } else { 1 };
+        if writable == count {
+            return true;
+        }
+        let limit = if !store.is_causal {
+            format!("`{keyspace}` is not a causal keyspace")
+        } else if writable == MAX_SIBLINGS {
+            format!("only {MAX_SIBLINGS} can be written")
+        } else {
+            format!("only {writable} fit the --max-pair of `{keyspace}`")
+        };
+        let problem = format!("`{}` has {count} siblings, but {limit}", record.key.escape_ascii());
+        if !self.accept_loss {
+            self.bad_line(line, &format!("{problem}; --accept-loss keeps the newest"));
+            return false;
+        }
+        record.values.truncate(writable);
+        let note = format!("{problem}; the older ones are left out");
+        (self.on_event)(ImportEvent::Note { line, note: &note });
+        true
     }
 
     fn abandon_parts(&mut self) {

@@ -14,7 +14,7 @@ use kvorum_dump::{Expiry, Record, Value};
 
 use super::Ttl;
 use crate::retries::Retries;
-use crate::{PageFile, WriteWindow};
+use crate::{MAX_SIBLINGS, PageFile, WriteWindow};
 
 /// Settings for writing records.
 #[derive(Debug, Clone)]
@@ -31,15 +31,9 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// Explains why the keyspace cannot hold a record, if that is so.
+    /// Explains why the keyspace cannot hold a record's type, if that is so.
     pub(super) fn objection(&self, record: &Record) -> Option<String> {
         let keyspace = self.client.keyspace_name();
-        if !self.is_causal && record.values.len() > 1 {
-            let count = record.values.len();
-            return Some(format!(
-                "the key has {count} siblings, but `{keyspace}` is not a causal keyspace"
-            ));
-        }
         let collection = record.values.iter().find(|it| !self.is_strong && !it.is_string())?;
         let value_type = ValueType::from_tag(collection.tag);
         Some(format!("the value is a {value_type}, but `{keyspace}` is not a strong keyspace"))
@@ -111,7 +105,18 @@ impl Store {
             held = self.client.get_with(record.key.clone(), &strict).await?;
         }
         let end = |expiry| self.end(expiry, now_ms);
-        for (number, value) in missing(&record.values, end, held.versions) {
+        let held_count = held.versions.len();
+        let missing = missing(&record.values, end, held.versions);
+        // A node would reject only the last writes, and leave the key with a part of the record.
+        if !missing.is_empty() && held_count + missing.len() > MAX_SIBLINGS {
+            let message = format!(
+                "`{}` has {held_count} siblings already, and cannot take {} more; merge them first",
+                record.key.escape_ascii(),
+                missing.len()
+            );
+            return Err(Error::Precondition { endpoint: String::new(), message });
+        }
+        for (number, value) in missing {
             let options = PutOptions::new().level(self.level).timeout(left()).copy(number, now_ms);
             let options = match self.end(value.expiry, now_ms) {
                 Some(unix_ms) => options.expires_at_ms(unix_ms),

@@ -15,20 +15,20 @@ const UNWRITABLE: [&str; 16] = [
 ];
 
 impl Format {
-    /// Returns the requested format, or else the one that the extension implies.
-    pub(crate) fn of(asked: Option<Format>, file: &Path) -> Format {
-        let named = match format_extension(file).as_deref() {
-            Some("jsonl" | "ndjson" | "json") => Format::Jsonl,
-            Some("csv") => Format::Csv,
-            _ => Format::Tsv,
-        };
-        asked.unwrap_or(named)
+    /// Returns the format that the extension implies, if any.
+    pub(crate) fn of(file: &Path) -> Option<Format> {
+        match format_extension(file)?.as_str() {
+            "jsonl" | "ndjson" | "json" => Some(Format::Jsonl),
+            "csv" => Some(Format::Csv),
+            "tsv" => Some(Format::Tsv),
+            _ => None,
+        }
     }
 }
 
 impl OutputFormat {
-    /// Returns the requested format, or else JSON Lines for `.jsonl` and `.ndjson` and TSV
-    /// otherwise.
+    /// Returns the requested format, or else TSV for `.tsv`, and otherwise JSON Lines, which loses
+    /// nothing.
     ///
     /// # Errors
     /// [`Error::UnsupportedExtension`] if the extension implies compression or, unless a format is
@@ -39,11 +39,7 @@ impl OutputFormat {
         if is_compressed || (asked.is_none() && UNWRITABLE.contains(&&*last)) {
             return Err(Error::UnsupportedExtension(last));
         }
-        let named = if ["jsonl", "ndjson"].contains(&&*last) {
-            OutputFormat::Jsonl
-        } else {
-            OutputFormat::Tsv
-        };
+        let named = if last == "tsv" { OutputFormat::Tsv } else { OutputFormat::Jsonl };
         Ok(asked.unwrap_or(named))
     }
 }
@@ -67,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_extension_selects_the_format_unless_one_is_given() {
+    fn only_known_extensions_select_a_format() {
         for (name, format) in [
             ("a.jsonl", Format::Jsonl),
             ("A.JSONL", Format::Jsonl),
@@ -78,12 +74,11 @@ mod tests {
             ("a.csv.zst", Format::Csv),
             ("a.tsv", Format::Tsv),
             ("a.tsv.GZ", Format::Tsv),
-            ("a.txt", Format::Tsv),
-            ("csv", Format::Tsv),
-            ("-", Format::Tsv),
         ] {
-            assert_eq!(Format::of(None, Path::new(name)), format, "{name}");
-            assert_eq!(Format::of(Some(Format::Tsv), Path::new(name)), Format::Tsv);
+            assert_eq!(Format::of(Path::new(name)), Some(format), "{name}");
+        }
+        for name in ["a.txt", "a.gz", "csv", "-"] {
+            assert_eq!(Format::of(Path::new(name)), None, "{name}");
         }
     }
 
@@ -95,12 +90,12 @@ mod tests {
         for (name, dump) in [
             ("a.tsv", OutputFormat::Tsv),
             ("A.NDJSON", OutputFormat::Jsonl),
-            ("a", OutputFormat::Tsv),
-            ("a.2026", OutputFormat::Tsv),
+            ("a", OutputFormat::Jsonl),
+            ("a.2026", OutputFormat::Jsonl),
         ] {
             assert_eq!(of(None, name), Ok(dump), "{name}");
         }
-        assert_eq!(OutputFormat::choose(None, None).unwrap(), OutputFormat::Tsv);
+        assert_eq!(OutputFormat::choose(None, None).unwrap(), OutputFormat::Jsonl);
         for name in ["a.csv", "a.XLSX", "a.json", "a.jsonl.gz"] {
             assert!(of(None, name).is_err(), "{name}");
         }

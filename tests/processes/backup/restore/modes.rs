@@ -4,7 +4,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use kvorum_client::{Client, PutOptions};
+use kvorum_client::{Client, Level, PutOptions};
 
 use super::{assert_refused, counts, describe, put_all, run, values};
 use crate::backup::harness::{
@@ -152,4 +152,49 @@ fn a_prefix_is_rewound_while_other_keys_are_written() {
         assert_eq!(values(&cluster, name, &key(100))[..2], ["milk", "milk"]);
         assert!(describe(&cluster, name).unwrap().keyspace.ttl.is_some(), "settings stay");
     });
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_key_with_too_many_siblings_is_skipped_unless_the_loss_is_accepted() {
+    let mut cluster = Cluster::start(2, &["--partitions", "4", "--replication", "2"]);
+    run(&cluster, "keyspace create carts --mode causal");
+    put_all(&cluster, "carts", "small", &["milk", "bread"], &PutOptions::new());
+    // Each replica takes 60 siblings while the other is down, and a read then merges them.
+    let put_alone = |cluster: &Cluster, node: &str| {
+        let client = Client::lazy(config(cluster, &[node]).keyspace("carts")).unwrap();
+        let alone = PutOptions::new().level(Level::One);
+        async move {
+            for number in 0..60 {
+                client.put_with("crowded", number.to_string(), &alone).await.unwrap();
+            }
+        }
+    };
+    cluster.node_mut("n2").kill();
+    block_on(async { put_alone(&cluster, "n1").await });
+    cluster.node_mut("n1").kill();
+    cluster.node_mut("n2").restart();
+    block_on(async { put_alone(&cluster, "n2").await });
+    cluster.node_mut("n1").restart();
+    cluster.wait_until_up(2);
+    let saved = values(&cluster, "carts", "crowded");
+    assert_eq!(saved.len(), 120);
+    let place = Place::directory();
+    place.create(&cluster, &[]);
+
+    let flags = ["-k", "carts", "--into", "copy", "--accept-loss"];
+    let skipping = place.run(Some(&cluster), "restore", &flags[..4]);
+    assert_eq!(skipping.status.code(), Some(4), "{skipping:?}");
+    assert!(stderr(&skipping).contains("skipped `crowded`"), "{skipping:?}");
+    let report: serde_json::Value = serde_json::from_slice(&skipping.stdout).unwrap();
+    assert_eq!(report["keyspaces"][0]["skipped_keys"][0]["key"], "crowded");
+    assert_eq!(values(&cluster, "copy", "small").len(), 2);
+    assert_eq!(values(&cluster, "copy", "crowded").len(), 0);
+
+    place.restore(&cluster, &flags);
+    let mut restored = values(&cluster, "copy", "crowded");
+    let mut newest = saved[..100].to_vec();
+    restored.sort();
+    newest.sort();
+    assert_eq!(restored, newest);
 }

@@ -3,10 +3,11 @@
 use kvorum_backup::{
     BackupInfo, KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, Restored,
 };
-use kvorum_cli::one_line;
+use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::ImportedUsers;
 use serde_json::{Value, json};
 
+use crate::KVCTL;
 use crate::backup::describe;
 use crate::output::{Align, Table, number_of_keys, quoted, size};
 
@@ -93,6 +94,27 @@ impl Report {
         }
     }
 
+    /// Names the keys that are skipped for their siblings, and fails if there are any.
+    pub(super) fn require_nothing_skipped(&self) -> Result<(), Failure> {
+        let skipped = self.counts().skipped;
+        if skipped == 0 {
+            return Ok(());
+        }
+        let verb = if self.is_done { "skipped" } else { "would skip" };
+        for keyspace in &self.keyspaces {
+            let name = quoted(keyspace.source.as_bytes());
+            for key in &keyspace.skipped_keys {
+                KVCTL.complain(&format!("{verb} {} in keyspace {name}", quoted(key)));
+            }
+        }
+        let message = format!(
+            "{verb} {} with more siblings than can be written; merge those from `kvctl backup \
+             export`, or add --accept-loss to restore the newest",
+            number_of_keys(skipped)
+        );
+        Err(Failure::new(Exit::Refused, message))
+    }
+
     pub(super) fn as_json(&self, backup: &BackupInfo, seconds: f64) -> Value {
         let keyspace = |keyspace: &KeyspaceRestore| {
             let settings = keyspace.settings.iter();
@@ -104,6 +126,8 @@ impl Report {
             json["created"] = json!(keyspace.action == KeyspaceAction::Create);
             json["altered"] = json!(keyspace.action == KeyspaceAction::Alter);
             json["settings"] = settings.collect();
+            let skipped = keyspace.skipped_keys.iter().map(|key| kvorum_client::json::key(key));
+            json["skipped_keys"] = json!(skipped.collect::<Vec<_>>());
             json
         };
         let mut json = counts_as_json(self.counts());
@@ -147,6 +171,7 @@ fn counts_as_json(counts: RestoreCounts) -> Value {
         "kept": counts.kept,
         "deleted": counts.deleted,
         "expired": counts.expired,
+        "skipped": counts.skipped,
         "bytes": counts.bytes,
     })
 }
