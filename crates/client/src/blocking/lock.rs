@@ -5,8 +5,8 @@ use std::time::Instant;
 use super::runtime::Runtime;
 use crate::Error;
 
-/// A lock that has been acquired; see [`crate::Lock`]. Nothing renews it in the background: call
-/// [`Lock::renew`] before [`Lock::valid_until`].
+/// A lock that has been acquired; see [`crate::Lock`]. The client's thread renews it until it is
+/// released or dropped. Renewals can fail, so long work should check [`Lock::is_held`].
 #[derive(Debug)]
 #[must_use = "the lock stays taken until it is released, or its TTL ends"]
 pub struct Lock {
@@ -25,6 +25,12 @@ impl Lock {
     #[must_use]
     pub fn valid_until(&self) -> Instant {
         self.inner.valid_until().into_std()
+    }
+
+    /// Whether [`Lock::valid_until`] is still ahead, and no renewal has found the lock lost.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.inner.is_held()
     }
 
     /// Restarts the TTL. Returns false if the lock has been lost.

@@ -6,19 +6,23 @@
 //! which it recognises such an attempt and takes the lock over from it. The rest of the value,
 //! ` since MILLISECONDS by NAME`, only informs waiters.
 
+mod lease;
 mod waiter;
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
+use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::random_id;
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::Failures;
 use crate::{Client, Error, Expected, UpdateOptions};
+use lease::Lease;
 use waiter::Waiter;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
@@ -32,10 +36,14 @@ const MAX_BACKOFF: Duration = Duration::from_millis(250);
 pub struct LockOptions {
     ttl: Option<Duration>,
     wait: Option<Duration>,
+    is_renewed_by_hand: bool,
 }
 
-/// A lock that has been acquired. If it is dropped without [`Lock::release`], it stays taken until
-/// its TTL ends.
+/// A lock that has been acquired. A task of the runtime renews it for as long as this value exists,
+/// so the holder must not block the runtime's threads. If it is dropped without [`Lock::release`],
+/// it stays taken until its TTL ends. If it is leaked, it stays taken until the runtime ends.
+///
+/// Renewals can fail. [`Lock::is_held`] and [`Lock::keep_alive`] tell the holder when to stop.
 ///
 /// A holder that is paused, or a node whose clock is ahead, can end the lock without the holder
 /// noticing in time. To be safe from that, pass [`Lock::token`] to the protected resource, and have
@@ -43,13 +51,10 @@ pub struct LockOptions {
 #[derive(Debug)]
 #[must_use = "the lock stays taken until it is released, or its TTL ends"]
 pub struct Lock {
-    client: Client,
-    name: Bytes,
-    holder: Bytes,
+    lease: Arc<Lease>,
     token: u64,
-    ttl: Duration,
-    /// When the last successful request was started. The TTL began no earlier.
-    renewed: Instant,
+    /// The task that renews the lock, unless the holder does.
+    renewer: Option<AbortHandle>,
 }
 
 /// The holder of a lock, by its own account.
@@ -84,13 +89,14 @@ pub enum LockLost {
 }
 
 impl LockOptions {
-    /// A TTL of 10 seconds, and no limit on waiting.
+    /// A TTL of 10 seconds, renewal in the background, and no limit on waiting.
     #[must_use]
     pub fn new() -> LockOptions {
         LockOptions::default()
     }
 
-    /// Sets how long the lock lasts unless it is renewed: from 100 ms to a day.
+    /// Sets how long the lock lasts after its last renewal, and so how long others wait for a
+    /// holder that has died: from 100 ms to a day.
     #[must_use]
     pub fn ttl(mut self, ttl: impl Into<Option<Duration>>) -> LockOptions {
         self.ttl = ttl.into();
@@ -101,6 +107,14 @@ impl LockOptions {
     #[must_use]
     pub fn wait(mut self, wait: impl Into<Option<Duration>>) -> LockOptions {
         self.wait = wait.into();
+        self
+    }
+
+    /// With `false`, the lock ends with its TTL even while it is in use, unless the holder calls
+    /// [`Lock::renew`] or [`Lock::keep_alive`].
+    #[must_use]
+    pub fn auto_renew(mut self, is_enabled: bool) -> LockOptions {
+        self.is_renewed_by_hand = !is_enabled;
         self
     }
 }
@@ -176,11 +190,10 @@ impl Client {
             let is_over = deadline.is_some_and(|deadline| Instant::now() >= deadline);
             match result {
                 Ok(compared) if compared.is_applied => {
-                    let (client, name, token) = (self.clone(), name.clone(), compared.version);
-                    let lock = Lock { client, name, holder, token, ttl, renewed };
+                    let lease = Lease::new(self.clone(), name.clone(), holder, ttl, renewed);
                     // A slow request may have used up the TTL.
-                    if is_over || Instant::now() < lock.valid_until() {
-                        return Ok(Some(lock));
+                    if is_over || lease.is_held() {
+                        return Ok(Some(Lock::start(lease, compared.version, options)));
                     }
                     outage = None;
                 }
@@ -219,6 +232,17 @@ impl Client {
 }
 
 impl Lock {
+    fn start(lease: Lease, token: u64, options: &LockOptions) -> Lock {
+        let lease = Arc::new(lease);
+        let mut renewer = None;
+        if !options.is_renewed_by_hand {
+            let lease = Arc::clone(&lease);
+            let task = tokio::spawn(async move { lease.keep_renewing().await });
+            renewer = Some(task.abort_handle());
+        }
+        Lock { lease, token, renewer }
+    }
+
     /// The fencing token, which is higher than that of every earlier holder. Renewals keep it.
     #[must_use]
     pub fn token(&self) -> u64 {
@@ -228,14 +252,21 @@ impl Lock {
     /// How long the lock lasts after each renewal.
     #[must_use]
     pub fn ttl(&self) -> Duration {
-        self.ttl
+        self.lease.ttl()
     }
 
     /// The time until which the lock is held without a renewal. It leaves a tenth of the TTL for
     /// clock differences between the nodes, and for the holder to stop.
     #[must_use]
     pub fn valid_until(&self) -> Instant {
-        self.renewed + self.ttl - self.ttl / 10
+        self.lease.valid_until()
+    }
+
+    /// Whether [`Lock::valid_until`] is still ahead, and no renewal has found the lock lost. It
+    /// sends no request, so long work can check it between its steps.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.lease.is_held()
     }
 
     /// Restarts the TTL. Returns false if the lock has been lost.
@@ -244,11 +275,12 @@ impl Lock {
     /// As [`Client::compare_and_set`]. [`Lock::valid_until`] then stays unchanged, and the call can
     /// be repeated.
     pub async fn renew(&mut self) -> Result<bool, Error> {
-        self.renew_within(self.client.timeout()).await
+        self.lease.renew().await
     }
 
-    /// Renews the lock after each third of its TTL, and returns only when it is lost, at
-    /// [`Lock::valid_until`] at the latest. It is safe to cancel.
+    /// Returns only when the lock is lost, at [`Lock::valid_until`] at the latest. Meanwhile the
+    /// lock is renewed after each third of its TTL, even without [`LockOptions::auto_renew`]. It is
+    /// safe to cancel.
     pub async fn keep_alive(&mut self) -> LockLost {
         self.keep_alive_with_margin(Duration::ZERO).await
     }
@@ -256,27 +288,13 @@ impl Lock {
     /// Like [`Lock::keep_alive`], but gives up `margin` before [`Lock::valid_until`], for work that
     /// takes time to stop. The margin is capped at a third of the TTL.
     pub async fn keep_alive_with_margin(&mut self, margin: Duration) -> LockLost {
-        let margin = margin.min(self.ttl / 3);
-        // A renewal that hangs must leave time for another.
-        let timeout = self.client.timeout().min(self.ttl / 3);
-        loop {
-            sleep_until(self.renewed + self.ttl / 3).await;
-            let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
-            let mut failure = None;
-            let renewed = timeout_at(self.valid_until() - margin, async {
-                loop {
-                    match self.renew_within(timeout).await {
-                        Ok(is_held) => return is_held,
-                        Err(error) => failure = Some(error),
-                    }
-                    sleep(backoff.pause()).await;
-                }
-            });
-            match renewed.await {
-                Ok(true) => (),
-                Ok(false) => return LockLost::Taken,
-                Err(_) => return LockLost::NotRenewed(failure),
-            }
+        let lost = self.lease.lost(margin.min(self.ttl() / 3));
+        if self.renewer.is_some() {
+            return lost.await;
+        }
+        tokio::select! {
+            lost = lost => lost,
+            () = self.lease.keep_renewing() => LockLost::Taken,
         }
     }
 
@@ -286,19 +304,21 @@ impl Lock {
     /// # Errors
     /// As [`Client::compare_and_set`]. The lock then ends with its TTL at the latest.
     pub async fn release(self) -> Result<bool, Error> {
-        let compared = self.client.compare_and_delete(self.name, Expected::Value(self.holder));
-        Ok(compared.await?.is_applied)
+        self.stop_renewing();
+        self.lease.release().await
     }
 
-    async fn renew_within(&mut self, timeout: Duration) -> Result<bool, Error> {
-        let started = Instant::now();
-        let options = UpdateOptions::new().ttl(self.ttl).timeout(timeout);
-        let (expected, value) = (Expected::Value(self.holder.clone()), Some(self.holder.clone()));
-        let compared = self.client.compare(self.name.clone(), expected, value, &options).await?;
-        if compared.is_applied {
-            self.renewed = started;
+    fn stop_renewing(&self) {
+        if let Some(renewer) = &self.renewer {
+            renewer.abort();
         }
-        Ok(compared.is_applied)
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // Work that the holder has started may still run, so the lock is left to expire.
+        self.stop_renewing();
     }
 }
 

@@ -188,6 +188,42 @@ async fn a_lost_lock_is_neither_renewed_nor_released() {
 }
 
 #[tokio::test]
+async fn a_lock_is_renewed_until_it_is_dropped_unless_that_is_turned_off() {
+    let (register, node, client) = register().await;
+    let options = LockOptions::new().ttl(Duration::from_millis(100)).wait(Duration::ZERO);
+    // The lock has a clone of the client, and so has the task that renews it.
+    let lock = client.lock("l", &options).await.unwrap().unwrap();
+    let acquired = lock.valid_until();
+    while lock.valid_until() < acquired + 2 * lock.ttl() {
+        let count = node.log().count();
+        node.until("the lock is renewed", |log| log.count() > count).await;
+    }
+    drop((lock, client));
+    node.until("nothing uses the client any more", |log| log.ended == log.sessions).await;
+
+    register.lock().unwrap().set(None);
+    let client = self::client(&[&node]);
+    let lock = client.lock("l", &options.auto_renew(false)).await.unwrap().unwrap();
+    tokio::time::sleep_until(lock.valid_until()).await;
+    assert!(!lock.is_held());
+}
+
+#[tokio::test]
+async fn a_holder_learns_from_a_renewal_that_its_lock_is_gone() {
+    for is_automatic in [true, false] {
+        let (register, _node, client) = register().await;
+        let options = LockOptions::new().ttl(Duration::from_secs(3600)).auto_renew(is_automatic);
+        let mut lock = client.lock("l", &options).await.unwrap().unwrap();
+        assert!(lock.is_held());
+        register.lock().unwrap().set(None);
+        // The fake has paused the clock. Skip to the first renewal.
+        tokio::time::advance(lock.ttl() / 3).await;
+        assert!(matches!(lock.keep_alive().await, LockLost::Taken));
+        assert!(!lock.is_held() && !lock.release().await.unwrap());
+    }
+}
+
+#[tokio::test]
 async fn updates_avoid_a_node_that_rejects_them() {
     let (starting, second) = (Fake::start(|_| error(Kind::Rejected)).await, Fake::healthy().await);
     let client = client(&[&starting, &second]);
