@@ -61,6 +61,10 @@ def test_siblings_are_never_hidden(client, create_keyspace):
         carts.get("ada")
     entry = raised.value.entry
     assert {value.data for value in entry.values} == {b"milk", b"eggs"}
+    for found in [carts.read("ada"), next(carts.scan())]:
+        assert found.newest == entry.values[0].data
+        with pytest.raises(kvorum.SiblingsError):
+            _ = found.value
     carts.put("ada", "tea")
     carts.delete("ada", context=entry.context)
     assert carts.get("ada") == b"tea"
@@ -192,12 +196,57 @@ def test_a_lost_lock_is_reported_and_leaves_the_next_holder_alone(strong):
     second.release()
 
 
-def test_keep_alive_renews_a_lock_until_it_is_released(strong):
+@pytest.mark.parametrize("auto_renew", [True, False])
+def test_keep_alive_renews_a_lock_until_it_is_released(strong, auto_renew):
     with ThreadPoolExecutor() as threads, strong.watch(key="lock") as watch:
-        with strong.lock("lock", ttl=12) as lock:
+        with strong.lock("lock", ttl=12, auto_renew=auto_renew) as lock:
             renewing = threads.submit(lock.keep_alive)
             assert [next(watch).type, next(watch).type] == ["put", "put"]
         renewing.result()
+
+
+def test_a_lock_is_renewed_even_if_its_holder_blocks_the_event_loop(
+    endpoints: list[str], strong: kvorum.Client, strong_keyspace: str
+) -> None:
+    async def main() -> None:
+        async with kvorum.AsyncClient(endpoints, strong_keyspace, timeout=60) as client:
+            with strong.watch() as watch, strong.lock("blocking", ttl=12) as blocking:
+                async with client.lock("async", ttl=12) as lock:
+                    unseen = [b"blocking", b"async"] * 2
+                    while unseen:
+                        event = next(watch)
+                        assert event.type == "put"
+                        if event.key in unseen:
+                            unseen.remove(event.key)
+                    assert lock.is_held and blocking.is_held
+            assert not lock.is_held and not blocking.is_held
+
+    asyncio.run(main())
+
+
+def test_a_lock_expires_if_it_is_forgotten_or_renewal_is_off(strong: kvorum.Client) -> None:
+    with strong.watch() as watch:
+        strong.lock("forgotten", ttl=2).acquire()
+        manual = strong.lock("manual", ttl=2, auto_renew=False)
+        manual.acquire()
+        held = {b"forgotten", b"manual"}
+        while held:
+            event = next(watch)
+            if event.type == "expire":
+                held.discard(event.key)
+    assert not manual.is_held
+
+
+def test_a_holder_learns_from_a_renewal_that_its_lock_is_gone(strong: kvorum.Client) -> None:
+    lock = strong.lock("lock", ttl=3)
+    lock.acquire()
+    strong.put("lock", "another holder")
+    with pytest.raises(kvorum.LockLostError):
+        lock.keep_alive()
+    assert not lock.is_held
+    with pytest.raises(kvorum.LockLostError):
+        lock.release()
+    assert strong.get("lock") == b"another holder"
 
 
 def test_a_watch_continues_from_a_listing_and_shares_cursors_with_kvctl(

@@ -36,3 +36,17 @@ def test_a_malformed_token_is_not_quoted():
     with pytest.raises(ValueError, match="token") as raised:
         kvorum.Client("127.0.0.1:1", token="top\nsecret")
     assert "secret" not in str(raised.value)
+
+
+@pytest.mark.parametrize("client_class", [kvorum.Client, kvorum.AsyncClient])
+def test_without_tls_a_token_goes_only_to_loopback(client_class: type) -> None:
+    """A client connects with its first request, so nothing is sent here."""
+    client_class("127.0.0.1:1,localhost,[::1]:1,[::ffff:127.0.0.1]", token="kvt_1")
+    for remote in ["192.0.2.1", "[2001:db8::1]:1", "localhost.example", "127.0.0.1,db1.example"]:
+        with pytest.raises(ValueError, match="token_without_tls"):
+            client_class(remote, token="kvt_1")
+        with pytest.raises(ValueError, match="cluster key"):
+            client_class(remote, token="kvk_1", token_without_tls=True)
+        client_class(remote)
+        client_class(remote, token="kvt_1", tls=True)
+        client_class(remote, token="kvt_1", token_without_tls=True)

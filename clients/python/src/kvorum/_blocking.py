@@ -104,6 +104,10 @@ class Lock:
     def token(self) -> int:
         return self._inner.token
 
+    @property
+    def is_held(self) -> bool:
+        return self._inner.is_held
+
     acquire = _blocking(AsyncLock.acquire)
     renew = _blocking(AsyncLock.renew)
     keep_alive = _blocking(AsyncLock.keep_alive)
@@ -138,6 +142,7 @@ class Client:
         *,
         timeout: Seconds = DEFAULT_TIMEOUT,
         token: str | None = None,
+        token_without_tls: bool = False,
         tls: bool = False,
         tls_ca: File | None = None,
         tls_cert: File | None = None,
@@ -148,6 +153,7 @@ class Client:
             keyspace,
             timeout=timeout,
             token=token,
+            token_without_tls=token_without_tls,
             tls=tls,
             tls_ca=tls_ca,
             tls_cert=tls_cert,

@@ -20,7 +20,7 @@ from ._arguments import (
 )
 from ._batch import run_batch, to_keys
 from ._cursor import Cursor
-from ._dialer import Dialer, File, parse_endpoints, tls_credentials
+from ._dialer import Dialer, File, check_unencrypted_token, parse_endpoints, tls_credentials
 from ._errors import (
     ContendedError,
     InvalidRequestError,
@@ -65,16 +65,23 @@ class AsyncClient:
         *,
         timeout: Seconds = DEFAULT_TIMEOUT,
         token: str | None = None,
+        token_without_tls: bool = False,
         tls: bool = False,
         tls_ca: File | None = None,
         tls_cert: File | None = None,
         tls_key: File | None = None,
     ) -> None:
-        """Any of the PEM files switches TLS on. Without `tls_ca`, it trusts the public CAs."""
+        """Any of the PEM files switches TLS on. Without `tls_ca`, it trusts the public CAs.
+
+        Without TLS, a `token` needs endpoints on loopback, or `token_without_tls`.
+        """
+        addresses = parse_endpoints(endpoints)
         credentials = None
         if tls or tls_ca or tls_cert or tls_key:
             credentials = tls_credentials(tls_ca, tls_cert, tls_key)
-        self._nodes = Nodes(parse_endpoints(endpoints), Dialer(credentials, token))
+        elif token is not None:
+            check_unencrypted_token(token, addresses, is_allowed=token_without_tls)
+        self._nodes = Nodes(addresses, Dialer(credentials, token))
         self._keyspace = keyspace
         self._timeout = to_timeout(timeout)
 
@@ -388,10 +395,21 @@ class AsyncClient:
                     return result
             await self._nodes.waiter.sleep(next(pauses))
 
-    def lock(self, name: Data, *, ttl: Seconds = 10, wait: Seconds = math.inf) -> AsyncLock:
-        """A lock in a strong keyspace, for a `with` block. It expires unless it is renewed."""
+    def lock(
+        self, name: Data, *, ttl: Seconds = 10, wait: Seconds = math.inf, auto_renew: bool = True
+    ) -> AsyncLock:
+        """A lock in a strong keyspace, for a `with` block.
+
+        It is renewed while it is held, so `ttl` only bounds the wait for a holder that has died.
+        Without `auto_renew`, it expires after `ttl` unless you call `renew` or `keep_alive`.
+        """
         return AsyncLock(
-            self, self._nodes.waiter, to_bytes(name), to_seconds(ttl), to_seconds(wait)
+            self,
+            self._nodes.waiter,
+            to_bytes(name),
+            ttl=to_seconds(ttl),
+            wait=to_seconds(wait),
+            auto_renew=auto_renew,
         )
 
     async def watch(

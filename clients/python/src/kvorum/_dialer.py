@@ -1,5 +1,6 @@
 """Opens connections with a client's credentials, and only to one cluster."""
 
+import ipaddress
 import os
 import re
 from collections.abc import Iterable
@@ -10,6 +11,7 @@ import grpc
 File = str | os.PathLike[str]
 
 _CLUSTER_HEADER = "kvorum-cluster"
+_CLUSTER_KEY_PREFIX = "kvk_"
 _ENDPOINT = re.compile(r"(?P<host>[\w.-]+|\[[0-9a-fA-F:.]+\])(:(?P<port>\d{1,5}))?")
 _OPTIONS = [
     # A key with many siblings can be this large.
@@ -47,6 +49,34 @@ def tls_credentials(
         private_key=Path(key or cert).read_bytes() if cert else None,
         certificate_chain=Path(cert).read_bytes() if cert else None,
     )
+
+
+def check_unencrypted_token(token: str, endpoints: list[str], *, is_allowed: bool) -> None:
+    """Raises `ValueError` if connections without TLS would show the token to the network."""
+    for endpoint in endpoints:
+        if _is_loopback(endpoint.rsplit(":", 1)[0]):
+            continue
+        # No option covers the cluster key's token: it has all rights and cannot be revoked.
+        if token.strip().startswith(_CLUSTER_KEY_PREFIX):
+            raise ValueError(
+                f"the cluster key's token is not sent to {endpoint} without TLS; pass `tls_ca`"
+            )
+        if not is_allowed:
+            raise ValueError(
+                f"the token is not sent to {endpoint} without TLS; pass `tls_ca`, or "
+                "`token_without_tls=True` to let the network read it"
+            )
+
+
+def _is_loopback(host: str) -> bool:
+    """Other names do not count even if they resolve to loopback, because that can change."""
+    try:
+        address = ipaddress.ip_address(host.strip("[]"))
+    except ValueError:
+        return host.lower() == "localhost"
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped:
+        return address.ipv4_mapped.is_loopback
+    return address.is_loopback
 
 
 class Dialer:

@@ -1,9 +1,13 @@
 """The exceptions. A failed request is either rejected or indeterminate."""
 
+from typing import TYPE_CHECKING
+
 import grpc
 
 from ._proto import kv_pb2
-from ._results import Entry
+
+if TYPE_CHECKING:
+    from ._results import Entry
 
 
 class Error(Exception):
@@ -54,9 +58,9 @@ class CursorExpiredError(RejectedError):
 
 
 class SiblingsError(RejectedError):
-    """`get` has found concurrent values. Merge them, and put the result with their context."""
+    """The key has concurrent values. Merge them, and put the result with their context."""
 
-    entry: Entry
+    entry: "Entry"
 
 
 class BatchError(Error):
@@ -104,12 +108,8 @@ def from_status(status: grpc.RpcError, endpoint: str) -> RejectedError:
     return _BY_STATUS.get(status.code(), UnavailableError)(f"{endpoint}: {status.details()}")
 
 
-def only_value(entry: Entry) -> bytes | None:
+def only_value(entry: "Entry") -> bytes | None:
     """The value of an entry, unless plain bytes would misrepresent it."""
-    if len({value.data for value in entry.values}) > 1:
-        error = SiblingsError(f"{entry.key!r} has concurrent values; `read` returns all of them")
-        error.entry = entry
-        raise error
     if entry.values and entry.values[0].value_type != kv_pb2.VALUE_TYPE_STRING:
         raise PreconditionError(
             f"{entry.key!r} is a Redis collection; use a Redis client or `read`"

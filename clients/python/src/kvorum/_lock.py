@@ -1,27 +1,36 @@
 """A lock is a key with a TTL, whose value names its holder, as in `kvctl lock` and in Rust."""
 
-import contextlib
 import itertools
 import os
 import secrets
 import time
+import weakref
 from typing import TYPE_CHECKING
 
-from ._errors import ContendedError, Error, IndeterminateError, LockLostError, UnavailableError
+from ._errors import ContendedError, Error
+from ._lease import Lease
 from ._waiting import Waiter, backoff
 
 if TYPE_CHECKING:
     from ._client import AsyncClient
 
-_TRUSTED_SHARE = 0.9
-"""The rest of the TTL allows for clocks that run at different speeds."""
-
 
 class AsyncLock:
-    """A lock with a TTL and a fencing token. Each thread or task needs an object of its own."""
+    """A lock with a TTL and a fencing token. Each thread or task needs an object of its own.
+
+    A thread renews the lock until it is released, its client is closed, or this object is garbage.
+    In the last two cases it stays taken until its TTL ends.
+    """
 
     def __init__(
-        self, client: "AsyncClient", waiter: Waiter, name: bytes, ttl: float, wait: float
+        self,
+        client: "AsyncClient",
+        waiter: Waiter,
+        name: bytes,
+        *,
+        ttl: float,
+        wait: float,
+        auto_renew: bool,
     ) -> None:
         if not 0.1 <= ttl <= 86_400:
             raise ValueError(f"the TTL of a lock must be from 0.1 s to a day, not {ttl} s")
@@ -32,12 +41,18 @@ class AsyncLock:
         self._name = name
         self._ttl = ttl
         self._wait = wait
-        self._holder: str | None = None
-        self._renewed = 0.0
+        self._auto_renew = auto_renew
+        self._lease: Lease | None = None
+
+    @property
+    def is_held(self) -> bool:
+        """False once the lock may have expired. Long work should check this between its steps."""
+        lease = self._lease
+        return lease is not None and lease.is_held
 
     async def acquire(self) -> None:
         """Waits for the lock. Raises `ContendedError` if others keep it for all of the wait."""
-        if self._holder is not None:
+        if self._lease is not None:
             raise RuntimeError("this object holds its lock already; release it first")
         deadline = time.monotonic() + self._wait
         pauses = backoff(0.01, 0.25)
@@ -45,11 +60,16 @@ class AsyncLock:
         for attempt in itertools.count(1):
             # No two attempts write the same value, so a key that has it was held without a break.
             holder = f"{prefix}-{attempt} since {time.time() * 1000:.0f} by process {os.getpid()}"
-            self._renewed = time.monotonic()
+            lease = Lease(self._client, self._name, holder, self._ttl)
             result = await self._client.compare_and_set(self._name, None, holder, ttl=self._ttl)
             # A slow request may have used up the TTL.
-            if result and self._time_left() > 0:
-                self._holder = holder
+            if result and lease.is_held:
+                if self._auto_renew:
+                    lease.renew_in_background(self._waiter)
+                # Nobody can release the lock after this object is gone, so it must then expire.
+                self._end_lease = weakref.finalize(self, lease.end)
+                self._end_lease.atexit = False
+                self._lease = lease
                 self.token = result.version
                 return
             if time.monotonic() >= deadline:
@@ -58,25 +78,32 @@ class AsyncLock:
 
     async def renew(self) -> None:
         """Starts the TTL again. Raises `LockLostError` if it had ended."""
-        await self._renew(self._held_as(), None)
+        lease = self._current_lease()
+        await lease.renew(None)
+        if lease.is_taken:
+            raise lease.loss()
 
     async def keep_alive(self) -> None:
-        """Renews the lock until it is released. Raises `LockLostError` once it may have expired."""
-        holder = self._holder
-        while holder is not None and self._holder == holder:
-            if self._time_left() <= 0:
-                raise LockLostError(f"the lock {self._name!r} could not be renewed within its TTL")
-            if time.monotonic() - self._renewed >= self._ttl / 3:
-                with contextlib.suppress(UnavailableError, IndeterminateError):
-                    await self._renew(holder, max(self._time_left() / 2, 0.001))
-            await self._waiter.sleep(min(self._ttl / 20, 0.1))
+        """Returns when the lock is released, and raises `LockLostError` once it may have expired.
+
+        Meanwhile the lock is renewed, even without `auto_renew`.
+        """
+        lease = self._lease
+        while lease is not None and not lease.has_ended:
+            if not lease.is_held:
+                raise lease.loss()
+            if not self._auto_renew:
+                await lease.renew_if_due()
+            await self._waiter.sleep(lease.pause)
 
     async def release(self) -> None:
         """Raises `LockLostError` if the lock had expired."""
-        holder = self._held_as()
-        self._holder = None
-        if not await self._client.compare_and_set(self._name, holder, None):
-            raise self._lost()
+        lease = self._current_lease()
+        self._lease = None
+        self._end_lease.detach()
+        lease.end()
+        if not await self._client.compare_and_set(self._name, lease.holder, None):
+            raise lease.loss()
 
     async def __aenter__(self) -> "AsyncLock":
         await self.acquire()
@@ -90,22 +117,7 @@ class AsyncLock:
             if exception_type is None:
                 raise
 
-    async def _renew(self, holder: str, timeout: float | None) -> None:
-        started = time.monotonic()
-        if await self._client.compare_and_set(
-            self._name, holder, holder, ttl=self._ttl, timeout=timeout
-        ):
-            self._renewed = started
-        elif self._holder == holder:
-            raise self._lost()
-
-    def _held_as(self) -> str:
-        if self._holder is None:
+    def _current_lease(self) -> Lease:
+        if self._lease is None:
             raise RuntimeError("the lock is not held; use `with` or `acquire` first")
-        return self._holder
-
-    def _time_left(self) -> float:
-        return self._renewed + self._ttl * _TRUSTED_SHARE - time.monotonic()
-
-    def _lost(self) -> LockLostError:
-        return LockLostError(f"the lock {self._name!r} has expired; renew it, or raise its TTL")
+        return self._lease

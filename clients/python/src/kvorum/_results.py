@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Literal
 
+from ._errors import SiblingsError
 from ._proto import kv_pb2
 
 
@@ -33,7 +34,19 @@ class Entry:
 
     @property
     def value(self) -> bytes | None:
-        """The newest value."""
+        """The value, or None. Raises `SiblingsError` if there are several that differ."""
+        if any(value.data != self.newest for value in self.values[1:]):
+            error = SiblingsError(
+                f"{self.key!r} has concurrent values; `read` it, and merge its `values` or take "
+                "the `newest`"
+            )
+            error.entry = self
+            raise error
+        return self.newest
+
+    @property
+    def newest(self) -> bytes | None:
+        """The newest value, whatever its siblings are. A write with `context` replaces them too."""
         return self.values[0].data if self.values else None
 
     @property

@@ -25,6 +25,9 @@ class Waiter(Protocol):
     async def run_copies(self, worker: Worker, copies: int) -> None:
         """Runs copies of a worker concurrently, until all have ended."""
 
+    def run(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        """Runs a coroutine to its end, on a thread that has no event loop."""
+
 
 class AsyncWaiter:
     async def wait(self, future: Future[Any], seconds: float) -> None:
@@ -51,6 +54,9 @@ class AsyncWaiter:
     async def run_copies(self, worker: Worker, copies: int) -> None:
         await asyncio.gather(*(worker() for _ in range(copies)))
 
+    def run(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        asyncio.run(coroutine)
+
 
 class BlockingWaiter:
     async def wait(self, future: Future[Any], seconds: float) -> None:
@@ -66,6 +72,9 @@ class BlockingWaiter:
         threads.shutdown(wait=False)
         for future in running:
             future.result()
+
+    def run(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        finish(coroutine)
 
 
 def finish(coroutine: Coroutine[Any, Any, T]) -> T:
