@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use clap::builder::BoolishValueParser;
 use kvorum_auth::Token;
 use kvorum_client::{AuthToken, ClientTls, Credentials, IdentityFiles};
 use kvorum_textfile::{Encoding, TextFile};
@@ -30,6 +31,15 @@ pub struct CredentialArgs {
     /// Read the token from this file instead of the variable KVORUM_TOKEN
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
     token_file: Option<PathBuf>,
+    /// Send the token to other machines even without TLS, where the network can read it
+    #[arg(
+        long,
+        env = "KVORUM_TOKEN_WITHOUT_TLS",
+        value_parser = BoolishValueParser::new(),
+        global = true,
+        help_heading = HEADING
+    )]
+    token_without_tls: bool,
     /// Act as an admin with the nodes' cluster key; needs TLS, except on loopback
     #[arg(long, value_name = "FILE", global = true, help_heading = HEADING)]
     cluster_key_file: Option<PathBuf>,
@@ -49,7 +59,7 @@ impl CredentialArgs {
     pub fn load(&self) -> Result<Credentials, Failure> {
         let variable = std::env::var_os(TOKEN_VARIABLE).unwrap_or_default();
         let usage = |message| Failure::new(Exit::Usage, message);
-        let mut credentials = Credentials::new();
+        let mut credentials = Credentials::new().token_without_tls(self.token_without_tls);
         if let Some(tls) = self.load_tls().map_err(usage)? {
             credentials = credentials.tls(tls);
         }

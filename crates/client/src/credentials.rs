@@ -34,6 +34,7 @@ pub struct Credentials {
     /// Unwind safe because it is immutable, which keeps `Config` unwind safe.
     tls: Option<Arc<AssertUnwindSafe<ClientTls>>>,
     token: Option<AuthToken>,
+    allows_token_without_tls: bool,
 }
 
 /// A bearer token, as `kvctl user create` prints it. `Debug` does not show it.
@@ -55,12 +56,27 @@ impl Credentials {
         self
     }
 
-    /// Sends this token with every call. Without TLS, anyone on the network path can read it. A
-    /// token from the cluster key is sent without TLS only to loopback addresses.
+    /// Sends this token with every call. Without TLS, it goes only to loopback addresses: any other
+    /// endpoint is an [`Error::Config`], and other members are reached through the endpoints.
     #[must_use]
     pub fn token(mut self, token: AuthToken) -> Credentials {
         self.token = Some(token);
         self
+    }
+
+    /// Sends the token to any address even without TLS, so that anyone on the network path can read
+    /// it. The token of a cluster key is never sent in this way.
+    #[must_use]
+    pub fn token_without_tls(mut self, is_allowed: bool) -> Credentials {
+        self.allows_token_without_tls = is_allowed;
+        self
+    }
+
+    /// Whether a user's token or password may be sent to `host`: with TLS, on loopback, or after
+    /// [`Credentials::token_without_tls`].
+    #[must_use]
+    pub fn may_send_secret_to(&self, host: &str) -> bool {
+        self.is_encrypted() || is_loopback(host) || self.allows_token_without_tls
     }
 
     /// Whether connections use TLS.
@@ -81,17 +97,23 @@ impl Credentials {
         Some(header)
     }
 
-    /// Fails if a connection to `host` would reveal the cluster key's token. Unlike a user's token,
-    /// it has all rights and cannot be revoked.
+    /// Fails if a connection to `host` would reveal the token.
     pub(crate) fn check_host(&self, host: &str) -> Result<(), Error> {
-        let is_key = self.token.as_ref().is_some_and(|it| it.0.starts_with(CLUSTER_KEY_PREFIX));
-        if !is_key || self.is_encrypted() || is_loopback(host) {
-            return Ok(());
+        let Some(token) = &self.token else { return Ok(()) };
+        // No option covers the cluster key's token: it has all rights and cannot be revoked.
+        if token.0.starts_with(CLUSTER_KEY_PREFIX) && !self.is_encrypted() && !is_loopback(host) {
+            return Err(Error::Config(format!(
+                "the cluster key's token is not sent to {host} without TLS; use TLS (--tls-ca), \
+                 or connect to 127.0.0.1 on the node's own machine"
+            )));
         }
-        Err(Error::Config(format!(
-            "the cluster key's token is not sent to {host} without TLS; use TLS (--tls-ca), or \
-             connect to 127.0.0.1 on the node's own machine"
-        )))
+        if !self.may_send_secret_to(host) {
+            return Err(Error::Config(format!(
+                "the token is not sent to {host} without TLS; use TLS (--tls-ca), or let the \
+                 network read it (--token-without-tls, in Rust Credentials::token_without_tls)"
+            )));
+        }
+        Ok(())
     }
 }
 
@@ -154,13 +176,17 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_key_is_sent_unencrypted_only_to_loopback() {
+    fn a_token_is_sent_unencrypted_only_to_loopback_unless_that_is_allowed() {
         for host in ["127.0.0.1", "127.8.0.1", "[::1]", "[::ffff:127.0.0.1]", "LocalHost"] {
             assert!(with_token("kvk_1").check_host(host).is_ok(), "{host}");
+            assert!(with_token("kvt_1").check_host(host).is_ok(), "{host}");
         }
         for host in ["192.0.2.1", "[2001:db8::1]", "localhost.example", "127.0.0.1.example"] {
-            assert!(with_token("kvk_1").check_host(host).is_err(), "{host}");
-            assert!(with_token("kvt_1").check_host(host).is_ok(), "{host}");
+            assert!(Credentials::new().check_host(host).is_ok(), "{host}");
+            assert!(with_token("kvt_1").check_host(host).is_err(), "{host}");
+            assert!(with_token("kvt_1").token_without_tls(true).check_host(host).is_ok(), "{host}");
+            let key = with_token("kvk_1").token_without_tls(true);
+            assert!(key.check_host(host).is_err(), "{host}");
         }
     }
 

@@ -10,7 +10,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::commands::{assert_fails, program, stdout};
-use crate::harness::{Cluster, Process, Secrets, finish, wait_for};
+use crate::harness::{Cluster, Process, Secrets, binary, finish, wait_for};
 
 const ALONE: [&str; 6] = ["--engine", "memory", "--partitions", "16", "--replication", "1"];
 
@@ -93,7 +93,7 @@ fn a_user_needs_only_the_rights_for_its_data() {
     let address = &node.cluster.nodes[0].client;
     let pinned = format!("-e {}@{address} put k v", status["cluster"].as_str().unwrap());
     stdout(node.command("kvctl", &token, &pinned));
-    assert_eq!(stdout(node.command("kvctl", &token, "export")), "k\tv\n");
+    assert_eq!(stdout(node.command("kvctl", &token, "export --format tsv")), "k\tv\n");
     let scans = "run --workload e --records 20 --load --ops 20 --warm-up 0s --clients 2";
     stdout(node.command("kvbench", &token, scans));
     assert_fails(&finish(node.command("kvctl", &token, "status")), 4, "monitor");
@@ -174,7 +174,28 @@ fn bulk_commands_slow_down_to_a_rate_limit_that_outlasts_their_timeout() {
         threads.spawn(|| stdout(load));
         // The read uses up several seconds of the limit, which the export has to wait for.
         stdout(command(&reader, "kvctl", "get -k large a"));
-        assert_eq!(stdout(command(&reader, "kvctl", "export -k large")).len(), 4003);
+        assert_eq!(stdout(command(&reader, "kvctl", "export -k large --format tsv")).len(), 4003);
     });
     assert_eq!(kvctl("count"), "800\n");
+}
+
+#[test]
+fn without_tls_a_token_leaves_loopback_only_on_request() {
+    let cluster = Cluster::start(1, &ALONE);
+    let token = stdout(program("kvctl", &cluster, "user create root --admin"));
+    // This address reaches the node on this machine, but is not a loopback address.
+    let remote = cluster.node("n1").client.replace("127.0.0.1", "0.0.0.0");
+    let command = |name: &str, line: &str| {
+        let mut command = binary(name);
+        command.args(line.split(' ')).args(["-e", &remote, "--timeout", "40s"]);
+        command.env("KVORUM_TOKEN", token.trim());
+        command
+    };
+    for (name, line) in [("kvctl", "whoami"), ("kvbench", "load --records 1 --value-size 100")] {
+        assert_fails(&finish(command(name, line)), 2, "--token-without-tls");
+        stdout(command(name, &format!("{line} --token-without-tls")));
+    }
+    let mut whoami = command("kvctl", "whoami");
+    whoami.env("KVORUM_TOKEN_WITHOUT_TLS", "true");
+    assert!(stdout(whoami).contains("root"));
 }

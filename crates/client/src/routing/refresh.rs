@@ -11,6 +11,7 @@ use crate::Error;
 use crate::admin::calls;
 use crate::client::Core;
 use crate::routing::table::Table;
+use crate::transport::dialer::host;
 
 /// Interval between periodic refreshes.
 const PERIOD: Duration = Duration::from_secs(30);
@@ -27,7 +28,14 @@ pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
     Ok(())
 }
 
-fn install(core: &Core, topology: TopologyResponse) {
+fn install(core: &Core, mut topology: TopologyResponse) {
+    for member in &mut topology.nodes {
+        // A member that must not get the token counts as one without an address. Other nodes
+        // forward the requests for its keys.
+        if core.routes.dialer.credentials.check_host(host(&member.client)).is_err() {
+            member.client.clear();
+        }
+    }
     let node = |address: &str| core.routes.node(address).ok();
     if let Some(table) = Table::new(topology, core.config.dc.as_deref(), node) {
         core.routes.install(table);

@@ -169,3 +169,31 @@ async fn a_rate_limit_is_waited_for_without_spending_the_retry_budget() {
     assert!(matches!(error, Error::RateLimited { retry_after: WAIT, .. }), "{error}");
     assert_eq!((node.log().count(), error.outcome()), (5, Outcome::NotApplied));
 }
+
+#[tokio::test]
+async fn without_tls_a_token_reaches_no_endpoint_and_no_member_beyond_loopback() {
+    let (endpoint, member) = (Fake::healthy().await, Fake::healthy().await);
+    // This address reaches the member on this machine, but is not a loopback address.
+    let remote = member.address.replace("127.0.0.1", "0.0.0.0");
+    endpoint.topology(v1::TopologyResponse {
+        epoch: 1,
+        partitions: 1,
+        nodes: vec![v1::TopologyNode { client: remote.clone(), up: true, ..Default::default() }],
+        rows: vec![v1::TopologyRow { nodes: vec![0] }],
+    });
+    let token = Credentials::new().token(AuthToken::new("kvt_1").unwrap());
+    let config = |address: &str, credentials: &Credentials| {
+        Config::new([address]).timeout(WAIT).credentials(credentials.clone())
+    };
+
+    let refused = Client::connect(config(&remote, &token)).await.unwrap_err();
+    assert!(refused.to_string().contains("--token-without-tls"), "{refused}");
+    let client = Client::connect(config(&endpoint.address, &token)).await.unwrap();
+    client.get("key").await.unwrap();
+    assert_eq!((endpoint.log().count(), member.log().sessions), (1, 0));
+
+    let allowed = token.token_without_tls(true);
+    let client = Client::connect(config(&endpoint.address, &allowed)).await.unwrap();
+    client.get("key").await.unwrap();
+    assert_eq!(member.log().count(), 1);
+}

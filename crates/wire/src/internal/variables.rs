@@ -69,6 +69,7 @@ const OPTIONS: &[&str] = &[
     "ENDPOINT",
     "TLS_CA",
     "TOKEN",
+    "TOKEN_WITHOUT_TLS",
     "REDIS_PASSWORD",
     "BACKUP_LOCATION",
     "BACKUP_KEY_FILE",
