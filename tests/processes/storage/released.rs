@@ -1,6 +1,8 @@
 //! The current version opens the data of released commits with nothing lost. `tests/released` holds
 //! the data, and its README describes the state in which each cluster was stopped.
 
+#[cfg(feature = "slow")]
+mod settings;
 mod with_backups;
 
 use std::collections::BTreeSet;
@@ -21,6 +23,7 @@ static PORTS_OF_2819341: Mutex<()> = Mutex::new(());
 
 /// The cluster that a released commit stored.
 struct Release {
+    /// The name of its folder.
     commit: &'static str,
     nodes: u16,
     /// The client port of n1. The stored cluster state names the nodes by their ports.

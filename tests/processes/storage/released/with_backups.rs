@@ -25,6 +25,7 @@ struct Sample {
     increment: &'static str,
 }
 
+#[cfg(feature = "slow")]
 const OF_B6C8FEF: Sample = Sample {
     release: Release { commit: "b6c8fef", nodes: 3, first_port: 19_900, flags: FLAGS },
     keyspaces: &[
@@ -41,6 +42,7 @@ const OF_B6C8FEF: Sample = Sample {
     increment: "20261227T120451Z-2d6ad11c",
 };
 
+#[cfg(feature = "slow")]
 const OF_9BFA14D: Sample = Sample {
     release: Release { commit: "9bfa14d", nodes: 3, first_port: 19_900, flags: FLAGS },
     keyspaces: &[
@@ -61,6 +63,30 @@ const OF_9BFA14D: Sample = Sample {
     increment: "20261231T191948Z-10c83c7c",
 };
 
+const OF_5CB9C4F: Sample = Sample {
+    release: Release { commit: "5cb9c4f", nodes: 3, first_port: 19_900, flags: FLAGS },
+    keyspaces: &[
+        ["default", "lww", "key"],
+        ["carts", "causal", "key"],
+        ["sessions", "lww", "key"],
+        ["bank", "strong", "key"],
+        ["posts", "lww", "tag"],
+        ["sorted", "lww", "single"],
+        ["shop", "strong", "tag"],
+        ["ledger", "strong", "range"],
+        ["db0", "strong", "single"],
+        ["db1", "strong", "single"],
+        ["db2", "strong", "key"],
+        ["db3", "strong", "range"],
+        ["db4", "strong", "single"],
+        ["memcached", "strong", "single"],
+    ],
+    token_id: "d267b874edfa7cb1",
+    version_of_account1: 117_905_158_025_773_056,
+    full_backup: "20270104T191121Z-3e4552dd",
+    increment: "20270104T191217Z-21c884b2",
+};
+
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
@@ -76,20 +102,38 @@ fn backups_of_commit_b6c8fef_restore_without_loss() {
     OF_B6C8FEF.assert_backups_restore();
 }
 
+#[cfg(feature = "slow")]
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn data_directories_of_commit_9bfa14d_open_without_loss() {
-    /// The SHA-1 digest of `return 42`.
-    const SCRIPT: &str = "1fa00e76656cc152ad327c13fe365858fd7be306";
     let _ports = PORTS.lock();
-    let cluster = OF_9BFA14D.assert_directories_open();
-    assert_eq!(cluster.json("n3", &["keyspace", "show", "db0"])["notifications"], "xE");
-    let mut redis = stock(&cluster.node("n3").redis);
-    assert_eq!(::redis::cmd("EVALSHA").arg(SCRIPT).arg(0).query::<i64>(&mut redis).unwrap(), 42);
+    assert_notifications_and_script(&OF_9BFA14D.assert_directories_open());
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn backups_of_commit_9bfa14d_restore_without_loss() {
+    OF_9BFA14D.assert_backups_restore();
 }
 
 #[test]
-fn backups_of_commit_9bfa14d_restore_without_loss() {
-    OF_9BFA14D.assert_backups_restore();
+fn data_directories_of_commit_5cb9c4f_open_without_loss() {
+    let _ports = PORTS.lock();
+    assert_notifications_and_script(&OF_5CB9C4F.assert_directories_open());
+}
+
+#[test]
+fn backups_of_commit_5cb9c4f_restore_without_loss() {
+    OF_5CB9C4F.assert_backups_restore();
+}
+
+fn assert_notifications_and_script(cluster: &Cluster) {
+    /// The SHA-1 digest of `return 42`.
+    const SCRIPT: &str = "1fa00e76656cc152ad327c13fe365858fd7be306";
+    assert_eq!(cluster.json("n3", &["keyspace", "show", "db0"])["notifications"], "xE");
+    let mut redis = stock(&cluster.node("n3").redis);
+    assert_eq!(::redis::cmd("EVALSHA").arg(SCRIPT).arg(0).query::<i64>(&mut redis).unwrap(), 42);
 }
 
 impl Sample {
