@@ -45,4 +45,5 @@ EXPOSE 7400 7401 7402 6379 26379 7000
 # Whether this node answers. `kvctl health` would fail on every node when one of them is down.
 HEALTHCHECK --interval=10s --timeout=6s --start-period=60s CMD ["/usr/bin/kvctl", "version"]
 ENTRYPOINT ["/usr/bin/kvnode"]
-CMD ["run", "--config", "/etc/kvorum/single-node.toml"]
+# A single node has no peers. This is a flag, because KVORUM_PEER_LISTEN overrides the file.
+CMD ["run", "--config", "/etc/kvorum/single-node.toml", "--peer-listen", "127.0.0.1:7401"]

@@ -2,8 +2,8 @@
 #
 #   docker compose -f deploy/docker/compose.yaml up --build --wait
 #
-# The console is at http://127.0.0.1:7402/. The cluster is not secured, so its ports are published
-# on 127.0.0.1 only.
+# The console is at http://127.0.0.1:7402/. The cluster is open, so its ports are published on
+# 127.0.0.1 only.
 #
 # A node has the same ports in its container and on the host, and advertises 127.0.0.1, so that
 # clients on the host and the console's links reach every node. For clients in other containers of
@@ -32,6 +32,8 @@ x-node: &node
 
 x-settings: &settings
   KVORUM_SEEDS: n1:7401,n2:7411,n3:7421
+  # Neither the other containers nor the clients of a published port come from loopback.
+  KVORUM_OPEN: "true"
   KVORUM_MEMORY: 512MiB
   KVORUM_CONSOLE: data
 

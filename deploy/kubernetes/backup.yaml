@@ -54,6 +54,8 @@ spec:
                   valueFrom:
                     fieldRef:
                       fieldPath: metadata.namespace
+                - name: KVORUM_TLS_CA
+                  value: /etc/kvorum/tls/ca.crt
               resources:
                 requests:
                   cpu: "500m"
@@ -66,6 +68,9 @@ spec:
                 capabilities:
                   drop: [ALL]
               volumeMounts:
+                - name: tls
+                  mountPath: /etc/kvorum/tls
+                  readOnly: true
                 - name: tmp
                   mountPath: /tmp
           containers:
@@ -86,6 +91,8 @@ spec:
                   valueFrom:
                     fieldRef:
                       fieldPath: metadata.namespace
+                - name: KVORUM_TLS_CA
+                  value: /etc/kvorum/tls/ca.crt
               resources:
                 requests:
                   cpu: "500m"
@@ -98,9 +105,19 @@ spec:
                 capabilities:
                   drop: [ALL]
               volumeMounts:
+                - name: tls
+                  mountPath: /etc/kvorum/tls
+                  readOnly: true
                 - name: tmp
                   mountPath: /tmp
           volumes:
+            - name: tls
+              secret:
+                secretName: "kvorum-tls"
+                defaultMode: 288 # 0440
+                items:
+                  - key: "ca.crt"
+                    path: "ca.crt"
             # For the writes to a journal during its scan.
             - name: tmp
               emptyDir: {}

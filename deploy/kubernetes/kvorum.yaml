@@ -141,14 +141,12 @@ spec:
           type: RuntimeDefault
       affinity:
         podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    app.kubernetes.io/name: kvorum
-                    app.kubernetes.io/instance: "kvorum"
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: kvorum
+                  app.kubernetes.io/instance: "kvorum"
       containers:
         - name: kvnode
           image: "kvorum:0.3.0"
@@ -197,6 +195,10 @@ spec:
               value: "256"
             - name: KVORUM_MEMORY
               value: 1024MiB
+            - name: KVORUM_CLUSTER_KEY_FILE
+              value: /etc/kvorum/key/cluster.key
+            - name: KVORUM_TLS_DIR
+              value: /etc/kvorum/tls
             - name: KVORUM_SHARDS
               value: "1"
           ports:
@@ -253,6 +255,21 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/kvorum
+            - name: key
+              mountPath: /etc/kvorum/key
+              readOnly: true
+            - name: tls
+              mountPath: /etc/kvorum/tls
+              readOnly: true
+      volumes:
+        - name: key
+          secret:
+            secretName: "kvorum-key"
+            defaultMode: 288 # 0440: root owns the files, and the node reads them through fsGroup.
+        - name: tls
+          secret:
+            secretName: "kvorum-tls"
+            defaultMode: 288 # 0440: root owns the files, and the node reads them through fsGroup.
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -42,12 +42,17 @@ settings:
   # About half of `resources.cpu`. The node's own default counts all cores of the machine.
   shards: 1
 
-# Names of existing Secrets.
+# Names of existing Secrets, with the files of `kvctl cert create`. Both are required, unless `open`
+# is set. A new cluster then requires TLS and tokens. The chart generates no key, because a rendered
+# manifest would publish it.
 secrets:
-  # With the entry cluster.key. It secures the traffic between nodes.
+  # With the entry cluster.key. It secures the traffic between nodes, and is the first admin.
   clusterKey: ""
   # With the entries tls.crt and tls.key, for the gRPC, Redis and HTTP ports.
   tls: ""
+
+# Lets every pod that reaches a port read and change all data, until `kvctl security require`.
+open: false
 
 grpc:
   serviceType: ClusterIP
@@ -105,8 +110,9 @@ backup:
 prometheusAnnotations: true
 podAnnotations: {}
 
-# With `required`, a pod stays pending rather than share a machine with another one.
-antiAffinity: preferred
+# With `required`, a pod stays pending rather than share a machine with another one. With
+# `preferred`, the loss of one machine can take several replicas of a key.
+antiAffinity: required
 nodeSelector: {}
 tolerations: []
 

@@ -6,6 +6,7 @@ mod pods;
 
 use serde_json::Value;
 
+use self::chart::SECURED;
 use self::pods::{DOMAIN, Pods};
 use crate::harness::{Bucket, Secrets, WAIT_TIMEOUT, assert_success, binary, finish, wait_for};
 
@@ -28,6 +29,33 @@ fn settle(pods: &Pods) -> Value {
         });
     }
     cluster
+}
+
+/// The credentials of `kvctl` in a pod of a secured cluster.
+const ADMIN: &str =
+    "--tls-ca /etc/kvorum/tls/ca.crt --cluster-key-file /etc/kvorum/key/cluster.key";
+
+/// Starts a cluster with the Secrets of the plain manifests, and waits until it is healthy.
+fn start_secured(replicas: usize) -> Option<Pods> {
+    let mut pods = Pods::new(&format!(
+        "replicas={replicas},bootstrap.nodes={replicas},bootstrap.replication={replicas},\
+         open=false,{SECURED}"
+    ))?;
+    let secrets = Secrets::new();
+    let hosts = [format!("*.kvorum-peers.{DOMAIN}"), format!("kvorum.{DOMAIN}")];
+    secrets.renew(&[&hosts[0], &hosts[1]], 100 * WAIT_TIMEOUT);
+    for (secret, entries) in
+        [("kvorum-key", &["cluster.key"][..]), ("kvorum-tls", &["tls.crt", "tls.key", "ca.crt"])]
+    {
+        for entry in entries {
+            pods.set_secret(secret, entry, std::fs::read(secrets.path(entry)).unwrap());
+        }
+    }
+    pods.scale(replicas);
+    wait_for("the cluster is healthy", || {
+        pods.try_kvctl(0, &format!("{ADMIN} health")).status.success().then_some(())
+    });
+    Some(pods)
 }
 
 /// Waits until the pod's own store has the key `greeting`.
@@ -159,47 +187,26 @@ fn a_single_pod_grows_and_does_not_bootstrap_again_without_its_volume() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn two_pods_and_their_backups_are_secured_by_their_secrets() {
-    let values = "replicas=2,bootstrap.nodes=2,bootstrap.replication=2,\
-                  secrets.clusterKey=kvorum-key,secrets.tls=kvorum-tls";
-    let Some(mut pods) = Pods::new(values) else { return };
-    let secrets = Secrets::new();
-    let hosts = [format!("*.kvorum-peers.{DOMAIN}"), format!("kvorum.{DOMAIN}")];
-    secrets.renew(&[&hosts[0], &hosts[1]], 100 * WAIT_TIMEOUT);
-    for (secret, entries) in
-        [("kvorum-key", &["cluster.key"][..]), ("kvorum-tls", &["tls.crt", "tls.key", "ca.crt"])]
-    {
-        std::fs::create_dir(pods.secret(secret)).unwrap();
-        for entry in entries {
-            std::fs::copy(secrets.path(entry), pods.secret(secret).join(entry)).unwrap();
-        }
+    let Some(pods) = start_secured(2) else { return };
+    for ordinal in pods.ordinals() {
+        let anonymous = pods.try_kvctl(ordinal, "--tls-ca /etc/kvorum/tls/ca.crt status");
+        assert_eq!(anonymous.status.code(), Some(4), "{anonymous:?}");
     }
-    pods.scale(2);
-    settle(&pods);
-
-    let admin = "--tls-ca /etc/kvorum/tls/ca.crt --cluster-key-file /etc/kvorum/key/cluster.key";
-    for command in ["user create root --admin", "security require --force"] {
-        wait_for(command, || {
-            pods.try_kvctl(0, &format!("{admin} {command}")).status.success().then_some(())
-        });
-    }
-    wait_for("anonymous clients are refused", || {
-        (!pods.try_kvctl(1, "status").status.success()).then_some(())
-    });
-    pods.kvctl(1, &format!("{admin} put greeting hello -w all"));
+    pods.kvctl(1, &format!("{ADMIN} put greeting hello -w all"));
     // The kubelet has neither a token nor TLS.
     for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
         assert!(pods.passes(1, probe), "{probe}");
     }
 
     let job = chart::cron_job(&format!(
-        "{values},backup.location=/backups,backup.claim=disk,backup.keySecret=backup-key,\
+        "{SECURED},backup.location=/backups,backup.claim=disk,backup.keySecret=backup-key,\
          backup.credentialsSecret=backup,backup.keepWithin=1ms,backup.keepDaily=0,\
          backup.allowShortRetention=true"
     ));
     pods.set_secret("backup-key", "backup.key", "ab".repeat(32));
     pods.set_secret("backup", "KVORUM_TOKEN", "");
     assert!(pods.run_job(&job).is_err(), "the job needs no token");
-    let token = pods.kvctl(0, &format!("{admin} user create backup --admin"));
+    let token = pods.kvctl(0, &format!("{ADMIN} user create backup --admin"));
     pods.set_secret("backup", "KVORUM_TOKEN", token);
     wait_for("the job succeeds", || {
         pods.run_job(&job).inspect_err(|error| println!("{error}")).ok()
@@ -218,11 +225,11 @@ fn two_pods_and_their_backups_are_secured_by_their_secrets() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_plain_cron_job_backs_up_to_the_bucket_in_its_secret() {
-    let values = "replicas=1,bootstrap.nodes=1,bootstrap.replication=1";
-    let Some(mut pods) = Pods::new(values) else { return };
+    let Some(pods) = start_secured(1) else { return };
     let bucket = Bucket::create();
-    pods.scale(1);
-    pods.kvctl(0, "put greeting hello");
+    pods.kvctl(0, &format!("{ADMIN} put greeting hello"));
+    let token = pods.kvctl(0, &format!("{ADMIN} user create backup --admin"));
+    pods.set_secret("kvorum-backup", "KVORUM_TOKEN", token);
     let mut export = binary("kvctl");
     bucket.configure(export.args(["backup", "export", &bucket.location()]));
     for (name, value) in export.get_envs() {

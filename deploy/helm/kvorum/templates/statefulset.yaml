@@ -3,6 +3,9 @@
 {{- if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.bootstrap.nodes)) -}}
 {{- fail (printf "the cluster would wait for %d nodes, but replicas is %d: set bootstrap.nodes=%d" (int .Values.bootstrap.nodes) (int .Values.replicas) (int .Values.replicas)) -}}
 {{- end -}}
+{{- if not (or .Values.open (and .Values.secrets.clusterKey .Values.secrets.tls)) -}}
+{{- fail "the cluster needs credentials: set secrets.clusterKey and secrets.tls to Secrets with the files of `kvctl cert create` (see docs/operating/kubernetes.md). Or set open=true, which lets every pod read and change all data; a running open cluster needs that to be upgraded" -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -135,6 +138,10 @@ spec:
               value: {{ quote .Values.bootstrap.partitions }}
             - name: KVORUM_MEMORY
               value: {{ include "kvorum.memoryBudget" . }}
+            {{- if .Values.open }}
+            - name: KVORUM_OPEN
+              value: "true"
+            {{- end }}
             {{- if .Values.secrets.clusterKey }}
             - name: KVORUM_CLUSTER_KEY_FILE
               value: /etc/kvorum/key/cluster.key

@@ -12,6 +12,8 @@ use crate::harness::{assert_success, binary, finish, missing};
 const ROOT: &str = "..";
 const CHART: &str = "./deploy/helm/kvorum";
 const BACKUP_MANIFEST: &str = "deploy/kubernetes/backup.yaml";
+/// The values of the plain manifests.
+pub(super) const SECURED: &str = "secrets.clusterKey=kvorum-key,secrets.tls=kvorum-tls";
 
 /// Fails the test without Helm and `kubernetes-validate`, which brings a YAML parser.
 pub(super) fn require_tools() {
@@ -49,8 +51,9 @@ fn helm(arguments: &[&str]) -> Output {
     finish(command)
 }
 
+/// Renders an open cluster, unless the flags say otherwise.
 fn render(flags: &[&str]) -> String {
-    let output = helm(&[&["template", "kvorum", CHART], flags].concat());
+    let output = helm(&[&["template", "kvorum", CHART, "--set", "open=true"], flags].concat());
     assert_success(&output, flags);
     String::from_utf8(output.stdout).unwrap()
 }
@@ -88,13 +91,14 @@ fn the_manifest_is_the_rendered_chart() {
     let manifest = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
     // Versions of Helm differ in blank lines, so compare the objects.
     assert!(
-        objects(&manifest) == objects(&render(&[])),
-        "{path} is out of date: run `helm template kvorum {CHART} > {path}`"
+        objects(&manifest) == objects(&render(&["--set", &format!("open=false,{SECURED}")])),
+        "{path} is out of date: run `helm template kvorum {CHART} --set {SECURED} > {path}`"
     );
     assert!(of_kind(&manifest, "CronJob").is_empty(), "backups must be off by default");
-    let values = "backup.credentialsSecret=kvorum-backup";
+    assert!(!manifest.contains("KVORUM_OPEN") && of_kind(&manifest, "Secret").is_empty());
+    let values = format!("{SECURED},backup.credentialsSecret=kvorum-backup");
     assert!(
-        plain_cron_job() == cron_job(values),
+        plain_cron_job() == cron_job(&values),
         "{BACKUP_MANIFEST} is out of date: run `helm template kvorum {CHART} --show-only \
          templates/backup.yaml --set backup.enabled=true,{values} > {BACKUP_MANIFEST}`"
     );
@@ -109,7 +113,7 @@ fn the_manifest_is_the_rendered_chart() {
 #[ignore = "cargo xtask ci runs it"]
 fn the_chart_passes_helm_lint_and_the_kubernetes_schemas() {
     require_tools();
-    let everything = "secrets.clusterKey=key,secrets.tls=tls,antiAffinity=required,\
+    let everything = "secrets.clusterKey=key,secrets.tls=tls,antiAffinity=preferred,\
         redis.enabled=false,grpc.serviceType=LoadBalancer,grpc.serviceAnnotations.a=b,\
         podAnnotations.a=b,nodeSelector.a=b,tolerations[0].operator=Exists,\
         image.pullSecrets={pull},storage.className=fast,console.hosts={db.example},\
@@ -118,7 +122,7 @@ fn the_chart_passes_helm_lint_and_the_kubernetes_schemas() {
         backup.credentialsSecret=a,backup.keySecret=b,backup.s3CaSecret=c,\
         backup.serviceAccount=d,backup.env.AWS_REGION=e,memcached.enabled=true";
     let mut rendered = String::new();
-    for values in ["replicas=3", everything] {
+    for values in ["open=true", everything] {
         let lint = helm(&["lint", "--strict", CHART, "--set", values]);
         assert_success(&lint, String::from_utf8_lossy(&lint.stdout));
         rendered += &render(&["--set", values]);
@@ -145,6 +149,10 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
     let container = &pod["containers"][0];
     assert_eq!(set["podManagementPolicy"], "Parallel");
     assert_eq!(pod["enableServiceLinks"], false);
+    let apart =
+        &pod["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    assert_eq!(apart[0]["labelSelector"]["matchLabels"], *labels, "replicas may share a machine");
+    assert_eq!(variable(container, "KVORUM_OPEN"), "true");
     assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
     let sleep = json!({"preStop": {"sleep": {"seconds": 5}}});
     assert_eq!(container["lifecycle"], sleep, "stopping a pod must not decommission it");
@@ -200,6 +208,9 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
 fn mistakes_in_the_values_are_refused() {
     require_tools();
     for (release, values, named) in [
+        ("kvorum", "open=false", "set open=true"),
+        ("kvorum", "open=false,secrets.clusterKey=key", "secrets.tls"),
+        ("kvorum", "open=null,secrets.tls=tls", "secrets.clusterKey"),
         ("kvorum", "replicaCount=5", "replicaCount"),
         ("kvorum", "replicas=three", "replicas"),
         ("kvorum", "replicas=2", "set bootstrap.nodes=2"),
@@ -218,7 +229,7 @@ fn mistakes_in_the_values_are_refused() {
         ("kvorum", "updateStrategy.rollingUpdate.maxUnavailable=2", "maxUnavailable"),
         ("db.1", "replicas=3", "choose a release name"),
     ] {
-        let output = helm(&["template", release, CHART, "--set", values]);
+        let output = helm(&["template", release, CHART, "--set", "open=true", "--set", values]);
         let message = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success() && message.contains(named), "{values}: {message}");
     }

@@ -101,6 +101,8 @@ fn check_ports(service: &Value) -> Result<()> {
     let variables = ["KVORUM_LISTEN", "KVORUM_HTTP_LISTEN", REDIS, SENTINEL, CLUSTER];
     let expected: Vec<&str> = Result::from_iter(variables.map(|name| port(service, name)))?;
     ensure!(published == expected, "it publishes {published:?} and listens on {expected:?}");
+    let is_open = service["environment"]["KVORUM_OPEN"] == "true";
+    ensure!(is_open, "protected mode would refuse the clients of its published ports");
     let advertised = &service["environment"]["KVORUM_ADVERTISE"];
     ensure!(*advertised == format!("127.0.0.1:{}", expected[0]), "it advertises {advertised}");
     Ok(())

@@ -44,6 +44,7 @@ pub(super) fn check<'a>(
     retry("the single node to be healthy", || run(&["kvctl", "health"]))?;
     let ready = node.stop_wrapped()?;
     ensure!(ready.contains("client=0.0.0.0:7400"), "the node does not listen on 0.0.0.0: {ready}");
+    ensure!(ready.contains("peer=127.0.0.1:7401"), "other machines reach the peer port: {ready}");
     let owners = r#"find "$1" -type f -printf '%U\n' | sort -u"#;
     let owners = sandbox.shell(owners, &[&container.volume])?;
     ensure!(owners == "10001", "the files in the volume belong to {owners:?}");
