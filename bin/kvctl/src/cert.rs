@@ -177,7 +177,9 @@ fn text(report: &Report) -> String {
             String::new(),
             "Copy tls.crt, tls.key and cluster.key to each node, and ca.crt to each client:".into(),
             format!("  kvnode run --tls-dir {dir} --cluster-key-file {key} ..."),
-            format!("  kvctl --tls-ca {ca} status"),
+            String::new(),
+            "A new cluster then needs TLS and a token. The key creates the first user:".into(),
+            format!("  kvctl --tls-ca {ca} --cluster-key-file {key} user create root --admin"),
         ]);
     }
     if let Some(Certificate { cert, key, .. }) = report.clients.first() {

@@ -24,7 +24,8 @@ export async function refresh() {
   isPolling = false;
   timer = setTimeout(refresh, isWantedAgain ? 0 : PAUSE_MS);
   if (session !== state.session) return;
-  if (changes.failure?.kind === "unauthenticated") requireLogin(changes.failure);
+  const needsLogin = ["unauthenticated", "protected"].includes(changes.failure?.kind);
+  if (needsLogin) requireLogin(changes.failure);
   else update(changes);
 }
 
@@ -48,7 +49,8 @@ async function poll() {
 }
 
 function requireLogin(failure) {
-  const error = hasToken() ? failure.message : null;
+  // A protected node may have no users yet, so the form alone would be no help.
+  const error = hasToken() || failure.kind === "protected" ? failure.message : null;
   setToken(null);
   reset({ login: { isRequired: true, error } });
   document.getElementById("token")?.focus();

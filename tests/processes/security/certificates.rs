@@ -40,7 +40,7 @@ fn created_certificates_secure_a_node_and_are_renewed_from_the_same_ca() {
     assert!(text.contains("--tls-dir certs --cluster-key-file certs/cluster.key"), "{text}");
     let kept = || ["ca.crt", "ca.key", "cluster.key"].map(|name| fs::read(path(name)).unwrap());
     let (before, ca) = (kept(), path("ca.crt"));
-    let flags = ["--tls-dir", &path(""), "--cluster-key-file", &path("cluster.key")];
+    let flags = ["--open", "--tls-dir", &path(""), "--cluster-key-file", &path("cluster.key")];
     let cluster = Cluster::start(1, &flags);
     let put = || cluster.kvctl("n1", &["--tls-ca", &ca, "put", "k", "v"]);
     assert_fails(&put(), &["valid for db1.example, not for 127.0.0.1"]);

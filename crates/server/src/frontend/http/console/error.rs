@@ -20,6 +20,7 @@ pub(super) struct ApiError {
 pub(super) enum ErrorKind {
     Invalid,
     Unauthenticated,
+    Protected,
     TlsRequired,
     PermissionDenied,
     NotFound,
@@ -34,6 +35,7 @@ impl ErrorKind {
         match self {
             Self::Invalid => ("invalid", StatusCode::BAD_REQUEST),
             Self::Unauthenticated => ("unauthenticated", StatusCode::UNAUTHORIZED),
+            Self::Protected => ("protected", StatusCode::UNAUTHORIZED),
             Self::TlsRequired => ("tls_required", StatusCode::UNAUTHORIZED),
             Self::PermissionDenied => ("permission_denied", StatusCode::FORBIDDEN),
             Self::NotFound => ("not_found", StatusCode::NOT_FOUND),
@@ -78,7 +80,8 @@ impl IntoResponse for ApiError {
 impl From<Refusal> for ApiError {
     fn from(Refusal { kind, message }: Refusal) -> Self {
         let kind = match kind {
-            RefusalKind::Unauthenticated | RefusalKind::Protected => ErrorKind::Unauthenticated,
+            RefusalKind::Unauthenticated => ErrorKind::Unauthenticated,
+            RefusalKind::Protected => ErrorKind::Protected,
             RefusalKind::PermissionDenied => ErrorKind::PermissionDenied,
             RefusalKind::NotReady => ErrorKind::Unavailable,
             RefusalKind::RateLimited { .. } => ErrorKind::Overloaded,
