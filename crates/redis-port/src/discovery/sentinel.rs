@@ -1,5 +1,6 @@
-//! The replies and events of the Sentinel port. Each database is a master. It lists no replicas,
-//! because clients check that those say so, and every node serves as a master.
+//! The replies and events of the Sentinel port. A master is a name for the node that leads a
+//! database. It lists no replicas, because clients check that those say so, and every node serves
+//! as a master.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,23 +8,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_node::NodeId;
 use kvorum_redis::{Error, Message, Reply};
-use kvorum_redis_leader::Database;
 
 use super::directory::{Directory, Health, long_id};
 use super::{subcommand, unknown_subcommand};
 use crate::settings::RedisPort::{Sentinel, Standalone};
 
 const NO_MASTER: Error = Error::fixed(
-    "ERR No such master with that name; use db0 to db15, or mymaster for db0, or add the name with \
-     --redis-sentinel-masters",
+    "ERR No such master with that name; use db0 or mymaster, or add the name with \
+     --redis-sentinel-masters, such as db1=db1, and select that database in the client",
 );
 const NO_QUORUM: Error = Error::fixed("NOQUORUM this node does not reach a majority; ask another");
 
 /// The names of the masters, each with its database. A chosen one replaces a usual one.
 pub(super) fn names(chosen: &BTreeMap<String, u8>) -> Arc<[(String, u8)]> {
-    let usual = Database::all().map(|database| (database.keyspace(), database.number()));
-    let usual = usual.chain([("mymaster", 0)]).filter(|(name, _)| !chosen.contains_key(*name));
-    usual.map(|(name, number)| (name.to_owned(), number)).chain(chosen.clone()).collect()
+    // Every master's address leads to database 0 until the client selects another. A client that
+    // took a master `db1` for a server of its own would share, and flush, the keys of `db0`.
+    let usual = ["db0", "mymaster"].into_iter().filter(|name| !chosen.contains_key(*name));
+    usual.map(|name| (name.to_owned(), 0)).chain(chosen.clone()).collect()
 }
 
 pub(crate) fn role(directory: &Directory) -> Reply {
