@@ -49,6 +49,31 @@ enum Login {
     Done(Client),
 }
 
+/// The first commands of a pipeline that may run together.
+struct Call {
+    count: usize,
+    /// Whether one of them asks for no reply, so that the call has to finish in any case.
+    has_quiet: bool,
+}
+
+impl Call {
+    /// Keeps quiet commands apart from writes that expect a reply. The former must run although the
+    /// client has closed the connection, and the latter must not once it has given up.
+    fn of(commands: &[Command], styles: &[Style]) -> Self {
+        let mut call = Self { count: 0, has_quiet: false };
+        let mut has_awaited_write = false;
+        for (command, style) in commands.iter().zip(styles) {
+            has_awaited_write |= !style.is_quiet && command.is_write();
+            if has_awaited_write && (call.has_quiet || style.is_quiet) {
+                break;
+            }
+            call.has_quiet |= style.is_quiet;
+            call.count += 1;
+        }
+        call
+    }
+}
+
 pub(crate) async fn serve(port: Arc<Port>, accepted: Accepted) {
     let Accepted { socket, remote, backlog, shard, .. } = accepted;
     // The ids of Redis connections, which use the same allowance, lack this bit.
@@ -160,12 +185,8 @@ impl Connection {
             let mut count = 1;
             if self.is_skipping {
                 self.is_skipping = style.has_more();
-            } else {
-                self.stream.check_abandoned(self.waited).await?;
-                let since = Instant::now();
-                let results = self.run_unless_abandoned(commands, since).await?;
+            } else if let Some(results) = self.run_unless_abandoned(commands, styles).await {
                 count = results.all.len();
-                self.waited = since.elapsed();
                 if self.waited >= NOTABLE_DELAY
                     && count == commands.len()
                     && !self.stream.has_input()
@@ -180,28 +201,46 @@ impl Connection {
         Ok(())
     }
 
-    /// Runs the first command, and as many more as it can. Fails if the client has given up during
-    /// a pause of the node.
+    /// Runs the first command, and as many more as it can. Returns `None` if the first expects a
+    /// reply, and its client has given up.
     async fn run_unless_abandoned(
         &mut self,
         commands: &[Command],
-        since: Instant,
-    ) -> io::Result<Results> {
-        if let Err(failure) = self.client() {
-            return Ok(Results::repeat(Err(failure), 1));
+        styles: &[Style],
+    ) -> Option<Results> {
+        let is_abandoned = self.stream.check_abandoned(self.waited).await;
+        if is_abandoned && !styles[0].is_quiet {
+            return None;
         }
+        let Call { count, has_quiet } = Call::of(commands, styles);
+        let commands = &commands[..count];
+        if let Err(failure) = self.client() {
+            return Some(Results::repeat(Err(failure), 1));
+        }
+        let since = Instant::now();
         let Login::Done(client) = &self.login else { unreachable!("the client has logged in") };
         let stream = &mut self.stream;
-        let mut running = pin!(client.run(commands));
-        poll_fn(|cx| {
-            // Polling the commands could send or repeat them, although their client may have
-            // written newer values elsewhere by now.
-            if since.elapsed() >= NOTABLE_DELAY && stream.is_abandoned_after_pause() {
-                return Poll::Ready(Err(io::Error::from(io::ErrorKind::ConnectionAborted)));
-            }
-            running.as_mut().poll(cx).map(Ok)
-        })
-        .await
+        let results = async {
+            let mut running = pin!(client.run(commands));
+            poll_fn(|cx| {
+                // Polling the commands could send or repeat them, although their client may have
+                // written newer values elsewhere by now.
+                if !has_quiet
+                    && since.elapsed() >= NOTABLE_DELAY
+                    && stream.is_abandoned_after_pause()
+                {
+                    return Poll::Ready(None);
+                }
+                running.as_mut().poll(cx).map(Some)
+            })
+            .await
+        };
+        let results = results.await;
+        self.waited = since.elapsed();
+        if results.is_none() {
+            self.stream.abandon().await;
+        }
+        results
     }
 
     async fn reply(
@@ -253,7 +292,9 @@ impl Connection {
                 async { self.client()?.stats(topic.as_deref(), &mut out).await }.await
             }
             Request::FlushAll { is_quiet } => {
-                self.stream.check_abandoned(self.waited).await?;
+                if !is_quiet && self.stream.check_abandoned(self.waited).await {
+                    return Ok(());
+                }
                 let result = async { self.client()?.flush().await }.await;
                 if is_quiet {
                     return Ok(());

@@ -32,6 +32,7 @@ pub(crate) struct Stream {
     pub(crate) output: Vec<u8>,
     /// Commands still run then, since a client may send them and close.
     has_lost_reader: bool,
+    is_abandoned: bool,
 }
 
 impl Stream {
@@ -45,6 +46,7 @@ impl Stream {
             is_at_end: false,
             output: Vec::new(),
             has_lost_reader: false,
+            is_abandoned: false,
         }
     }
 
@@ -84,18 +86,27 @@ impl Stream {
         Ok(())
     }
 
-    /// Fails if the commands that have arrived must not start, because their client has given up
-    /// and may have written newer values elsewhere. The last ones have taken `waited`.
-    pub(crate) async fn check_abandoned(&mut self, waited: Duration) -> io::Result<()> {
+    /// Whether commands that expect a reply must not start, because their client has given up and
+    /// may have written newer values elsewhere. The last ones have taken `waited`.
+    pub(crate) async fn check_abandoned(&mut self, waited: Duration) -> bool {
         self.guard.record_read(0, &self.socket, self.is_at_end);
-        loop {
+        while !self.is_abandoned {
             let can_read = !self.is_at_end && self.input.len() < CATCH_UP_BYTES;
             match self.guard.judge(&self.socket, Instant::now(), waited, can_read) {
-                Verdict::Proceed => return Ok(()),
+                Verdict::Proceed => return false,
                 Verdict::Wait => drop(timeout(CATCH_UP_TICK, self.read_chunk(CHUNK_BYTES)).await),
-                Verdict::Abandon { .. } => return Err(io::ErrorKind::ConnectionAborted.into()),
+                Verdict::Abandon { .. } => self.abandon().await,
             }
         }
+        true
+    }
+
+    /// Sends the replies so far, and no later ones: the client could not tell which of its commands
+    /// those answer.
+    pub(crate) async fn abandon(&mut self) {
+        self.is_abandoned = true;
+        self.close().await;
+        self.has_lost_reader = true;
     }
 
     /// Whether the node has just been paused for long, and the client has closed the connection.

@@ -56,7 +56,7 @@ fn a_binary_client_is_told_to_use_the_text_protocol() {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn after_a_pause_only_the_commands_of_open_connections_run() {
+fn after_a_pause_a_closed_connection_runs_only_its_quiet_commands() {
     let mut cluster = start(1, &[]);
     let [mut patient, mut gone] = [(); 2].map(|()| Text::connect(cluster.node("n1").memcached()));
     for client in [&mut patient, &mut gone] {
@@ -67,7 +67,9 @@ fn after_a_pause_only_the_commands_of_open_connections_run() {
 
     cluster.node_mut("n1").process().signal(Signal::STOP);
     patient.0.get_mut().write_all(b"set patient 0 0 1\r\nb\r\n").unwrap();
-    gone.0.get_mut().write_all(b"set gone 0 0 1\r\nc\r\n").unwrap();
+    let commands = "set gone 0 0 1|c|set quiet 0 0 1 noreply|1|set gone 0 0 1|c|flush_all|\
+                    delete ready noreply|ma quiet q|";
+    gone.0.get_mut().write_all(commands.replace('|', "\r\n").as_bytes()).unwrap();
     drop(gone);
     thread::sleep(Duration::from_millis(1100));
     cluster.node_mut("n1").process().signal(Signal::CONT);
@@ -76,7 +78,10 @@ fn after_a_pause_only_the_commands_of_open_connections_run() {
         let open = cluster.node("n1").metric_with("kvorum_connections", "memcached");
         (open == Some(1.0)).then_some(())
     });
-    assert_eq!(patient.run("get patient gone"), "STORED|VALUE patient 0 1|b|END");
+    assert_eq!(
+        patient.run("get patient gone ready quiet"),
+        "STORED|VALUE patient 0 1|b|VALUE quiet 0 1|2|END"
+    );
 }
 
 #[cfg(feature = "slow")]

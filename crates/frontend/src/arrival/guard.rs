@@ -4,6 +4,9 @@
 //! write newer values through another node, which its old commands must not overwrite. But scripts
 //! also close a connection, or their side of it, right after sending. So a closed connection counts
 //! as abandoned only if its commands were delayed: by a stall of this node, or by a stuck command.
+//!
+//! A verdict concerns only commands that expect a reply. A client that asks for none has not timed
+//! out, and takes its command for done, so the protocols run those in any case.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +26,8 @@ pub enum Verdict {
     Proceed,
     /// Read on, and ask again.
     Wait,
-    /// Start nothing more. `was_paused` is whether the node itself did not run for long.
+    /// Start no more commands that expect a reply. `was_paused` is whether the node itself did not
+    /// run for long.
     Abandon {
         was_paused: bool,
     },

@@ -204,6 +204,11 @@ impl Account {
         lock(&self.0).is_ending = true;
     }
 
+    /// Undoes [`Self::end`], for commands that run although their client has gone.
+    pub fn resume(&self) {
+        lock(&self.0).is_ending = false;
+    }
+
     /// Whether a job may wait for memory. `None` is one that runs alone.
     pub fn is_next(&self, job: Option<u64>) -> bool {
         job.is_none() || job == lock(&self.0).next_job
