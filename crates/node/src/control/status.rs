@@ -326,7 +326,8 @@ impl Inspector<'_> {
     }
 
     fn redis_placement_warning(&self) -> Option<String> {
-        let default = self.topo.current()?.catalog.redis_placement();
+        let current = self.topo.current()?;
+        let default = current.catalog.default_redis_placement(current.protocol);
         let placement = |id| self.topo.members.redis_placement(id).unwrap_or(default);
         let own = placement(self.topo.me);
         self.topo.remaining().find_map(|(member, meta)| {

@@ -1,4 +1,5 @@
-//! An upgrade changes the placement of no Redis database. Once converted, `db0` runs Celery.
+//! An upgrade changes the placement of no Redis database, and new ones get `single`. Once
+//! converted, `db0` runs Celery.
 
 use std::path::Path;
 use std::process::Command;
@@ -35,7 +36,7 @@ pub(super) fn check(
 
     script("fill")?;
     ensure_placement("db0", released)?;
-    ensure_placement("db1", released)?;
+    ensure_placement("db1", "single")?;
     let before = script("dump")?;
     cluster.kvctl(new, 0, &["keyspace", "convert", "db0", "--placement", "single", "--yes"])?;
     ensure_placement("db0", "single")?;

@@ -1,7 +1,7 @@
 //! The placements of keyspaces, and the decisions of a conversion from one to another.
 //! `docs/internals/placement.md` has the rules.
 
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
 use crate::{KeyspaceId, Layout, RowVersion};
@@ -201,8 +201,19 @@ impl Catalog {
         })
     }
 
-    /// The default placement of Redis databases: `single`, unless the cluster was bootstrapped by a
-    /// version without placements.
+    /// The default placement of Redis databases while the cluster speaks `protocol`: `single`,
+    /// unless members without placements may remain.
+    #[must_use]
+    pub fn default_redis_placement(&self, protocol: u32) -> Placement {
+        if protocol >= crate::PLACEMENT_PROTOCOL {
+            Placement::Single(PartitionId(0))
+        } else {
+            self.redis_placement
+        }
+    }
+
+    /// `single`, or `key` if the cluster was bootstrapped by a version without placements. Nodes up
+    /// to 0.3.0 give it to every new Redis database.
     #[must_use]
     pub fn redis_placement(&self) -> Placement {
         self.redis_placement

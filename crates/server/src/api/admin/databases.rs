@@ -226,7 +226,7 @@ impl NodeHandle {
     pub(crate) fn new_database_placement(&self, view: &View) -> Placement {
         // Commands wait for a bootstrap, and must not be refused for lack of a journal meanwhile.
         let default = match view.layout {
-            Some(_) => view.catalog.redis_placement(),
+            Some(_) => view.catalog.default_redis_placement(view.protocol()),
             None => Placement::Single(PartitionId(0)),
         };
         self.database_placement.unwrap_or(default)
@@ -236,18 +236,21 @@ impl NodeHandle {
 impl Admin {
     /// The placement of a strong keyspace whose creator, such as an import, specifies none.
     ///
-    /// Only databases follow the setting. One that exists keeps its placement, so that its creation
-    /// can be repeated through any node.
+    /// Redis databases follow the setting, and the memcached port's keyspace needs a journal. One
+    /// that exists keeps its placement, so that its creation can be repeated through any node.
     pub(crate) async fn default_strong_placement(
         &self,
         name: &str,
         timeout: Duration,
     ) -> Result<Placement, AdminError> {
-        if Database::all().all(|database| database.keyspace() != name) {
-            return Ok(Placement::Key);
-        }
         let mut view = self.view();
-        let setting = self.node.new_database_placement(&view);
+        let setting = if Database::all().any(|database| database.keyspace() == name) {
+            self.node.new_database_placement(&view)
+        } else if name == kvorum_memcached::DEFAULT_KEYSPACE {
+            Placement::Single(PartitionId(0))
+        } else {
+            return Ok(Placement::Key);
+        };
         let needed_protocol = match setting {
             Placement::Key => 0,
             Placement::Range(_) => RANGES_PROTOCOL,
