@@ -91,7 +91,9 @@ struct Connection {
     local: Option<Local>,
     /// The reply to every command that has not started, once the connection is ending.
     rejection: Option<Error>,
-    /// Whether it gives no more replies. None of the unanswered commands starts.
+    /// Whether the client has given up. Only the commands that ask for no reply still start.
+    is_abandoned: bool,
+    /// Whether it gives no more replies.
     has_hung_up: bool,
     finished: Vec<(u64, JobResult)>,
     grant: Grant,
@@ -117,6 +119,7 @@ impl Connection {
             pipeline: Pipeline::default(),
             local: None,
             rejection: None,
+            is_abandoned: false,
             has_hung_up: false,
             finished: Vec::new(),
             written_at: Instant::now(),
@@ -144,12 +147,14 @@ impl Connection {
         match self.judge(now) {
             Verdict::Proceed => self.advance(cx, &mut turn),
             Verdict::Wait => self.wake_in(cx, CATCH_UP_TICK),
-            // Polling the jobs would repeat requests that have failed.
-            Verdict::Abandon { was_paused: true } if self.pipeline.running() > 0 => {
-                return Poll::Ready(());
-            }
-            Verdict::Abandon { .. } => {
-                self.reject_rest(ABANDONED);
+            Verdict::Abandon { was_paused } => {
+                self.abandon();
+                // Polling the jobs would repeat requests that have failed.
+                if was_paused && self.pipeline.running() > 0 && self.dispatcher.wants_reply() {
+                    self.dispatcher.abandon_running();
+                    self.pipeline = Pipeline::default();
+                    self.has_hung_up = true;
+                }
                 self.advance(cx, &mut turn);
             }
         }
@@ -205,6 +210,27 @@ impl Connection {
         self.input.close();
     }
 
+    /// Notes that the client has given up. The input is still read to its end, because any later
+    /// command may ask for no reply.
+    fn abandon(&mut self) {
+        self.is_abandoned = true;
+        if self.dispatcher.wants_reply() || self.dispatcher.is_blocking() {
+            self.dispatcher.end(&ABANDONED);
+        }
+    }
+
+    /// The error that the next command gets instead of being started.
+    ///
+    /// The commands in the pipeline all want a reply, or none does: `CLIENT REPLY` waits for the
+    /// earlier ones, and nothing joins a command whose reply is skipped.
+    fn refusal(&self) -> Option<Error> {
+        match &self.rejection {
+            Some(error) => Some(error.clone()),
+            None if self.is_abandoned && self.dispatcher.wants_reply() => Some(ABANDONED),
+            None => None,
+        }
+    }
+
     /// Accounts for the connection's memory, and ends a connection that only sits on it.
     fn watch_memory(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
         let usage = self.usage();
@@ -223,7 +249,7 @@ impl Connection {
         });
 
         let has_quit = self.input.is_closed() && !self.input.is_at_end();
-        let is_closing = has_quit || self.rejection.is_some();
+        let is_closing = has_quit || self.is_abandoned || self.rejection.is_some();
         if !is_closing && !is_queued && !usage.is_large() {
             return Poll::Pending;
         }

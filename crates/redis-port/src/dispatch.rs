@@ -106,7 +106,10 @@ pub(crate) struct Dispatcher {
     queueing: Option<Transaction>,
     /// The transaction whose `EXEC` is in the pipeline.
     executing: Option<Transaction>,
-    /// Keys were watched under an earlier login, and so can no longer be checked.
+    /// Whether the next transaction follows a `WATCH`, which may not have run yet.
+    has_sent_watch: bool,
+    /// Keys were watched under an earlier login or by an abandoned command, and so can no longer be
+    /// checked.
     has_lost_watch: bool,
     subscriptions: Option<Box<Subscriptions>>,
     /// The topics of a subscription that waits for other nodes.
@@ -144,6 +147,7 @@ impl Dispatcher {
             protocol: Protocol::default(),
             queueing: None,
             executing: None,
+            has_sent_watch: false,
             has_lost_watch: false,
             subscriptions: None,
             claim: None,
@@ -229,6 +233,7 @@ impl Dispatcher {
             Route::FrontEnd if !has_many_keys && !needs_job(command) => None,
             _ => Some(Access::Alone),
         };
+        self.has_sent_watch |= self.queueing.is_none() && command.name() == "watch";
         match access {
             _ if self.queueing.is_some() && !command.has(Attribute::NeverQueued) => {
                 let step = self.enqueue(command, &args, access.is_some());
@@ -352,6 +357,18 @@ impl Dispatcher {
         if let Some(login) = &self.login {
             login.jobs.end(error);
         }
+    }
+
+    /// Drops the running commands, whose client has given up. They get no replies.
+    pub(crate) fn abandon_running(&mut self) {
+        self.is_blocking = false;
+        self.drop_jobs();
+        self.on_abandoned();
+    }
+
+    /// Whether the next reply is left out, but not the one after it.
+    pub(crate) fn skips_one_reply(&self) -> bool {
+        self.replying == Replying::SkipOne
     }
 
     /// Whether the client wants the next reply.

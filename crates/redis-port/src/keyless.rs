@@ -6,3 +6,4 @@ pub(crate) mod keyspace;
 pub(crate) mod pubsub;
 pub(crate) mod scan;
 pub(crate) mod scripts;
+mod snapshot;

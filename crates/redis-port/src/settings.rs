@@ -8,11 +8,11 @@ use kvorum_ring::Placement;
 /// Enough to remove a million keys. The script's database waits meanwhile.
 pub const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Settings {
     /// Whether the commands of a connection take effect in order, even on different keys.
     pub is_ordered: bool,
-    /// Whether a transaction over several keys is refused, instead of being atomic per key.
+    /// Whether a transaction that cannot be atomic is refused, instead of running in stages.
     pub has_single_key_transactions: bool,
     /// The placement of new databases, instead of the cluster's default.
     pub placement: Option<Placement>,
@@ -20,6 +20,18 @@ pub struct Settings {
     pub script_timeout: Option<Duration>,
     /// Further names of Sentinel masters, each with its database.
     pub master_names: BTreeMap<String, u8>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            is_ordered: true,
+            has_single_key_transactions: true,
+            placement: None,
+            script_timeout: None,
+            master_names: BTreeMap::new(),
+        }
+    }
 }
 
 /// The ports that speak the Redis protocol.
@@ -51,6 +63,11 @@ impl RedisPort {
     pub fn usual(self) -> u16 {
         [6379, 26379, 7000][self as usize]
     }
+}
+
+/// Whether one transaction can cover all keys of a database.
+pub(crate) fn is_one_group(placement: Placement) -> bool {
+    matches!(placement, Placement::Single(_) | Placement::Range(_))
 }
 
 /// Whether a database's commands run `by_group`, and not `by_key`.

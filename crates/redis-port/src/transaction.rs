@@ -1,7 +1,11 @@
 //! `EXEC`. In one group, a transaction is one call to the leader. Without journals, its commands on
-//! one key are one program, and so atomic. A command that reads several keys together, or a whole
-//! database, divides it into stages. If a stage may discard what an earlier one has touched, the
-//! commands run in [`across`] instead.
+//! one key are one program, and so atomic.
+//!
+//! Any other transaction is refused, unless the node allows those that are not atomic. A command
+//! that reads several keys together, or a whole database, then divides it into stages. If a stage
+//! may discard what an earlier one has touched, the commands run in [`across`] instead.
+
+mod flush;
 
 use std::collections::BTreeSet;
 
@@ -21,6 +25,8 @@ use crate::by_key::{ONE_WATCHED_KEY, program};
 use crate::db::sizes::CONCURRENT_KEYS;
 use crate::db::{Db, JobResult, right_for, sizes};
 use crate::fault::Fault;
+use crate::keyless::keyspace;
+use crate::settings::is_one_group;
 use crate::shared::client::{ClientState, Flaw, KeyWatch};
 use crate::task::Task;
 use crate::usage::Incompatibility;
@@ -29,8 +35,12 @@ use crate::{across, by_group, route};
 const FAILED_WATCH: &str = "the WATCH before it has failed; repeat the WATCH, or send UNWATCH";
 const OTHER_THAN_WATCHED: &str = "after WATCH, a transaction can touch only the watched key, \
     because transactions are atomic for each key only; keep the values in one key, such as a hash";
-const SEVERAL_KEYS: &str = "it touches more than one key, and this node accepts only transactions \
-    that are atomic as a whole (--redis-single-key-transactions); use one transaction for each key";
+const SEVERAL_KEYS: &str = "it cannot be atomic, because it is not confined to one key, or with \
+    placement `tag` to one slot; run `kvctl keyspace convert DB --placement single`, or accept \
+    partial transactions with --redis-single-key-transactions false";
+const SEVERAL_STAGES: &str = "it cannot be atomic, because it uses more than one database, or \
+    changes a setting; use one transaction for each, or accept partial transactions with \
+    --redis-single-key-transactions false";
 const FLUSH_AFTER_READ: &str = "it is not atomic across keys, so its flush could delete writes \
     that its reads have missed; delete the keys with DEL, or flush outside the transaction";
 
@@ -67,7 +77,17 @@ pub(crate) async fn exec(
     if was_converted {
         return JobResult::Aborted(Reply::NullArray);
     }
-    let planned = plan(client, commands).await.and_then(|(tasks, memory)| {
+    let flushed = flush::atomic_in(client, &commands, watched.is_some());
+    let flushes_others = flushed.is_some() && flush::includes_others(&commands);
+    let is_in_one_group = |(number, _): &(u8, Resolved)| {
+        is_one_group(client.shared.placement(Database::new(*number)))
+    };
+    let why_not_atomic =
+        if commands.iter().all(is_in_one_group) { SEVERAL_STAGES } else { SEVERAL_KEYS };
+    if flushes_others && let Err(fault) = keyspace::authorize_flush_all(Db::new(client, 0)) {
+        return abort(fault);
+    }
+    let planned = plan(client, commands, flushed).await.and_then(|(tasks, memory)| {
         let is_linked = discards_across_stages(&tasks)?;
         let first = watched.map(GroupStage::watching).transpose()?;
         let is_watched = first.is_some();
@@ -75,7 +95,11 @@ pub(crate) async fn exec(
         if is_watched && (watch.is_some() || !is_atomic(&parts)) {
             return Err(not_one_group());
         }
-        Ok((check(client, watch, parts)?, is_linked, memory))
+        let parts = add_watch(watch, parts)?;
+        if !is_atomic(&parts) && client.shared.settings.has_single_key_transactions {
+            return Err(Fault::limit(Reason::MultiKeyTransaction, why_not_atomic));
+        }
+        Ok((parts, is_linked, memory))
     });
     let (parts, is_linked, memory) = match planned {
         Ok(planned) => planned,
@@ -106,6 +130,16 @@ pub(crate) async fn exec(
             }
         }
     }
+    // The other databases come last, because a transaction that is discarded must flush none.
+    if let Some(flushed) = flushed
+        && flushes_others
+        && run.fault.is_none()
+        && !run.is_watch_broken
+        && let Err(fault) = Box::pin(keyspace::flush_others(db.with(flushed))).await
+    {
+        let why = format!("it has run, but other databases are not flushed: {}", fault.why());
+        run.fault = Some(Fault::Indeterminate(why, fault.reason()));
+    }
     match run.fault {
         _ if run.is_watch_broken => JobResult::Aborted(Reply::NullArray),
         Some(fault @ Fault::Indeterminate(..)) if is_atomic => JobResult::Aborted(fault.into()),
@@ -127,10 +161,12 @@ fn abort(fault: Fault) -> JobResult {
     )
 }
 
-/// Authorises all commands and finds their keys, without changing any.
+/// Authorises all commands and finds their keys, without changing any. `flushed` is the database
+/// whose leader runs the flushes.
 async fn plan(
     client: &ClientState,
     commands: Vec<(u8, Resolved)>,
+    flushed: Option<Database>,
 ) -> Result<(Vec<Task>, Reservation), Fault> {
     let mut keys = 0;
     for (number, Resolved { command, args }) in &commands {
@@ -144,7 +180,9 @@ async fn plan(
         let command = resolved.command;
         // A later command of the transaction may need the script, and neither should divide it.
         let runs_first = command.has(Attribute::RunsFirst);
-        let task = if route::runs_in_group(
+        let task = if command.has(Attribute::Flushes) && flushed == Some(db.database) {
+            Box::pin(flush::prepare(db, &resolved.args[1..])).await
+        } else if route::runs_in_group(
             command,
             &resolved.args,
             db.database,
@@ -239,12 +277,8 @@ fn divide(watched: Option<GroupStage>, tasks: Vec<Task>, is_linked: bool) -> Vec
     parts
 }
 
-/// Refuses a transaction that must be atomic and cannot be, and adds the condition of `WATCH`.
-fn check(
-    client: &ClientState,
-    watch: Option<KeyWatch>,
-    mut parts: Vec<Part>,
-) -> Result<Vec<Part>, Fault> {
+/// Adds the condition of a `WATCH` without journals, or refuses a transaction that cannot have one.
+fn add_watch(watch: Option<KeyWatch>, mut parts: Vec<Part>) -> Result<Vec<Part>, Fault> {
     let is_watched = watch.is_some();
     if let Some(KeyWatch { database, key, version, flaw }) = watch {
         match flaw {
@@ -258,21 +292,20 @@ fn check(
             stage.require(database, key, version);
         }
     }
-    let is_atomic = is_atomic(&parts);
-    if !is_atomic && is_watched {
+    if is_watched && !is_atomic(&parts) {
         return Err(Fault::limit(Reason::MultiKeyWatch, OTHER_THAN_WATCHED));
-    }
-    if !is_atomic && client.shared.settings.has_single_key_transactions {
-        return Err(Fault::limit(Reason::MultiKeyTransaction, SEVERAL_KEYS));
     }
     Ok(parts)
 }
 
-/// Whether a transaction touches at most one key, or one group.
+/// Whether a transaction touches at most one key or one group, or is one command without keys.
 fn is_atomic(parts: &[Part]) -> bool {
     match parts {
         [Part::Stage(stage)] => stage.batches().len() <= 1,
         [Part::Stage(stage), Part::Group(_)] => stage.batches().is_empty(),
+        [Part::Stage(stage), Part::Alone(_, command, _)] => {
+            stage.batches().is_empty() && !command.has(Attribute::ListsKeys)
+        }
         _ => false,
     }
 }

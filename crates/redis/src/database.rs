@@ -98,8 +98,8 @@ pub struct Settings {
     pub context: Context,
     /// The events that commands publish.
     pub notifications: Notifications,
-    /// Whether the rows are all keys of the database. If not, `KEYS`, `SCAN`, `DBSIZE` and
-    /// `RANDOMKEY` fail.
+    /// Whether the rows are all keys of the database. If not, `KEYS`, `SCAN`, `DBSIZE`,
+    /// `RANDOMKEY` and `FLUSHDB` fail.
     pub is_whole: bool,
     /// Whether a blocking command has waited, and so skips sources of another type.
     pub is_resumed: bool,
@@ -192,8 +192,8 @@ impl<'a> Database<'a> {
         }
     }
 
-    /// Runs a command that [runs in a database](Command::runs_in_database). A blocking one that
-    /// finds nothing replies null at once, as in `MULTI`.
+    /// Runs a command that [runs in a database](Command::runs_in_database), or `FLUSHDB`, which
+    /// deletes each key. A blocking one that finds nothing replies null at once, as in `MULTI`.
     ///
     /// The budget pays for the work, and for the memory of the effects, but not that of the reply.
     ///

@@ -228,3 +228,64 @@ fn status_names_a_lock_until_its_script_is_killed() {
     assert!(call(&mut other, &["GET", "zoe"]).is_null());
     wait_for("the warning is gone", || (!is_named()).then_some(()));
 }
+
+/// A database with three ranges, and one with placement `single`.
+fn open_both(cluster: &Cluster, ranged: u8, single: u8) -> [[Raw; 3]; 2] {
+    [open(cluster, ranged), [0, 1, 2].map(|node| connect(cluster, node, single))]
+}
+
+/// Runs a transaction, and repeats it while it has certainly not run.
+fn exec(client: &mut Raw, commands: &[&str]) -> Value {
+    let commands = [&["MULTI"], commands, &["EXEC"]].concat();
+    wait_for("EXEC", || client.pipeline(&commands).pop().filter(|reply| !reply.is_retryable()))
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn no_reader_finds_a_database_empty_while_a_transaction_reloads_it() {
+    let cluster = CLUSTER.get();
+    for [mut loader, mut reader, _] in open_both(&cluster, 10, 11) {
+        // The list has pages, which the flush has to free or discard.
+        let push = format!("RPUSH queue{}", " element".repeat(1000));
+        let reload = [&push, "SET new 1", "FLUSHDB", "MSET ada 1 ian 1 zoe 1", &push, "DBSIZE"];
+        let mut load = move || {
+            let replies = exec(&mut loader, &reload);
+            assert_eq!(replies.items()[4..], [1000, 4].map(Value::Integer), "{replies:?}");
+        };
+        load();
+        thread::scope(|scope| {
+            let loading = scope.spawn(|| (0..10).for_each(|_| load()));
+            while !loading.is_finished() {
+                let found = call(&mut reader, &["EXISTS", "ada", "ian", "new", "queue", "zoe"]);
+                assert_eq!(found, Value::Integer(4));
+            }
+        });
+        assert_eq!(call(&mut reader, &["DBSIZE"]), Value::Integer(4));
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn keys_lists_a_key_once_while_it_is_renamed_between_pages() {
+    const FILLERS: usize = 600;
+    let cluster = CLUSTER.get();
+    for [mut renamer, mut lister, _] in open_both(&cluster, 12, 13) {
+        // Their values fill more than one page of a scan.
+        let value = "v".repeat(8000);
+        let fill: Vec<_> = (0..FILLERS).map(|number| format!("SET m{number} {value}")).collect();
+        wait_for("the database is filled", || {
+            renamer.pipeline(&fill).iter().all(|reply| *reply == Value::ok()).then_some(())
+        });
+        assert_eq!(call(&mut renamer, &["SET", "a-token", "1"]), Value::ok());
+        thread::scope(|scope| {
+            let listing = scope.spawn(|| {
+                for (pattern, count) in [("*-token", 1), ("*", FILLERS + 1)].repeat(8) {
+                    assert_eq!(call(&mut lister, &["KEYS", pattern]).items().len(), count);
+                }
+            });
+            while !listing.is_finished() {
+                renamer.pipeline(&["RENAME a-token z-token", "RENAME z-token a-token"]);
+            }
+        });
+    }
+}

@@ -83,13 +83,19 @@ fn hello_select_and_reset_change_the_state(address: &str) {
         ("HELLO 3 SETNAME", "ERR Syntax error in HELLO option 'SETNAME'"),
         ("SELECT 16", "ERR DB index is out of range"),
         ("AUTH a b c", "ERR syntax error"),
+        ("AUTH old", "ERR AUTH <password> called without any password configured"),
+        ("AUTH app old", "WRONGPASS"),
+        ("HELLO 3 AUTH app old", "WRONGPASS"),
         ("GET", "ERR wrong number of arguments for 'get' command"),
     ] {
         client.run(command).assert_error(error);
     }
-    // A password that is left over from Redis does no harm while the cluster has no users.
-    assert_eq!(client.run("AUTH old-password"), Value::ok());
-    let replies = client.pipeline(&["GET none", "HELLO 3 AUTH app old SETNAME web", "GET none"]);
+    // As in a Redis without passwords, those failures leave the client logged in, and the user
+    // `default` takes any password.
+    assert!(client.run("GET none").is_null());
+    assert_eq!(client.run("AUTH default old"), Value::ok());
+    let replies =
+        client.pipeline(&["GET none", "HELLO 3 AUTH default old SETNAME web", "GET none"]);
     assert!(matches!(replies[..], [Value::NullBulk, Value::Map(_), Value::Null]), "{replies:?}");
     assert_eq!(client.run("CLIENT GETNAME"), Value::bulk("web"));
 
@@ -100,11 +106,11 @@ fn hello_select_and_reset_change_the_state(address: &str) {
 
 fn a_transaction_queues_local_commands_and_aborts_after_an_error(address: &str) {
     let mut client = Raw::connect(address);
-    let commands = ["MULTI", "PING", "SET t 0", "SELECT 2", "GET t", "ECHO x", "EXEC", "GET t"];
+    let commands = ["MULTI", "PING", "SET t 0", "GET t", "SELECT 2", "ECHO x", "EXEC", "GET t"];
     let replies = client.pipeline(&commands);
     assert_eq!(replies[1..6], vec![Value::status("QUEUED"); 5]);
     let results =
-        [Value::status("PONG"), Value::ok(), Value::ok(), Value::NullBulk, Value::bulk("x")];
+        [Value::status("PONG"), Value::ok(), Value::bulk("0"), Value::ok(), Value::bulk("x")];
     assert_eq!(replies[6..], [Value::Array(results.into()), Value::NullBulk]);
 
     for bad in ["GET", "FROBNICATE", "PFDEBUG places", "AUTH token"] {
@@ -126,7 +132,8 @@ fn a_transaction_queues_local_commands_and_aborts_after_an_error(address: &str) 
     replies[64].assert_error("the transaction exceeds the limit");
     client.run("EXEC").assert_error("EXECABORT");
 
-    let replies = client.pipeline(&["SELECT 0", "WATCH t", "AUTH old", "MULTI", "DEL t", "EXEC"]);
+    let replies =
+        client.pipeline(&["SELECT 0", "WATCH t", "AUTH default old", "MULTI", "DEL t", "EXEC"]);
     assert_eq!(replies[5], Value::NullArray, "a watch must not be dropped silently");
 }
 
@@ -170,7 +177,7 @@ fn malformed_input_ends_the_connection_after_the_earlier_replies(address: &str) 
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn after_a_stall_only_the_commands_of_open_connections_run() {
+fn after_a_stall_a_closed_connection_runs_only_the_commands_without_a_reply() {
     let mut cluster = start(1, &[]);
     let address = cluster.node("n1").redis.clone();
     let mut patient = ready(&address);
@@ -187,6 +194,8 @@ fn after_a_stall_only_the_commands_of_open_connections_run() {
     let mut half_closed = Raw::connect(&address);
     half_closed.send(&["SET", "half-closed", "1"]);
     half_closed.socket().shutdown(Shutdown::Write).unwrap();
+    // The commands without a reply come after more than one read takes, too.
+    bulky.send_bytes(b"CLIENT REPLY SKIP\r\nINCR silent\r\nCLIENT REPLY OFF\r\nINCR silent\r\n");
     drop((gone, bulky, queued));
     thread::sleep(Duration::from_millis(500));
     resume(&mut cluster, &["n1"]);
@@ -199,6 +208,7 @@ fn after_a_stall_only_the_commands_of_open_connections_run() {
     });
     let values = patient.run("MGET gone bulky queued half-closed");
     assert_eq!(values.items(), vec![Value::NullBulk; 4]);
+    assert_eq!(patient.run("GET silent"), Value::bulk("2"));
 }
 
 #[cfg(feature = "slow")]

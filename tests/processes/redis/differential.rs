@@ -25,7 +25,7 @@ use kvorum_redis::{Command, Group};
 
 use self::generator::Generator;
 use self::grammar::{GROUPS, JOURNAL_GROUPS};
-use super::harness::{Raw, RedisServer, Value, request, start};
+use super::harness::{RELAXED, Raw, RedisServer, Value, request, start};
 
 const ROUNDS_PER_SEED: usize = 100;
 const MAX_REPORTED: usize = 20;
@@ -125,7 +125,9 @@ fn run_seeds(placement: Placement, seeds: Range<u64>) {
         crate::harness::missing("redis-server 7.2");
     }
     let name = format!("{placement:?}").to_lowercase();
-    let cluster = start(1, &["--partitions", "4", "--redis-placement", &name]);
+    // A random transaction need not stay within one key, slot or database.
+    let cluster =
+        start(1, &[&["--partitions", "4", "--redis-placement", &name][..], &RELAXED].concat());
     if placement == Placement::Range {
         let mut create = vec!["keyspace", "create", "db0", "--mode=strong", "--placement=range"];
         create.extend(BOUNDARIES.into_iter().flat_map(|key| ["--split-at", key]));

@@ -42,10 +42,10 @@ fn clients_find_the_leader_and_then_its_successor() {
     assert_eq!(crate::journal::leader(&cluster), cluster.nodes[first].name);
     let survivor = (first + 1) % 3;
     let mut sentinel = Raw::connect(cluster.nodes[survivor].sentinel());
-    assert_eq!(sentinel.run("SENTINEL MASTERS").items().len(), 17);
+    assert_eq!(sentinel.run("SENTINEL MASTERS").items().len(), 2);
     assert_eq!(sentinel.run("SENTINEL REPLICAS db0").items(), []);
     let info = sentinel.run("INFO").text();
-    assert!(info.contains("sentinel_masters:17") && !info.contains("role:"), "{info}");
+    assert!(info.contains("sentinel_masters:2") && !info.contains("role:"), "{info}");
     sentinel.run("GET jobs").assert_error("this is the Sentinel port");
     sentinel.run("SUBSCRIBE +switch-master");
     assert_eq!(client.run("PUBLISH +switch-master forged"), Value::Integer(0));
@@ -144,7 +144,8 @@ fn the_shares_of_a_spread_database_add_up() {
 fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
     let advertised =
         ["--redis-advertise", "[fd00::1]:1", "--redis-cluster-advertise", "db.example:2"];
-    let cluster = start(1, &[DISCOVERY, advertised].concat());
+    let masters = ["--redis-sentinel-masters", "db15=db15"];
+    let cluster = start(1, &[&DISCOVERY[..], &advertised, &masters].concat());
     let token = cluster.run("n1", &["user", "create", "root", "--admin"]);
     let file = cluster.path("token");
     std::fs::write(&file, &token).unwrap();
@@ -173,8 +174,8 @@ fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn only_a_new_cluster_creates_single_databases() {
-    for (protocols, placement) in [("7-13", "key"), ("7-14", "single")] {
+fn databases_get_placement_single_in_a_cluster_of_any_age() {
+    for protocols in ["7-13", "7-14"] {
         let directory = tempfile::tempdir().unwrap();
         let mut node = Node::configured(directory.path(), "n1", &REDIS);
         node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", protocols.to_owned()));
@@ -187,6 +188,12 @@ fn only_a_new_cluster_creates_single_databases() {
             cluster.run("n1", &["cluster", "show"]).contains("protocol 16").then_some(())
         });
         assert_eq!(Raw::connect(&cluster.nodes[0].redis).run("SET k v"), Value::ok());
-        assert_eq!(cluster.json("n1", &["keyspace", "show", "db0"])["placement"], placement);
+        for name in ["db1", "memcached", "other"] {
+            cluster.run("n1", &["keyspace", "create", name, "--mode", "strong"]);
+        }
+        for name in ["db0", "db1", "memcached", "other"] {
+            let placement = if name == "other" { "key" } else { "single" };
+            assert_eq!(cluster.json("n1", &["keyspace", "show", name])["placement"], placement);
+        }
     }
 }

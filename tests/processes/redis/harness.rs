@@ -14,6 +14,9 @@ pub(crate) use value::Value;
 use crate::harness::{Cluster, REDIS, WAIT_TIMEOUT, missing};
 
 pub(crate) const KEY: [&str; 2] = ["--redis-placement", "key"];
+/// Allows transactions that are not atomic, and lets the commands of a pipeline overtake others.
+pub(crate) const RELAXED: [&str; 2] =
+    ["--redis-single-key-transactions=false", "--redis-ordered=false"];
 
 /// Starts a cluster whose nodes serve the Redis protocol. It has few partitions unless `flags` set
 /// their number, since each needs an election and a scan visits them all.
@@ -23,9 +26,9 @@ pub(crate) fn start(nodes: usize, flags: &[&str]) -> Cluster {
     Cluster::start(nodes, &[&REDIS, partitions, flags].concat())
 }
 
-/// Like [`start`], with the placement of an upgraded cluster.
+/// Like [`start`], with placement `key` and [`RELAXED`] settings.
 pub(crate) fn start_keyed(nodes: usize, flags: &[&str]) -> Cluster {
-    start(nodes, &[&KEY, flags].concat())
+    start(nodes, &[&KEY[..], &RELAXED, flags].concat())
 }
 
 /// A connection of the `redis` crate, with its defaults.

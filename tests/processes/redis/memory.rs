@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::harness::{Raw, Value, random, start};
+use super::harness::{RELAXED, Raw, Value, random, start};
 use super::pipelines::ready;
 use crate::harness::{Cluster, wait_for};
 
@@ -15,7 +15,8 @@ const TOO_LARGE: &str = "--memory";
 /// A node with full caches, and values of 1 MB, called `page0` and so on.
 fn node_with_pages(placement: &str) -> Cluster {
     let memory = format!("{BUDGET_MIB}MiB");
-    let cluster = start(1, &["--memory", &memory, "--shards", "2", "--redis-placement", placement]);
+    let flags = ["--memory", &memory, "--shards", "2", "--redis-placement", placement];
+    let cluster = start(1, &[&flags[..], &RELAXED].concat());
     let mut client = ready(&cluster.node("n1").redis);
     let page: Vec<u8> = (0..125_000).flat_map(|seed| random(seed).to_be_bytes()).collect();
     for key in each(PAGES, "page#") {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::harness::{KEY, Raw, Value, request, start_keyed};
+use super::harness::{KEY, RELAXED, Raw, Value, request, start_keyed};
 use crate::harness::{Cluster, REDIS, assert_success, binary, finish, wait_for};
 
 /// A TTL that outlasts the test. A key's expiry then tells when its command ran.
@@ -68,7 +68,8 @@ fn replies_keep_their_order_and_a_write_shares_a_round_with_its_expiry() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn nodes_with_different_shard_counts_serve_pipelines() {
-    let flags = ["1", "2", "3"].map(|shards| [&REDIS[..], &KEY, &["--shards", shards]].concat());
+    let flags =
+        ["1", "2", "3"].map(|shards| [&REDIS[..], &KEY, &RELAXED, &["--shards", shards]].concat());
     let cluster = Cluster::of(&flags.each_ref().map(Vec::as_slice), &["--partitions", "16"], None);
     let commands = |name: &str| Vec::from_iter((0..100).map(|key| format!("{name} k{key}")));
     for (count, node) in (1..).zip(&cluster.nodes) {
@@ -88,9 +89,11 @@ fn nodes_with_different_shard_counts_serve_pipelines() {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
-    let flags = [&REDIS[..], &KEY, &["--partitions", "16"]].concat();
-    let mut cluster = Cluster::bootstrap(3, &["--redis-ordered"], &flags);
+fn barriers_and_ordered_pipelines_wait_for_slow_writes_to_other_keys() {
+    let flags = [&REDIS[..], &KEY].concat();
+    let nodes: [&[&str]; 3] =
+        [&flags, &[&flags[..], &["--redis-ordered", "false"]].concat(), &flags];
+    let mut cluster = Cluster::of(&nodes, &["--partitions", "16"], None);
     let mut ordered = ready(&cluster.node("n1").redis);
     let mut usual = ready(&cluster.node("n2").redis);
     let mut observer = Raw::connect(&cluster.node("n2").redis);

@@ -1,6 +1,6 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use super::harness::{Raw, Value, start_keyed};
+use super::harness::{KEY, Raw, Value, start, start_keyed};
 use super::pipelines::ready;
 use super::scripts::persist;
 
@@ -59,8 +59,8 @@ fn a_transaction_answers_in_order_whatever_its_commands_touch() {
 }
 
 #[test]
-fn watch_guards_one_key_and_a_setting_refuses_several() {
-    let cluster = start_keyed(1, &["--redis-single-key-transactions"]);
+fn watch_guards_one_key_and_a_transaction_on_several_is_refused() {
+    let cluster = start(1, &KEY);
     let [mut client, mut other] = [(); 2].map(|()| Raw::connect(&cluster.node("n1").redis));
     for (change, is_own) in [("SET k 1", false), ("SET k 1", true), ("FLUSHDB", false)] {
         assert_eq!(client.run("WATCH k"), Value::ok());
@@ -87,7 +87,7 @@ fn watch_guards_one_key_and_a_setting_refuses_several() {
     client.run("WATCH k");
     exec(&mut client, &["INCR j"]).assert_error("only the watched key");
     for commands in [&["INCR k", "INCR j"][..], &["DEL k j"], &["INCR k", "FLUSHDB"]] {
-        exec(&mut client, commands).assert_error("--redis-single-key-transactions");
+        exec(&mut client, commands).assert_error("--redis-single-key-transactions false");
     }
     assert_eq!(client.run("MGET k j"), Value::Array(vec![Value::bulk("5"), Value::NullBulk]));
 }

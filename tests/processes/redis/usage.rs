@@ -82,7 +82,10 @@ fn each_incompatibility_is_counted_and_shown_with_its_remedy() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_refused_transaction_does_not_count_as_non_atomic() {
-    let cluster = start_keyed(1, &["--redis-single-key-transactions"]);
+    let cluster = super::harness::start(
+        1,
+        &[&super::harness::KEY[..], &["--redis-single-key-transactions"]].concat(),
+    );
     let node = cluster.node("n1");
     send(node, "MULTI|MSET a 1 b 2|EXEC");
     let mut counts = counts(node);

@@ -17,7 +17,7 @@ use super::messaging;
 use super::plan::{Build, Step};
 use super::rows::{Clients, Operation, Store, VALUE_SIZE};
 use super::table::Sample;
-use super::tools::Tools;
+use super::tools::{Tools, help_mentions};
 use super::valkey::Benchmark;
 use crate::args::{Load, Workload};
 use crate::cluster::{Cluster, NODES, Programs};
@@ -148,6 +148,7 @@ impl Setup<'_> {
         let Programs { kvnode, kvctl, .. } = self.tools.programs(build)?;
         let settings: &[&str] = match store {
             Store::WithinMemory | Store::BeyondMemory => &["--memory", "64MiB"],
+            Store::RedisPort => &["--redis-ordered=false"],
             Store::RedisSingle | Store::Collections => &["--redis-placement", "single"],
             _ => &[],
         };
@@ -156,10 +157,13 @@ impl Setup<'_> {
             let ports = cluster.dev.addresses("redis");
             let mut port = *ports.first().context("the nodes have no Redis port")?;
             if store == Store::RedisPort {
-                // This gives it placement `key` in every version.
-                let create =
-                    ["keyspace", "create", "db0", "--mode", "strong", "-e", &cluster.endpoints];
-                output(Command::new(kvctl).args(create))?;
+                let mut create = Command::new(kvctl);
+                create.args(["keyspace", "create", "db0", "--mode", "strong"]);
+                // A build without placements has only `key`.
+                if help_mentions(Command::new(kvctl).args(["keyspace", "create"]), "--placement") {
+                    create.args(["--placement", "key"]);
+                }
+                output(create.args(["-e", &cluster.endpoints]))?;
             }
             wait_for_reply(
                 "the Redis port to accept writes",

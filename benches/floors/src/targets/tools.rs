@@ -87,6 +87,6 @@ impl Tools {
     }
 }
 
-fn help_mentions(command: &mut Command, word: &str) -> bool {
+pub(super) fn help_mentions(command: &mut Command, word: &str) -> bool {
     text(command.arg("--help")).is_ok_and(|help| help.contains(word))
 }

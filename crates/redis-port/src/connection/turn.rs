@@ -3,7 +3,7 @@
 use std::task::{Context, Poll};
 
 use kvorum_redis::resp::Request;
-use kvorum_redis::{Error, Reply};
+use kvorum_redis::{Attribute, Error, Reply};
 
 use super::Connection;
 use crate::dispatch::{Local, Step, weight};
@@ -64,6 +64,9 @@ impl Connection {
             if self.local.is_some() || self.input.is_starved() || self.dispatcher.is_executing() {
                 return;
             }
+            if self.dispatcher.skips_one_reply() && !self.pipeline.is_empty() {
+                return;
+            }
             if !turn.allows(self.usage().may_parse(self.pipeline.len())) {
                 return;
             }
@@ -106,15 +109,20 @@ impl Connection {
         }
         let Some(local) = self.local.take() else { return };
         turn.steps += 1;
-        match (local, &self.rejection) {
-            (Local::Reply(reply), _) => self.send(reply, turn),
-            (Local::Confirmed, _) => {
+        match local {
+            Local::Reply(reply) => self.send(reply, turn),
+            Local::Confirmed => {
                 turn.has_replied = true;
                 self.dispatcher.on_replied();
             }
-            (Local::Later(_), _) => unreachable!("a step waits only once"),
-            (Local::Command(..), Some(error)) => self.send(error.clone().into(), turn),
-            (Local::Command(command), None) => {
+            Local::Later(_) => unreachable!("a step waits only once"),
+            Local::Command(command) => {
+                // Even if the client has given up, commands without a reply may follow this one.
+                let is_needed =
+                    self.rejection.is_none() && command.command.has(Attribute::PreparesConnection);
+                if !is_needed && let Some(error) = self.refusal() {
+                    return self.send(error.into(), turn);
+                }
                 let step = self.dispatcher.run(command);
                 self.queue(step);
                 self.run_local(cx, turn);
@@ -135,13 +143,16 @@ impl Connection {
             }
             let Some(batch) = self.pipeline.start() else { break };
             turn.steps += 1;
-            if let Some(error) = &self.rejection {
-                self.dispatcher.cancel_exec();
+            if let Some(error) = self.refusal() {
+                self.dispatcher.on_abandoned();
                 for command in &batch.commands {
-                    self.dispatcher.on_rejected(&command.args, error);
+                    self.dispatcher.on_rejected(&command.args, &error);
                 }
-                self.pipeline.finish(batch.id, vec![error.clone().into(); batch.commands.len()]);
+                self.pipeline.finish(batch.id, vec![error.into(); batch.commands.len()]);
             } else {
+                if self.is_abandoned {
+                    self.dispatcher.account.resume();
+                }
                 self.dispatcher.start(batch);
                 has_started = true;
             }
@@ -154,7 +165,7 @@ impl Connection {
         if self.dispatcher.is_blocking()
             && (self.input.is_at_end() || self.input.is_paused() && self.socket.is_closed_by_peer())
         {
-            self.reject_rest(super::ABANDONED);
+            self.abandon();
         }
         let usage = self.usage();
         let next = self.pipeline.next_to_reply().filter(|_| usage.may_reply());
@@ -199,7 +210,7 @@ impl Connection {
         let has_later =
             || !self.pipeline.is_empty() || self.local.is_some() || self.input.ahead_bytes() > 0;
         match &reply {
-            Reply::Error(error) if Some(error) != self.rejection.as_ref() && has_later() => {
+            Reply::Error(error) if Some(error) != self.refusal().as_ref() && has_later() => {
                 let why = error.as_str().strip_prefix("TRYAGAIN ");
                 why.map(|why| error.reworded(format!("ERR not applied: {why}")).into())
                     .unwrap_or(reply)
@@ -213,13 +224,12 @@ impl Connection {
         if let Reply::Error(error) = &reply {
             self.has_hung_up |= self.dispatcher.hang_up.as_ref() == Some(error);
         }
-        if self.has_hung_up {
-            return;
-        }
-        self.dispatcher.count_refusals(&reply);
-        if self.dispatcher.wants_reply() {
-            self.attach_messages();
-            self.output.push(self.dispatcher.with_remedy(reply), self.dispatcher.protocol());
+        if !self.has_hung_up {
+            self.dispatcher.count_refusals(&reply);
+            if self.dispatcher.wants_reply() {
+                self.attach_messages();
+                self.output.push(self.dispatcher.with_remedy(reply), self.dispatcher.protocol());
+            }
         }
         self.dispatcher.on_replied();
         if self.dispatcher.is_closing() {

@@ -22,6 +22,11 @@ const DEFAULT_USER: &[u8] = b"default";
 const NO_AUTH: Error = Error::fixed("NOAUTH Authentication required.");
 const WRONG_PASSWORD: Error =
     Error::fixed("WRONGPASS invalid username-password pair or user is disabled.");
+/// Libraries compare the whole text with that of Redis.
+const NO_PASSWORD: Error = Error::fixed(
+    "ERR AUTH <password> called without any password configured for the default user. Are you \
+     sure your configuration is correct?",
+);
 const NEEDS_TLS: Error = Error::fixed(
     "NOAUTH this cluster requires TLS, and the connection is not encrypted; connect with rediss:// \
      or redis-cli --tls",
@@ -85,11 +90,16 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// After a failure, the client keeps a user that it had proved to be, but not `anonymous`.
+    /// After a failure, the client keeps a user that it had proved to be. It stays `anonymous` only
+    /// in a cluster without users.
     pub(super) fn authenticate(&mut self, user: Option<&Bytes>, token: &[u8]) -> Result<(), Error> {
         let token = str::from_utf8(token).map_or(Bearer::Malformed, Bearer::Text);
-        let user = user.map(|user| &user[..]).filter(|user| *user != DEFAULT_USER);
-        match self.server.host.authenticate(&self.remote, token, user) {
+        let named = user.map(|user| &user[..]).filter(|user| *user != DEFAULT_USER);
+        match self.server.host.authenticate(&self.remote, token, named) {
+            // A cluster without users ignores tokens. A client must not conclude from `OK` that its
+            // password protects the data. Like Redis, only the user `default` takes any password.
+            Ok(principal) if principal.is_anonymous() && user.is_none() => Err(NO_PASSWORD),
+            Ok(principal) if principal.is_anonymous() && named.is_some() => Err(WRONG_PASSWORD),
             Ok(principal) => {
                 self.log_in(principal);
                 Ok(())
@@ -101,6 +111,13 @@ impl Dispatcher {
                 self.has_failed_login = true;
                 Err(self.refused(&refusal, WRONG_PASSWORD))
             }
+        }
+    }
+
+    /// Drops the running jobs wherever they are, so that they make no further request.
+    pub(super) fn drop_jobs(&mut self) {
+        if let Some(login) = &self.login {
+            self.log_in(Arc::clone(&login.principal));
         }
     }
 

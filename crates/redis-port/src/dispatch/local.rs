@@ -129,7 +129,7 @@ impl Dispatcher {
         Reply::Status("RESET".into())
     }
 
-    fn select(&mut self, database: u8) {
+    pub(super) fn select(&mut self, database: u8) {
         self.database = database;
         self.client.set_database(database);
     }

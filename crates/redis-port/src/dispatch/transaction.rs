@@ -43,9 +43,14 @@ impl Dispatcher {
         self.executing.is_some()
     }
 
-    /// Forgets an `EXEC` that will not start.
-    pub(crate) fn cancel_exec(&mut self) {
-        self.executing = None;
+    /// Notes that data commands or an `EXEC` will not run. Later commands that ask for no reply may
+    /// still run, so they must find the database and the conditions that their client has meant.
+    pub(crate) fn on_abandoned(&mut self) {
+        if let Some(transaction) = self.executing.take() {
+            self.select(transaction.database);
+            self.unwatch();
+        }
+        self.has_lost_watch |= self.has_sent_watch;
     }
 
     pub(crate) fn transaction_bytes(&self) -> usize {
@@ -72,6 +77,7 @@ impl Dispatcher {
     }
 
     pub(super) fn unwatch(&mut self) {
+        self.has_sent_watch = false;
         self.has_lost_watch = false;
         if let Some(login) = &mut self.login {
             login.jobs.unwatch();
@@ -143,6 +149,7 @@ impl Dispatcher {
         } else if self.has_lost_watch {
             Reply::NullArray
         } else {
+            self.has_sent_watch = false;
             self.executing = Some(transaction);
             return Step::Data(Access::Alone, exec);
         };

@@ -14,13 +14,19 @@ use tokio::time::Instant;
 use crate::db::sizes::CONCURRENT_PARTITIONS;
 use crate::db::{Db, Page, out_of_date, target_of};
 use crate::fault::{Fault, Retry};
-use crate::keyless::scan::{Pattern, TimeLimit};
-
-const USE_SCAN: &str = "use SCAN";
+use crate::keyless::scan::{Pattern, TimeLimit, USE_SCAN};
+use crate::keyless::snapshot;
+use crate::settings::is_one_group;
 
 pub(crate) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
-    let db = db.scanning();
     let pattern = Pattern::new(Some(glob));
+    let time = TimeLimit::start();
+    while is_one_group(db.scanning().placement) {
+        if let Some(keys) = Box::pin(snapshot::keys(db.scanning(), &pattern, time)).await? {
+            return Ok(Reply::Array(keys));
+        }
+    }
+    let db = db.scanning();
     let mut keys = Vec::new();
     let mut memory = db.client.account.hold(0);
     let mut pages = Pages::start(db, &pattern.prefix).await?;
@@ -103,7 +109,31 @@ pub(crate) async fn flush(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault>
 
 /// Truncates the databases that exist. It needs the right `write` on each of them.
 pub(crate) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault> {
-    let mut retry = start_flush(db, options)?;
+    truncate_all(db, start_flush(db, options)?, None).await
+}
+
+/// Like [`flush_all`], but leaves out the database `db` itself.
+pub(crate) async fn flush_others(db: Db<'_>) -> Result<Reply, Fault> {
+    truncate_all(db, start_flush(db, &[])?, Some(db.database)).await
+}
+
+pub(crate) fn authorize_flush_all(db: Db<'_>) -> Result<(), Fault> {
+    for database in db.with_view(existing) {
+        db.with(database).authorize(Right::Write)?;
+    }
+    Ok(())
+}
+
+async fn truncate_all(
+    db: Db<'_>,
+    mut retry: Retry<'_>,
+    spared: Option<Database>,
+) -> Result<Reply, Fault> {
+    let existing = |view: &View| {
+        let mut databases = existing(view);
+        databases.retain(|database| Some(*database) != spared);
+        databases
+    };
     loop {
         let attempt = async {
             // A truncation brings the catalog up to date, so the voters need not be asked twice.

@@ -23,6 +23,7 @@ const MAX_PAGES: usize = 16;
 const MAX_PARTITIONS: u32 = 1024;
 /// The limit for commands that read a whole database or partition.
 const MAX_TIME: Duration = Duration::from_secs(60);
+pub(crate) const USE_SCAN: &str = "use SCAN";
 const SAME_NODE: &str = "continue the scan on the node that returned the cursor";
 
 type Rows = Vec<(Bytes, u8)>;

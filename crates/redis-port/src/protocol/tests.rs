@@ -53,21 +53,39 @@ async fn start(placement: Placement) -> (OneShard, Client, Client) {
 }
 
 async fn serve(placement: Placement) -> (OneShard, impl AsyncFn() -> Client) {
+    let (host, connect) = serve_with(placement, Settings::default()).await;
+    (host, async move || connect(None).await)
+}
+
+/// The function connects a client. If it is given commands, the client sends those and closes its
+/// side while the node stalls.
+async fn serve_with(
+    placement: Placement,
+    settings: Settings,
+) -> (OneShard, impl AsyncFn(Option<&str>) -> Client) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let redis = Redis { listens: [(RedisPort::Standalone, address)].into(), ..Redis::default() };
+    let listens = [(RedisPort::Standalone, address)].into();
+    let redis = Redis { listens, settings, ..Redis::default() };
     let (host, service) = OneShard::start(&redis, placement);
-    let connect = async move || {
-        let client = TcpStream::connect(address).await.unwrap();
+    let connect = async move |last_commands: Option<&str>| {
+        let mut client = Client(BufReader::new(TcpStream::connect(address).await.unwrap()));
         let (stream, _) = listener.accept().await.unwrap();
+        let mut stalled_since = None;
+        if let Some(commands) = last_commands {
+            client.send(commands).await;
+            client.0.shutdown().await.unwrap();
+            stream.readable().await.unwrap();
+            stalled_since = Some(std::time::Instant::now());
+        }
         tokio::spawn(service.serve(Accepted {
             socket: Box::new(Movable::Attached(stream)),
             remote: Remote::detached(None, false, None),
-            backlog: Backlog::new(StallWatch::start(), None),
+            backlog: Backlog::new(StallWatch::start(), stalled_since),
             listen: Some(0),
             shard: 0,
         }));
-        Client(BufReader::new(client))
+        client
     };
     (host, connect)
 }
@@ -117,6 +135,57 @@ async fn a_transaction_that_meets_a_limit_writes_nothing() {
     let (_, mut client, _) = start(SINGLE).await;
     client.check("MULTI; SET a 1; SETRANGE b 100000 x", "+OK +QUEUED +QUEUED").await;
     client.check("EXEC; EXISTS a b", "-EXECABORT :0").await;
+}
+
+#[tokio::test]
+async fn a_transaction_that_cannot_be_atomic_is_refused_unless_the_node_allows_it() {
+    let two_databases = "MULTI; INCR a; SELECT 1; INCR a; SELECT 0";
+    let two_keys = "MULTI; INCR a; PING; INCR b; PING";
+    for (placement, commands) in [(SINGLE, two_databases), (Placement::Key, two_keys)] {
+        for (is_refused, result) in [(true, "-EXECABORT :0"), (false, "*4 :1")] {
+            let settings =
+                Settings { has_single_key_transactions: is_refused, ..Settings::default() };
+            let (_host, connect) = serve_with(placement, settings).await;
+            let mut client = connect(None).await;
+            client.check(commands, "+OK +QUEUED +QUEUED +QUEUED +QUEUED").await;
+            client.check("EXEC; EXISTS a", result).await;
+        }
+    }
+    let (_, mut client, _) = start(SINGLE).await;
+    client.check("MULTI; SELECT 1; INCR a; SELECT 0", "+OK +QUEUED +QUEUED +QUEUED").await;
+    client.check("EXEC; EXISTS a", "*3 +OK :1 +OK :0").await;
+}
+
+#[tokio::test]
+async fn a_flush_takes_effect_with_its_transaction_or_not_at_all() {
+    let (_, mut client, mut other) = start(SINGLE).await;
+    other.check("SELECT 1; SET elsewhere 1", "+OK +OK").await;
+    client.check("MSET a 1 b 2", "+OK").await;
+    client.check("MULTI; FLUSHALL; SETRANGE c 100000 x", "+OK +QUEUED +QUEUED").await;
+    client.check("EXEC; DBSIZE", "-EXECABORT :2").await;
+    client.check("WATCH a; INCR a; MULTI; FLUSHDB", "+OK :2 +OK +QUEUED").await;
+    client.check("EXEC; DBSIZE", "*-1 :2").await;
+
+    client.check("MULTI; GET b; FLUSHDB; SET c 3", "+OK +QUEUED +QUEUED +QUEUED").await;
+    client.check("EXEC; KEYS *", "*3 2 +OK +OK *1 c").await;
+    other.check("DBSIZE", ":1").await;
+    client.check("MULTI; FLUSHALL; SET d 4", "+OK +QUEUED +QUEUED").await;
+    client.check("EXEC; KEYS *", "*2 +OK +OK *1 d").await;
+    other.check("DBSIZE", ":0").await;
+}
+
+#[tokio::test]
+async fn a_client_that_has_given_up_loses_only_the_commands_that_want_a_reply() {
+    let (_host, connect) = serve_with(SINGLE, Settings::default()).await;
+    let commands = "SET late 1; MULTI; SELECT 1; SET late 1; EXEC; \
+        CLIENT REPLY SKIP; SET skipped 1; SET late 1; \
+        WATCH late; CLIENT REPLY OFF; MULTI; SET unguarded 1; EXEC; \
+        SET off 1; MULTI; INCR off; EXEC; CLIENT REPLY ON; SET late 1";
+    let replies =
+        "-TRYAGAIN +OK +QUEUED +QUEUED -TRYAGAIN -TRYAGAIN -TRYAGAIN +OK -TRYAGAIN closed";
+    connect(Some(commands)).await.expect(replies).await;
+    let mut observer = connect(None).await;
+    observer.check("DBSIZE; SELECT 1; KEYS *; GET off", ":0 +OK *2 off skipped 2").await;
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ impl Incompatibility {
         description: "transactions that were atomic for each key only",
         remedy: "if the keys must change together, run \
                  `kvctl keyspace convert DB --placement single`; \
-                 `--redis-single-key-transactions` refuses such transactions",
+                 without `--redis-single-key-transactions false`, they are refused",
         reason: None,
     };
     pub(crate) const NON_ATOMIC_WRITE: Self = Self {
@@ -65,8 +65,8 @@ pub(super) const ALL: &[Incompatibility] = &[
     },
     Incompatibility {
         kind: "multi_key_transaction",
-        description: "transactions refused for touching a second key",
-        remedy: "use one transaction for each key or {tag}, or run \
+        description: "transactions refused because they could not be atomic",
+        remedy: "use one transaction for each database, key or {tag}, or run \
                  `kvctl keyspace convert DB --placement single`",
         reason: Some(Reason::MultiKeyTransaction),
     },

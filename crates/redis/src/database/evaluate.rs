@@ -78,6 +78,7 @@ impl Database<'_> {
                 Ok(Reply::count(subscribers))
             }
             "keys" | "scan" | "dbsize" | "randomkey" => self.inspect(command, args, budget),
+            "flushdb" => self.flush(command, budget),
             "time" => Ok(run::time(self.settings.context.now_ms)),
             _ => Ok(run::without_keys(command, args)),
         }

@@ -1,11 +1,11 @@
-//! The commands that list or count all keys, including the database's own writes.
+//! The commands that list, count or delete all keys, including the database's own writes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::{Database, STEPS_PER_KEY};
+use super::{Database, MEMORY_PER_EFFECT, STEPS_PER_KEY};
 use crate::collections::{is, parse_cursor};
 use crate::number::parse_integer;
 use crate::run::Failure;
@@ -60,6 +60,34 @@ impl Database<'_> {
                 keys.into_iter().nth(index).unwrap_or(Reply::Null)
             }
         })
+    }
+
+    /// Runs `FLUSHDB` by deleting each key. Like Redis, it publishes no notifications.
+    pub(super) fn flush(
+        &mut self,
+        command: &Command,
+        budget: &mut Budget,
+    ) -> Result<Reply, Failure> {
+        if !self.settings.is_whole {
+            return Ok(command.refusal(NOT_WHOLE).into());
+        }
+        let memory_before = self.memory_bytes;
+        for found in self.find(&Search::of(b"*"), budget)? {
+            let Reply::Bulk(key) = found else { unreachable!("a search finds keys") };
+            let overhead = MEMORY_PER_EFFECT + key.len();
+            self.added_keys -= 1;
+            match self.writes.insert(key, None).flatten() {
+                Some(written) => {
+                    self.memory_bytes -= written.bytes.len();
+                    if let Some(extent) = written.extent {
+                        self.store.discard(extent.id);
+                    }
+                }
+                None => self.memory_bytes += overhead,
+            }
+            budget.fit::<u8>(self.memory_bytes.saturating_sub(memory_before))?;
+        }
+        Ok(Reply::OK)
     }
 
     fn scan(&mut self, args: &[Bytes], budget: &mut Budget) -> Result<Reply, Failure> {

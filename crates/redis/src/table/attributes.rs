@@ -13,6 +13,8 @@ pub enum Attribute {
     ByDigest,
     /// It reads the keys of a whole database.
     ListsKeys,
+    /// It deletes all keys of one database, or of all.
+    Flushes,
     /// It works on each of its keys separately.
     PerKey,
     /// It replaces strings.
@@ -86,6 +88,8 @@ pub enum Attribute {
     NeverInTransaction,
     /// `CLIENT CACHING` applies to the command after it instead.
     KeepsCaching,
+    /// It changes nothing but the connection, and later commands depend on that change.
+    PreparesConnection,
 }
 
 /// The commands with each attribute. Subcommands have those of their parent too.
@@ -97,9 +101,12 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::OnlyGets, "get"),
     (Attribute::NeverInTransaction, "auth hello client|reply client|tracking"),
     (Attribute::KeepsCaching, "client multi"),
+    (Attribute::PreparesConnection, "auth hello select reset client|reply"),
+    (Attribute::PreparesConnection, "multi exec discard unwatch"),
     (Attribute::Script, "eval evalsha eval_ro evalsha_ro"),
     (Attribute::ByDigest, "evalsha evalsha_ro"),
     (Attribute::ListsKeys, "keys scan dbsize randomkey"),
+    (Attribute::Flushes, "flushdb flushall"),
     (Attribute::PerKey, "mget mset del unlink exists touch"),
     (Attribute::Stores, "set setex psetex setnx mset msetnx"),
     (Attribute::Deletes, "del unlink getdel"),

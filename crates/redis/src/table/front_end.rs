@@ -7,8 +7,8 @@ use crate::{Error, Reply};
 
 pub(super) const KEYSPACE: &[Command] = &[
     command("keys", 2, "Returns all keys that match a pattern.").reads().differs(
-        "A snapshot only in a script or `MULTI` with placement `single`. Its reply is limited in \
-         size: prefer `SCAN`.",
+        "Not a snapshot with placement `tag` or `key`. Its reply is limited in size: prefer \
+         `SCAN`.",
     ),
     command("scan", -2, "Iterates over the keys of the database.").reads().differs(
         "A cursor works on any node, and after a restart. `COUNT` is at most 10,000. In a script \
@@ -29,8 +29,9 @@ pub(super) const KEYSPACE: &[Command] = &[
 
 pub(super) const TRANSACTIONS: &[Command] = &[
     command("multi", 1, "Starts to queue commands for a transaction."),
-    command("exec", 1, "Runs the queued commands.")
-        .differs("With placement `key`, atomic for each key, not across keys."),
+    command("exec", 1, "Runs the queued commands.").differs(
+        "Refused if it cannot be atomic: over two databases, or two keys with placement `key`.",
+    ),
     command("discard", 1, "Drops the queued commands."),
     command("watch", -2, "Makes the next transaction depend on keys staying unchanged.")
         .on(Keys::ALL)
@@ -113,7 +114,7 @@ pub(super) const SERVER: &[Command] = &[
         .differs("With placement `key`, it reads all keys, so its time grows with their number."),
     command("flushdb", -1, "Deletes all keys of the database.")
         .frees_space()
-        .differs("`ASYNC` waits too."),
+        .differs("`ASYNC` waits too. In a `MULTI`, the number of keys is limited by memory."),
     command("flushall", -1, "Deletes all keys of all databases.")
         .frees_space()
         .differs("One database after another. Other keyspaces are untouched."),

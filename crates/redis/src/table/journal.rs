@@ -88,6 +88,9 @@ impl Command {
         Some(match (self.name, self.group) {
             ("hgetall" | "hkeys" | "hvals", _) => "read the hash in parts, with HSCAN",
             ("lrange", _) => "read the list in parts, with LRANGE on shorter ranges",
+            ("flushdb", _) => {
+                "flush outside the transaction, or set --redis-single-key-transactions false"
+            }
             ("copy", _) => "use RENAME, or copy the value in parts",
             ("sort" | "sort_ro", _) => "keep the elements in a sorted set, and use ZRANGE",
             ("xtrim" | "xadd", _) => "trim the stream in parts, with ~ and LIMIT",

@@ -21,9 +21,9 @@ With `tag`, their keys must share a slot; only `MGET`, `MSET`, `DEL` and the lik
 With all three, a collection can have any size. Streams need one of them.
 [Redis with placement `tag` or `key`](redis-placements.md) lists how those two differ.
 
-With placement `key`, a command marked † can run concurrently with the connection's commands on
-other keys, if it names one key. With ‡, it can unless an option makes it conditional or returns the
-old value, as `NX`, `XX` and `GET` do for `SET`. Other commands keep
+With placement `key` and `--redis-ordered false`, a command marked † can run concurrently with the
+connection's commands on other keys, if it names one key. With ‡, it can unless an option makes it
+conditional or returns the old value, as `NX`, `XX` and `GET` do for `SET`. Other commands keep
 [their order](redis-placements.md#pipelines).
 ";
 

@@ -20,14 +20,14 @@ const SCRIPT_TIMEOUTS: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(240);
 
 /// The settings of the Redis protocol. By default it is off.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RedisSettings {
     /// The listen address for Redis clients.
     pub listen: Option<SocketAddr>,
     /// Whether the commands of a connection take effect in order, even on different keys.
     pub is_ordered: bool,
-    /// Whether a transaction over several keys is refused, instead of being atomic per key.
+    /// Whether a transaction that cannot be atomic is refused, instead of running in stages.
     pub has_single_key_transactions: bool,
     /// The placement of new databases, instead of the cluster's default. The partition of a
     /// `single` one is chosen at its creation.
@@ -38,6 +38,21 @@ pub struct RedisSettings {
     pub cluster_listen: Option<SocketAddr>,
     /// How long a script may compute, instead of 20 seconds.
     pub script_timeout: Option<Duration>,
+}
+
+impl Default for RedisSettings {
+    fn default() -> Self {
+        let port = kvorum_redis_port::Settings::default();
+        Self {
+            listen: None,
+            is_ordered: port.is_ordered,
+            has_single_key_transactions: port.has_single_key_transactions,
+            placement: None,
+            sentinel_listen: None,
+            cluster_listen: None,
+            script_timeout: None,
+        }
+    }
 }
 
 impl RedisSettings {
@@ -178,9 +193,9 @@ mod tests {
     #[test]
     fn the_port_is_off_by_default_and_needs_no_advertised_address() {
         assert_eq!(with(&[]).unwrap(), RedisSettings::default());
-        let settings = with(&[("redis-listen", "0.0.0.0:6379"), ("redis-ordered", "1")]).unwrap();
+        let settings = with(&[("redis-listen", "0.0.0.0:6379"), ("redis-ordered", "0")]).unwrap();
         assert_eq!(settings.listen, "0.0.0.0:6379".parse().ok());
-        assert!(settings.is_ordered && !settings.has_single_key_transactions);
+        assert!(!settings.is_ordered && settings.has_single_key_transactions);
         let error = with(&[("redis-ordered", "maybe")]).unwrap_err().to_string();
         assert_eq!(error, "flag --redis-ordered: `maybe` is not true or false");
     }
@@ -236,10 +251,10 @@ mod tests {
     #[test]
     fn a_switch_is_a_boolean_in_the_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let line = "redis-single-key-transactions = true\n";
+        let line = "redis-single-key-transactions = false\n";
         std::fs::write(&file, line).unwrap();
         let mut settings = Settings::from_file(file.path(), "flag --config").unwrap();
-        assert!(settings.validate().unwrap().redis.has_single_key_transactions);
+        assert!(!settings.validate().unwrap().redis.has_single_key_transactions);
         settings.insert("redis-ordered", "0", Source::Variable);
         assert_eq!(settings.to_toml(), format!("redis-ordered = false\n{line}"));
     }

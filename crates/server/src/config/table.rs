@@ -163,7 +163,7 @@ pub(super) static SETTINGS: [Setting; 55] = [
         key: "redis-sentinel-masters",
         kind: Kind::Text,
         placeholder: "NAMES",
-        meaning: "Master names for Sentinel clients, besides db0 to db15 and mymaster",
+        meaning: "Master names for Sentinel clients, besides db0 and mymaster",
         allowed: "names with an optional database, such as jobs,cache=db1",
         fallback: Fallback::Open("none"),
     },
@@ -180,29 +180,28 @@ pub(super) static SETTINGS: [Setting; 55] = [
         key: "redis-placement",
         kind: Kind::Text,
         placeholder: "PLACEMENT",
-        meaning: "Placement of the Redis databases that a first write or an import creates; \
-                  commands are atomic over all keys with single or range, per hash slot with tag, \
-                  and per key with key",
+        meaning: "Placement of new Redis databases; commands are atomic over all keys with single \
+                  or range, per hash slot with tag, and per key with key",
         allowed: "one of single, range, tag, key",
-        fallback: Fallback::Open("single, or key in a cluster from before 0.2.0"),
+        fallback: Fallback::Open("single"),
     },
     Setting {
         key: "redis-ordered",
         kind: Kind::Switch,
         placeholder: "BOOL",
-        meaning: "Apply the pipelined commands of a Redis connection strictly in order, instead of \
-                  running similar commands on different keys concurrently",
+        meaning: "Apply the pipelined commands of a Redis connection in order; if false, \
+                  placements tag and key run similar commands on different keys concurrently",
         allowed: BOOLEAN,
-        fallback: Fallback::Value("false"),
+        fallback: Fallback::Value("true"),
     },
     Setting {
         key: "redis-single-key-transactions",
         kind: Kind::Switch,
         placeholder: "BOOL",
-        meaning: "Refuse Redis transactions over several keys, instead of applying them \
-                  atomically per key",
+        meaning: "Refuse Redis transactions that cannot be atomic, such as those over two \
+                  databases; if false, they run in stages, and so does a transaction with a flush",
         allowed: BOOLEAN,
-        fallback: Fallback::Value("false"),
+        fallback: Fallback::Value("true"),
     },
     Setting {
         key: "memcached-listen",
