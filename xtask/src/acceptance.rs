@@ -23,12 +23,15 @@ use crate::process::Programs;
 use crate::release::{self, Checkout};
 use crate::{cargo, ci, examples, features};
 
+/// The commits of the releases that have a rolling upgrade.
+const RELEASES: [&str; 4] = ["2819341", "b6c8fef", "9bfa14d", release::LATEST];
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The part to run [default: all]
     part: Option<Part>,
     /// The released commits to upgrade from; each is built once, in target/released.
-    #[arg(long, value_name = "COMMIT", default_values = ["2819341", "b6c8fef", release::LATEST])]
+    #[arg(long, value_name = "COMMIT", default_values = RELEASES)]
     from: Vec<String>,
     /// Take the released kvnode, kvctl and kvbench from this directory instead of building them.
     #[arg(long, value_name = "DIR", conflicts_with = "from")]
@@ -56,7 +59,8 @@ pub(crate) struct Args {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Part {
-    /// Upgrades a cluster of each released commit node by node, under `kvbench verify`.
+    /// Upgrades a cluster of each released commit node by node, under `kvbench verify`; needs
+    /// root for network namespaces.
     Upgrade,
     /// Runs the other tests in modules named `acceptance`, with optimised programs.
     Tests,

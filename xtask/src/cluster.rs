@@ -1,13 +1,16 @@
 //! A local cluster in which each node may run a different version of `kvnode`.
 
 pub(crate) mod capacity;
+pub(crate) mod network;
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use self::network::Host;
 use crate::cargo;
 use crate::process::{Process, Programs, http_get, retry};
 
@@ -30,6 +33,8 @@ struct Node {
     peer: String,
     http: String,
     redis: String,
+    /// `None` on loopback.
+    host: Option<Arc<Host>>,
     process: Option<Process>,
 }
 
@@ -52,14 +57,7 @@ impl Cluster {
         directory: &Path,
         flags: &[&str],
     ) -> Result<Self> {
-        let flags = flags.iter().copied().map(String::from).collect();
-        let mut cluster = Self {
-            directory: directory.to_owned(),
-            flags,
-            initial_nodes,
-            ports: PORTS,
-            nodes: Vec::new(),
-        };
+        let mut cluster = Self::without_nodes(initial_nodes, directory, flags);
         for _ in 0..size {
             cluster.add_node(programs)?;
         }
@@ -67,13 +65,53 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Like [`Self::start`], with one node on each host. The caller must be in their network.
+    pub(crate) fn start_on(
+        hosts: &[Arc<Host>],
+        programs: &Programs,
+        directory: &Path,
+        flags: &[&str],
+    ) -> Result<Self> {
+        let mut cluster = Self::without_nodes(hosts.len(), directory, flags);
+        for (index, host) in hosts.iter().enumerate() {
+            let address = |port: u16| format!("{}:{port}", host.address);
+            cluster.nodes.push(Node {
+                client: address(7400),
+                peer: address(7401),
+                http: address(7402),
+                redis: address(7403),
+                host: Some(Arc::clone(host)),
+                process: None,
+            });
+            cluster.start_node(index, programs)?;
+        }
+        cluster.wait_until_settled(programs)?;
+        Ok(cluster)
+    }
+
+    fn without_nodes(initial_nodes: usize, directory: &Path, flags: &[&str]) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            flags: flags.iter().copied().map(String::from).collect(),
+            initial_nodes,
+            ports: PORTS,
+            nodes: Vec::new(),
+        }
+    }
+
     /// Starts one more node.
     pub(crate) fn add_node(&mut self, programs: &Programs) -> Result<()> {
         let addresses = self.ports.by_ref().map(|port| format!("127.0.0.1:{port}"));
         let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
         let mut next = || free.next().with_context(|| format!("no port in {PORTS:?} is free"));
-        let node =
-            Node { client: next()?, peer: next()?, http: next()?, redis: next()?, process: None };
+        let node = Node {
+            client: next()?,
+            peer: next()?,
+            http: next()?,
+            redis: next()?,
+            host: None,
+            process: None,
+        };
         self.nodes.push(node);
         self.start_node(self.nodes.len() - 1, programs)
     }
@@ -99,8 +137,19 @@ impl Cluster {
 
     /// Starts the node at this index on its ports and data, and waits until it is ready.
     pub(crate) fn start_node(&mut self, index: usize, programs: &Programs) -> Result<()> {
-        let (name, node) = (format!("n{}", index + 1), &self.nodes[index]);
-        let data = self.directory.join(&name);
+        self.start_node_with(index, programs, &[])
+    }
+
+    /// The same, with further flags for this one start.
+    pub(crate) fn start_node_with(
+        &mut self,
+        index: usize,
+        programs: &Programs,
+        flags: &[&str],
+    ) -> Result<()> {
+        let name = format!("n{}", index + 1);
+        let node = &self.nodes[index];
+        let data = self.data_directory(index);
         let mut command = programs.command("kvnode");
         command.args(["run", "--name", &name, "--listen", &node.client]);
         command.args(["--peer-listen", &node.peer, "--http-listen", &node.http]);
@@ -109,15 +158,23 @@ impl Cluster {
         }
         // A version without a Redis port would refuse the flag.
         command.env("KVORUM_REDIS_LISTEN", &node.redis);
-        command.arg("--data-dir").arg(&data).args(&self.flags);
+        command.arg("--data-dir").arg(&data).args(&self.flags).args(flags);
         match index {
             0 => command.args(["--initial-nodes", &self.initial_nodes.to_string()]),
             _ => command.args(["--seeds", &self.nodes[0].peer]),
         };
-        let mut process = Process::start(&mut command, &data)?;
+        let mut process = match &node.host {
+            Some(host) => host.run(|| Process::start(&mut command, &data))?,
+            None => Process::start(&mut command, &data)?,
+        };
         process.wait_for_line("ready ")?;
         self.nodes[index].process = Some(process);
         Ok(())
+    }
+
+    /// The data directory of the node at this index. With the extension `log`, it names its log.
+    pub(crate) fn data_directory(&self, index: usize) -> PathBuf {
+        self.directory.join(format!("n{}", index + 1))
     }
 
     pub(crate) fn stop_node(&mut self, index: usize) -> Result<()> {

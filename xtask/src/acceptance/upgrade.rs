@@ -4,10 +4,11 @@
 //! protocol. If the release has them, so do loads on strong keyspaces and the Redis port, which
 //! must be linearizable. Each node also misses writes and deletes while it is down, so that hints
 //! cross between the versions. From 0.1.1 on, a release is upgraded under a hold, rolled back, and
-//! upgraded again.
+//! upgraded again. `open` does that once more for 0.3.0, with addresses beyond loopback.
 
 mod database;
 mod leaders;
+mod open;
 mod placement;
 mod redis;
 
@@ -34,6 +35,8 @@ const OPERATIONS_PER_STAGE: usize = 500;
 const STRONG_RELEASE_PROTOCOL: u64 = 13;
 /// The first peer protocol with placements.
 const PLACEMENT_PROTOCOL: u64 = 14;
+/// The peer protocol of 0.3.0, the first with placement `range`.
+const RANGE_PROTOCOL: u64 = 15;
 
 /// The expected contents of each keyspace.
 type Entries = BTreeMap<String, String>;
@@ -77,6 +80,11 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
             cluster.kvctl(old, 0, &create)?;
             loads.push(start(programs, name, &format!("-k {name} --mode counter --retry"))?);
         }
+    }
+    if before >= RANGE_PROTOCOL {
+        let create = "keyspace create old-range --mode strong --placement range --split-at m";
+        cluster.kvctl(old, 0, &Vec::from_iter(create.split(' ')))?;
+        loads.push(start(old, "old-range", "-k old-range --mode transfer --retry")?);
     }
     wait_for_progress(&mut loads, increments.as_ref())?;
 
@@ -133,11 +141,15 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     if before < PLACEMENT_PROTOCOL {
         placement::check_old_client(&cluster, old, new, directory, &expected)?;
     }
-    let redis_placement = if before < PLACEMENT_PROTOCOL { "key" } else { "single" };
+    // Only the load on the Redis port has made the release create `db0`.
+    let redis_placement = if before == STRONG_RELEASE_PROTOCOL { "key" } else { "single" };
     database::check(&cluster, new, directory, redis_placement)?;
     (0..NODES).try_for_each(|node| cluster.stop_node(node))?;
     if before == PLACEMENT_PROTOCOL {
         leaders::check(old, new, &directory.join("grown"))?;
+    }
+    if before == RANGE_PROTOCOL {
+        open::check(old, new, &directory.join("open"))?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::cargo;
 use crate::cluster::Cluster;
 use crate::process::{Programs, complete};
 
-/// `released` is the placement that the release gave to Redis databases.
+/// `released` is the placement that `db0` has from the release, or else gets now.
 pub(super) fn check(
     cluster: &Cluster,
     new: &Programs,
