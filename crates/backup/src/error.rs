@@ -49,6 +49,16 @@ pub enum Error {
         /// The partition.
         partition: u32,
     },
+    /// A strong keyspace got a journal while it was read without one.
+    #[error(
+        "keyspace `{keyspace}` was converted during the backup, which could then hold half of a \
+         transaction; run the backup again"
+    )]
+    #[non_exhaustive]
+    Converted {
+        /// The keyspace.
+        keyspace: String,
+    },
     /// The node has not joined a cluster yet.
     #[error("the node is not part of a cluster yet; wait until `kvctl health` passes")]
     NoCluster,

@@ -27,6 +27,9 @@ pub struct ApiRequest {
     pub anchor: Option<ClientAnchor>,
     /// For the first page of a scan: follow the keyspace's placement instead of the keys' hashes.
     pub any_placement: bool,
+    /// For a scan: whether a client that knows no placements reads the partitions one by one, as
+    /// old backup programs do.
+    pub is_partitionwise: bool,
     /// For a scan that follows the placement: as in [`RangeRead`].
     pub with_roots: bool,
     pub of_pages: bool,
@@ -56,6 +59,7 @@ impl ApiRequest {
             operation,
             anchor: None,
             any_placement: false,
+            is_partitionwise: false,
             with_roots: false,
             of_pages: false,
             pages_of: None,

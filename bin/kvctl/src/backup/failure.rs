@@ -14,6 +14,7 @@ pub(super) fn of(error: Error) -> Failure {
         Error::NoQuorum { .. }
         | Error::NoCluster
         | Error::Busy { .. }
+        | Error::Converted { .. }
         | Error::FellBehind { .. } => Exit::Unavailable,
         Error::NotAllKeyspaces { .. }
         | Error::KeyNeeded { .. }

@@ -212,6 +212,11 @@ impl Cluster {
             Error::cluster(format!("scan partition {partition} of keyspace `{name}`"), error)
         })?;
         let page = page.expect("a new scan has a first page");
+        // Only a journal has snapshots. Its transactions span the partitions of placement `key`,
+        // which this backup reads at different instants.
+        if *placement == Placement::Key && page.snapshot.is_some() {
+            return Err(Error::Converted { keyspace: client.keyspace_name().into() });
+        }
         let row = |TypedRow { row, value_type, .. }| Row {
             key: row.key,
             value_type,
@@ -224,8 +229,7 @@ impl Cluster {
                 .next
                 .filter(|next| next.partition == cursor.partition)
                 .and_then(|next| next.after),
-            // After a conversion from `key`, the journal also has the keys of other partitions.
-            snapshot: page.snapshot.filter(|_| *placement != Placement::Key),
+            snapshot: page.snapshot,
         })
     }
 }

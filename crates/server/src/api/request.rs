@@ -63,6 +63,20 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
         error.cause = Some(Cause::WrongMode);
         return Err(error);
     }
+    // Such a backup would read each part of the journal at another instant, and follow no changes,
+    // so it would store half of a transaction. The shard refuses it for `tag` and `range`.
+    if request.is_partitionwise
+        && view.catalog.has_journals(keyspace)
+        && let Placement::Single(_) = view.catalog.placement(keyspace)
+    {
+        let why = format!(
+            "keyspace `{}` is strong and has placement `single`, so a backup that scans it \
+             partition by partition could hold half of a transaction; upgrade `kvctl` (in gRPC, \
+             begin without a cursor, or set `any_placement`)",
+            request.keyspace
+        );
+        return Err(RequestError::new(FailureKind::Precondition, why));
+    }
     let mut operation = match request.operation {
         ClientOperation::Scan(mut page) if request.any_placement => {
             let placement = view.catalog.placement(keyspace);

@@ -140,6 +140,8 @@ fn unanchored_from_wire(operation: v1::request::Operation) -> Result<ApiRequest,
 
 fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
     let any_placement = scan.any_placement && scan.cursor.is_none();
+    // No response has a cursor at the very beginning, so a client that only resumes never sends it.
+    let is_partitionwise = !scan.any_placement && scan.cursor == Some(v1::Cursor::default());
     let cursor = scan.cursor.unwrap_or_default();
     let longest = scan.prefix.len().max(cursor.after.as_ref().map_or(0, Bytes::len));
     if longest > MAX_SCAN_BOUND {
@@ -175,6 +177,7 @@ fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
         kvorum_frontend::scan_in(placement, page),
     );
     request.any_placement = any_placement;
+    request.is_partitionwise = is_partitionwise;
     request.with_roots = scan.roots;
     request.of_pages = scan.pages;
     request.pages_of = scan.pages_of;
