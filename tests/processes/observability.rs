@@ -1,6 +1,6 @@
 //! Observability: health, metrics, traces and the state of a key's replicas.
 
-mod bundle;
+pub(crate) mod bundle;
 pub(crate) mod causes;
 pub(crate) mod health;
 mod metrics;

@@ -3,6 +3,7 @@
 mod acceptance;
 mod admin;
 mod backup;
+mod boundaries;
 mod load;
 mod moves;
 mod reads;

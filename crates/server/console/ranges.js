@@ -6,9 +6,12 @@ import { state } from "./model.js";
 import { kvctl } from "./shell.js";
 import { card, commandCard, heading, select, table } from "./widgets.js";
 
+// A visitor who may not read the keyspace gets no bounds.
+const HIDDEN = { from: "(hidden)", to: "(hidden)" };
+
 const BOUNDS = [
-  { title: "From", class: "name", cell: ({ bounds }) => bounds.from || "(start)" },
-  { title: "To", class: "name", cell: ({ bounds }) => bounds.to ?? "(end)" },
+  { title: "From", class: "name", cell: ({ bounds }) => (bounds ?? HIDDEN).from || "(start)" },
+  { title: "To", class: "name", cell: ({ bounds }) => (bounds ?? HIDDEN).to ?? "(end)" },
 ];
 
 const MOVE_COLUMNS = [
@@ -40,7 +43,7 @@ function view() {
       h("div.row.inline", null,
         select("Keyspace", { value: keyspace, onchange }, keyspaces.map((name) => [name, name])))),
     moves.length === 0 ? null : card("Moves", null, table("Moves", MOVE_COLUMNS, moves)),
-    h("section.card", null, table("Ranges", rangeColumns(), all, ({ bounds }) => bounds.from)),
+    h("section.card", null, table("Ranges", rangeColumns(), all, ({ bounds }) => bounds?.from)),
     commandCard([
       ["The same figures in a terminal", kvctl("keyspace ranges", [keyspace])],
       ["Change when ranges split", kvctl("keyspace alter --split-size 512MiB", [keyspace])],

@@ -17,7 +17,7 @@ use crate::harness::{
 const KEY: &str = "patient-4711";
 const VALUE: &str = "confidential-diagnosis";
 
-pub(super) fn unpack(path: &str) -> BTreeMap<String, String> {
+pub(crate) fn unpack(path: &str) -> BTreeMap<String, String> {
     let mut archive = tar::Archive::new(GzDecoder::new(File::open(path).unwrap()));
     let mut files = BTreeMap::new();
     for entry in archive.entries().unwrap() {

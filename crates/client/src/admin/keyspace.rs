@@ -91,7 +91,8 @@ pub struct KeyspaceDescription {
     pub version_floor: u64,
     /// Which keys share a partition.
     pub placement: Placement,
-    /// With placement `range`, its ranges in the order of their keys. Otherwise empty.
+    /// With placement `range`, its ranges in the order of their keys. Empty with any other, or if
+    /// the user may not read the keyspace.
     pub ranges: Vec<KeyspaceRange>,
     /// With placement `range`, the size at which a journal gives a range away; 0 if none does.
     pub split_size_bytes: Option<u64>,

@@ -9,7 +9,8 @@ use crate::{KeyspaceRange, RangeListing, RangeMove, RangeStatus};
 
 #[derive(Serialize)]
 struct Bounds<'a> {
-    from: Cow<'a, str>,
+    /// `None` if the bounds are hidden.
+    from: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     from_encoding: Option<&'static str>,
     to: Option<Cow<'a, str>>,
@@ -46,6 +47,7 @@ struct Listing<'a> {
 impl Serialize for KeyspaceRange {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (from, from_encoding) = text(&self.from);
+        let from = if self.is_hidden { None } else { Some(from) };
         let (to, to_encoding) = self.to.as_deref().map(text).unzip();
         let to_encoding = to_encoding.flatten();
         Bounds { from, from_encoding, to, to_encoding, partition: self.partition }

@@ -30,7 +30,7 @@ impl Bundle {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let status = client.admin().status().await?;
         let connector = Connector::new(client, credentials);
-        let (health, cluster, layout, keyspaces, hints, stats, nodes) = tokio::join!(
+        let (health, cluster, layout, mut keyspaces, hints, stats, nodes) = tokio::join!(
             client.admin().health(),
             client.cluster_state(),
             async { Ok(client.layout_report(client.layout().await?).await) },
@@ -39,6 +39,14 @@ impl Bundle {
             client.stats(HISTORY),
             diagnostics(client, &connector, &status.status.members),
         );
+        // A bundle is passed on to others, and the boundaries of ranges are the names of keys.
+        for keyspace in keyspaces.iter_mut().flat_map(|listed| &mut listed.keyspaces) {
+            for range in &mut keyspace.ranges {
+                range.from.clear();
+                range.to = None;
+                range.is_hidden = true;
+            }
+        }
         let mut bundle = Bundle {
             at_ms: u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX),
             cluster: status.status.cluster.clone(),

@@ -39,7 +39,9 @@ pub(super) async fn split(target: &Target, args: BoundaryArgs) -> Result<(), Fai
 pub(super) async fn merge(target: &Target, args: BoundaryArgs) -> Result<(), Failure> {
     let key = bytes(args.key);
     let listing = list(target, &args.name).await?;
-    if !listing.ranges.iter().skip(1).any(|status| status.range.from == key) {
+    let may_begin_at_key =
+        |status: &RangeStatus| status.range.is_hidden || status.range.from == key;
+    if !listing.ranges.iter().skip(1).any(may_begin_at_key) {
         let message = format!(
             "no range of keyspace {} begins at {}; see kvctl keyspace ranges",
             quoted(args.name.as_bytes()),
@@ -85,6 +87,9 @@ fn progress(running: Option<&RangeMove>) -> String {
 }
 
 fn bounds(range: &KeyspaceRange) -> [String; 2] {
+    if range.is_hidden {
+        return ["(hidden)"; 2].map(String::from);
+    }
     let from = if range.from.is_empty() { "(start)".to_owned() } else { quoted(&range.from) };
     [from, range.to.as_deref().map_or_else(|| "(end)".to_owned(), quoted)]
 }

@@ -25,6 +25,8 @@ pub struct KeyspaceRange {
     pub to: Option<Bytes>,
     /// The partition of its journal, which may have further ranges.
     pub partition: u32,
+    /// Whether `from` and `to` are left out, because the user may not read the keyspace.
+    pub is_hidden: bool,
 }
 
 /// A range with its leader and size.
@@ -69,7 +71,8 @@ pub struct RangeListing {
 }
 
 impl Admin<'_> {
-    /// Lists the ranges of a keyspace. Needs the right `monitor`.
+    /// Lists the ranges of a keyspace. Needs the right `monitor`. Without `read` on the keyspace,
+    /// their bounds are [hidden](KeyspaceRange::is_hidden).
     ///
     /// # Errors
     /// As [`Admin::status`]; [`Error::NotFound`] if the keyspace does not exist, and
@@ -157,9 +160,14 @@ impl Admin<'_> {
 
 impl RangeMove {
     fn from_wire(running: v1::RangeMove) -> Self {
-        let v1::RangeMove { start, end, source, target, keys, bytes } = running;
+        let v1::RangeMove { start, end, bounds_hidden, source, target, keys, bytes } = running;
         Self {
-            range: KeyspaceRange { from: start, to: end, partition: source },
+            range: KeyspaceRange {
+                from: start,
+                to: end,
+                partition: source,
+                is_hidden: bounds_hidden,
+            },
             target,
             keys,
             bytes,
@@ -173,7 +181,7 @@ impl KeyspaceRange {
         let mut from = Bytes::new();
         for (index, &partition) in ranges.partitions.iter().enumerate() {
             let to = ranges.split_at.get(index).cloned();
-            all.push(Self { from, to: to.clone(), partition });
+            all.push(Self { from, to: to.clone(), partition, is_hidden: false });
             let Some(next) = to else { break };
             from = next;
         }
@@ -183,10 +191,18 @@ impl KeyspaceRange {
 
 impl RangeStatus {
     fn from_wire(status: v1::RangeStatus) -> Self {
-        let v1::RangeStatus { start, end, partition, leader, keys, bytes, calls_per_second } =
-            status;
+        let v1::RangeStatus {
+            start,
+            end,
+            bounds_hidden,
+            partition,
+            leader,
+            keys,
+            bytes,
+            calls_per_second,
+        } = status;
         Self {
-            range: KeyspaceRange { from: start, to: end, partition },
+            range: KeyspaceRange { from: start, to: end, partition, is_hidden: bounds_hidden },
             leader,
             keys,
             bytes,

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use kvorum_frontend::Right;
 use kvorum_journal::{Range, RangeMap, RangeReport};
 use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{FailureKind, MAX_RANGE_JOURNALS, View, ViewMember};
+use kvorum_node::{FailureKind, MAX_RANGE_JOURNALS, Placement, View, ViewMember};
 use kvorum_ring::PartitionId;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -45,6 +45,21 @@ pub(crate) enum Goal {
 }
 
 impl Admin {
+    /// Whether the client may see the boundaries of a keyspace's ranges. They are the names of
+    /// keys, or their beginnings, so every response that has some must ask this.
+    pub(crate) fn may_see_boundaries(&self, keyspace: &str) -> bool {
+        self.principal.resolve_again().may(boundaries_of(keyspace))
+    }
+
+    /// Authorises telling the client which partition has a key. With placement `range`, a binary
+    /// search with such questions would spell out the boundaries.
+    pub(crate) fn authorize_locating(&self, keyspace: &str) -> Result<(), AdminError> {
+        if let Placement::Range(_) = self.placement(keyspace) {
+            self.authorize(boundaries_of(keyspace))?;
+        }
+        Ok(())
+    }
+
     /// The ranges of a keyspace, if it exists and has placement `range`.
     pub(crate) fn range_map(&self, name: &str) -> Option<Arc<RangeMap>> {
         let catalog = &self.view().catalog;
@@ -161,6 +176,10 @@ impl NodeHandle {
             state => Ok(state),
         }
     }
+}
+
+fn boundaries_of(keyspace: &str) -> Action<'_> {
+    Action::new("keyspace.ranges", Right::Read).on_keyspace(keyspace)
 }
 
 fn journals_of(view: &View, name: &str) -> Result<Journals, AdminError> {

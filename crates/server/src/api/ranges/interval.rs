@@ -121,8 +121,8 @@ fn boundaries(range: &Range, weights: &[Weight]) -> Vec<(Option<Bytes>, u64)> {
     boundaries
 }
 
-/// The shortest key above `lower`, up to `upper`. Clients that may not read a key, such as the name
-/// of a session, still see the boundaries.
+/// The shortest key above `lower`, up to `upper`. Boundaries are part of the cluster state, so
+/// their total size is limited.
 fn separator(lower: &[u8], upper: &Bytes) -> Bytes {
     upper.slice(..upper.len().min(common_length(lower, upper) + 1))
 }

@@ -100,6 +100,9 @@ impl v1::admin_server::Admin for AdminService {
         let view = admin.view();
         let layout = layout_of(&view)?;
         let v1::RingRequest { key, keyspace } = request.into_inner();
+        if key.is_some() {
+            admin.authorize_locating(&keyspace)?;
+        }
         let place = key.map(|key| place(&admin, layout, &keyspace, &key));
         let mut first: BTreeMap<u16, u32> = BTreeMap::new();
         for partition in layout.partitions().iter() {
@@ -198,7 +201,11 @@ impl v1::admin_server::Admin for AdminService {
                 .then(|| (keyspace.name.to_string(), placement.to_number()))
         });
         let ranges = admin.keyspaces(&view).filter_map(|keyspace| {
-            Some((keyspace.name.to_string(), ranges_to_wire(view.catalog.ranges(keyspace.id)?)))
+            let ranges = view.catalog.ranges(keyspace.id)?;
+            if !admin.may_see_boundaries(&keyspace.name) {
+                return None;
+            }
+            Some((keyspace.name.to_string(), ranges_to_wire(ranges)))
         });
         Ok(Response::new(v1::TopologyResponse {
             epoch: layout.epoch(),

@@ -48,8 +48,9 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
         let admin = self.admin(&request);
         let v1::ListRangesRequest { keyspace, timeout_ms } = request.into_inner();
         let listing = admin.ranges(&keyspace, RANGE_READ_BYTES, timeout(timeout_ms)).await?;
-        let ranges = listing.ranges.into_iter().map(range_to_wire).collect();
-        let moves = listing.moves.into_iter().map(move_to_wire).collect();
+        let bounds = Bounds::of(&admin, &keyspace);
+        let ranges = listing.ranges.into_iter().map(|range| range_to_wire(range, bounds)).collect();
+        let moves = listing.moves.into_iter().map(|moving| move_to_wire(moving, bounds)).collect();
         Ok(Response::new(v1::ListRangesResponse { ranges, moves }))
     }
 
@@ -65,28 +66,52 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
             MoveState::Done => v1::MoveRangeResponse { done: true, progress: None },
             MoveState::NotRunning => v1::MoveRangeResponse::default(),
             MoveState::Running(running) => {
-                v1::MoveRangeResponse { done: false, progress: Some(move_to_wire(running)) }
+                let progress = move_to_wire(running, Bounds::of(&admin, &keyspace));
+                v1::MoveRangeResponse { done: false, progress: Some(progress) }
             }
         }))
     }
 }
 
-fn range_to_wire(status: RangeStatus) -> v1::RangeStatus {
-    let RangeStatus { range, partition, leader, keys, bytes, calls_per_second } = status;
-    let Range { start, end, .. } = range;
-    v1::RangeStatus { start, end, partition, leader, keys, bytes, calls_per_second }
+/// Whether a response has the keys at which a range begins and ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Bounds {
+    Shown,
+    Hidden,
 }
 
-fn move_to_wire(running: Move) -> v1::RangeMove {
+impl Bounds {
+    fn of(admin: &Admin, keyspace: &str) -> Self {
+        if admin.may_see_boundaries(keyspace) { Self::Shown } else { Self::Hidden }
+    }
+
+    fn visible_part(self, range: Range) -> Range {
+        match self {
+            Self::Shown => range,
+            Self::Hidden => Range::default(),
+        }
+    }
+}
+
+fn range_to_wire(status: RangeStatus, bounds: Bounds) -> v1::RangeStatus {
+    let RangeStatus { range, partition, leader, keys, bytes, calls_per_second } = status;
+    let Range { start, end, .. } = bounds.visible_part(range);
+    let bounds_hidden = bounds == Bounds::Hidden;
+    v1::RangeStatus { start, end, bounds_hidden, partition, leader, keys, bytes, calls_per_second }
+}
+
+fn move_to_wire(running: Move, bounds: Bounds) -> v1::RangeMove {
     let Move { range, source, target, keys, bytes } = running;
-    v1::RangeMove { start: range.start, end: range.end, source, target, keys, bytes }
+    let Range { start, end, .. } = bounds.visible_part(range);
+    let bounds_hidden = bounds == Bounds::Hidden;
+    v1::RangeMove { start, end, bounds_hidden, source, target, keys, bytes }
 }
 
 pub(super) fn list(admin: &Admin) -> v1::ListKeyspacesResponse {
     let view = &*admin.view();
     let keyspaces = admin
         .keyspaces(view)
-        .map(|keyspace| to_wire(view.layout.as_deref(), &view.catalog, keyspace))
+        .map(|keyspace| to_wire(admin, view.layout.as_deref(), &view.catalog, keyspace))
         .collect();
     v1::ListKeyspacesResponse { keyspaces, version: view.catalog.version() }
 }
@@ -154,7 +179,7 @@ async fn convert(
     };
     let catalog = &report.cluster.catalog;
     Ok(v1::ConvertKeyspaceResponse {
-        keyspace: Some(to_wire(report.cluster.layout.as_deref(), catalog, &report.keyspace)),
+        keyspace: Some(to_wire(admin, report.cluster.layout.as_deref(), catalog, &report.keyspace)),
         failure: catalog.conversion_failure(report.keyspace.id),
         bytes: report.bytes,
         duration_ms: report.duration_ms(),
@@ -186,10 +211,15 @@ pub(super) async fn apply(
 ) -> Result<v1::Keyspace, AdminError> {
     let keyspace = admin.change_keyspace(change, timeout(timeout_ms)).await?;
     let view = admin.view();
-    Ok(to_wire(view.layout.as_deref(), &view.catalog, &keyspace))
+    Ok(to_wire(admin, view.layout.as_deref(), &view.catalog, &keyspace))
 }
 
-fn to_wire(layout: Option<&Layout>, catalog: &Catalog, keyspace: &Keyspace) -> v1::Keyspace {
+fn to_wire(
+    admin: &Admin,
+    layout: Option<&Layout>,
+    catalog: &Catalog,
+    keyspace: &Keyspace,
+) -> v1::Keyspace {
     let replication = layout.map(|layout| layout.replication().to_string()).unwrap_or_default();
     let max_pair_bytes = catalog.pair_bytes(keyspace.id);
     let cluster = layout.map_or(DEFAULT_PAIR_BYTES, Layout::pair_bytes);
@@ -199,13 +229,17 @@ fn to_wire(layout: Option<&Layout>, catalog: &Catalog, keyspace: &Keyspace) -> v
     } else {
         None
     };
+    let mut stored = keyspace_to_wire(catalog, keyspace);
+    if !admin.may_see_boundaries(&keyspace.name) {
+        stored.ranges = None;
+    }
     v1::Keyspace {
         notify_keyspace_events,
         replication,
         max_pair_bytes,
         effective_max_pair_bytes,
         placement: catalog.placement(keyspace.id).to_string(),
-        ..cache_to_wire(catalog.cache(keyspace.id), keyspace_to_wire(catalog, keyspace))
+        ..cache_to_wire(catalog.cache(keyspace.id), stored)
     }
 }
 

@@ -31,6 +31,9 @@ pub(super) async fn ranges(
     let mut ranges = Vec::new();
     let mut moves = Vec::new();
     if let Some(name) = chosen.clone() {
+        // Boundaries are the names of keys, or their beginnings.
+        let may_read = viewer.may_read(&name);
+        let bounds = |range: &Range| if may_read { bounds_of(range) } else { Value::Null };
         let admin = admin.clone();
         let (listing, _) =
             shards.run(async move { admin.ranges(&name, READ_BYTES, TIMEOUT).await }).await?;
@@ -61,7 +64,7 @@ pub(super) async fn ranges(
     .await
 }
 
-fn bounds(range: &Range) -> Value {
+fn bounds_of(range: &Range) -> Value {
     let text = |key: &Bytes| match str::from_utf8(key) {
         Ok(text) if !text.contains(char::is_control) => text.to_owned(),
         _ => key.escape_ascii().to_string(),
