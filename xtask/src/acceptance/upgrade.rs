@@ -84,7 +84,7 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     if before >= RANGE_PROTOCOL {
         let create = "keyspace create old-range --mode strong --placement range --split-at m";
         cluster.kvctl(old, 0, &Vec::from_iter(create.split(' ')))?;
-        loads.push(start(old, "old-range", "-k old-range --mode transfer --retry")?);
+        loads.push(start(old, "old-range", "-k old-range --mode counter --retry")?);
     }
     wait_for_progress(&mut loads, increments.as_ref())?;
 
