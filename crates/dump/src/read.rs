@@ -203,7 +203,7 @@ impl BadLine {
     }
 }
 
-/// Tells apart the two formats of an export. Every line of TSV has a tab, and JSON Lines escapes it.
+/// Tells apart the two formats of an export. Every line of TSV has a tab, which JSON escapes.
 fn detect(text: &mut TextFile) -> io::Result<Format> {
     let has_line = |head: &[u8]| head.trim_ascii_start().contains(&b'\n');
     let head = text.head_until(HEAD, has_line)?;

@@ -538,4 +538,8 @@ fn a_key_that_would_lose_siblings_is_imported_only_if_that_is_accepted() {
         numbers.sort_unstable();
         assert_eq!(numbers, Vec::from_iter(0..kept));
     }
+    // An expired sibling is no loss, and does not displace a live one.
+    let expired =
+        br#"{"key":"a","values":[{"value":"old","expires_at":1000000000000},{"value":"b"}]}"#;
+    assert_eq!(fixture.import("dump", expired, &[]).0, ONE);
 }

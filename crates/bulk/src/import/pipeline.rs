@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kvorum_client::{Bytes, Client, Error, Keyspace};
-use kvorum_dump::{Entry, Expiry, Reader, Record};
+use kvorum_dump::{Entry, Expiry, Reader, Record, Value};
 
 use super::builder::{Builder, Capacity};
 use super::store::unix_ms;
@@ -151,6 +151,13 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
     /// Returns whether the record is to be stored. If the keyspace cannot hold all its siblings, it
     /// is a bad line, or with `accept_loss` keeps only the newest.
     fn fit_siblings(&mut self, line: u64, record: &mut Record, capacity: Capacity) -> bool {
+        let now_ms = unix_ms();
+        if !record.values.iter().any(|value| is_live(value, now_ms)) {
+            // One value is enough for `write` to report the key as expired.
+            record.values.truncate(1);
+            return true;
+        }
+        record.values.retain(|value| is_live(value, now_ms));
         let store = &self.writes.store;
         let keyspace = store.client.keyspace_name();
         let count = record.values.len();
@@ -189,7 +196,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         let record = &mut write.record;
         let full_size = record.size();
         let now_ms = unix_ms();
-        record.values.retain(|value| !matches!(value.expiry, Expiry::At(at) if at <= now_ms));
+        record.values.retain(|value| is_live(value, now_ms));
         if record.values.is_empty() {
             self.summary.expired += 1;
             return (self.on_event)(ImportEvent::Expired { line, key: &record.key });
@@ -267,4 +274,8 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
             None => Ok(self.summary),
         }
     }
+}
+
+fn is_live(value: &Value, now_ms: u64) -> bool {
+    !matches!(value.expiry, Expiry::At(at) if at <= now_ms)
 }
