@@ -67,6 +67,12 @@ impl Target {
                 self.backend.name()
             )));
         }
+        #[cfg(feature = "redis")]
+        if self.backend == Backend::Redis {
+            for endpoint in &self.endpoints {
+                redis::check_password(endpoint, &self.credentials).map_err(Error::Invalid)?;
+            }
+        }
         Ok(())
     }
 }

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_client::Error;
+use kvorum_client::{Credentials, Error};
 use redis::aio::{ConnectionManager, ConnectionManagerConfig};
-use redis::{Cmd, FromRedisValue, RedisError};
+use redis::{Cmd, ConnectionAddr, FromRedisValue, RedisError};
 
 use super::store::no_response;
 
@@ -18,7 +18,7 @@ pub(crate) struct Redis {
 
 impl Redis {
     pub(crate) async fn connect(endpoint: &str, timeout: Duration) -> Result<Redis, RedisError> {
-        let client = redis::Client::open(format!("redis://{endpoint}"))?;
+        let client = client_of(endpoint)?;
         let config = ConnectionManagerConfig::new()
             .set_number_of_retries(1)
             .set_connection_timeout(Some(timeout))
@@ -91,8 +91,48 @@ impl Redis {
     }
 }
 
+/// Fails if `endpoint` is `USER:PASSWORD@HOST:PORT`, and the network could read that password. On
+/// Kvorum's Redis port, it is a token.
+pub(super) fn check_password(endpoint: &str, credentials: &Credentials) -> Result<(), String> {
+    // Connecting reports a malformed endpoint.
+    let Ok(client) = client_of(endpoint) else { return Ok(()) };
+    let info = client.get_connection_info();
+    if let ConnectionAddr::Tcp(host, _) = info.addr()
+        && info.redis_settings().password().is_some()
+        && !credentials.may_send_secret_to(host)
+    {
+        return Err(format!(
+            "the password is not sent to {host}, because --target redis has no TLS; add \
+             --token-without-tls to let the network read it"
+        ));
+    }
+    Ok(())
+}
+
+/// Parses the endpoint, and does not connect yet.
+fn client_of(endpoint: &str) -> Result<redis::Client, RedisError> {
+    redis::Client::open(format!("redis://{endpoint}"))
+}
+
 impl std::fmt::Debug for Redis {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Redis({})", self.endpoint)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_goes_only_to_loopback_unless_that_is_allowed() {
+        let credentials = Credentials::new();
+        for endpoint in ["db1.example:7403", "ada:kvt_1@127.0.0.1:7403", ":kvt_1@[::1]:7403"] {
+            assert_eq!(check_password(endpoint, &credentials), Ok(()), "{endpoint}");
+        }
+        let remote = ":kvt_1@db1.example:7403";
+        let refusal = check_password(remote, &credentials).unwrap_err();
+        assert!(refusal.contains("--token-without-tls") && !refusal.contains("kvt_1"), "{refusal}");
+        assert_eq!(check_password(remote, &credentials.token_without_tls(true)), Ok(()));
     }
 }
