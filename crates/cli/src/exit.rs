@@ -148,6 +148,7 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
         | Error::WrongType { .. }
         | Error::Unauthenticated { .. }
         | Error::PermissionDenied { .. }
+        | Error::Siblings { .. }
         | Error::Unsupported { .. } => (Exit::Refused, ""),
         // Strong keyspaces have no causal contexts.
         Error::Precondition { message, .. } if compat::is_about_strong_mode(message) => {

@@ -14,7 +14,7 @@ const CART: &str = "ada";
 async fn main() -> Result<(), Box<dyn Error>> {
     let endpoint = std::env::args().nth(1).ok_or("usage: shopping_cart HOST:PORT")?;
     let (before, after) = run(&endpoint).await?;
-    println!("{} siblings, merged into {:?}", before.versions.len(), after.value());
+    println!("{} siblings, merged into {:?}", before.versions.len(), after.try_value()?);
     Ok(())
 }
 

@@ -9,4 +9,5 @@ pub(crate) mod range;
 pub(crate) mod result;
 pub(crate) mod rows;
 pub(crate) mod scan;
+pub(crate) mod siblings;
 pub(crate) mod typed;

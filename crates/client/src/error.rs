@@ -138,6 +138,17 @@ pub enum Error {
         conflicts: u32,
     },
 
+    /// One value was asked for, but the key has concurrent ones. Nothing changed.
+    #[error(
+        "the key has {count} siblings; merge its `versions` and put the result with the read's \
+         context, or ask for the `newest`"
+    )]
+    #[non_exhaustive]
+    Siblings {
+        /// The number of siblings.
+        count: usize,
+    },
+
     /// A read timed out: too few replicas, or no node at all, responded in time.
     #[error("timed out: {message}")]
     TimedOut {
@@ -224,6 +235,7 @@ impl Error {
             | Error::PermissionDenied { .. }
             | Error::RateLimited { .. }
             | Error::Contended { .. }
+            | Error::Siblings { .. }
             | Error::TimedOut { .. }
             | Error::Connect { .. }
             | Error::Unsupported { .. }

@@ -137,3 +137,18 @@ fn health_requires_all_nodes_up_and_full_replication() {
     assert_eq!(printed.status.code(), Some(1), "{}", String::from_utf8_lossy(&printed.stderr));
     assert!(String::from_utf8_lossy(&printed.stderr).contains("1 of 3 replicas"));
 }
+
+#[test]
+fn a_raw_get_picks_one_sibling_only_on_request() {
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "8"]);
+    let run = |line: &str| cluster.run("n1", &line.split(' ').collect::<Vec<_>>());
+    run("keyspace create carts --mode causal");
+    run("-k carts put ada milk");
+    run("-k carts put ada milk");
+    assert_eq!(run("-k carts get ada --raw"), "milk");
+    run("-k carts put ada bread");
+    let raw = cluster.kvctl("n1", &["-k", "carts", "get", "ada", "--raw"]);
+    assert_eq!((raw.status.code(), &raw.stdout[..]), (Some(4), &b""[..]), "{raw:?}");
+    assert!(String::from_utf8_lossy(&raw.stderr).contains("--newest"), "{raw:?}");
+    assert_eq!(run("-k carts get ada --raw --newest"), "bread");
+}

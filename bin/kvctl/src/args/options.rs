@@ -64,6 +64,9 @@ pub(crate) struct GetArgs {
     /// Print only the value's bytes, without a trailing newline
     #[arg(long, conflicts_with = "show_context")]
     pub(crate) raw: bool,
+    /// Print only the newest of a key's siblings
+    #[arg(long, conflicts_with = "show_context")]
+    pub(crate) newest: bool,
     /// Print the causal context instead of the values, for the --context of put or del
     #[arg(long)]
     pub(crate) show_context: bool,

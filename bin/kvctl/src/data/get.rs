@@ -33,8 +33,8 @@ pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
     };
     let options = GetOptions::new().level(get.read).consistency(get.quorum.consistency());
     let mut several = MissingKeys::default();
-    for key in get.keys.into_iter().map(args::bytes) {
-        several.add(one(target, key, &options, style, get.show_context).await)?;
+    for key in get.keys.iter().cloned().map(args::bytes) {
+        several.add(one(target, key, &options, style, &get).await)?;
     }
     several.end()
 }
@@ -46,7 +46,7 @@ enum Style {
     Values,
     /// `key<TAB>value`, escaped as in `scan`. Used for multiple keys.
     Pairs,
-    /// Only the bytes of the newest value.
+    /// Only the bytes of the value.
     Raw,
 }
 
@@ -55,7 +55,7 @@ async fn one(
     key: Bytes,
     options: &GetOptions,
     style: Style,
-    show_context: bool,
+    get: &GetArgs,
 ) -> Result<(), Failure> {
     let got = target.client.get_typed(key.clone(), options).await;
     if let Err(error @ Error::Precondition { .. }) = &got
@@ -64,9 +64,9 @@ async fn one(
         let failure = Failure::of(&key_action("read", &key), error);
         return Err(amended(failure, |message| format!("{message}; it is {outline}")));
     }
-    let TypedGot { got, value_type, .. } =
+    let TypedGot { mut got, value_type, .. } =
         got.map_err(|error| Failure::of(&key_action("read", &key), &error).offering("-r"))?;
-    if show_context {
+    if get.show_context {
         let none = || {
             format!("cannot show the context of {}: the node has none yet; try again", quoted(&key))
         };
@@ -87,19 +87,30 @@ async fn one(
         collection::note_length(&key, &elements);
         return Ok(());
     }
+    if get.newest {
+        got.versions.truncate(1);
+    }
+    if style == Style::Raw && got.try_value().is_err() {
+        let message = format!(
+            "--raw prints one value, but {} has {} siblings; read them with -o json and put their \
+             merge with its context, or add --newest",
+            quoted(&key),
+            got.versions.len()
+        );
+        return Err(Failure::new(Exit::Refused, message));
+    }
     let found = !got.versions.is_empty();
     if target.wants_json() {
         print_json(&json::get(&key, &got, unix_ms()))?;
     } else {
         print_data(&shown(&key, &got, style))?;
         note_fallback(&got.replicas);
-        if got.versions.len() > 1 {
+        if got.versions.len() > 1 && style != Style::Raw {
             let (count, context) =
                 (got.versions.len(), json::encode_context(&got.context).unwrap_or_default());
-            let order = if style == Style::Raw { "showing the newest" } else { "newest first" };
             KVCTL.complain(&format!(
-                "{} has {count} siblings, {order}; put a value with --context {context} to replace \
-                 them",
+                "{} has {count} siblings, newest first; put a value with --context {context} to \
+                 replace them",
                 quoted(&key)
             ));
         }

@@ -4,6 +4,9 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use crate::Error;
+use crate::data::siblings::only_value;
+
 /// The actor of every version in a `strong` keyspace, and of none elsewhere.
 pub(crate) const STRONG_ACTOR: u64 = 0;
 
@@ -20,9 +23,32 @@ pub struct Got {
 }
 
 impl Got {
-    /// Returns the value, or the newest of its siblings. `None` if the key does not exist.
+    /// Returns the value; `None` if the key does not exist.
+    ///
+    /// # Panics
+    /// If the key has siblings that differ, which happens only in a `causal` keyspace. There, merge
+    /// [`Got::versions`], or call [`Got::try_value`] or [`Got::newest`].
     #[must_use]
+    #[track_caller]
     pub fn value(&self) -> Option<&Bytes> {
+        match self.try_value() {
+            Ok(value) => value,
+            Err(error) => panic!("{error}. `Got::try_value` returns this as an error"),
+        }
+    }
+
+    /// Returns the value; `None` if the key does not exist.
+    ///
+    /// # Errors
+    /// [`Error::Siblings`] if the key has siblings that differ.
+    pub fn try_value(&self) -> Result<Option<&Bytes>, Error> {
+        only_value(&self.versions)
+    }
+
+    /// Returns the newest value, and ignores its siblings. A write with [`Got::context`] replaces
+    /// those too.
+    #[must_use]
+    pub fn newest(&self) -> Option<&Bytes> {
         self.versions.first().map(|version| &version.value)
     }
 

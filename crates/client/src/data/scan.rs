@@ -9,6 +9,7 @@ use kvorum_wire::internal::v1;
 
 use crate::convert::timeout_ms;
 use crate::data::level;
+use crate::data::siblings::only_value;
 use crate::data::typed::require_plain;
 use crate::routing::route::Target;
 use crate::{Client, Error, Placement, Replicas, ScanOptions, TypedPage, Version};
@@ -46,6 +47,22 @@ pub struct Row {
     pub key: Bytes,
     /// The key's versions, newest first. Their values are empty in a keys-only scan.
     pub versions: Vec<Version>,
+}
+
+impl Row {
+    /// Returns the value; `None` if the row has no versions.
+    ///
+    /// # Errors
+    /// [`Error::Siblings`] if the key has siblings that differ.
+    pub fn try_value(&self) -> Result<Option<&Bytes>, Error> {
+        only_value(&self.versions)
+    }
+
+    /// Returns the newest value, and ignores its siblings.
+    #[must_use]
+    pub fn newest(&self) -> Option<&Bytes> {
+        self.versions.first().map(|version| &version.value)
+    }
 }
 
 /// A position in a scan, which stays valid across processes. Its text form is `PARTITION` or

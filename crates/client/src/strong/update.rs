@@ -89,11 +89,12 @@ impl Client {
         loop {
             let got = self.get_with(key.clone(), &GetOptions::new().timeout(timeout)).await?;
             let version = got.version();
-            let value = match change(got.value()) {
+            let current = got.try_value()?;
+            let value = match change(current) {
                 Change::Set(value) => Some(value),
                 Change::Delete => None,
                 Change::Keep => {
-                    return Ok(Updated { is_changed: false, value: got.value().cloned(), version });
+                    return Ok(Updated { is_changed: false, value: current.cloned(), version });
                 }
             };
             let expiry = got.versions.first().map(|it| it.expires_at_ms);

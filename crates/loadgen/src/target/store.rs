@@ -77,7 +77,8 @@ impl Store {
         match self {
             Store::Kvorum(client) => {
                 let got = client.get_with(key, &request_options.reading).await?;
-                Ok(got.value().cloned())
+                // Writes are blind, so a causal keyspace has siblings. Each is a whole record.
+                Ok(got.newest().cloned())
             }
             #[cfg(feature = "redis")]
             Store::Redis(redis) => redis.get(key).await,

@@ -127,7 +127,8 @@ impl Worker {
         let key = self.job.ledger.key(cell);
         self.record(|history| history.begin(self.number, "read", &key, "null"));
         let got = self.reading.get_with(key, &self.job.reading).await;
-        let found = got.map(|got| got.value().map_or(0, |value| number(value)));
+        // A key has one writer, so in a causal keyspace its last write is the newest sibling.
+        let found = got.map(|got| got.newest().map_or(0, |value| number(value)));
         self.record(|history| match &found {
             Ok(0) => history.end(self.number, "read", End::Done, "null"),
             Ok(found) => history.end(self.number, "read", End::Done, &found.to_string()),

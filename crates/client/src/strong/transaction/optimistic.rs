@@ -32,10 +32,10 @@ impl OptimisticTransaction {
             return Ok(Some(value.clone()));
         }
         if let Some(got) = self.reads.get(&key) {
-            return Ok(got.value().cloned());
+            return Ok(got.try_value()?.cloned());
         }
         let got = self.client.get(key.clone()).await?;
-        Ok(self.reads.entry(key).or_insert(got).value().cloned())
+        Ok(self.reads.entry(key).or_insert(got).try_value()?.cloned())
     }
 
     /// Stores a value at the commit, with the keyspace's TTL.

@@ -50,6 +50,15 @@ async fn a_lock_excludes_others_until_it_is_released() {
         let token = lock.token();
         assert!(lock.release().unwrap());
         assert!(client.lock("l", &options).unwrap().unwrap().token() > token);
+
+        // The client's thread renews a lock while its holder makes no call.
+        let short = options.ttl(Duration::from_millis(100));
+        let lock = client.lock("short", &short).unwrap().unwrap();
+        let acquired = lock.valid_until();
+        while lock.valid_until() == acquired {
+            assert!(acquired.elapsed() < Duration::from_secs(60), "the lock is not renewed");
+            std::thread::sleep(Duration::from_millis(5));
+        }
     });
     calls.await.unwrap();
 }

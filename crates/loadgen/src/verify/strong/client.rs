@@ -115,7 +115,7 @@ impl Worker {
         let (reply, value, version) = match request {
             Request::Read => {
                 let got = client.get(key).await?;
-                let value = got.value().map(|value| number(value));
+                let value = got.try_value()?.map(|value| number(value));
                 (Reply::Value(value), value, got.version())
             }
             Request::Write(Some(value)) => {
