@@ -239,6 +239,6 @@ fn where_clients_need_tokens_a_name_alone_takes_over_no_member() {
     assert!(why.contains("`kvctl node remove --lost n3`"), "{why}");
 
     ask(&mut bench, 1, NodeChange::Remove { name: "n3".into(), is_forced: false }).unwrap();
-    ask(&mut bench, 1, NodeChange::Add { name: "n3".into(), weight: None }).unwrap();
+    ask(&mut bench, 2, NodeChange::Add { name: "n3".into(), weight: None }).unwrap();
     assert!(layout(&mut bench, 1).index_of(NodeId(4)).is_some());
 }
