@@ -5,6 +5,8 @@ mod data_loss;
 mod disk;
 mod engines;
 #[cfg(feature = "slow")]
+mod lost_partitions;
+#[cfg(feature = "slow")]
 mod lost_writes;
 mod reclaim;
 mod released;

@@ -130,17 +130,15 @@ pub(crate) enum Command {
   kvctl put user:1 Ada
   kvctl put code:17 839201 --ttl 10m
   kvctl put config - -w all < config.json      read the value from stdin
-  kvctl put city:1 London --strict             strict quorum: no fallback nodes
+  kvctl put city:1 London --sloppy             use fallback nodes if necessary
   kvctl put city:1 London --retry              retry an indeterminate write
   kvctl put cart milk -k carts --context AQAAAAIB...   replace the versions read
   kvctl put -- -key -value                     arguments that start with a dash
 
---sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
-too few replicas are reachable, fallback nodes accept the write. Writes stay
-available during failures, but R + W > N no longer guarantees that reads see
-them. A note is printed when a fallback node responded. With --strict, only
-replicas count, and a read returns only values that are durable on a write
-quorum.
+Only replicas count towards a quorum, unless the keyspace is sloppy. With
+--sloppy, fallback nodes accept the write if too few replicas are reachable, but
+reads can then miss it. A note is printed when a fallback node responded.
+--strict counts only replicas, even in a sloppy keyspace.
 
 An indeterminate write (one that may or may not have been applied) is an error.
 With --retry it is resent with the same request id, so it takes effect at most
@@ -152,7 +150,6 @@ once. If the nodes cannot determine the outcome, it is still an error.")]
   kvctl get user:1 -r all -o json
   kvctl get user:1 user:2                      one key<TAB>value line per key
   kvctl get photo --raw > photo.jpg            value only, no trailing newline
-  kvctl get city:1 --strict                    strict quorum: no fallback nodes
   kvctl get cart --sloppy                      use fallback nodes if necessary
   kvctl put cart milk -k carts --context \"$(kvctl get cart -k carts --show-context)\"
 
@@ -164,11 +161,10 @@ or stream is shown on one line, with its type and elements; in JSON it has a
 `type`, and its `value` is an object or an array. Above 1 MiB, use export or the
 Redis port.
 
---sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
-too few replicas are reachable, fallback nodes respond with the data they have,
-and R + W > N no longer guarantees the latest value. A note is printed when a
-fallback node responded. With --strict, only replicas count, and a read returns
-only values that are durable on a write quorum.")]
+Only replicas count towards a quorum, unless the keyspace is sloppy. With
+--sloppy, fallback nodes respond if too few replicas are reachable, so the value
+can be an old one. A note is printed when a fallback node responded. With
+--strict, a read at any level returns only values that a write quorum has.")]
     Get(GetArgs),
     /// Delete a key
     #[command(after_help = "Examples:

@@ -81,8 +81,8 @@ pub struct KeyspaceInfo {
     pub min_write: u32,
     /// The default TTL.
     pub ttl: Option<Duration>,
-    /// The default quorum type.
-    pub consistency: Consistency,
+    /// The kind of quorum, if a user has chosen one.
+    pub consistency: Option<Consistency>,
     /// The size limit of a key and its value; `None` if the cluster was too old to report it.
     pub max_pair_bytes: Option<u32>,
     /// Redis's `notify-keyspace-events`; `None` if the cluster did not report it.
@@ -249,7 +249,11 @@ impl KeyspaceInfo {
             min_read: keyspace.min_read,
             min_write: keyspace.min_write,
             ttl: keyspace.ttl_ms.map(Duration::from_millis),
-            consistency: if keyspace.is_strict { Consistency::Strict } else { Consistency::Sloppy },
+            consistency: match (keyspace.is_strict, keyspace.is_sloppy) {
+                (true, _) => Some(Consistency::Strict),
+                (false, true) => Some(Consistency::Sloppy),
+                (false, false) => None,
+            },
             max_pair_bytes: keyspace.max_pair_bytes,
             notifications: keyspace.notifications.clone(),
             cache: keyspace.cache(),

@@ -159,6 +159,9 @@ impl Api {
             Endpoint::NewId => Answer::text(WriteId::issue(&*self.host)?.to_string()),
             Endpoint::Description => unreachable!("the description needs no login"),
         };
+        if call.has_counted_fallback() {
+            return Ok(answer.header(keys::SLOPPY_QUORUM, true));
+        }
         Ok(answer)
     }
 }

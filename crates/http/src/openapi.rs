@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::endpoints::keys::EXPIRES_AT;
+use crate::endpoints::keys::{EXPIRES_AT, SLOPPY_QUORUM};
 use crate::error::Code;
 use crate::response::{BYTES, EVENTS, JSON, TEXT};
-use crate::routes::parameter::{CONTEXT, Parameter, Syntax};
+use crate::routes::parameter::{CONTEXT, Parameter, SLOPPY, Syntax};
 use crate::routes::{Content, Endpoint, ROUTES, Route, Scope};
 use schemas::reference;
 
@@ -120,6 +120,14 @@ fn responses(route: &Route) -> Value {
         responses["304"] = json!({"description": "The value has one of the given ETags."});
         for status in ["200", "300", "404"] {
             responses[status]["headers"][CONTEXT.name] = header("For the next write of the key.");
+        }
+    }
+    if route.parameters.iter().any(|parameter| parameter.name == SLOPPY.name) {
+        for status in ["200", "204", "300", "404"] {
+            if let Some(response) = responses.get_mut(status) {
+                response["headers"][SLOPPY_QUORUM] =
+                    header("`true` if a fallback node has counted towards the quorum.");
+            }
         }
     }
     responses

@@ -196,6 +196,28 @@ impl Cluster {
         next
     }
 
+    /// The keyspaces whose unnamed levels are local until the switch to [`SAFE_DEFAULTS_PROTOCOL`].
+    pub(crate) fn keyspaces_that_must_name_levels(&self) -> impl Iterator<Item = &Keyspace> {
+        let members = self.members();
+        let has_local_defaults = self.protocol < SAFE_DEFAULTS_PROTOCOL
+            && members.iter().any(|member| member.dc != members[0].dc);
+        let keyspaces = if has_local_defaults { self.catalog.keyspaces() } else { &[] };
+        keyspaces.iter().filter(|keyspace| {
+            keyspace.settings.read.is_none() || keyspace.settings.write.is_none()
+        })
+    }
+
+    /// The keyspaces that use fallback nodes only until the switch to [`SAFE_DEFAULTS_PROTOCOL`].
+    pub(crate) fn keyspaces_that_stop_using_fallbacks(&self) -> impl Iterator<Item = &Keyspace> {
+        let has_fallbacks = |layout: &Arc<Layout>| {
+            layout.partitions().iter().any(|id| !layout.table().fallbacks(id).is_empty())
+        };
+        let uses_fallbacks = self.protocol < SAFE_DEFAULTS_PROTOCOL
+            && self.layout.as_ref().is_some_and(has_fallbacks);
+        let keyspaces = if uses_fallbacks { self.catalog.keyspaces() } else { &[] };
+        keyspaces.iter().filter(|keyspace| keyspace.settings.consistency.is_none())
+    }
+
     /// Applies a keyspace change. Returns the next version, or the current one if the change is a
     /// no-op, and the affected keyspace.
     ///
@@ -274,6 +296,16 @@ impl Cluster {
         let next = self.next().with_change_id(id);
         let since = RowVersion(next.version.number);
         let layout = next.layout.map(|layout| Arc::new(layout.with_lost(id.node, since)));
+        Self { layout, ..next }
+    }
+
+    /// Like [`Self::with_lost`], for a node that has lost all its data.
+    #[must_use]
+    pub fn with_blank(&self, id: ChangeId) -> Self {
+        assert!(self.protocol >= SAFE_DEFAULTS_PROTOCOL, "older nodes drop the blank replicas");
+        let next = self.next().with_change_id(id);
+        let since = RowVersion(next.version.number);
+        let layout = next.layout.map(|layout| Arc::new(layout.with_blank(id.node, since)));
         Self { layout, ..next }
     }
 

@@ -539,8 +539,8 @@ impl Control {
         match body {
             ControlBody::Gossip(message) => self.gossip(Input::Message(message)),
             ControlBody::Greet { at } => consensus.greeted(from, at, reply_to, members, cx),
-            ControlBody::Greeted { at, founder, seeds } => {
-                consensus.bootstrap_mut().on_greeted(at, founder, reply_to, seeds);
+            ControlBody::Greeted { at, founder, seeds, protocol } => {
+                consensus.bootstrap_mut().on_greeted(at, founder, reply_to, seeds, protocol);
             }
             ControlBody::AskVote { directory, .. } if directory != topo.own().directory => {}
             ControlBody::AskVote { version, request, .. } => {

@@ -73,6 +73,8 @@ pub(crate) struct Clients {
     retryable: BTreeSet<OpId>,
     levels: Levels,
     consistency: Consistency,
+    /// Whether the workload's requests name neither their level nor their kind of quorum.
+    uses_defaults: bool,
     /// The minimum number of replicas in each data centre.
     replicas: Vec<u8>,
     /// Whether writes acknowledged by fallback nodes may be lost in this run.
@@ -155,6 +157,7 @@ impl Clients {
             retryable: BTreeSet::new(),
             levels: config.levels,
             consistency: config.consistency,
+            uses_defaults: config.scenario.is_some_and(Scenario::uses_defaults),
             replicas: config.replicas(config.replication),
             may_lose_fallback_writes: config.may_lose_fallback_writes(),
             padded: config.writes_long_values(),
@@ -414,10 +417,19 @@ impl Clients {
         session: usize,
         host: HostIndex,
         id: OpId,
-        operation: ClientOperation,
+        mut operation: ClientOperation,
         timeout: Duration,
         env: &mut Environment,
     ) -> OpId {
+        if self.uses_defaults
+            && self.sessions[session].loops
+            && let ClientOperation::Get { level, consistency, .. }
+            | ClientOperation::Put { level, consistency, .. }
+            | ClientOperation::Delete { level, consistency, .. } = &mut operation
+        {
+            *level = None;
+            *consistency = None;
+        }
         let retry_state = self.retry_state(&operation, host, env);
         if retry_state.is_some() {
             self.retryable.insert(id);

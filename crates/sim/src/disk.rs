@@ -31,12 +31,13 @@ use store::{CrashKind, Store, is_hint};
 const SYNC_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct Disk {
-    /// The boot counter. This and the next four fields are the state that a process reads at
+    /// The boot counter. This and the next five fields are the state that a process reads at
     /// startup.
     pub(crate) boot: u64,
     pub(crate) state: SavedState,
     pub(crate) ceiling: Timestamp,
     pub(crate) in_doubt: Option<Arc<str>>,
+    pub(crate) is_blank: bool,
     pub(crate) directory: DirectoryId,
     /// The data loss that the node has not yet resynced.
     data_loss: Option<DataLoss>,
@@ -77,6 +78,7 @@ struct Backup {
     state: SavedState,
     ceiling: Timestamp,
     in_doubt: Option<Arc<str>>,
+    is_blank: bool,
     directory: DirectoryId,
     store_id: u64,
     marker: Option<u64>,
@@ -109,7 +111,7 @@ struct Append {
 pub(crate) enum File {
     State { version: u64, state: SavedState },
     Ceiling(Timestamp),
-    Identity { boot: u64, in_doubt: Option<Arc<str>>, directory: DirectoryId },
+    Identity { boot: u64, in_doubt: Option<Arc<str>>, is_blank: bool, directory: DirectoryId },
 }
 
 /// The outcome of saving a state file.
@@ -134,6 +136,7 @@ impl Disk {
             state: SavedState::default(),
             ceiling: Timestamp::MIN,
             in_doubt: None,
+            is_blank: false,
             directory,
             data_loss: None,
             store_id: 0,
@@ -353,7 +356,8 @@ impl Disk {
                 self.ceiling = ceiling;
                 ControlInput::CeilingSaved(ceiling)
             }
-            File::Identity { boot, in_doubt, directory } => {
+            File::Identity { boot, in_doubt, is_blank, directory } => {
+                self.is_blank = is_blank;
                 (self.boot, self.in_doubt) = (self.boot.max(boot), in_doubt);
                 self.directory = directory;
                 ControlInput::IdentitySaved(Ok(()))
@@ -398,6 +402,7 @@ impl Disk {
         if self.has_layout() {
             // A node without a layout held no replicas.
             self.data_loss = Some(DataLoss::Lost);
+            self.is_blank = self.sabotage != Some(Sabotage::BlankHidden);
         }
     }
 
@@ -428,10 +433,20 @@ impl Disk {
     /// Takes a crash-consistent backup: all durable data, and the unsynced data that a power loss
     /// would leave.
     pub(crate) fn back_up(&mut self, id: u32) {
-        let Self { boot, ceiling, directory, store_id, marker, .. } = *self;
+        let Self { boot, ceiling, is_blank, directory, store_id, marker, .. } = *self;
         let (state, in_doubt) = (self.state.clone(), self.in_doubt.clone());
         let medium = self.store.copy();
-        let backup = Backup { boot, state, ceiling, in_doubt, directory, store_id, marker, medium };
+        let backup = Backup {
+            boot,
+            state,
+            ceiling,
+            in_doubt,
+            is_blank,
+            directory,
+            store_id,
+            marker,
+            medium,
+        };
         self.backups.insert(id, backup);
     }
 
@@ -442,10 +457,20 @@ impl Disk {
 
     /// Restores a backup while no process runs.
     pub(crate) fn restore(&mut self, id: u32) {
-        let Backup { boot, state, ceiling, in_doubt, directory, store_id, marker, medium } =
-            self.backups.remove(&id).expect("the backup must exist");
+        let Backup {
+            boot,
+            state,
+            ceiling,
+            in_doubt,
+            is_blank,
+            directory,
+            store_id,
+            marker,
+            medium,
+        } = self.backups.remove(&id).expect("the backup must exist");
         (self.boot, self.state, self.ceiling) = (boot, state, ceiling);
         (self.in_doubt, self.directory) = (in_doubt, directory);
+        self.is_blank = is_blank;
         (self.store_id, self.marker) = (store_id, marker);
         self.store.restore(medium);
         self.data_loss = Some(DataLoss::Restored);

@@ -367,10 +367,11 @@ fn main() -> ExitCode {
     let has_ranges = options.ranges || options.moves;
     let has_journals = options.journal || has_ranges || options.journal_sabotage.is_some();
     if (options.strong || options.strong_sabotage.is_some() || has_journals)
-        && options.scenario == Some(Scenario::Blackout)
+        && options.scenario.is_some_and(|scenario| !scenario.suits_strong_keyspaces())
     {
         eprintln!(
-            "kvorum-sim: a blackout loses committed writes; use another scenario with --strong"
+            "kvorum-sim: that scenario loses committed writes, or tests consistency levels; use \
+             another one with --strong"
         );
         return ExitCode::from(2);
     }

@@ -169,6 +169,7 @@ impl Process {
             boot: if forgets { 1 } else { disk.boot },
             shards: usize::from(settings.shards),
             in_doubt: disk.in_doubt.clone(),
+            is_blank: disk.is_blank,
             peer: Address::clone(&settings.address),
             meta,
             seeds: settings.seeds.clone(),
@@ -346,6 +347,14 @@ impl Process {
         {
             let survivors = self.view().replicas(partition).filter(|it| !it.silent).count();
             *level = NonZeroU8::new(survivors as u8 / 2 + 1).map(Level::Number);
+        }
+        if env.sabotage == Some(Sabotage::LevelsLocal)
+            && !env.faults_ended
+            && let ClientOperation::Get { level, .. }
+            | ClientOperation::Put { level, .. }
+            | ClientOperation::Delete { level, .. } = &mut request.operation
+        {
+            *level = Some(Level::LocalQuorum);
         }
         if env.sabotage == Some(Sabotage::StrictIgnored)
             && !env.faults_ended

@@ -60,7 +60,7 @@ pub struct StrongConfig {
 }
 
 /// A situation that matters to strong keyspaces. They also run with every [`GcScenario`], and every
-/// [`Scenario`] except `Blackout`.
+/// [`Scenario`] that [suits them](Scenario::suits_strong_keyspaces).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum StrongScenario {
@@ -253,7 +253,7 @@ impl Simulation {
             12 => general(Scenario::StaleRows),
             13..17 => {
                 let mut all = Scenario::value_variants().to_vec();
-                all.retain(|it| *it != Scenario::Blackout);
+                all.retain(|scenario| scenario.suits_strong_keyspaces());
                 general(all[random.index(all.len())])
             }
             17 => self.with_gc_scenario(GcScenario::Mixed),

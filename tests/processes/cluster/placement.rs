@@ -118,6 +118,8 @@ fn a_data_centre_that_strong_keyspaces_cannot_lose_is_named_beforehand() {
         assert!(warns(command), "{command}");
     }
     assert!(!warns("keyspace create carts --mode causal"));
+    let plan = cluster.json("n1", &["layout", "plan", "replicate", "1"]).to_string();
+    assert!(plan.contains("These keyspaces stop too: `default`, `carts`."), "{plan}");
     cluster.wait_until_healthy();
 }
 

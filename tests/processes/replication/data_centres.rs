@@ -44,11 +44,11 @@ mod acceptance {
             &["--replication", "dc1=3,dc2=3", "--partitions", "16"],
             None,
         );
-        // The default consistency level is a quorum in the local data centre.
+        // The default consistency level is a majority across both data centres.
         let report: serde_json::Value =
             serde_json::from_str(&cluster.run("n5", &["-o", "json", "put", "k", "v"]))
                 .expect("the output should be JSON");
-        assert_eq!(report["replicas"]["wanted"], 2, "{report}");
+        assert_eq!(report["replicas"]["wanted"], 4, "{report}");
         for (r, wanted) in [("local_quorum", 2), ("each_quorum", 4), ("all", 6)] {
             let report = cluster.run("n2", &["-o", "json", "get", "k", "-r", r]);
             let report: serde_json::Value = serde_json::from_str(&report).unwrap();
@@ -115,6 +115,7 @@ mod acceptance {
                 format!("{node}\n")
             );
         }
+        assert_unavailable(&cluster, &["put", "k", "w"], &["data centre dc2", "local_quorum"]);
         assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum"], &THERE);
         assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum", "--strict"], &THERE);
         assert_unavailable(&cluster, &["get", "k", "-r", "each_quorum"], &THERE);

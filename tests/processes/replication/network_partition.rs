@@ -1,8 +1,11 @@
-//! A network partition in a cluster of five. Strict requests for a key succeed on only one side,
-//! and never disagree. Sloppy requests succeed on both sides, and all replicas converge after the
-//! partition heals.
+//! A network partition in a cluster of five. By default, requests for a key succeed on only one
+//! side, and never disagree. Sloppy requests succeed on both sides, and all replicas converge after
+//! the partition heals.
 
-use kvorum_client::{Client, Consistency, Error, GetOptions, Place, PutOptions, Retry};
+use std::io::Write as _;
+use std::net::TcpStream;
+
+use kvorum_client::{Client, Error, Place, Retry};
 
 use crate::harness::{
     Cluster, Network, assert_equal_replicas, block_on, config, hints, wait_for, wait_until_no_hints,
@@ -21,11 +24,13 @@ fn account(n: usize) -> String {
     format!("account-{n}")
 }
 
-fn strict_options() -> (PutOptions, GetOptions) {
-    (
-        PutOptions::new().consistency(Consistency::Strict),
-        GetOptions::new().consistency(Consistency::Strict),
-    )
+/// The whole response to a read of a key in `carts` over HTTP.
+fn http_get(address: &str, n: usize) -> String {
+    let mut connection = TcpStream::connect(address).unwrap();
+    let path = format!("/v1/kv/carts/{}", account(n));
+    write!(connection, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+        .unwrap();
+    std::io::read_to_string(connection).unwrap()
 }
 
 /// The number of a key's replicas on the minority side.
@@ -37,10 +42,10 @@ async fn place(client: &Client, n: usize) -> Place {
     client.ring(Some(account(n).as_bytes())).await.unwrap().place.unwrap()
 }
 
-/// Does a strict read. Returns `None` if it fails because replicas are down, and panics on any
-/// other error.
-async fn strict_read(client: &Client, n: usize) -> Option<String> {
-    match client.get_with(account(n), &strict_options().1).await {
+/// Reads a key. Returns `None` if that fails because replicas are down, and panics on any other
+/// error.
+async fn read(client: &Client, n: usize) -> Option<String> {
+    match client.get(account(n)).await {
         Ok(got) => Some(String::from_utf8(got.value().unwrap().to_vec()).unwrap()),
         Err(Error::Rejected { message, .. } | Error::TimedOut { message, .. }) => {
             assert!(message.contains(" down"), "{message}");
@@ -77,7 +82,15 @@ fn heal(cluster: &Cluster, network: &Network) {
 fn sloppy_writes_succeed_on_both_sides_and_converge() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 5, &[]);
-    cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal", "--timeout", "60s"]);
+    cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal", "--sloppy"]);
+    cluster.run("n1", &["keyspace", "alter", "default", "--sloppy"]);
+    // The change of `default` came last, so a node that has it has both.
+    for node in MAJORITY.iter().chain(&MINORITY) {
+        wait_for("each node knows the keyspaces", || {
+            let shown = cluster.json(node, &["keyspace", "show", "default"]);
+            (shown["consistency"] == "sloppy").then_some(())
+        });
+    }
     cut(&cluster, &network);
     block_on(async {
         let of_side =
@@ -91,6 +104,8 @@ fn sloppy_writes_succeed_on_both_sides_and_converge() {
                 let here = if side == 0 { 3 - on_minority } else { on_minority };
                 if here == 1 {
                     assert!(clients[1].get(account(n)).await.unwrap().replicas.sloppy);
+                    let node = cluster.node(["n2", "n5"][side]);
+                    assert!(http_get(&node.client, n).contains("kvorum-sloppy: true"));
                     let error = clients[1].delete(account(n)).await.unwrap_err();
                     assert!(error.to_string().contains("no version to delete"), "{error}");
                 }
@@ -147,13 +162,13 @@ fn sloppy_writes_succeed_on_both_sides_and_converge() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn strict_requests_succeed_on_exactly_one_side() {
+fn requests_without_options_succeed_on_exactly_one_side() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 5, &[]);
     block_on(async {
         let through = client(&cluster, "n4", "default");
         for n in 0..KEYS {
-            through.put_with(account(n), "before", &strict_options().0).await.unwrap();
+            through.put(account(n), "before").await.unwrap();
         }
     });
     cut(&cluster, &network);
@@ -165,7 +180,7 @@ fn strict_requests_succeed_on_exactly_one_side() {
             let quorum_side = usize::from(on_minority >= 2);
             for (side, through) in sides.iter().enumerate() {
                 let value = format!("side {side}");
-                match through.put_with(account(n), value, &strict_options().0).await {
+                match through.put(account(n), value).await {
                     Ok(written) => assert!(
                         side == quorum_side && !written.replicas.sloppy,
                         "{}: {written:?}",
@@ -180,12 +195,7 @@ fn strict_requests_succeed_on_exactly_one_side() {
             // A read returns the acknowledged value, or fails.
             for (side, through) in sides.iter().enumerate() {
                 let expected = (side == quorum_side).then(|| format!("side {quorum_side}"));
-                assert_eq!(
-                    strict_read(through, n).await,
-                    expected,
-                    "{} on side {side}",
-                    account(n)
-                );
+                assert_eq!(read(through, n).await, expected, "{} on side {side}", account(n));
             }
             if quorum_side == 0 {
                 refused.push((n, on_minority));
@@ -204,11 +214,9 @@ fn strict_requests_succeed_on_exactly_one_side() {
             .find(|(_, on_minority)| *on_minority == here)
             .expect("a key should have this placement");
         let key = account(*n);
-        for request in [
-            &["put", &key, "v", "--strict"][..],
-            &["get", &key, "--strict"],
-            &["del", &key, "--strict"],
-        ] {
+        for request in
+            [&["put", &key, "v"][..], &["get", &key], &["del", &key], &["get", &key, "--strict"]]
+        {
             let output = cluster.kvctl("n4", request);
             let message = String::from_utf8(output.stderr).unwrap();
             assert_eq!(output.status.code(), Some(3), "{request:?}: {message}");
@@ -225,7 +233,7 @@ fn strict_requests_succeed_on_exactly_one_side() {
         for n in 0..KEYS {
             let quorum_side = usize::from(refused.iter().all(|(refused, _)| *refused != n));
             assert_eq!(
-                strict_read(&through, n).await,
+                read(&through, n).await,
                 Some(format!("side {quorum_side}")),
                 "{}",
                 account(n)

@@ -59,7 +59,7 @@ pub(crate) struct Target {
     /// Value size, such as 100 or 4KiB, or a range, such as 100..4KiB
     #[arg(long, value_name = "SIZE")]
     pub(crate) value_size: Option<ValueSize>,
-    /// Use strict consistency: only replicas count towards a quorum, never fallback nodes
+    /// Use strict quorums: no fallback nodes, and reads return only what a write quorum has
     #[arg(long)]
     pub(crate) strict: bool,
     /// Random seed for keys and values

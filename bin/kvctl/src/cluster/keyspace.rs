@@ -7,7 +7,7 @@ mod ranges;
 use std::time::Duration;
 
 use kvorum_cli::{Exit, Failure, one_line};
-use kvorum_client::{Error, KeyspaceDescription, KeyspaceDescriptions, Level};
+use kvorum_client::{Consistency, Error, KeyspaceDescription, KeyspaceDescriptions, Level};
 
 pub(crate) use args::KeyspaceCommand;
 
@@ -79,12 +79,19 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         KeyspaceCommand::Split(args) => ranges::split(target, args).await,
         KeyspaceCommand::Merge(args) => ranges::merge(target, args).await,
         KeyspaceCommand::Alter(alter) => {
+            let is_sloppy = alter.settings.sloppy;
             let altered = target
                 .client
                 .admin()
                 .alter_keyspace(&alter.name, &alter.settings.into_alteration())
                 .await;
-            print_one(target, altered.map_err(|error| failure("alter", &alter.name, &error))?)
+            let altered = altered.map_err(|error| failure("alter", &alter.name, &error))?;
+            if is_sloppy && altered.keyspace.consistency.is_none() {
+                let message = "an older node has not recorded --sloppy, which would end with the \
+                               upgrade; upgrade all nodes, and then repeat this command";
+                return Err(Failure::new(Exit::Refused, message));
+            }
+            print_one(target, altered)
         }
         KeyspaceCommand::Convert(args) => convert::run(target, args).await,
         KeyspaceCommand::Truncate(args) => truncate(target, &args.name, args.yes).await,
@@ -144,6 +151,10 @@ fn level(level: Option<Level>) -> String {
     level.map_or_else(|| "default".to_owned(), |level| level.to_string())
 }
 
+fn consistency_text(consistency: Option<Consistency>) -> String {
+    consistency.map_or("default".to_owned(), |kind| kind.to_string())
+}
+
 fn ttl_text(ttl: Option<Duration>) -> String {
     ttl.map_or_else(|| "none".to_owned(), |ttl| humantime::format_duration(ttl).to_string())
 }
@@ -183,7 +194,7 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
             Cell::from(keyspace.min_read),
             Cell::from(keyspace.min_write),
             Cell::from(ttl_text(keyspace.ttl)),
-            Cell::from(keyspace.consistency),
+            Cell::from(consistency_text(keyspace.consistency)),
             Cell::from(size_text(*max_pair_bytes)),
             Cell::from(placement),
         ]);
@@ -206,7 +217,7 @@ fn lines(description: &KeyspaceDescription) -> String {
         keyspace.min_read,
         keyspace.min_write,
         ttl_text(keyspace.ttl),
-        keyspace.consistency,
+        consistency_text(keyspace.consistency),
         size_text(description.max_pair_bytes),
         description.placement,
     );
@@ -240,7 +251,7 @@ fn lines(description: &KeyspaceDescription) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_client::{Consistency, Keyspace, Keyspaces};
+    use kvorum_client::{Keyspace, Keyspaces};
 
     use super::*;
 
@@ -255,7 +266,7 @@ mod tests {
             min_read: 1,
             min_write: 2,
             ttl: Some(Duration::from_secs(5400)),
-            consistency: Consistency::Strict,
+            consistency: Some(Consistency::Strict),
         }
     }
 
@@ -283,13 +294,13 @@ mod tests {
     #[test]
     fn text_output_is_aligned() {
         let mut plain = Keyspace { name: "default".into(), id: 1, mode: "lww".into(), ..carts() };
-        (plain.write, plain.ttl, plain.consistency) = (None, None, Consistency::Sloppy);
+        (plain.write, plain.ttl, plain.consistency) = (None, None, None);
         let text = table(&[limited(plain, 10 << 10), limited(carts(), 1 << 20)]);
         let expected = concat!(
             "NAME     ID  MODE    REPLICATION  READ     WRITE    MIN R  MIN W  TTL     \
              CONSISTENCY  SIZE LIMIT  PLACEMENT\n",
             "default   1  lww     3            default  default      1      2  none    \
-             sloppy       10KiB       key\n",
+             default      10KiB       key\n",
             "carts     2  causal  3            default  all          1      2  1h 30m  \
              strict       1MiB        key\n",
         );

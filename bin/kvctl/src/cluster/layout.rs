@@ -175,7 +175,7 @@ async fn plan(target: &Target, planned: PlannedChange) -> Result<(), Failure> {
         Err(_) => None,
     };
     if let Some(report) = report {
-        print_report(target, report)?;
+        print_report(target, report).await?;
     }
     verdict.map_err(|error| Failure::of(&action, &error))?;
     check(target, &change, options, &action).await
@@ -275,11 +275,12 @@ fn progress(layout: &Layout, total: usize, elapsed: Duration) -> String {
 }
 
 async fn show(target: &Target, layout: Layout) -> Result<(), Failure> {
-    print_report(target, target.client.layout_report(layout).await)
+    print_report(target, target.client.layout_report(layout).await).await
 }
 
-fn print_report(target: &Target, mut report: LayoutReport) -> Result<(), Failure> {
-    report.layout.warnings.extend(majority_warning(&report.layout));
+async fn print_report(target: &Target, mut report: LayoutReport) -> Result<(), Failure> {
+    let warning = majority_warning(target, &report.layout).await;
+    report.layout.warnings.extend(warning);
     if target.wants_json() {
         return print_json(&report);
     }

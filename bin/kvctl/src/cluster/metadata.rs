@@ -1,11 +1,12 @@
 //! `kvctl cluster`: the cluster metadata, and recovery from loss of the metadata quorum.
 
 use clap::{Args, Subcommand};
-use kvorum_cli::Failure;
+use kvorum_cli::{Exit, Failure};
 use kvorum_client::ClusterState;
 
 use super::upgrade::{self, UpgradeCommand};
-use crate::output::{Align, Cell, Table, print, print_json};
+use crate::KVCTL;
+use crate::output::{Align, Cell, Table, ask, print, print_json};
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
@@ -29,6 +30,19 @@ keyspace changes, which require a majority of the voters. Restart the missing
 nodes first, if you can. Otherwise run it on the node with the highest VERSION:
 changes that only the lost voters had are lost.")]
     Recover(RecoverArgs),
+    /// Let partitions that have lost every copy start again empty
+    #[command(after_help = "Examples:
+  kvctl health                                 says what is lost
+  kvctl cluster accept-data-loss
+
+If all replicas of a partition return with empty data directories, it rejects
+requests. If a volume was only not mounted, restart its node on the old
+directory instead. Afterwards, kvctl restore --missing refills the partitions.")]
+    AcceptDataLoss {
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// Keep an upgrade reversible until you commit to it
     #[command(after_help = "Examples:
   kvctl cluster upgrade hold       before the last node is upgraded
@@ -49,6 +63,7 @@ pub(crate) struct RecoverArgs {
 pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), Failure> {
     let state = match command {
         ClusterCommand::Upgrade { command } => return upgrade::run(target, command).await,
+        ClusterCommand::AcceptDataLoss { yes } => return accept_data_loss(target, yes).await,
         ClusterCommand::Show => {
             let state = target.client.cluster_state().await;
             state.map_err(|error| Failure::of("show the cluster", &error))?
@@ -59,6 +74,25 @@ pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), 
         }
     };
     if target.wants_json() { print_json(&state) } else { print(text(&state).as_bytes()) }
+}
+
+async fn accept_data_loss(target: &Target, is_confirmed: bool) -> Result<(), Failure> {
+    let failure = |error| Failure::of("accept the data loss", &error);
+    let health = target.client.admin().health().await.map_err(failure)?;
+    let Some(loss) = health.details.iter().find(|problem| problem.kind == "data_lost") else {
+        let message = format!("no partition has lost its data, as seen by {}", health.answered_by);
+        return Err(Failure::new(Exit::Nothing, message));
+    };
+    if !is_confirmed {
+        KVCTL.complain(&loss.message);
+    }
+    let question = "start these partitions again without their data?".to_owned();
+    ask::require(is_confirmed, question, "the partitions still wait for their data").await?;
+    target.client.accept_data_loss().await.map_err(failure)?;
+    if target.wants_json() {
+        return print_json(&serde_json::json!({ "accepted": true }));
+    }
+    print("the lost partitions start again empty; wait until kvctl health passes\n")
 }
 
 fn text(state: &ClusterState) -> String {

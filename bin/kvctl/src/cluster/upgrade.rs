@@ -70,8 +70,8 @@ async fn finish(target: &Target) -> Result<ClusterState, Failure> {
     let deadline = Instant::now() + SWITCH_TIMEOUT.max(target.timeout);
     while members(&state).all(|member| member.protocol != Some(state.protocol)) {
         if Instant::now() >= deadline {
-            let message = "the hold has ended, but the cluster has not switched yet; it does once \
-                           all members are up (see kvctl status)";
+            let message = "the hold has ended, but the cluster has not switched yet; kvctl status \
+                           says what it waits for";
             return Err(Failure::new(Exit::Unavailable, message));
         }
         tokio::time::sleep(POLL_INTERVAL).await;

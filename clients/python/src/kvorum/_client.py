@@ -54,7 +54,7 @@ class AsyncClient:
 
     - `ttl`: when the value expires; `math.inf` for never.
     - `r`, `w`: the replicas that must respond, such as "one", "quorum", "all" or a number.
-    - `strict`: whether only replicas count, and no fallback nodes.
+    - `strict`: `False` lets fallback nodes count; `True` reads only what a write quorum has.
     - `timeout`: the time for a request with all its retries.
     """
 

@@ -60,6 +60,9 @@ pub(crate) struct Keyspace {
     pub(crate) min_write: u32,
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) is_strict: bool,
+    /// Whether a user has chosen sloppy quorums. Older versions ignore it: that is their default.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_sloppy: bool,
     pub(crate) max_pair_bytes: Option<u32>,
     /// Redis's `notify-keyspace-events`, if the cluster reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -23,7 +23,7 @@ pub(super) struct Settings {
     pub(super) min_read: u32,
     pub(super) min_write: u32,
     pub(super) ttl: Option<Duration>,
-    pub(super) consistency: Consistency,
+    pub(super) consistency: Option<Consistency>,
     /// `None` if the cluster is too old to report it.
     pub(super) max_pair_bytes: Option<u32>,
     /// `None` if the keyspace cannot have any, or the cluster is too old to report them.
@@ -113,7 +113,7 @@ impl Settings {
             ("min-r", self.min_read.to_string()),
             ("min-w", self.min_write.to_string()),
             ("ttl", self.ttl.map_or("none".into(), ttl)),
-            ("consistency", self.consistency.to_string()),
+            ("consistency", self.consistency.map_or("default".into(), |kind| kind.to_string())),
             ("max-pair", self.max_pair_bytes.map_or("default".into(), size)),
             ("notifications", self.active_notifications().unwrap_or("none").to_owned()),
             ("max-size", limit(self.cache.max_size_bytes)),

@@ -56,8 +56,8 @@ pub struct Keyspace {
     pub min_write: u32,
     /// The default TTL; `None` if values do not expire by default.
     pub ttl: Option<Duration>,
-    /// Whether requests use a sloppy or a strict quorum by default.
-    pub consistency: Consistency,
+    /// The kind of quorum for requests that name none; `None` if no user has chosen one.
+    pub consistency: Option<Consistency>,
 }
 
 impl Keyspace {
@@ -197,7 +197,7 @@ impl NewKeyspace {
         self
     }
 
-    /// Sets the default quorum type; [`Consistency::Sloppy`] unless set.
+    /// Sets the kind of quorum for requests that name none.
     pub fn consistency(mut self, consistency: impl Into<Option<Consistency>>) -> NewKeyspace {
         self.keyspace.consistency = consistency::to_wire(consistency.into());
         self
@@ -486,6 +486,7 @@ impl From<v1::ListKeyspacesResponse> for Keyspaces {
 impl From<v1::Keyspace> for Keyspace {
     fn from(keyspace: v1::Keyspace) -> Keyspace {
         Keyspace {
+            consistency: consistency::of_keyspace(&keyspace),
             read: keyspace.read.and_then(level::from_wire),
             write: keyspace.write.and_then(level::from_wire),
             name: keyspace.name,
@@ -495,7 +496,6 @@ impl From<v1::Keyspace> for Keyspace {
             min_read: keyspace.min_read.max(1),
             min_write: keyspace.min_write.max(1),
             ttl: keyspace.ttl_ms.map(Duration::from_millis),
-            consistency: consistency::from_wire(keyspace.consistency),
         }
     }
 }

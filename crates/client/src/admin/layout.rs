@@ -239,6 +239,17 @@ impl Client {
         self.change_layout(request).await.map(Layout::from)
     }
 
+    /// Lets the partitions that have lost every copy start again empty. Until then they reject
+    /// requests, so that their old disks can return. It does nothing if no partition is lost.
+    ///
+    /// # Errors
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
+    pub async fn accept_data_loss(&self) -> Result<(), Error> {
+        let change = Some(v1::change_nodes_request::Change::AcceptDataLoss(true));
+        self.change_layout(v1::ChangeNodesRequest { change, ..Default::default() }).await?;
+        Ok(())
+    }
+
     async fn ask_for_nodes(
         &self,
         change: NodeChange,

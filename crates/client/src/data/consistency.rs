@@ -4,18 +4,18 @@ use core::fmt;
 
 use kvorum_wire::internal::v1;
 
-/// Whether fallback nodes count towards R and W. For the consistency level, see
-/// [`Level`](crate::Level).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+/// A kind of quorum that a request or its keyspace can name. If neither does, only replicas count,
+/// and a read of a majority returns only values that are durable on a majority. For the consistency
+/// level, see [`Level`](crate::Level).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Consistency {
     /// Sloppy quorum (DeCandia et al., "Dynamo", 2007, section 4.6): if too few replicas are
     /// reachable, fallback nodes accept writes as hints, and serve reads from them. Writes stay
     /// available during failures, but the guarantee of R + W > N does not hold meanwhile.
     /// [`Replicas::sloppy`](crate::Replicas::sloppy) reports when a fallback was used.
-    #[default]
     Sloppy,
-    /// Strict quorum: only replicas count, and a read returns only values that are durable on a
-    /// write quorum. The call fails if too few replicas are reachable.
+    /// Strict quorum: only replicas count, and a read at any level returns only values that are
+    /// durable on a write quorum. The call fails if too few replicas are reachable.
     Strict,
 }
 
@@ -38,11 +38,12 @@ pub(crate) fn to_wire(consistency: Option<Consistency>) -> i32 {
     consistency.into()
 }
 
-/// Decodes a keyspace's setting. Unspecified and unknown values map to the weakest guarantee.
-pub(crate) fn from_wire(consistency: i32) -> Consistency {
-    match v1::Consistency::try_from(consistency) {
-        Ok(v1::Consistency::Strict) => Consistency::Strict,
-        Ok(v1::Consistency::Sloppy | v1::Consistency::Unspecified) | Err(_) => Consistency::Sloppy,
+/// The kind of quorum that a user has chosen for a keyspace.
+pub(crate) fn of_keyspace(keyspace: &v1::Keyspace) -> Option<Consistency> {
+    match keyspace.consistency() {
+        v1::Consistency::Strict => Some(Consistency::Strict),
+        v1::Consistency::Sloppy if keyspace.is_sloppy_chosen => Some(Consistency::Sloppy),
+        v1::Consistency::Sloppy | v1::Consistency::Unspecified => None,
     }
 }
 
@@ -51,12 +52,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_round_trip_and_unknown_values_are_sloppy() {
-        for consistency in [Consistency::Sloppy, Consistency::Strict] {
-            assert_eq!(from_wire(to_wire(Some(consistency))), consistency);
-        }
-        assert_eq!(to_wire(None), 0);
-        assert_eq!((from_wire(0), from_wire(99)), (Consistency::Sloppy, Consistency::Sloppy));
+    fn a_keyspace_has_only_the_kind_that_a_user_has_chosen() {
+        let decoded = |kind, is_sloppy_chosen| {
+            let consistency = to_wire(kind);
+            of_keyspace(&v1::Keyspace { consistency, is_sloppy_chosen, ..Default::default() })
+        };
+        assert_eq!(decoded(None, false), None);
+        assert_eq!(decoded(Some(Consistency::Strict), false), Some(Consistency::Strict));
+        assert_eq!(decoded(Some(Consistency::Sloppy), true), Some(Consistency::Sloppy));
+        assert_eq!(decoded(Some(Consistency::Sloppy), false), None);
         assert_eq!(format!("{:>7}{}", Consistency::Strict, Consistency::Sloppy), " strictsloppy");
     }
 }

@@ -163,7 +163,7 @@ shape!(Keyspace, |it| {
     min_read: it.min_read,
     min_write: it.min_write,
     ttl_ms: it.ttl.map(millis),
-    consistency: it.consistency.to_string(),
+    consistency: it.consistency.map_or("default".to_owned(), |kind| kind.to_string()),
 });
 
 shape!(KeyspaceDescriptions, |it| { keyspaces: it.keyspaces, version: it.version });

@@ -1,5 +1,6 @@
 //! One HTTP request that has passed its checks, and the operations that it runs on the node.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -35,6 +36,7 @@ pub(crate) struct Call<'a> {
     pub(super) arrived: Instant,
     id: Option<WriteId>,
     download: Mutex<Download<'a>>,
+    has_counted_fallback: AtomicBool,
 }
 
 /// A write to one key.
@@ -92,7 +94,13 @@ impl<'a> Call<'a> {
             arrived,
             id,
             download: Mutex::new(download),
+            has_counted_fallback: AtomicBool::new(false),
         })
+    }
+
+    /// Whether a fallback node has counted towards the quorum of any of the call's requests.
+    pub(crate) fn has_counted_fallback(&self) -> bool {
+        self.has_counted_fallback.load(Ordering::Relaxed)
     }
 
     pub(super) fn request(&self, operation: ClientOperation) -> ApiRequest {
@@ -117,6 +125,12 @@ impl<'a> Call<'a> {
         let exchange = self.principal.exchange(kind, request, self.arrived);
         async move {
             let reply = exchange.await?;
+            if let ClientResponse::Value { replicas, .. } | ClientResponse::Written { replicas, .. } =
+                &reply.response
+                && replicas.sloppy
+            {
+                self.has_counted_fallback.store(true, Ordering::Relaxed);
+            }
             let ClientResponse::Failed(mut error) = reply.response else {
                 // A write has been applied, so its result must reach the client.
                 if !is_write {

@@ -14,6 +14,7 @@ use crate::response::Answer;
 use crate::routes::parameter::{AMOUNT, CONTEXT, IF_CHANGED};
 
 pub(crate) const EXPIRES_AT: &str = "kvorum-expires-at";
+pub(crate) const SLOPPY_QUORUM: &str = "kvorum-sloppy";
 
 pub(crate) async fn get(call: &Call<'_>) -> Result<Answer, ApiError> {
     let got = call.get(call.key.clone(), call.read_level).await?;

@@ -29,8 +29,11 @@ pub(crate) const READ_LEVEL: Parameter =
     parameter("r", Syntax::Level, "The replicas that must respond to a read.");
 pub(crate) const WRITE_LEVEL: Parameter =
     parameter("w", Syntax::Level, "The replicas that must store a write.");
-pub(crate) const STRICT: Parameter =
-    parameter("strict", Syntax::Flag, "Counts only replicas, never fallback nodes.");
+pub(crate) const STRICT: Parameter = parameter(
+    "strict",
+    Syntax::Flag,
+    "Counts only replicas, and reads only values that a write quorum has.",
+);
 pub(crate) const SLOPPY: Parameter =
     parameter("sloppy", Syntax::Flag, "Uses fallback nodes for unreachable replicas.");
 pub(crate) const TTL: Parameter =

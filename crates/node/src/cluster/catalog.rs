@@ -102,8 +102,8 @@ pub struct Settings {
     pub min_write: u8,
     /// Default TTL, in milliseconds. If `None`, values do not expire by default.
     pub ttl_ms: Option<u64>,
-    /// Whether requests use a sloppy or a strict quorum by default.
-    pub consistency: Consistency,
+    /// The kind of quorum for requests that name none; `None` if no user has chosen one.
+    pub consistency: Option<Consistency>,
 }
 
 /// The key shared by all members, so that each can verify causal contexts signed by the others.
@@ -198,8 +198,8 @@ pub struct Alteration {
     pub min_write: Option<u8>,
     /// The new default TTL, in milliseconds.
     pub ttl_ms: Option<Option<u64>>,
-    /// The new default quorum type: sloppy or strict.
-    pub consistency: Option<Consistency>,
+    /// The new kind of quorum.
+    pub consistency: Option<Option<Consistency>>,
 }
 
 /// A rejected change, or received parts that do not form a valid catalog. Nothing has changed.

@@ -6,6 +6,7 @@ mod change;
 mod draft;
 mod exclusion;
 mod leaders;
+mod loss;
 mod safety;
 #[cfg(test)]
 mod tests;
@@ -73,6 +74,8 @@ pub struct Row {
     /// Recovering replicas, which may be missing acknowledged writes. They accept writes, but serve
     /// no reads until they have resynced from the other replicas.
     pub silent: ReplicaSet,
+    /// Those of the recovering replicas that have lost their whole copy.
+    pub blank: ReplicaSet,
     /// The pending replica, if any, always last in the list. It accepts writes, and becomes a full
     /// replica once it has streamed the partition from the others.
     pub joining: ReplicaSet,
@@ -346,9 +349,11 @@ impl Layout {
     }
 
     /// The partitions that `node` must stream from the other replicas, with their replica set
-    /// versions. The node is recovering, is pending, or remains while another replica leaves.
+    /// versions. The node is recovering, is pending, or remains while another replica leaves. A
+    /// [lost](Self::is_lost) partition has no replica to stream from.
     pub fn to_fill(&self, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> + '_ {
-        self.rows_with(node, |row| row.silent.union(row.fetching))
+        let unfilled = self.rows_with(node, |row| row.silent.union(row.fetching));
+        unfilled.filter(|(partition, _)| !self.is_lost(*partition))
     }
 
     fn rows_with(

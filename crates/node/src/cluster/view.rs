@@ -12,8 +12,8 @@ use kvorum_ring::{PartitionId, Placement};
 use crate::cluster::conditions::{Conditions, clocks_agree};
 use crate::cluster::layout::{MemberIndex, SCALE_PROTOCOL};
 use crate::{
-    ActorId, Address, Catalog, ClusterId, Fitness, GcTimes, Keyspace, KeyspaceId, Layout, NodeId,
-    Now, Row, RowVersion,
+    ActorId, Address, Catalog, ClusterId, Consistency, Fitness, GcTimes, Keyspace, KeyspaceId,
+    Layout, NodeId, Now, Row, RowVersion, SAFE_DEFAULTS_PROTOCOL,
 };
 
 /// An immutable snapshot of the cluster.
@@ -387,6 +387,19 @@ impl View {
         has_majority(|replica| !replica.joins) && has_majority(|replica| !replica.leaves)
     }
 
+    /// Another data centre whose replicas are all down, and without which there is no majority.
+    pub(crate) fn missing_centre(&self, partition: PartitionId) -> Option<&str> {
+        let replicas = self.replicas(partition);
+        let missing = replicas.clone().find(|replica| {
+            let mut neighbours = replicas.clone().filter(|other| other.centre == replica.centre);
+            replica.centre != self.local_centre
+                && neighbours.all(|neighbour| !neighbour.up)
+                && !self.has_quorum(partition, |other| other.centre != replica.centre)
+        })?;
+        let members = self.layout.as_ref()?.members();
+        Some(&members.iter().find(|member| member.id == missing.id)?.dc)
+    }
+
     /// The replica at a position in the partition's replica set.
     pub(crate) fn replica(&self, partition: PartitionId, slot: usize) -> Option<Replica> {
         let index = *self.row(partition).get(slot)?;
@@ -432,11 +445,22 @@ impl View {
         self.local_centre
     }
 
-    /// The consistency level of keyspaces without a default: a quorum, or a local quorum if there
-    /// are several data centres.
+    /// The consistency level of keyspaces that name none: a quorum. While nodes with a local
+    /// default may be running, all nodes must use that.
     #[must_use]
     pub fn default_level(&self) -> Level {
-        if self.centres > 1 { Level::LocalQuorum } else { Level::Quorum }
+        if self.centres > 1 && self.protocol < SAFE_DEFAULTS_PROTOCOL {
+            Level::LocalQuorum
+        } else {
+            Level::Quorum
+        }
+    }
+
+    /// The kind of quorum of keyspaces that name none. They stay sloppy until the switch, so that
+    /// operators have time to choose that.
+    #[must_use]
+    pub fn default_consistency(&self) -> Option<Consistency> {
+        if self.protocol < SAFE_DEFAULTS_PROTOCOL { Some(Consistency::Sloppy) } else { None }
     }
 
     /// A node's name for use in messages, or its id if the name is unknown.

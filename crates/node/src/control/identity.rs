@@ -51,7 +51,7 @@ impl Identity {
                 now,
             ),
             ceiling: Ceiling::new(config.clock_floor),
-            data_loss: DataLoss::new(config.in_doubt.clone(), config.shards),
+            data_loss: DataLoss::new(config),
             duplicate_name: DuplicateName::default(),
             split_brain: SplitBrain::default(),
             is_unsaved: false,
@@ -194,7 +194,8 @@ impl Identity {
         if self.is_unsaved && !self.is_saving {
             (self.is_unsaved, self.is_saving) = (false, true);
             let (boot, in_doubt) = (self.incarnation.boot(), self.data_loss.unrecorded());
-            cx.emit(ControlEffect::SaveIdentity { boot, in_doubt, directory });
+            let is_blank = self.data_loss.is_blank();
+            cx.emit(ControlEffect::SaveIdentity { boot, in_doubt, is_blank, directory });
         }
     }
 

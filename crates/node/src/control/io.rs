@@ -107,6 +107,9 @@ pub struct ControlConfig {
     pub meta: MemberMeta,
     /// Why the node may have lost acknowledged writes, if the I/O layer has detected that.
     pub in_doubt: Option<Arc<str>>,
+    /// Whether the store was created empty in place of a lost one, and has not finished resyncing.
+    /// A store that keeps nothing across restarts is never blank.
+    pub is_blank: bool,
     /// The addresses of some members.
     pub seeds: Vec<Address>,
     /// The state saved by the previous process.
@@ -204,6 +207,8 @@ pub enum ControlEffect {
         boot: u64,
         /// The reason for a possible data loss that the cluster has not recorded yet.
         in_doubt: Option<Arc<str>>,
+        /// The next process's [`ControlConfig::is_blank`].
+        is_blank: bool,
         /// The id of the data directory.
         directory: DirectoryId,
     },

@@ -411,6 +411,8 @@ impl Inspector<'_> {
         warnings.extend(self.blocked_journals().into_iter().map(|problem| problem.message));
         warnings.extend(self.abandoned_copies());
         warnings.extend(self.upgrade_warnings());
+        let lost = self.topo.layout().and_then(health::lost_partitions);
+        warnings.extend(lost.map(|problem| problem.message));
         warnings.extend(self.redis_placement_warning());
         warnings.extend(self.skew_warning(UsageUnit::Bytes));
         warnings.extend(self.skew_warning(UsageUnit::Requests));

@@ -7,6 +7,7 @@ mod clock;
 mod compat;
 mod conditions;
 mod data_loss;
+mod defaults;
 mod gc;
 mod health;
 mod incarnation;

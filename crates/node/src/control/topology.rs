@@ -10,7 +10,9 @@ use super::agreed::AgreedState;
 use super::context::Context;
 use super::membership::{Member, Membership, candidate};
 use super::{MemberMeta, STATES};
-use crate::{Address, Candidate, Cluster, Layout, NodeId, ViewMember, Voter};
+use crate::{
+    Address, Candidate, Cluster, Layout, NodeId, SAFE_DEFAULTS_PROTOCOL, ViewMember, Voter,
+};
 
 /// A read-only snapshot of the cluster, at the time of the current input.
 #[derive(Clone, Copy, Debug)]
@@ -108,7 +110,25 @@ impl<'a> Topology<'a> {
     /// The newest protocol that all members support and consent to.
     pub(super) fn common_protocol(&self, current: &Cluster) -> u32 {
         let consents = self.staying().map(|(member, _)| self.members.consent_of(*member.id()));
-        consents.fold(self.supported_protocol(current), u32::min)
+        consents.fold(self.possible_protocol(current), u32::min)
+    }
+
+    /// The newest protocol that all members support, and that the cluster state allows.
+    pub(super) fn possible_protocol(&self, current: &Cluster) -> u32 {
+        let supported = self.supported_protocol(current);
+        // After the switch, an unnamed level needs a majority across all data centres. No keyspace
+        // may stop surviving the loss of one before its operator has chosen that.
+        if current.keyspaces_that_must_name_levels().next().is_some() {
+            return supported.min(SAFE_DEFAULTS_PROTOCOL - 1);
+        }
+        supported
+    }
+
+    /// The protocol for the first layout: the newest one that all known members support. It needs
+    /// no consent, because the cluster has no data yet that could be rolled back.
+    pub(super) fn first_protocol(&self) -> u32 {
+        let known = self.staying().filter(|(_, meta)| meta.is_complete());
+        known.map(|(_, meta)| meta.protocol).min().unwrap_or(0)
     }
 
     /// The newest protocol that all members support; 0 while a layout member is unknown to gossip.

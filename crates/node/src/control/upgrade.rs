@@ -47,7 +47,7 @@ impl Control {
     pub(super) fn settle_consent(&mut self) {
         let topo = self.topology();
         let Some(current) = topo.current() else { return };
-        let supported = topo.supported_protocol(current);
+        let supported = topo.possible_protocol(current);
         self.members.settle_consent(current.protocol, supported, &mut self.cx);
     }
 }

@@ -42,6 +42,8 @@ pub enum ControlBody {
         founder: Candidate,
         /// The sender's seeds, which are initial members too.
         seeds: Vec<Address>,
+        /// The newest peer protocol that the sender supports; 0 if it is too old to tell.
+        protocol: u32,
     },
     /// Requests the last known address of the member with this name. The requester may be that
     /// member, after losing its data directory.

@@ -107,10 +107,16 @@ pub(crate) fn placement_from_wire(
 }
 
 fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
+    let settings = settings_from_wire(keyspace)?;
+    // Versions up to 0.3.0 store their default as `SLOPPY`, although no user has chosen it.
+    let consistency = match settings.consistency {
+        Some(Consistency::Sloppy) if !keyspace.is_sloppy_chosen => None,
+        chosen => chosen,
+    };
     Ok(Keyspace {
         id: KeyspaceId(keyspace.id),
         mode: if keyspace.mode == STRONG { Mode::Lww } else { keyspace.mode.parse()? },
-        settings: settings_from_wire(keyspace)?,
+        settings: Settings { consistency, ..settings },
         name: keyspace.name.as_str().into(),
     })
 }
@@ -123,7 +129,8 @@ fn settings_to_wire(name: &str, settings: &Settings) -> v1::Keyspace {
         min_read: settings.min_read.into(),
         min_write: settings.min_write.into(),
         ttl_ms: settings.ttl_ms,
-        consistency: consistency_to_wire(Some(settings.consistency)),
+        consistency: consistency_to_wire(settings.consistency),
+        is_sloppy_chosen: settings.consistency == Some(Consistency::Sloppy),
         ..v1::Keyspace::default()
     }
 }
@@ -132,8 +139,7 @@ fn settings_from_wire(keyspace: &v1::Keyspace) -> Result<Settings, BadCatalog> {
     let level =
         |level| level_from_wire(level).map_err(|failure| BadCatalog::Level(failure.message));
     let consistency = consistency_from_wire(keyspace.consistency);
-    let consistency =
-        consistency.map_err(|failure| BadCatalog::Level(failure.message))?.unwrap_or_default();
+    let consistency = consistency.map_err(|failure| BadCatalog::Level(failure.message))?;
     let minimum = |kind, minimum: u32| {
         u8::try_from(minimum).map_err(|_| BadCatalog::Minimum { kind, minimum })
     };
@@ -160,9 +166,10 @@ pub(crate) fn creation_from_wire(keyspace: v1::Keyspace) -> Result<KeyspaceChang
 
 /// Accepts the settings that a strong keyspace has anyway, so that a listed one can be recreated.
 fn strong_creation_from_wire(keyspace: v1::Keyspace) -> Result<KeyspaceChange, BadCatalog> {
-    let Settings { read, write, min_read, min_write, ttl_ms, .. } = settings_from_wire(&keyspace)?;
+    let Settings { read, write, min_read, min_write, ttl_ms, consistency } =
+        settings_from_wire(&keyspace)?;
     let has_level = [read, write].into_iter().flatten().any(|level| level != Level::Quorum);
-    let is_sloppy = consistency_from_wire(keyspace.consistency) == Ok(Some(Consistency::Sloppy));
+    let is_sloppy = consistency == Some(Consistency::Sloppy);
     if has_level || is_sloppy || min_read.max(min_write) > 1 {
         return Err(BadCatalog::StrongSettings);
     }
@@ -379,7 +386,7 @@ mod tests {
             min_read: 1,
             min_write: 2,
             ttl_ms: Some(9),
-            consistency: Consistency::Strict,
+            consistency: Some(Consistency::Sloppy),
         }
     }
 
@@ -417,6 +424,19 @@ mod tests {
     fn a_catalog_round_trips() {
         let bytes = catalog_to_wire(&catalog()).encode_to_vec();
         assert_eq!(catalog_from_wire(v1::Catalog::decode(&bytes[..]).unwrap()).unwrap(), catalog());
+    }
+
+    #[test]
+    fn a_stored_sloppy_quorum_counts_only_if_a_user_has_chosen_it() {
+        let mut wire = catalog_to_wire(&catalog());
+        let carts = |wire: &v1::Catalog| {
+            catalog_from_wire(wire.clone()).unwrap().by_name("carts").unwrap().settings.consistency
+        };
+        assert_eq!(carts(&wire), Some(Consistency::Sloppy));
+        for keyspace in &mut wire.keyspaces {
+            keyspace.is_sloppy_chosen = false;
+        }
+        assert_eq!(carts(&wire), None);
     }
 
     #[test]

@@ -126,13 +126,15 @@ fn layout_to_wire(layout: &Layout) -> v1::Layout {
             .table()
             .rows()
             .map(|(partition, replicas)| {
-                let Row { since, silent, joining, leaving, fetching } = layout.row(partition);
+                let Row { since, silent, blank, joining, leaving, fetching } =
+                    layout.row(partition);
                 let wanted = Some(layout.wanted(partition)).filter(|wanted| *wanted != replicas);
                 v1::LayoutRow {
                     replicas: indexes(replicas),
                     fallbacks: indexes(layout.table().fallbacks(partition)),
                     since: since.0,
                     silent: bits(silent),
+                    blank: bits(blank),
                     joining: bits(joining),
                     leaving: bits(leaving),
                     fetching: bits(fetching),
@@ -185,6 +187,7 @@ fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
     let row = |row: &v1::LayoutRow| Row {
         since: RowVersion(row.since),
         silent: slots(row.silent),
+        blank: slots(row.blank & row.silent),
         joining: slots(row.joining),
         leaving: slots(row.leaving),
         fetching: slots(row.fetching),

@@ -60,7 +60,8 @@ pub(crate) fn control_frame(message: ControlMessage) -> v1::ControlFrame {
             })
         }
         ControlBody::Greet { at } => Wire::Greet(v1::Greet { at: at.to_string() }),
-        ControlBody::Greeted { at, founder, seeds } => Wire::Greeted(v1::Greeted {
+        ControlBody::Greeted { at, founder, seeds, protocol } => Wire::Greeted(v1::Greeted {
+            protocol,
             at: at.to_string(),
             founder: Some(member_to_wire(&founder.member)),
             directory: founder.directory.0,
@@ -104,6 +105,7 @@ pub(crate) fn control_message(frame: v1::ControlFrame) -> Result<ControlMessage,
         Wire::Greeted(greeted) => ControlBody::Greeted {
             at: greeted.at.as_str().into(),
             seeds: greeted.seeds.iter().map(|seed| seed.as_str().into()).collect(),
+            protocol: greeted.protocol,
             founder: founder_from_wire(greeted)?,
         },
         Wire::Locate(locate) => ControlBody::Locate { name: locate.name.into() },
@@ -165,7 +167,12 @@ mod tests {
         for body in [
             ControlBody::Gossip(gossip(3)),
             ControlBody::Greet { at: "p:9".into() },
-            ControlBody::Greeted { at: "p:9".into(), founder, seeds: vec!["p:8".into()] },
+            ControlBody::Greeted {
+                at: "p:9".into(),
+                founder,
+                seeds: vec!["p:8".into()],
+                protocol: 16,
+            },
             ControlBody::Locate { name: "n1".into() },
             ControlBody::Located { name: "n1".into(), address: "p:9".into() },
             ControlBody::FetchCluster { have: version },

@@ -245,12 +245,13 @@ impl ControlLoop {
                 }
                 // This node has already taken over another identity.
                 ControlEffect::SaveIdentity { .. } if *self.took_over.borrow() => {}
-                ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
+                ControlEffect::SaveIdentity { boot, in_doubt, is_blank, directory } => {
                     let saves = self.saves.clone();
                     self.save_identity(move || {
                         saves.change_identity(|identity| {
                             identity.boot = identity.boot.max(boot);
                             identity.in_doubt = in_doubt.map(|why| why.to_string());
+                            identity.is_blank = is_blank;
                             identity.directory = Some(directory.to_string());
                         })
                     });

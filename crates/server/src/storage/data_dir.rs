@@ -177,6 +177,9 @@ pub struct Identity {
     /// If the node is recovering from possible data loss, the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_doubt: Option<String>,
+    /// Whether the store was created empty in place of a lost one, and has not finished resyncing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_blank: bool,
     /// Corrupt tables that have yet to be set aside.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged: Vec<String>,
@@ -202,6 +205,7 @@ impl Identity {
     pub fn take_over(&mut self, node: NodeId, boot: u64) {
         (self.node, self.boot) = (node.to_string(), boot);
         self.in_doubt = Some("it took the place of a node whose data directory is lost".to_owned());
+        self.is_blank = true;
     }
 
     /// The node's id.
@@ -317,6 +321,7 @@ impl DataDir {
             boot: 0,
             store: None,
             in_doubt: None,
+            is_blank: false,
             damaged: Vec::new(),
             machine: None,
             lossy: None,
@@ -335,7 +340,9 @@ impl DataDir {
         // The format never decreases, even if `identity` was read before it was raised.
         let saved = self.identity().ok().flatten().map_or(0, |saved| saved.format);
         let format = identity.format.max(saved).max(ROLLBACK_FORMAT);
-        let identity = Identity { format, ..identity.clone() };
+        // Older versions refuse a field that they do not know, which would prevent a rollback.
+        let is_blank = identity.is_blank && format >= FORMAT;
+        let identity = Identity { format, is_blank, ..identity.clone() };
         let text = toml::to_string(&identity).expect("an identity is a table of plain values");
         let text = format!(
             "# This node's identity. Do not edit, and do not copy to another node.\n{text}"

@@ -52,6 +52,14 @@ pub(crate) fn assess(identity: &mut Identity, conditions: &StartConditions<'_>) 
     if identity.in_doubt.is_none() && *has_layout {
         identity.in_doubt = why;
     }
+    match (&identity.store, marker(store)) {
+        // Its user has chosen to lose all data at each restart.
+        _ if *engine == EngineKind::Memory => identity.is_blank = false,
+        (Some(_), None) if *has_layout && !has_files(store) => identity.is_blank = true,
+        // The store that was missing has been put back.
+        (Some(mine), Some(there)) if *mine != there => identity.is_blank = false,
+        _ => {}
+    }
     if *engine != EngineKind::Memory && marker(store) != identity.store || identity.store.is_none()
     {
         identity.store = Some(format!("{new_id:016x}"));
@@ -131,6 +139,10 @@ fn may_lack_writes(event: &str) -> String {
     format!("{event}, which can lose the latest writes with its engine and durability")
 }
 
+fn has_files(store: &Path) -> bool {
+    fs::read_dir(store).is_ok_and(|mut entries| entries.next().is_some())
+}
+
 fn marker(store: &Path) -> Option<String> {
     let id = crate::storage::bounded_file::read(&store.join(MARKER), 4 << 10).ok()?;
     Some(str::from_utf8(&id).ok()?.trim().to_owned())
@@ -184,6 +196,29 @@ mod tests {
             }
             self.identity.in_doubt.clone()
         }
+    }
+
+    #[test]
+    fn a_store_is_blank_from_its_loss_until_the_old_one_returns() {
+        let mut node = Node::new(EngineKind::Lsm, Durability::Always);
+        node.start(false, 1);
+        assert!(!node.identity.is_blank);
+        let store = node.temp.path().join("lsm");
+        let unmounted = node.temp.path().join("unmounted");
+        fs::rename(&store, &unmounted).unwrap();
+        for new_id in [2, 3] {
+            node.start(true, new_id);
+            assert!(node.identity.is_blank);
+        }
+        fs::remove_dir_all(&store).unwrap();
+        fs::rename(&unmounted, &store).unwrap();
+        node.start(true, 4);
+        assert!(!node.identity.is_blank);
+
+        let mut node = Node::new(EngineKind::Memory, Durability::Always);
+        node.identity.take_over(NodeId(2), 1);
+        node.start(true, 1);
+        assert!(!node.identity.is_blank);
     }
 
     #[test]

@@ -102,6 +102,7 @@ impl Process {
                 in_doubt: None,
             },
             in_doubt: self.identity.in_doubt.as_deref().map(Into::into),
+            is_blank: self.identity.is_blank,
             seeds,
             saved,
             directory: self.identity.directory(),

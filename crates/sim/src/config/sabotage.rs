@@ -50,7 +50,7 @@ pub enum Sabotage {
     RepairSkipped,
     /// A resync is reported complete as soon as it starts.
     PullSkipped,
-    /// Strict requests are downgraded to sloppy quorums.
+    /// Requests are downgraded to sloppy quorums.
     StrictIgnored,
     /// Write ids are stripped, so each retry becomes a new write.
     AttemptsForgotten,
@@ -72,9 +72,13 @@ pub enum Sabotage {
     /// The cleanup of a partition that moved away is repeated after it moves back, erasing new
     /// data.
     RemovalLate,
+    /// Requests are downgraded to consistency level `local_quorum`.
+    LevelsLocal,
+    /// A node that has lost its whole store reports only that it may have lost some writes.
+    BlankHidden,
 }
 
-/// A further bug in the simulated I/O layer. [`Sabotage`] cannot get new variants.
+/// A bug in the simulated I/O layer that concerns batches, snapshots, scans or relays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum IoSabotage {

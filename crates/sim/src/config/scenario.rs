@@ -64,6 +64,13 @@ pub enum Scenario {
     /// Like `RetriedWrites`, but with idempotent copies: each attempt is an independent write
     /// through any node, and all produce the same version.
     Copies,
+    /// Clients name neither a level nor a kind of quorum. Five nodes with different clocks have
+    /// fallbacks, and a network partition splits them three to two until the faults end.
+    Defaults,
+    /// The same with three replicas in each of two data centres, which the partition separates.
+    DefaultsInTwoCentres,
+    /// All replicas return without their data. Seconds later, one of them gets its old disk back.
+    LostPartitions,
 }
 
 impl Scenario {
@@ -74,6 +81,17 @@ impl Scenario {
     /// The name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
+    }
+
+    /// Whether clients leave the level and the kind of quorum to the nodes.
+    pub(crate) fn uses_defaults(self) -> bool {
+        matches!(self, Self::Defaults | Self::DefaultsInTwoCentres)
+    }
+
+    /// Whether a strong keyspace keeps its guarantee in the scenario, and is concerned by it.
+    #[must_use]
+    pub fn suits_strong_keyspaces(self) -> bool {
+        !matches!(self, Self::Blackout | Self::LostPartitions) && !self.uses_defaults()
     }
 
     /// The number of nodes, counted from the end, that crash. Clients avoid them, because a
@@ -123,6 +141,26 @@ impl Scenario {
                 let to = HostSet::first(config.nodes).without(from);
                 let cut = Cut { from, to, both_ways: true, reset: config.seed.is_multiple_of(2) };
                 vec![(SECOND, 10 * SECOND, Fault::Cut(cut))]
+            }
+            Self::Defaults | Self::DefaultsInTwoCentres => {
+                let from = match self {
+                    Self::Defaults => HostSet::first(3),
+                    _ => (0..config.nodes).step_by(2).fold(HostSet::EMPTY, HostSet::with),
+                };
+                let to = HostSet::first(config.nodes).without(from);
+                let cut = Cut { from, to, both_ways: true, reset: config.seed.is_multiple_of(2) };
+                vec![(ticks / 2, ticks / 2, Fault::Cut(cut))]
+            }
+            Self::LostPartitions => {
+                // The backup is taken while all nodes are down, so it has every acknowledged write.
+                let mut faults = vec![
+                    (2 * SECOND, SECOND, Fault::Crash(HostSet::first(config.nodes))),
+                    (9 * SECOND / 4, 6 * SECOND, Fault::RestoredDisk(0)),
+                ];
+                for host in 0..config.nodes {
+                    faults.push((5 * SECOND / 2, SECOND / 4, Fault::LostDisk(host)));
+                }
+                faults
             }
             Self::Blackout => {
                 vec![(3 * SECOND, SECOND / 2, Fault::Crash(HostSet::first(config.nodes)))]
@@ -264,6 +302,33 @@ impl SimConfig {
                 let config = alone.with_replication(3, 5).with_levels(Levels::QUORUM);
                 let (limits, ticks) = (Limits::default(), 14_000);
                 Self { mix, limits, ticks, keys: 16, clients: 10, repairs: false, ..config }
+            }
+            Scenario::Defaults | Scenario::DefaultsInTwoCentres => {
+                let (centres, replication, nodes) = match scenario {
+                    Scenario::Defaults => (1, 3, 5),
+                    _ => (2, 6, 8),
+                };
+                // Odd seeds keep their random faults.
+                let config = if self.seed.is_multiple_of(2) { alone } else { self };
+                // The checkers demand of the defaults what strict quorums guarantee.
+                let config = Self { centres, ..config }.with_replication(replication, nodes);
+                let config = config.with_levels(Levels::QUORUM);
+                let config = config.with_consistency(Consistency::Strict);
+                let skews = Some((0..nodes).map(|host| [500, 0][host % 2]).collect());
+                let clocks = Clocks { max_skew_ms: 500, ..config.clocks };
+                let mix = Mix { get: 40, put: 60, ..Mix::ORDINARY };
+                Self { skews, clocks, mix, keys: 16, rough_start: false, ..config }
+            }
+            Scenario::LostPartitions => {
+                let levels = Levels { read: Level::One, write: Level::All };
+                let config =
+                    Self { centres: 1, ..alone }.with_replication(3, 3).with_levels(levels);
+                let config = config.with_consistency(Consistency::Strict);
+                let losable_disks = LosableDisks { known: 3, unknown: 1 };
+                let faults = FaultRates { losable_disks, ..FaultRates::NONE };
+                let mix = Mix { get: 40, put: 60, ..Mix::ORDINARY };
+                let limits = Limits::default();
+                Self { faults, mix, limits, ticks: 12_000, syncs_late: false, ..config }
             }
             Scenario::LostDisk => {
                 let nodes = if self.nodes == 5 { 5 } else { 3 };

@@ -315,8 +315,8 @@ impl Process {
                     };
                     self.notify_shards(|| ShardInput::View(Arc::clone(&view)), env);
                 }
-                ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
-                    self.save(File::Identity { boot, in_doubt, directory }, disk, env);
+                ControlEffect::SaveIdentity { boot, in_doubt, is_blank, directory } => {
+                    self.save(File::Identity { boot, in_doubt, is_blank, directory }, disk, env);
                 }
                 // Simulated nodes keep their identity, even if they lose all other state.
                 ControlEffect::TakeOver { .. } | ControlEffect::Strayed { .. } => {}
@@ -404,7 +404,7 @@ fn without_pending_replicas(view: &View) -> Arc<View> {
         let known = if joins {
             state
         } else {
-            Row { since: state.since, silent: state.silent, ..Row::default() }
+            Row { since: state.since, silent: state.silent, blank: state.blank, ..Row::default() }
         };
         replicas.push(if joins { row.to_vec() } else { layout.holders(partition) });
         fallbacks.push(layout.table().fallbacks(partition).to_vec());

@@ -5,6 +5,7 @@ mod causality;
 mod common;
 mod consistency;
 mod cursors;
+mod defaults;
 mod expiry;
 mod gc;
 mod gray;

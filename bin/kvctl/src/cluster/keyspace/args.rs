@@ -30,7 +30,7 @@ pub(crate) enum KeyspaceCommand {
   kvctl keyspace create posts --placement tag    for kvctl range
   kvctl keyspace create ledger --min-r 2 --min-w 2
   kvctl keyspace create pages --max-pair 1MiB
-  kvctl keyspace create accounts --strict        never use fallback nodes
+  kvctl keyspace create logs --sloppy            use fallback nodes if necessary
   kvctl put -k sessions user:1 token             use it, through any node
 
 The mode cannot be changed later. lww: the last writer wins. causal: concurrent
@@ -51,11 +51,10 @@ of keys move to journals on other nodes as the keyspace grows. Each --split-at
 starts one in advance. Work within one range costs what it costs with single.
 Work across ranges is atomic too, and takes about three commits.
 
---sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
-fallback nodes are used instead. Writes stay available during failures, but
-R + W > N no longer guarantees that reads see them. With --strict, only replicas
-count, and a read returns only values that are durable on a write quorum. An
-individual put, get or del can override this setting.")]
+By default only replicas count towards a quorum. With --sloppy, fallback nodes
+replace unreachable replicas: writes stay available during failures, but reads
+can miss them. With --strict, a read at any level returns only values that are
+durable on a write quorum. A put, get or del can override this setting.")]
     Create(CreateArgs),
     /// List all keyspaces
     #[command(after_help = "Examples:
@@ -118,8 +117,8 @@ Exits with 1 if no range begins at KEY.")]
   kvctl keyspace alter ledger --min-w 1
   kvctl keyspace alter pages --max-pair 256KiB
   kvctl keyspace alter pages --max-pair default  reset to the cluster's limit
-  kvctl keyspace alter ledger --strict           never use fallback nodes
-  kvctl keyspace alter ledger --sloppy           use fallback nodes if necessary
+  kvctl keyspace alter carts --sloppy            use fallback nodes if necessary
+  kvctl keyspace alter carts --default-quorum    count only replicas again
   kvctl keyspace alter db0 --notifications Ex    publish expired keys
   kvctl keyspace alter db1 --max-size 500MB --eviction lru
   kvctl keyspace alter db0 --split-size 256MiB   for placement range
@@ -297,12 +296,15 @@ pub(crate) struct AlterSettings {
     #[arg(long, value_name = "FLAGS")]
     pub(crate) notifications: Option<String>,
     // Not a flattened `QuorumArgs`, whose flags would not be part of the required group.
-    /// Strict quorum: count only the key's replicas, never fallback nodes
+    /// Strict quorum: at any level, read only values that are durable on a write quorum
     #[arg(long, conflicts_with = "sloppy")]
     pub(crate) strict: bool,
     /// Sloppy quorum: use fallback nodes for unreachable replicas
     #[arg(long)]
     pub(crate) sloppy: bool,
+    /// Undo --strict or --sloppy
+    #[arg(long, conflicts_with_all = ["strict", "sloppy"])]
+    pub(crate) default_quorum: bool,
 }
 
 #[derive(Debug, Args)]
@@ -461,8 +463,8 @@ impl AlterSettings {
             alteration = alteration.notifications(flags);
         }
         let quorum = QuorumArgs { strict: self.strict, sloppy: self.sloppy };
-        if let Some(consistency) = quorum.consistency() {
-            alteration = alteration.consistency(consistency);
+        if quorum.consistency().is_some() || self.default_quorum {
+            alteration = alteration.consistency(quorum.consistency());
         }
         alteration
     }
@@ -528,7 +530,7 @@ mod tests {
         assert_eq!(alter.write, Some(LevelOrDefault(Some(Level::All))));
         assert!(alter.no_ttl && alter.min_read.is_none());
         assert!(!alter.into_alteration().is_empty());
-        for flag in ["--strict", "--sloppy"] {
+        for flag in ["--strict", "--sloppy", "--default-quorum"] {
             let alone = settings(&format!("alter carts {flag}"));
             assert!(!alone.into_alteration().is_empty(), "{flag}");
         }

@@ -35,9 +35,9 @@ fn a_keyspace_is_decoded() {
         min_read: 1,
         min_write: 2,
         ttl: Some(Duration::from_millis(1)),
-        consistency: Consistency::Sloppy,
+        consistency: None,
     };
     assert_eq!(keyspace, expected);
     let strict = NewKeyspace::new("carts").consistency(Consistency::Strict);
-    assert_eq!(Keyspace::from(strict.keyspace).consistency, Consistency::Strict);
+    assert_eq!(Keyspace::from(strict.keyspace).consistency, Some(Consistency::Strict));
 }

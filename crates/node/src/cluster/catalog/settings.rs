@@ -22,7 +22,6 @@ impl Settings {
             let dc = &*layout.members()[usize::from(*index)].dc;
             centres.binary_search(&dc).ok().and_then(|at| u8::try_from(at).ok()).unwrap_or(u8::MAX)
         };
-        let default = if centres.len() > 1 { Level::LocalQuorum } else { Level::Quorum };
         // Deduplicate: many partitions share the same distribution over data centres.
         let rows: BTreeSet<Vec<u8>> = layout
             .partitions()
@@ -31,8 +30,8 @@ impl Settings {
             .collect();
         let factors: Vec<u8> = centres.iter().map(|dc| layout.replication().factor(dc)).collect();
         for row in rows {
-            check_level("r", self.read.unwrap_or(default), self.min_read, &row, &factors)?;
-            check_level("w", self.write.unwrap_or(default), self.min_write, &row, &factors)?;
+            check_level("r", self.read.unwrap_or(Level::Quorum), self.min_read, &row, &factors)?;
+            check_level("w", self.write.unwrap_or(Level::Quorum), self.min_write, &row, &factors)?;
         }
         Ok(())
     }
@@ -154,7 +153,7 @@ mod tests {
         // A local quorum is two of two in the smaller data centre, and two of three in the larger.
         let two_centres = layout(&["a", "a", "a", "b", "b"]);
         assert!(matches!(
-            settings("-", 3, "-", 0).check(&two_centres),
+            settings("local_quorum", 3, "-", 0).check(&two_centres),
             Err(CatalogError::DefaultTooLow { .. })
         ));
     }

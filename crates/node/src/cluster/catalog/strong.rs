@@ -44,7 +44,7 @@ impl Settings {
     /// The only consistency settings of a strong keyspace, with this TTL.
     fn strong(ttl_ms: Option<u64>) -> Self {
         let quorum = Some(Level::Quorum);
-        let consistency = Consistency::Strict;
+        let consistency = Some(Consistency::Strict);
         Self { read: quorum, write: quorum, ttl_ms, consistency, ..Self::default() }
     }
 }
@@ -166,7 +166,7 @@ mod tests {
         for settings in [
             Settings { read: Some(Level::One), ..locks.settings },
             Settings { write: Some(Level::All), ..locks.settings },
-            Settings { consistency: Consistency::Sloppy, ..locks.settings },
+            Settings { consistency: Some(Consistency::Sloppy), ..locks.settings },
         ] {
             assert_eq!(check(settings), Err(CatalogError::StrongSettings { name: "locks".into() }));
         }

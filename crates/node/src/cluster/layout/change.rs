@@ -96,6 +96,10 @@ impl Layout {
                 if draft.holders.iter().any(is_lost_or_back) {
                     // Invalidate the node's earlier responses, and any streaming that skipped it.
                     draft.renew(&parts.removed, now);
+                    // Only a forced removal can leave no copy, so its operator has accepted that.
+                    if matches!(change, LayoutChange::Remove { is_forced: true, .. }) {
+                        draft.accept_loss(&parts.removed, now);
+                    }
                 }
             }
             parts.start_steps(now);

@@ -25,6 +25,8 @@ pub(super) struct Draft {
     /// The current replicas, excluding the pending one.
     pub(super) holders: Vec<NodeId>,
     recovering: BTreeSet<NodeId>,
+    /// The recovering replicas that have lost their whole copy.
+    blank: BTreeSet<NodeId>,
     pending: Option<NodeId>,
     leaver: Option<NodeId>,
     /// The nodes that must still stream from the other replicas before the step completes.
@@ -128,6 +130,29 @@ impl Draft {
         }
     }
 
+    /// Records that `node` has none of the partition's data, even if it is the sole replica.
+    pub(super) fn mark_blank(&mut self, node: NodeId, removed: &BTreeSet<NodeId>, now: RowVersion) {
+        self.mark_lost(node, removed, now);
+        if self.holders.contains(&node) {
+            self.recovering.insert(node);
+            self.blank.insert(node);
+        }
+    }
+
+    /// Whether no replica has any of the data, and no operator has accepted that.
+    pub(super) fn is_lost(&self, removed: &BTreeSet<NodeId>) -> bool {
+        !self.blank.is_empty()
+            && self.holders.iter().all(|node| removed.contains(node) || self.blank.contains(node))
+    }
+
+    /// Lets a lost partition resync from its blank replicas.
+    pub(super) fn accept_loss(&mut self, removed: &BTreeSet<NodeId>, now: RowVersion) {
+        if self.is_lost(removed) {
+            self.blank.clear();
+            self.renew(removed, now);
+        }
+    }
+
     /// Records that `node` has streamed from all other replicas under version `since`.
     pub(super) fn mark_streamed(
         &mut self,
@@ -136,10 +161,12 @@ impl Draft {
         removed: &BTreeSet<NodeId>,
         now: RowVersion,
     ) {
-        if since != self.since {
+        // A replica that has streamed only from blank ones is empty, and must not serve reads.
+        if since != self.since || self.is_lost(removed) {
             return;
         }
         self.recovering.remove(&node);
+        self.blank.remove(&node);
         if self.fetching.remove(&node) && self.fetching.is_empty() {
             self.end_step(removed, now);
         }
@@ -154,6 +181,7 @@ impl Draft {
             (None, pending) => self.holders.extend(pending),
         }
         self.recovering.retain(|node| Some(*node) != leaver);
+        self.blank.retain(|node| Some(*node) != leaver);
         self.renew(removed, now);
     }
 
@@ -175,6 +203,7 @@ impl Draft {
         Row {
             since: self.since,
             silent: slots(&|node| self.recovering.contains(&node)),
+            blank: slots(&|node| self.blank.contains(&node)),
             joining: slots(&|node| self.pending == Some(node)),
             leaving: slots(&|node| self.leaver == Some(node)),
             fetching: slots(&|node| self.fetching.contains(&node)),
@@ -326,6 +355,7 @@ impl Layout {
             since: row.since,
             holders: self.holders(partition).iter().map(id).collect(),
             recovering: nodes(row.silent),
+            blank: nodes(row.blank),
             pending: nodes(row.joining).pop_first(),
             leaver: nodes(row.leaving).pop_first(),
             fetching: nodes(row.fetching),
@@ -334,7 +364,7 @@ impl Layout {
     }
 
     /// Revises only the state of the replica sets, which leaves every partition with a replica.
-    fn with_drafts(&self, revise: impl Fn(&mut Draft, &BTreeSet<NodeId>)) -> Self {
+    pub(super) fn with_drafts(&self, revise: impl Fn(&mut Draft, &BTreeSet<NodeId>)) -> Self {
         let revised = self.revised(|Parts { drafts, removed, .. }| {
             drafts.iter_mut().for_each(|draft| revise(draft, removed));
             Ok(())
@@ -342,13 +372,17 @@ impl Layout {
         revised.unwrap_or_else(|_| self.clone())
     }
 
-    /// Records that, as of version `now`, `node` may have lost acknowledged writes.
+    /// Records that, as of version `now`, `node` may have lost acknowledged writes, but has a
+    /// store with data. If it was blank, its old disk has returned.
     #[must_use]
     pub fn with_lost(&self, node: NodeId, now: RowVersion) -> Self {
-        self.with_drafts(|draft, removed| draft.mark_lost(node, removed, now))
+        self.with_drafts(|draft, removed| {
+            draft.blank.remove(&node);
+            draft.mark_lost(node, removed, now);
+        })
     }
 
-    /// The same for some of its partitions.
+    /// Records that `node` must stream some of its partitions again.
     pub(crate) fn with_lost_partitions(
         &self,
         node: NodeId,

@@ -202,6 +202,28 @@ fn a_recovering_replica_does_not_make_a_removal_safe() {
 }
 
 #[test]
+fn only_a_forced_removal_accepts_the_loss_of_the_last_copy() {
+    let layout = Steps::new(2, 2).layout.with_blank(NodeId(1), RowVersion(7));
+    let remove = |is_forced| LayoutChange::Remove { node: NodeId(2), is_forced };
+    assert!(layout.changed(&remove(false), RowVersion(8)).is_err());
+    assert!(!layout.changed(&remove(true), RowVersion(8)).unwrap().is_lost(PartitionId(0)));
+
+    // The removal came first, while node 1 still had its copy.
+    let removed = Steps::new(2, 2).layout.changed(&remove(false), RowVersion(7)).unwrap();
+    assert!(removed.with_blank(NodeId(1), RowVersion(8)).is_lost(PartitionId(0)));
+}
+
+#[test]
+fn a_lost_partition_does_not_move_to_a_new_node() {
+    let mut steps = Steps::new(1, 1);
+    steps.change(LayoutChange::Replace { old: NodeId(1), is_lost: false, new: member(2) });
+    let layout = steps.layout.with_blank(NodeId(1), RowVersion(7));
+    assert_eq!(layout.to_fill(NodeId(2)).count(), 0);
+    let filled = BTreeSet::from([(PartitionId(0), RowVersion(7))]);
+    assert_eq!(layout.with_filled(NodeId(2), &filled, RowVersion(8)), layout);
+}
+
+#[test]
 fn a_pending_replica_that_loses_its_disk_restarts_streaming() {
     let mut steps = Steps::new(3, 3);
     steps.change(LayoutChange::Replace { old: NodeId(3), is_lost: false, new: member(4) });

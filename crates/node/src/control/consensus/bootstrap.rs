@@ -88,6 +88,8 @@ struct SeedResponse {
     address: Address,
     /// That node's seeds.
     seeds: Vec<Address>,
+    /// The newest peer protocol that it supports; 0 if that is unknown.
+    protocol: u32,
 }
 
 /// Too few nodes are in contact for a bootstrap.
@@ -287,7 +289,8 @@ impl Bootstrap {
         }
         let founder = candidate(topo.me, topo.own());
         let seeds = self.seeds_to_share();
-        cx.send(reply_to, ControlBody::Greeted { at, founder, seeds });
+        let protocol = topo.own().protocol;
+        cx.send(reply_to, ControlBody::Greeted { at, founder, seeds, protocol });
     }
 
     /// Records a seed's identity and its own seed list.
@@ -297,9 +300,10 @@ impl Bootstrap {
         founder: Candidate,
         reply_to: Address,
         seeds: Vec<Address>,
+        protocol: u32,
     ) {
         if self.seeds.contains(&at) {
-            self.responses.insert(at, SeedResponse { founder, address: reply_to, seeds });
+            self.responses.insert(at, SeedResponse { founder, address: reply_to, seeds, protocol });
             self.gather_seeds();
         }
     }
@@ -405,10 +409,15 @@ impl Bootstrap {
         initial_members.push(candidate(topo.me, topo.own()));
         initial_members.sort_by_key(|founder| founder.member.id);
         initial_members.dedup_by_key(|founder| founder.member.id);
-        // Other nodes may be older; their protocols are known only once they gossip.
-        let is_alone = initial_members.len() == 1 && plan.nodes <= 1;
-        let protocol =
-            *if is_alone { topo.state.protocols().end() } else { topo.state.protocols().start() };
+        // A new cluster must not serve with the defaults of an older protocol, even briefly. If it
+        // still waits for nodes, it serves nothing yet, and chooses its protocol with its layout.
+        let own = topo.state.protocols();
+        let protocol = if initial_members.len() >= plan.nodes as usize {
+            let of_seeds = self.responses.values().map(|response| response.protocol);
+            of_seeds.fold(*own.end(), u32::min).max(*own.start())
+        } else {
+            *own.start()
+        };
         let mut found = Cluster::found(cluster, secret, protocol, plan, &initial_members);
         if self.is_closed && topo.state.supports(SECURITY_PROTOCOL) {
             found = found.map(Cluster::closed);

@@ -17,7 +17,10 @@ use crate::control::topology::Topology;
 use crate::control::{
     ChangeError, ChangeOutcome, Changed, ControlEffect, LayoutRequest, conversion,
 };
-use crate::{BACKUP_PROTOCOL, BackupRecord, Catalog, ChangeId, Cluster, Keyspace, KeyspaceChange};
+use crate::{
+    BACKUP_PROTOCOL, BackupRecord, Catalog, ChangeId, Cluster, Consistency, Keyspace,
+    KeyspaceChange, SAFE_DEFAULTS_PROTOCOL,
+};
 
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
@@ -242,6 +245,28 @@ pub(in crate::control) fn check_members(
     Ok(protocol)
 }
 
+/// Refuses to confirm the sloppy quorums of a keyspace while an older node could forget that. It
+/// would have no effect until the switch, so the operator would not notice.
+fn check_sloppy_choice(
+    topo: Topology<'_>,
+    current: &Cluster,
+    altered: &Keyspace,
+) -> Result<(), ChangeError> {
+    let before = current.catalog.by_id(altered.id);
+    let is_confirmation = before.is_some_and(|before| before.settings.consistency.is_none())
+        && altered.settings.consistency == Some(Consistency::Sloppy);
+    let protocol = current.protocol.max(topo.supported_protocol(current));
+    if is_confirmation && protocol < SAFE_DEFAULTS_PROTOCOL {
+        return Err(ChangeError::refused(format!(
+            "keyspace `{}` uses sloppy quorums until the switch to peer protocol \
+             {SAFE_DEFAULTS_PROTOCOL}, and an older node would forget that it should keep them; \
+             run `kvctl cluster upgrade hold`, upgrade all nodes, and then repeat this command",
+            altered.name
+        )));
+    }
+    Ok(())
+}
+
 /// Applies one change. Returns the current state if it is a no-op.
 fn changed(
     topo: Topology<'_>,
@@ -257,6 +282,7 @@ fn changed(
             }
             let (mut next, keyspace) = current.apply(id, change)?;
             next.protocol = check_members(topo, current, change, &next.catalog)?;
+            check_sloppy_choice(topo, current, &keyspace)?;
             Ok((next, Some(keyspace)))
         }
         ClusterChange::Backup(backup) => {

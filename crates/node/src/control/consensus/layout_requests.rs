@@ -80,6 +80,7 @@ enum Action {
     Nodes(NodeChange),
     TransferRate(u64),
     LeadingCentre(Option<Arc<str>>),
+    AcceptDataLoss,
 }
 
 impl From<NodeChange> for LayoutRequest {
@@ -102,6 +103,12 @@ impl LayoutRequest {
         Self { action: Action::LeadingCentre(dc), force: false, keep_out: false }
     }
 
+    /// Lets the partitions that have lost every copy start again empty.
+    #[must_use]
+    pub fn accept_data_loss() -> Self {
+        Self { action: Action::AcceptDataLoss, force: false, keep_out: false }
+    }
+
     /// Applies the change even if it reduces the number or the spread of replicas.
     #[must_use]
     pub fn forced(self) -> Self {
@@ -121,6 +128,7 @@ impl fmt::Display for LayoutRequest {
         match &self.action {
             Action::TransferRate(bytes) => write!(f, "transfer rate {bytes}"),
             Action::LeadingCentre(dc) => write!(f, "leaders {}", dc.as_deref().unwrap_or("any")),
+            Action::AcceptDataLoss => write!(f, "accept data loss"),
             Action::Nodes(NodeChange::Add { name, .. }) => write!(f, "add {name}"),
             Action::Nodes(NodeChange::Leave { names, .. }) => {
                 write!(f, "leave {}", names.join(" "))
@@ -179,6 +187,9 @@ pub(in crate::control) fn with_request(
     };
     let change = match &request.action {
         Action::LeadingCentre(dc) => return with_leading_centre(topo, current, id, dc.clone()),
+        Action::AcceptDataLoss => {
+            return Ok(current.with_layout(id, |layout, now| Ok(layout.with_loss_accepted(now)))?);
+        }
         Action::TransferRate(_) if !is_extended => {
             return Err(needs_upgrade("a transfer rate for the whole cluster"));
         }

@@ -92,7 +92,7 @@ impl Maintenance {
         if current.layout.is_none() {
             return match current.laid_out(&topo.initial_members()) {
                 Ok(next) => {
-                    let protocol = topo.common_protocol(current).max(current.protocol);
+                    let protocol = topo.first_protocol().max(current.protocol);
                     Some(Cluster { protocol, ..next })
                 }
                 Err(error) => {

@@ -9,6 +9,7 @@
 //! 3. The cluster records resynced partitions in batches, and they serve reads again.
 //!
 //! A sole replica has no source to resync from: it keeps serving the data it has, and logs that.
+//! A node with no data at all is recorded as *blank*, even then (`cluster/layout/loss.rs`).
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,12 +20,14 @@ use kvorum_ring::PartitionId;
 
 use super::incarnation::IncarnationGuard;
 use crate::cluster::layout::SCALE_PROTOCOL;
-use crate::control::Note;
 use crate::control::agreed::AgreedState;
 use crate::control::context::Context;
 use crate::control::membership::Membership;
 use crate::control::topology::Topology;
-use crate::{ChangeId, Cluster, Layout, NodeId, PullProgress, RowVersion, ShardIndex};
+use crate::control::{ControlConfig, Note};
+use crate::{
+    ChangeId, Cluster, Layout, NodeId, PullProgress, RowVersion, SAFE_DEFAULTS_PROTOCOL, ShardIndex,
+};
 
 /// How long resynced partitions wait so that they can be committed in one batch.
 const BATCH_WINDOW: Duration = Duration::from_secs(1);
@@ -35,12 +38,15 @@ const COMMIT_INTERVAL_UNDER_LOAD: Duration = Duration::from_secs(5);
 const LOADED_OPS_PER_SECOND: u64 = 50;
 
 const RESYNC_INTERRUPTED: &str = "it was stopped before it had finished resyncing";
+const DIRECTORY_RETURNED: &str = "it has run on an empty data directory in between";
 const COPY_SET_ASIDE: &str = "it has set aside a copy of a journal; see `kvctl history list`";
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct DataLoss {
     /// The reason for a possible loss, until the cluster has recorded it.
     unrecorded: Option<Arc<str>>,
+    /// Whether the store was created empty in place of a lost one, and has not finished resyncing.
+    is_blank: bool,
     /// Each shard's progress, and the partitions that it has resynced.
     fills: BTreeMap<ShardIndex, (PullProgress, Vec<(PartitionId, RowVersion)>)>,
     /// The partitions in which each shard has given up a journal's copy, under this version.
@@ -56,8 +62,22 @@ pub(in crate::control) struct DataLoss {
 }
 
 impl DataLoss {
-    pub(in crate::control) fn new(unrecorded: Option<Arc<str>>, shards: usize) -> Self {
-        Self { unrecorded, shards, ..Self::default() }
+    pub(in crate::control) fn new(config: &ControlConfig) -> Self {
+        Self {
+            unrecorded: config.in_doubt.clone(),
+            is_blank: config.is_blank,
+            shards: config.shards,
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::control) fn is_blank(&self) -> bool {
+        self.is_blank
+    }
+
+    /// Whether a loss is recorded as that of the whole store. Older nodes would drop the mark.
+    fn reports_blank(&self, current: &Cluster) -> bool {
+        self.is_blank && current.protocol >= SAFE_DEFAULTS_PROTOCOL
     }
 
     /// Whether the cluster must record a possible loss before this node can serve requests.
@@ -223,14 +243,18 @@ impl DataLoss {
         topo: Topology<'_>,
         current: &Cluster,
     ) -> Option<Cluster> {
-        if self.is_unrecorded() {
-            return current.layout.is_some().then(|| current.with_lost(self.loss(topo.members)));
+        let layout = current.layout.as_ref()?;
+        if self.is_unrecorded() && self.reports_blank(current) {
+            return Some(current.with_blank(self.loss(topo.members)));
         }
-        let emptied = self.emptied_in(current.layout.as_ref()?);
+        if self.is_unrecorded() {
+            return Some(current.with_lost(self.loss(topo.members)));
+        }
+        let emptied = self.emptied_in(layout);
         if !emptied.is_empty() {
             return Some(current.with_lost_partitions(topo.me, &emptied));
         }
-        current.with_filled(topo.me, &self.filled(topo, current.layout.as_ref()?))
+        current.with_filled(topo.me, &self.filled(topo, layout))
     }
 
     /// Starts or ends recovery according to the cluster state. Returns whether the identity file
@@ -246,15 +270,28 @@ impl DataLoss {
             return false;
         };
         let Some(layout) = &current.layout else { return false };
+        let saved = (self.is_unrecorded(), self.is_blank);
+        // The mark is that of another directory. Recording an ordinary loss removes it, so that the
+        // other replicas resync from this one.
+        let has_returned = !self.is_blank && layout.is_blank(members.me());
+        if has_returned {
+            self.suspect(DIRECTORY_RETURNED, members, state, cx);
+        }
         // A newer state may list other replicas that an old copy of the directory does not know.
         let has_others = incarnation.may_be_behind(Topology::new(members, state, cx), current)
             || shares(layout, members.me());
-        let is_resolved =
-            self.is_unrecorded() && (current.changes.contains(&self.loss(members)) || !has_others);
-        if is_resolved {
+        let must_be_recorded = has_others
+            || has_returned
+            || self.reports_blank(current) && layout.share(members.me()) > 0;
+        if self.is_unrecorded()
+            && (!must_be_recorded || current.changes.contains(&self.loss(members)))
+        {
             self.unrecorded = None;
         }
         let is_missing_data = self.is_unrecorded() || layout.silent(members.me()).next().is_some();
+        if !is_missing_data {
+            self.is_blank = false;
+        }
         if is_missing_data && members.own().in_doubt.is_none() {
             let has_emptied = self.emptied.values().any(|partitions| !partitions.is_empty());
             let why = if has_emptied { COPY_SET_ASIDE } else { RESYNC_INTERRUPTED };
@@ -265,7 +302,7 @@ impl DataLoss {
             let how = if has_others { DoubtEnd::Pulled } else { DoubtEnd::Alone };
             cx.note(Note::DoubtEnded { how });
         }
-        is_resolved
+        saved != (self.is_unrecorded(), self.is_blank)
     }
 }
 

@@ -84,6 +84,8 @@ pub enum ProblemKind {
     Diverged,
     /// A journal is split or torn, and rejects requests until an operator chooses a history.
     JournalBlocked,
+    /// Partitions have lost every copy, and reject requests. It comes before all other problems.
+    DataLost,
 }
 
 impl ProblemKind {
@@ -108,6 +110,7 @@ impl ProblemKind {
             Self::NoQuorum => "no_quorum",
             Self::Diverged => "diverged",
             Self::JournalBlocked => "journal_blocked",
+            Self::DataLost => "data_lost",
         }
     }
 }
@@ -121,7 +124,8 @@ impl Problem {
 impl Inspector<'_> {
     pub(in crate::control) fn health(&self) -> Health {
         let status = self.status(self.topo.now);
-        let mut problems = Vec::from_iter(self.impact(&status.members));
+        let mut problems = Vec::from_iter(self.topo.layout().and_then(lost_partitions));
+        problems.extend(self.impact(&status.members));
         if let Some(layout) = self.topo.layout() {
             problems.extend(status.members.iter().filter_map(|it| member_problem(layout, it)));
             let relied_on = layout.members().iter().filter(|member| !layout.is_removed(member.id));
@@ -244,6 +248,21 @@ fn member_problem(layout: &Layout, member: &MemberStatus) -> Option<Problem> {
         _ => return None,
     };
     Some(Problem::new(kind, Some(&member.name), format!("{} {condition}", member.name)))
+}
+
+/// The partitions that have no copy left.
+pub(super) fn lost_partitions(layout: &Layout) -> Option<Problem> {
+    let lost: Vec<_> = layout.partitions().iter().filter(|id| layout.is_lost(*id)).collect();
+    if lost.is_empty() {
+        return None;
+    }
+    let message = format!(
+        "{} of {} partitions have lost their data, and reject requests: {}",
+        lost.len(),
+        layout.partitions().count(),
+        layout.describe_loss(&lost)
+    );
+    Some(Problem::new(ProblemKind::DataLost, None, message))
 }
 
 /// Removed nodes whose replicas have not been rebuilt yet.

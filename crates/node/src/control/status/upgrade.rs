@@ -2,7 +2,7 @@
 
 use super::Inspector;
 use crate::control::{Problem, ProblemKind};
-use crate::{ClusterVersion, SECURITY_PROTOCOL};
+use crate::{ClusterVersion, SAFE_DEFAULTS_PROTOCOL, SECURITY_PROTOCOL};
 
 impl Inspector<'_> {
     pub(super) fn upgrade_warnings(&self) -> Vec<String> {
@@ -29,11 +29,48 @@ impl Inspector<'_> {
                 ));
             }
         }
+        warnings.extend(self.changing_defaults());
         warnings
     }
 
-    /// A cluster that several seeds bootstrap begins with the oldest protocol. A node that is
-    /// restarted with a cluster key before the switch would be cut off.
+    /// The keyspaces whose defaults the switch changes, and the commands that keep them.
+    fn changing_defaults(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let Some(current) = self.topo.current() else { return warnings };
+        if self.topo.own().protocol < SAFE_DEFAULTS_PROTOCOL {
+            return warnings;
+        }
+        for keyspace in current.keyspaces_that_must_name_levels() {
+            let mut local = format!("kvctl keyspace alter {}", keyspace.name);
+            for (flag, level) in [("-r", keyspace.settings.read), ("-w", keyspace.settings.write)] {
+                if level.is_none() {
+                    local.push_str(&format!(" {flag} local_quorum"));
+                }
+            }
+            warnings.push(format!(
+                "the switch to peer protocol {SAFE_DEFAULTS_PROTOCOL} waits until keyspace `{}` \
+                 names its levels: run `{local}` to keep serving without the other data centres, \
+                 or name `quorum` instead, so that reads see every acknowledged write",
+                keyspace.name
+            ));
+        }
+        let names: Vec<String> = current
+            .keyspaces_that_stop_using_fallbacks()
+            .map(|keyspace| format!("`{}`", keyspace.name))
+            .collect();
+        if !names.is_empty() {
+            warnings.push(format!(
+                "from peer protocol {SAFE_DEFAULTS_PROTOCOL} on, these keyspaces count no fallback \
+                 nodes: {}. For one that should, run `kvctl keyspace alter NAME --sloppy` once all \
+                 nodes are upgraded",
+                names.join(", ")
+            ));
+        }
+        warnings
+    }
+
+    /// A cluster with an older seed begins with the oldest protocol. A node that is restarted with
+    /// a cluster key before the switch would be cut off.
     pub(super) fn unfinished_bootstrap(&self) -> Option<Problem> {
         let current = self.topo.current().filter(|_| !self.topo.members.hold().is_held())?;
         let is_switching = match self.topo.supported_protocol(current) {

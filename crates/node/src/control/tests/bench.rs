@@ -62,6 +62,7 @@ pub(super) fn new_node(n: u64) -> ControlConfig {
         seeds: vec![address(1)],
         saved: SavedState::default(),
         in_doubt: None,
+        is_blank: false,
         clock_floor: Timestamp::MIN,
         directory: DirectoryId(0xd0 + n),
         protocols: 7..=7,
@@ -350,7 +351,7 @@ impl Bench {
                     let twice = process.outcomes.insert(ticket, outcome);
                     assert_eq!(twice, None, "a change has one outcome");
                 }
-                ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
+                ControlEffect::SaveIdentity { boot, in_doubt, directory, .. } => {
                     process.directory = directory;
                     process.identity_saves.push_back((boot, in_doubt));
                 }

@@ -27,13 +27,13 @@ impl Context {
         keyspace.map(|keyspace| keyspace.settings).unwrap_or_default()
     }
 
-    /// The request's consistency mode, or else the keyspace's default.
+    /// The kind of quorum that the request names, or else its keyspace.
     pub(crate) fn consistency_of(
         &self,
         keyspace: KeyspaceId,
         asked: Option<Consistency>,
-    ) -> Consistency {
-        asked.unwrap_or_else(|| self.settings(keyspace).consistency)
+    ) -> Option<Consistency> {
+        asked.or_else(|| self.settings(keyspace).consistency).or(self.view.default_consistency())
     }
 
     /// The maximum entry size of a keyspace: key plus value.

@@ -1,5 +1,5 @@
 //! Forwarding: a node that is not a replica of the key forwards the request to a replica, for at
-//! most one hop. If no replica is reachable and the request is not `strict`, the node coordinates
+//! most one hop. If no replica is reachable and the request is `sloppy`, the node coordinates
 //! it itself with a sloppy quorum.
 
 use core::time::Duration;
@@ -41,10 +41,10 @@ impl Forward {
     }
 
     /// Selects the replicas that may coordinate, excluding pending ones. In another data centre
-    /// `local_quorum` would mean different replicas, so a strict request stays in this one. If this
-    /// data centre has no replicas, the level becomes `quorum`.
+    /// `local_quorum` would mean different replicas, so only a sloppy request leaves this one. If
+    /// this data centre has no replicas, the level becomes `quorum`.
     fn find_able(&mut self, cx: &Context) {
-        let is_strict = self.is_strict(cx);
+        let is_sloppy = self.is_sloppy(cx);
         let holders = (0..self.preference.len()).filter(|it| !self.preference.replica(*it).joins);
         self.able = holders.collect();
         let settings = cx.settings(self.request.keyspace);
@@ -56,21 +56,21 @@ impl Forward {
             let local: ReplicaSet = self.able.iter().filter(is_local).collect();
             match local.is_empty() {
                 true => *level = Some(Level::Quorum),
-                false if is_strict => self.able = local,
+                false if !is_sloppy => self.able = local,
                 false => {}
             }
         }
     }
 
-    /// Whether only replicas count towards the quorum.
-    fn is_strict(&self, cx: &Context) -> bool {
+    /// Whether fallback nodes count towards the quorum.
+    fn is_sloppy(&self, cx: &Context) -> bool {
         let asked = match self.request.operation {
             ClientOperation::Get { consistency, .. }
             | ClientOperation::Put { consistency, .. }
             | ClientOperation::Delete { consistency, .. } => consistency,
             _ => Some(Consistency::Strict),
         };
-        cx.consistency_of(self.request.keyspace, asked) == Consistency::Strict
+        cx.consistency_of(self.request.keyspace, asked) == Some(Consistency::Sloppy)
     }
 
     /// Forwards to the first eligible live replica at or after position `from`. Returns false if
@@ -99,13 +99,13 @@ impl Forward {
         }
     }
 
-    /// Handles the case that no replica is reachable: coordinates locally, unless the request is
-    /// strict.
+    /// Handles the case that no replica is reachable: coordinates locally, if the request is
+    /// sloppy.
     fn stay(&mut self, env: &mut Env<'_>, why: String) {
         if self.is_misrouted(env.cx) {
             return self.start_again(env);
         }
-        if self.is_strict(env.cx) || !env.cx.owns(self.preference.partition()) {
+        if !self.is_sloppy(env.cx) || !env.cx.owns(self.preference.partition()) {
             return self.fail(env.cx, FailureKind::Rejected, why);
         }
         // A view that is being adopted may mark further nodes as down.

@@ -2,10 +2,10 @@
 //! more whenever one fails or is slow. Merges their durable records, and only then applies expiry.
 //!
 //! If the local record is available immediately, requests carry its digest, so that a replica with
-//! the same record need not send it. Stale replicas get read repair (`repair.rs`). That runs in the
-//! background, except for a `strict` read, which completes it before responding so that no later
-//! read returns older data (the write-back phase of Attiya, Bar-Noy and Dolev). If too few replicas
-//! are reachable, fallback nodes are queried for their hints.
+//! the same record need not send it. Stale replicas get read repair (`repair.rs`). A read of a
+//! majority, or a `strict` one, completes that before it responds, so that no later read returns
+//! older data (the write-back phase of Attiya, Bar-Noy and Dolev). If too few replicas are
+//! reachable, a `sloppy` read queries fallback nodes for their hints.
 
 mod repair;
 
@@ -13,8 +13,9 @@ use core::mem::take;
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_quorum::{self as quorum, Level, Outcome, QuorumSet, ReplicaSet, Requirement};
+use kvorum_quorum::{self as quorum, Level, Outcome, ReplicaSet, Requirement};
 
+use self::repair::WriteBack;
 use super::fallbacks::Fallbacks;
 use super::preference::{Preference, RequestedLevel};
 use super::reading::{Need, Reading};
@@ -54,24 +55,10 @@ pub(crate) struct Get {
     empty_fallbacks: usize,
     /// The replicas for which such a fallback stands in, and has not been counted yet.
     without_hint: ReplicaSet,
-    /// For a strict read, the write quorum that must hold the result.
-    strict: Option<Box<Need>>,
+    write_back: WriteBack,
     repair: Option<Box<quorum::Repair>>,
     /// Whether the read is being repeated because of `Store::has_old_value`.
     is_repeated: bool,
-}
-
-/// The quorum that must hold the result of a strict read: a write quorum that also intersects the
-/// next read at the same level. The write quorum alone might lie within one data centre.
-fn write_back_quorum(write: &Requirement, read: &Requirement) -> Requirement {
-    let met = |set: &QuorumSet| {
-        let (of, need) = (set.members.len(), usize::from(set.need));
-        let need = u8::try_from((of + 1 - need).min(need)).unwrap_or(u8::MAX);
-        QuorumSet { need, ..*set }
-    };
-    let met = read.sets().iter().map(met).filter(|set| !write.sets().contains(set));
-    let sets: Vec<QuorumSet> = write.sets().iter().copied().chain(met).collect();
-    Requirement::from_sets(&sets).unwrap_or_else(|_| write.clone())
 }
 
 /// The state of the local replica's record.
@@ -101,18 +88,16 @@ impl Get {
         let fallbacks = preference.fallback_count(consistency);
         // A strict read needs a write quorum to hold its result, so the error must not suggest a
         // lower level.
-        let (strict, min_replicas) = match consistency {
-            Consistency::Sloppy => (None, Some(settings.min_read)),
-            Consistency::Strict => {
-                let (keyspace_level, min_replicas) = (settings.write, settings.min_write);
-                (
-                    Some(Need::RequestedLevel(RequestedLevel {
-                        level: None,
-                        keyspace_level,
-                        min_replicas,
-                    })),
-                    None,
-                )
+        let (write_back, min_replicas) = match consistency {
+            None => (WriteBack::Majority, Some(settings.min_read)),
+            Some(Consistency::Sloppy) => (WriteBack::Background, Some(settings.min_read)),
+            Some(Consistency::Strict) => {
+                let write_level = RequestedLevel {
+                    level: None,
+                    keyspace_level: settings.write,
+                    min_replicas: settings.min_write,
+                };
+                (WriteBack::WriteQuorum(write_level), None)
             }
         };
         let need = Need::RequestedLevel(RequestedLevel {
@@ -121,7 +106,7 @@ impl Get {
             min_replicas: settings.min_read,
         });
         let reading = Reading::new(env, preference, (need, min_replicas), fallbacks, deadline)?;
-        Ok(Self::start(origin, key, reading, strict))
+        Ok(Self::start(origin, key, reading, write_back))
     }
 
     /// Creates the pre-read of an idempotent write. `read` is the read quorum, and `hold` the
@@ -137,16 +122,20 @@ impl Get {
         (read, hold): (Requirement, Option<Requirement>),
         deadline: Duration,
     ) -> Result<Self, RequestError> {
-        let exactly = |requirement| Need::Exactly(Box::new(requirement));
-        let reading = Reading::new(env, preference, (exactly(read), None), 0, deadline)?;
-        Ok(Self::start(Origin::Parent(write), key, reading, hold.map(exactly)))
+        let need = Need::Exactly(Box::new(read));
+        let reading = Reading::new(env, preference, (need, None), 0, deadline)?;
+        let write_back = match hold {
+            Some(requirement) => WriteBack::Exactly(Box::new(requirement)),
+            None => WriteBack::Background,
+        };
+        Ok(Self::start(Origin::Parent(write), key, reading, write_back))
     }
 
     fn start(
         origin: Origin,
         key: StoredKey,
         (reading, decided): (Reading, Vec<quorum::Effect>),
-        strict: Option<Need>,
+        write_back: WriteBack,
     ) -> Self {
         Self {
             op: Op::UNNAMED,
@@ -163,7 +152,7 @@ impl Get {
             fallbacks: Fallbacks::default(),
             empty_fallbacks: 0,
             without_hint: ReplicaSet::EMPTY,
-            strict: strict.map(Box::new),
+            write_back,
             repair: None,
             is_repeated: false,
         }
@@ -176,8 +165,7 @@ impl Get {
         }
         match key.and_then(|key| Ok((key, self.reading.again(env)?))) {
             Ok((key, reading)) => {
-                let strict = self.strict.take().map(|strict| *strict);
-                *self = Self::start(self.origin, key, reading, strict);
+                *self = Self::start(self.origin, key, reading, self.write_back.clone());
                 env.cx.restart();
             }
             Err(failure) => {
@@ -351,24 +339,15 @@ impl Get {
             self.is_repeated = true;
             return;
         }
-        if outcome == Outcome::Reached
-            && self.repair.is_none()
-            && self.newest.is_some()
-            && let Some(need) = &self.strict
-        {
-            return match need.of(&self.reading.preference) {
-                Ok(requirement) if matches!(self.origin, Origin::Parent(_)) => {
-                    self.start_write_back(env.cx, requirement);
-                }
-                Ok(write) => {
-                    let requirement = write_back_quorum(&write, self.reading.tally.requirement());
-                    self.start_write_back(env.cx, requirement);
-                }
+        if outcome == Outcome::Reached && self.repair.is_none() && self.newest.is_some() {
+            match self.write_back_requirement() {
+                Ok(None) => {}
+                Ok(Some(requirement)) => return self.start_write_back(env.cx, requirement),
                 Err(failure) => {
                     fail(env, self.origin, failure);
-                    env.cx.end();
+                    return env.cx.end();
                 }
-            };
+            }
         }
         env.cx.end();
         self.reading.time_unresponsive(env.cx);
@@ -464,8 +443,7 @@ impl InFlight<Coordinator> for Get {
     }
 
     fn on_converted(&mut self, env: &mut Env<'_>, keyspace: KeyspaceId) {
-        let consistency =
-            Some(if self.strict.is_some() { Consistency::Strict } else { Consistency::Sloppy });
+        let consistency = self.write_back.consistency();
         let get =
             ClientOperation::Get { key: self.key.key(), level: self.reading.level(), consistency };
         reroute(env, self.origin, keyspace, get, self.reading.deadline);

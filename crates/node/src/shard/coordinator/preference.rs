@@ -31,6 +31,12 @@ pub(crate) struct RequestedLevel {
     pub(crate) min_replicas: u8,
 }
 
+impl RequestedLevel {
+    /// A majority of all replicas, whatever the keyspace's settings are.
+    pub(crate) const MAJORITY: Self =
+        Self { level: Some(Level::Quorum), keyspace_level: None, min_replicas: 0 };
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Preference {
     view: Arc<View>,
@@ -216,9 +222,9 @@ impl Preference {
         ranked.into_iter().map(|candidate| candidate.id)
     }
 
-    /// Number of usable fallbacks, which is zero for a strict request.
-    pub(crate) fn fallback_count(&self, consistency: Consistency) -> usize {
-        if consistency == Consistency::Sloppy { self.fallbacks } else { 0 }
+    /// Number of usable fallbacks, which is zero unless the request is sloppy.
+    pub(crate) fn fallback_count(&self, consistency: Option<Consistency>) -> usize {
+        if consistency == Some(Consistency::Sloppy) { self.fallbacks } else { 0 }
     }
 
     fn candidates(&self) -> impl Iterator<Item = Replica> + '_ {
@@ -243,6 +249,11 @@ impl Preference {
             .map(|position| self.view.round_trip(self.replica(position).id))
             .max()
             .unwrap_or_default()
+    }
+
+    /// See [`View::missing_centre`].
+    pub(crate) fn missing_centre(&self) -> Option<&str> {
+        self.view.missing_centre(self.partition)
     }
 
     /// The replicas of each remote data centre.
@@ -330,7 +341,7 @@ impl Preference {
         is_counted: fn(&Replica) -> bool,
     ) -> Result<Requirement, quorum::Error> {
         let resolve = |level| self.resolve(level, is_counted);
-        let is_default = asked.level.or(asked.keyspace_level).is_none();
+        let is_default = asked.level.is_none();
         let mut requirement = match resolve(level) {
             Err(quorum::Error::NoLocalReplica) if is_default || self.is_changing => {
                 resolve(Level::Quorum)?
@@ -342,7 +353,7 @@ impl Preference {
         }
         let min_replicas = usize::from(asked.min_replicas);
         if level == Level::LocalQuorum {
-            let is_one_copy = is_default && requirement.minimum() == 1;
+            let is_one_copy = requirement.minimum() == 1;
             if requirement.minimum() < min_replicas || is_one_copy && self.local_factor() > 1 {
                 requirement = resolve(Level::Quorum)?;
             }
@@ -405,7 +416,7 @@ impl Preference {
     pub(crate) fn with_readable_quorum(
         &self,
         requirement: &Requirement,
-        consistency: Consistency,
+        consistency: Option<Consistency>,
     ) -> Result<Requirement, RequestError> {
         let silent = self.silent;
         if silent.is_empty() {
@@ -416,7 +427,7 @@ impl Preference {
             let (of, need) = (set.members.len(), usize::from(set.need));
             let mut members = set.members.difference(silent);
             let mut known = of + 1 - need;
-            if consistency == Consistency::Sloppy {
+            if consistency == Some(Consistency::Sloppy) {
                 members = members.difference(self.down);
                 known = known.min(members.len());
             }

@@ -61,7 +61,7 @@ pub(crate) struct Put {
     asked: RequestedLevel,
     /// The requested level, resolved against the current replica set.
     requirement: Requirement,
-    consistency: Consistency,
+    consistency: Option<Consistency>,
     deadline: Duration,
     started_at: Duration,
     /// Whether a record was sent earlier, even unsuccessfully. If so, a failure is indeterminate.

@@ -4,7 +4,7 @@
 
 use core::num::NonZeroU8;
 
-use kvorum_quorum::{Level, Outcome, ReplicaSet, Requirement};
+use kvorum_quorum::{Level, Outcome, QuorumSet, ReplicaSet, Requirement};
 
 use super::preference::Preference;
 use crate::{FailureKind, RequestError};
@@ -41,14 +41,19 @@ impl Preference {
         if shortfall <= fallbacks {
             return Ok(());
         }
-        let message =
-            self.too_few_are_up(requirement.minimum(), shortfall - fallbacks, min_replicas);
+        let message = self.too_few_are_up(requirement, shortfall - fallbacks, min_replicas);
         Err(RequestError::new(FailureKind::Rejected, message))
     }
 
-    /// The message for a request that needs `need` replicas and is `shortfall` short.
+    /// The message for a request that is `shortfall` replicas short of its requirement.
     /// `min_replicas` is the lowest level to suggest, if a lower level would help.
-    fn too_few_are_up(&self, need: usize, shortfall: usize, min_replicas: Option<u8>) -> String {
+    fn too_few_are_up(
+        &self,
+        requirement: &Requirement,
+        shortfall: usize,
+        min_replicas: Option<u8>,
+    ) -> String {
+        let need = requirement.minimum();
         let down = self.down();
         let up = self.all().difference(down);
         let start = match (down.len(), shortfall) {
@@ -58,7 +63,23 @@ impl Preference {
             (_, shortfall) => format!("Start {shortfall} of them"),
         };
         let level = lower_level(up.len(), need, min_replicas);
-        format!("needs {need} of {} replicas; {}. {start}{level}", self.len(), self.describe_down())
+        let down = self.describe_down();
+        let centre = self.needed_centre(requirement).unwrap_or_default();
+        format!("needs {need} of {} replicas; {down}{centre}. {start}{level}", self.len())
+    }
+
+    /// The cause and its remedies, if a majority is out of reach because of one data centre.
+    fn needed_centre(&self, requirement: &Requirement) -> Option<String> {
+        let majority = QuorumSet { members: self.all(), need: (self.len() / 2 + 1) as u8 };
+        if requirement.sets() != [majority] {
+            return None;
+        }
+        let centre = self.missing_centre()?;
+        Some(format!(
+            ", so data centre {centre} is down, and this keyspace needs it. To survive that, add a third \
+             data centre, or run `kvctl keyspace alter NAME -r local_quorum -w local_quorum`, \
+             after which reads can miss writes from other data centres"
+        ))
     }
 
     /// The message for a request that failed after it was sent: `needs 2 of 3 replicas; n2 is down,

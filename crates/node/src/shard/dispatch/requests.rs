@@ -37,6 +37,15 @@ impl Shard {
         let cx = &self.parts.cx;
         let deadline = cx.now().elapsed.saturating_add(request.timeout.min(cx.limits().timeout));
         let partition = request.partition(cx.view()).expect("admission requires a partition");
+        // A write would be acknowledged on top of nothing: a counter would start again at 1.
+        if let Some(layout) = &cx.view().layout
+            && layout.is_lost(partition)
+            && !matches!(request.operation, ClientOperation::Why { .. })
+        {
+            let account = layout.describe_loss(&[partition]);
+            let message = format!("partition {partition} has lost its data: {account}");
+            return Err(RequestError::new(FailureKind::Rejected, message));
+        }
         let catalog = &cx.view().catalog;
         let is_page =
             || request.operation.key().is_none() && catalog.has_journals(request.keyspace);

@@ -650,9 +650,13 @@ fn too_few_replicas(cx: &Context, request: &StrongRequest) -> RequestError {
     let down: Vec<_> =
         replicas.clone().filter(|replica| !replica.up).map(|replica| replica.id).collect();
     let names: Vec<_> = down.iter().map(|id| cx.view().name_of(*id)).collect();
+    let centre = match cx.view().missing_centre(request.partition) {
+        Some(centre) => format!(". To survive the loss of data centre {centre}, add a third one"),
+        None => String::new(),
+    };
     let why = format!(
-        "a strong keyspace needs a majority of the key's {} replicas, but these are down: {}. \
-         Start them, or use another node if this one is cut off",
+        "a strong keyspace needs a majority of the key's {} replicas, but these are down: \
+         {}{centre}. Start them, or use another node if this one is cut off",
         replicas.count(),
         names.join(", ")
     );

@@ -4,6 +4,7 @@ mod attempt;
 mod causal;
 mod conversion;
 mod data_centres;
+mod defaults;
 mod forward;
 mod get;
 mod put;

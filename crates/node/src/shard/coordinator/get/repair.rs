@@ -1,17 +1,75 @@
-//! Read repair: updates stale replicas in the background, or before a strict read responds.
+//! Read repair: updates stale replicas in the background, or before the read responds.
 
 use core::time::Duration;
 
-use kvorum_quorum::{self as quorum, Outcome, Requirement};
+use kvorum_quorum::{self as quorum, Outcome, QuorumSet, Requirement};
 
 use super::Get;
 use crate::shard::context::Context;
 use crate::shard::coordinator::Env;
+use crate::shard::coordinator::preference::RequestedLevel;
 use crate::shard::coordinator::shortage::Standing;
 use crate::shard::store::overlay::Merged;
-use crate::{Body, FailureKind, RequestError};
+use crate::{Body, Consistency, FailureKind, RequestError};
+
+/// The replicas that must hold a read's result before it responds.
+#[derive(Clone, Debug)]
+pub(super) enum WriteBack {
+    /// None; stale replicas are repaired in the background.
+    Background,
+    /// A majority, if the read has asked one. This is the default.
+    Majority,
+    /// As many as a write at the keyspace's level requires, for a `strict` read.
+    WriteQuorum(RequestedLevel),
+    /// A quorum that a write has resolved, for its pre-read.
+    Exactly(Box<Requirement>),
+}
+
+impl WriteBack {
+    /// The kind of quorum with which a client's read gets this write-back.
+    pub(super) fn consistency(&self) -> Option<Consistency> {
+        match self {
+            Self::Background => Some(Consistency::Sloppy),
+            Self::Majority => None,
+            Self::WriteQuorum(_) | Self::Exactly(_) => Some(Consistency::Strict),
+        }
+    }
+}
+
+/// The quorum that must hold the result of a strict read: a write quorum that also intersects the
+/// next read at the same level. The write quorum alone might lie within one data centre.
+fn write_back_quorum(write: &Requirement, read: &Requirement) -> Requirement {
+    let met = |set: &QuorumSet| {
+        let (of, need) = (set.members.len(), usize::from(set.need));
+        let need = u8::try_from((of + 1 - need).min(need)).unwrap_or(u8::MAX);
+        QuorumSet { need, ..*set }
+    };
+    let met = read.sets().iter().map(met).filter(|set| !write.sets().contains(set));
+    let sets: Vec<QuorumSet> = write.sets().iter().copied().chain(met).collect();
+    Requirement::from_sets(&sets).unwrap_or_else(|_| write.clone())
+}
 
 impl Get {
+    /// The quorum that must hold the result; `None` if the read may respond now.
+    pub(super) fn write_back_requirement(&self) -> Result<Option<Requirement>, RequestError> {
+        let preference = &self.reading.preference;
+        let read = self.reading.tally.requirement();
+        match &self.write_back {
+            WriteBack::Background => Ok(None),
+            // All replicas that have responded hold the result durably.
+            WriteBack::Majority if self.behind.is_empty() => Ok(None),
+            WriteBack::Majority => {
+                let majority = preference.requirement(RequestedLevel::MAJORITY)?;
+                // A smaller read promises no order, and must work while a majority is down.
+                if read.minimum() < majority.minimum() { Ok(None) } else { Ok(Some(majority)) }
+            }
+            WriteBack::WriteQuorum(level) => {
+                Ok(Some(write_back_quorum(&preference.requirement(*level)?, read)))
+            }
+            WriteBack::Exactly(requirement) => Ok(Some((**requirement).clone())),
+        }
+    }
+
     /// Starts the write-back, which makes the result durable on `requirement` before the read
     /// responds.
     pub(super) fn start_write_back(&mut self, cx: &mut Context, requirement: Requirement) {
@@ -72,7 +130,7 @@ impl Get {
         self.execute(env, decisions);
     }
 
-    /// The error of a strict read whose write-back failed.
+    /// The error of a read whose write-back failed.
     pub(super) fn repair_failure(&self, repair: &quorum::Repair, outcome: Outcome) -> RequestError {
         let is_late = outcome == Outcome::TimedOut;
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
@@ -80,7 +138,7 @@ impl Get {
         let preference = &self.reading.preference;
         let missing = preference.missing(Standing { answered, failed, silent, outcome });
         let message = format!(
-            "a strict read needs its result to be durable on {} of {} replicas, but it is on {}; \
+            "the read needs its result to be durable on {} of {} replicas, but it is on {}; \
              {missing}. Try again",
             repair.requirement().minimum(),
             preference.len(),

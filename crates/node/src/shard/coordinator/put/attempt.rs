@@ -70,7 +70,7 @@ impl Put {
     }
 
     fn is_sloppy(&self) -> bool {
-        self.consistency == Consistency::Sloppy
+        self.consistency == Some(Consistency::Sloppy)
     }
 
     /// Starts a read with the quorum `read` and, if given, the write-back quorum `hold`.

@@ -5,7 +5,10 @@ use kvorum_quorum::Level;
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::{appended, reported_queues, started};
 use crate::shard::{HintQueue, Report, ShardInput};
-use crate::{ActorId, Body, FailureKind, NodeId, Op, Record, Replicas};
+use crate::{
+    ActorId, Alteration, Body, CatalogChange, Consistency, FailureKind, NodeId, Op, Record,
+    Replicas,
+};
 
 /// Takes the requests sent to fallbacks, each with the replica that it substitutes for.
 fn fallback_requests(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
@@ -18,7 +21,11 @@ fn fallback_requests(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
 }
 
 fn fallbacks(down: &[u64]) -> Setup {
-    Setup { fallbacks: true, down: down.to_vec(), ..Setup::default() }
+    let alteration =
+        Alteration { consistency: Some(Some(Consistency::Sloppy)), ..Alteration::default() };
+    let change = CatalogChange::Alter { name: "default".into(), alteration };
+    let catalog = catalog().changed(&change).unwrap().0.into();
+    Setup { fallbacks: true, down: down.to_vec(), catalog, ..Setup::default() }
 }
 
 fn holds(op: Op, record: Option<Record>) -> Body {

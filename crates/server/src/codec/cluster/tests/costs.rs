@@ -80,6 +80,7 @@ impl Net {
             peer: address(n),
             meta,
             in_doubt: None,
+            is_blank: false,
             seeds: if n == 1 { Vec::new() } else { vec![address(1)] },
             saved: SavedState::default(),
             directory: DirectoryId(n),

@@ -93,6 +93,10 @@ pub(super) fn request_from_wire(
     let request = LayoutRequest::from(
         match change.ok_or_else(|| AdminError::invalid("there is nothing to change"))? {
             Change::TransferRate(rate) => return Ok(LayoutRequest::transfer_rate(rate)),
+            Change::AcceptDataLoss(true) => return Ok(LayoutRequest::accept_data_loss()),
+            Change::AcceptDataLoss(false) => {
+                return Err(AdminError::invalid("`accept_data_loss` must be true"));
+            }
             Change::LeadingCentre(dc) => {
                 let dc = if dc.is_empty() { None } else { Some(location_name(dc)?) };
                 return Ok(LayoutRequest::leading_centre(dc));

@@ -230,7 +230,7 @@ fn keyspace(
         "write": level(settings.write),
         "min_read": settings.min_read.max(1),
         "min_write": settings.min_write.max(1),
-        "consistency": settings.consistency.to_string(),
+        "consistency": settings.consistency.map_or("default".to_owned(), |kind| kind.to_string()),
         "ttl_ms": settings.ttl_ms,
         "max_pair_bytes": view.catalog.pair_bytes(keyspace.id).unwrap_or(cluster_limit),
         "readable": viewer.may_read(&keyspace.name),
