@@ -206,7 +206,7 @@ fn a_new_keyspace_works_on_all_nodes_and_survives_a_full_crash() {
     let made = keyspace(&cluster, "n2", &["create", "sessions", "--ttl", "30m", "-w", "all"]);
     let expected = concat!(
         r#"{"name":"sessions","id":2,"mode":"lww","replication":"3","read":null,"#,
-        r#""write":"all","min_read":1,"min_write":1,"ttl_ms":1800000,"consistency":"sloppy","#,
+        r#""write":"all","min_read":1,"min_write":1,"ttl_ms":1800000,"consistency":"default","#,
         r#""max_pair_bytes":10240,"placement":"key","partition":null}"#
     );
     assert_eq!(made, json(expected));

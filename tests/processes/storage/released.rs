@@ -181,9 +181,9 @@ fn data_directories_of_commit_2819341_open_without_loss() {
     assert_eq!(
         Value::from_iter(keyspaces["keyspaces"].as_array().unwrap().iter().map(settings)),
         json!([
-            ["default", "lww", "3", "sloppy", 1, null],
-            ["carts", "causal", "3", "sloppy", 1, null],
-            ["sessions", "lww", "3", "sloppy", 2, 315_360_000_000_u64],
+            ["default", "lww", "3", "default", 1, null],
+            ["carts", "causal", "3", "default", 1, null],
+            ["sessions", "lww", "3", "default", 2, 315_360_000_000_u64],
             ["accounts", "lww", "3", "strict", 1, null],
         ])
     );
