@@ -385,10 +385,11 @@ Clients without a token are the user `anonymous`, who has all rights until
   kvctl security status
   kvctl security require
 
-To secure a running cluster: run `kvctl cert create`; restart one node at a time
-with --tls-dir and --cluster-key-file; create users, one of them with --admin;
-move the clients to TLS and tokens until `security status` lists none; and run
-`security require`.")]
+A new cluster whose nodes have --tls-dir and --cluster-key-file, from `kvctl cert
+create`, starts secured. To secure a running open cluster: restart one node at a
+time with those flags; create users, one of them with --admin; move the clients
+to TLS and tokens until `security status` lists none; run `security require`;
+and remove the nodes' --open.")]
     Security {
         #[command(subcommand)]
         command: SecurityCommand,
