@@ -83,7 +83,7 @@ Exits with 1 if the keyspace does not exist.")]
 A range has the keys from FROM up to, but not including, TO. LEADER is its first
 replica that is up. SIZE counts keys and values, and 64 bytes for each. It and
 KEYS can be unknown for large ranges that share a journal. Moves in progress
-follow the table.
+follow the table. FROM and TO are hidden unless you may read the keyspace.
 
 Exits with 1 if the keyspace does not exist.")]
     Ranges {
