@@ -137,12 +137,13 @@ fn a_node_that_has_taken_over_stays_the_master_while_it_is_healthy() {
 
 #[test]
 fn a_database_that_does_not_exist_has_events_once_a_client_has_asked_for_it() {
-    let old = after(&empty(), [Ready; 3], 0);
+    let names = sentinel::names(&[("cache".to_owned(), 3), ("unused".to_owned(), 4)].into());
+    let old = after(&Directory::empty(NodeId(0), names), [Ready; 3], 0);
     let new = after(&old, [Down, Ready, Ready], 0);
     let mut databases =
         Vec::from_iter(sentinel::events(&old, &new, 1 << 3).iter().map(|(database, _)| *database));
     databases.dedup();
-    assert_eq!(databases, [0, 3, 0]);
+    assert_eq!(databases, [0, 3]);
 }
 
 #[test]

@@ -91,10 +91,13 @@ impl Listing<'_> {
         }
     }
 
+    fn feeds(&self) -> Vec<Feed> {
+        self.db.with_view(|view| Feed::all_of(view, self.db.database.keyspace()))
+    }
+
     /// Returns `None` if the database no longer has the journals that this node knows.
     async fn positions(&self) -> Result<Option<Positions>, Fault> {
-        let feeds = self.db.with_view(|view| Feed::all_of(view, self.db.database.keyspace()));
-        let Some(&any) = feeds.first() else { return Ok(None) };
+        let Some(&any) = self.feeds().first() else { return Ok(None) };
         if self.db.scanning().placement != self.db.placement {
             return Ok(None);
         }
@@ -105,7 +108,7 @@ impl Listing<'_> {
         // Positions that are read one by one could lie on both sides of a transaction.
         let cut = || ClientOperation::cut(any.storage_id, any.partition);
         let mut positions = Positions::new();
-        for position in self.call(any, cut, ClientResponse::into_cut).await? {
+        for position in self.call(any, cut, ClientResponse::into_cut).await?.unwrap_or_default() {
             let feed =
                 Feed { storage_id: position.storage_id, partition: position.partition, ..any };
             positions.insert(feed, position.cursor);
@@ -148,22 +151,24 @@ impl Listing<'_> {
 
     async fn poll(&self, feed: Feed, watch: Watch) -> Result<Option<Changes>, Fault> {
         let operation = || ClientOperation::watch(feed.storage_id, feed.partition, watch.clone());
-        self.call(feed, operation, ClientResponse::into_changes).await
+        Ok(self.call(feed, operation, ClientResponse::into_changes).await?.flatten())
     }
 
-    /// Runs a read of the node's own. The pages have checked the client's rights.
+    /// Runs a read of the node's own; the pages have checked the client's rights. Returns `None` if
+    /// the journal is no longer one of the database.
     async fn call<T>(
         &self,
         feed: Feed,
         operation: impl Fn() -> ClientOperation,
         interpret: impl Fn(ClientResponse) -> Result<T, RequestError>,
-    ) -> Result<T, Fault> {
+    ) -> Result<Option<T>, Fault> {
         let mut retry = self.db.retry();
         loop {
             let response =
                 self.db.host().call_internal(feed.keyspace, retry.timeout(), operation());
             match interpret(response.await) {
-                Ok(result) => return Ok(result),
+                Ok(result) => return Ok(Some(result)),
+                Err(_) if !self.feeds().contains(&feed) => return Ok(None),
                 Err(error) => retry.after(Fault::from(error).in_preparation()).await?,
             }
         }
