@@ -21,7 +21,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
     match command {
         KeyspaceCommand::Create(create) => {
             // An older node would ignore the boundaries.
-            if !create.split_at.is_empty() && create.placement != "range" {
+            if !create.split_at.is_empty() && create.placement.as_deref() != Some("range") {
                 let message =
                     "--split-at needs placement range; add --mode strong --placement range";
                 return Err(Failure::new(Exit::Usage, message));

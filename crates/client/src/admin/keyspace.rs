@@ -135,7 +135,9 @@ impl NewKeyspace {
     }
 
     /// Sets which keys share a partition: `key` (the default), `tag`, `single` or, in a `strong`
-    /// keyspace, `range`. A [range read](Client::range) needs one other than `key`.
+    /// keyspace, `range`. A [range read](Client::range) needs one other than `key`. The `strong`
+    /// keyspaces of the Redis and memcached ports, `db0` to `db15` and `memcached`, default to
+    /// `single`.
     pub fn placement(mut self, placement: impl Into<String>) -> NewKeyspace {
         self.keyspace.placement = placement.into();
         self

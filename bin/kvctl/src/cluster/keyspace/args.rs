@@ -176,10 +176,11 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_enum, ignore_case = true, default_value_t = ModeArg::Lww)]
     #[arg(default_value_ifs = CACHE_FLAGS.map(|flag| (flag, ArgPredicate::IsPresent, "strong")))]
     pub(crate) mode: ModeArg,
-    /// Which keys share a partition
-    #[arg(long, value_parser = PLACEMENTS, default_value = "key")]
+    /// Which keys share a partition [default: key; single for the strong keyspaces db0 to db15 and
+    /// memcached]
+    #[arg(long, value_parser = PLACEMENTS)]
     #[arg(default_value_ifs = CACHE_FLAGS.map(|flag| (flag, ArgPredicate::IsPresent, "single")))]
-    pub(crate) placement: String,
+    pub(crate) placement: Option<String>,
     /// With placement range, start a further range at this key; can be repeated
     #[arg(long, value_name = "KEY")]
     pub(crate) split_at: Vec<OsString>,
@@ -426,7 +427,9 @@ impl CreateArgs {
         let new =
             NewKeyspace::new(self.name).mode(mode).read(self.read).write(self.write).ttl(self.ttl);
         let new = new.min_read(self.min_read.unwrap_or(0)).min_write(self.min_write.unwrap_or(0));
-        let new = new.consistency(self.quorum.consistency()).placement(self.placement);
+        // Without a placement, the node chooses one.
+        let new = new.placement(self.placement.unwrap_or_default());
+        let new = new.consistency(self.quorum.consistency());
         let new = new.max_pair_bytes(self.max_pair.and_then(|size| size.0));
         let new = new.cache(cache(self.max_size, self.eviction, self.max_value));
         let new = self.split_at.into_iter().map(bytes).fold(new, NewKeyspace::split_at);
