@@ -3,6 +3,7 @@
 
 mod connection;
 mod error;
+mod field_ttls;
 mod large;
 mod nested;
 mod source;
@@ -60,7 +61,8 @@ pub struct RedisImportSummary {
 }
 
 /// Copies every key of `source` to the client's keyspace, whose settings are `keyspace`, with its
-/// type and expiry. With [`Ttl::Auto`], a key without an expiry gets none.
+/// type and expiry. With [`Ttl::Auto`], a key without an expiry gets none. A hash in which a field
+/// has a TTL of its own is skipped, unless [`ImportOptions::accept_loss`] is set.
 ///
 /// Each key is read atomically, but the copy is not a snapshot. Existing keys are overwritten and
 /// none is deleted, so the import can be repeated. The source is only read.
@@ -71,7 +73,7 @@ pub struct RedisImportSummary {
 pub async fn import_redis(
     client: &Client,
     keyspace: &KeyspaceDescription,
-    source: RedisSource,
+    mut source: RedisSource,
     options: &ImportOptions,
     mut stop: StopSignal,
     on_event: impl FnMut(RedisImportEvent<'_>),
@@ -79,6 +81,9 @@ pub async fn import_redis(
     // Each import would add a sibling to every key that has changed or has a TTL.
     if keyspace.keyspace.mode == "causal" {
         return Err(RedisImportError::Causal);
+    }
+    if options.accept_loss {
+        source.drop_field_ttls();
     }
     let ttl = if options.ttl == Ttl::Auto { Ttl::Never } else { options.ttl };
     let writes = Writes::new(client, &keyspace.keyspace, options.level, ttl);

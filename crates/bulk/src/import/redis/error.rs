@@ -96,6 +96,9 @@ pub enum SkipReason {
     /// The source's user may not read the key.
     #[error("the Redis user may not read it")]
     Forbidden,
+    /// The key is a hash in which a field has a TTL of its own, which a copy would lose.
+    #[error("a field has a TTL of its own, and its copy would never expire")]
+    FieldTtl,
     /// The keyspace cannot hold the value, for this reason.
     #[error("{0}")]
     Rejected(String),
@@ -122,6 +125,7 @@ impl SkipReason {
             SkipReason::TooLarge(_) => "too_large",
             SkipReason::Unstable => "unstable",
             SkipReason::Forbidden => "forbidden",
+            SkipReason::FieldTtl => "field_ttl",
             SkipReason::Rejected(_) => "rejected",
         }
     }

@@ -10,6 +10,7 @@ use kvorum_redis::collections::Collection;
 use tokio::sync::mpsc;
 
 use super::connection::{Commands, Connection, Header, Reply};
+use super::field_ttls::{FieldTtls, Fields, Hash};
 use super::nested::{Nested, Room};
 use super::value::collection;
 use super::walk::{Found, is_forbidden};
@@ -43,6 +44,7 @@ pub(super) async fn read(
     key: &Bytes,
     kind: Kind,
     limit: usize,
+    field_ttls: &mut FieldTtls,
     found: &mpsc::Sender<Found>,
 ) -> Result<(), Fault> {
     let mut reader = Reader {
@@ -50,6 +52,7 @@ pub(super) async fn read(
         key,
         kind,
         limit,
+        field_ttls,
         found,
         parts: 0,
         count: FIRST_COUNT,
@@ -67,6 +70,7 @@ struct Reader<'a> {
     key: &'a Bytes,
     kind: Kind,
     limit: usize,
+    field_ttls: &'a mut FieldTtls,
     found: &'a mpsc::Sender<Found>,
     /// The number of parts that were sent.
     parts: u64,
@@ -105,11 +109,24 @@ impl Reader<'_> {
         loop {
             let reply = self.fetch(command, &[&cursor, b"COUNT"], |count| count).await?;
             let [next, elements] = reply.tuple::<2>()?;
-            self.send(collection(self.kind, elements.strings()?)?).await?;
+            let elements = elements.strings()?;
+            if self.kind == Kind::Hash {
+                self.check_fields(&elements).await?;
+            }
+            self.send(collection(self.kind, elements)?).await?;
             cursor = next.string()?;
             if cursor == "0" {
                 return Ok(());
             }
+        }
+    }
+
+    async fn check_fields(&mut self, elements: &[Bytes]) -> Result<(), Fault> {
+        let hash = Hash::new(self.key, elements);
+        match self.field_ttls.check(self.connection, &[hash]).await?[0] {
+            Fields::Permanent => Ok(()),
+            Fields::Changed => Err(Fault::Changed),
+            Fields::Expiring => Err(Fault::Skipped(SkipReason::FieldTtl)),
         }
     }
 

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::connection::{Commands, Connection, Header, Reply, silence};
+use super::field_ttls::FieldTtls;
 use super::walk::{Found, walk};
 use super::{RedisError, RedisUrl};
 use crate::import::builder::Capacity;
@@ -22,6 +23,7 @@ pub struct RedisSource {
     connection: Connection,
     database: u32,
     info: RedisInfo,
+    field_ttls: FieldTtls,
 }
 
 /// What a source reports about itself.
@@ -34,7 +36,7 @@ pub struct RedisInfo {
     pub other_databases: Vec<u32>,
     /// Whether the server is a node of a Redis Cluster, and has only a part of that cluster's keys.
     pub is_cluster_node: bool,
-    /// The number of hashes in which a field has a TTL of its own, which is not copied.
+    /// The number of hashes in which a field has a TTL of its own.
     pub hashes_with_field_ttls: u64,
     /// Whether the server refuses `INFO`. Then only `is_cluster_node` is known, and a stale replica
     /// goes unnoticed.
@@ -74,6 +76,11 @@ impl RedisSource {
         &self.info
     }
 
+    /// Has hashes copied even if fields have TTLs of their own.
+    pub(super) fn drop_field_ttls(&mut self) {
+        self.field_ttls = FieldTtls::Ignored;
+    }
+
     pub(super) async fn open(
         mut connection: Connection,
         url: &RedisUrl,
@@ -89,7 +96,8 @@ impl RedisSource {
             Some(info) => info,
             None => read_hello(&mut connection).await?,
         };
-        Ok(RedisSource { connection, database: url.database(), info })
+        let field_ttls = FieldTtls::of(&info);
+        Ok(RedisSource { connection, database: url.database(), info, field_ttls })
     }
 
     /// Sends an outcome for each key. Fails if a replica has lost its primary meanwhile.
@@ -98,7 +106,7 @@ impl RedisSource {
         capacity: Capacity,
         found: mpsc::Sender<Found>,
     ) -> Result<(), RedisError> {
-        walk(&mut self.connection, capacity, found).await?;
+        walk(&mut self.connection, capacity, self.field_ttls, found).await?;
         read_info(&mut self.connection, self.database).await.map(drop)
     }
 }

@@ -7,10 +7,12 @@ use kvorum_dump::Value;
 use kvorum_redis::collections::Collection;
 
 use super::connection::Connection;
+use super::field_ttls::FieldTtls;
 use super::*;
 
 const LIMIT: usize = 32;
 const FLAT: Capacity = Capacity { pair_bytes: LIMIT, string_bytes: 0, has_journals: false };
+const PAGED: Capacity = Capacity { has_journals: true, ..FLAT };
 /// The replies to `MULTI` and the three commands in it, and the start of that to `EXEC`.
 const EXEC: &str = "+OK|+QUEUED|+QUEUED|+QUEUED|*3";
 const ONE_KEY: &str = "*2|$1|0|*1|$1|k";
@@ -23,8 +25,16 @@ fn scripted(lines: &[&str]) -> Connection {
 }
 
 async fn walked(lines: &[&str]) -> Result<Vec<Found>, RedisError> {
+    walked_with(FLAT, FieldTtls::Unused, lines).await
+}
+
+async fn walked_with(
+    capacity: Capacity,
+    field_ttls: FieldTtls,
+    lines: &[&str],
+) -> Result<Vec<Found>, RedisError> {
     let (sender, mut receiver) = mpsc::channel(QUEUE);
-    walk::walk(&mut scripted(lines), FLAT, sender).await?;
+    walk::walk(&mut scripted(lines), capacity, field_ttls, sender).await?;
     Ok(std::iter::from_fn(|| receiver.try_recv().ok()).collect())
 }
 
@@ -104,14 +114,42 @@ async fn a_value_in_parts_is_completed_only_if_it_has_not_changed() {
         (format!("{stream}|{}|{metadata}|:-1|+OK|*0", group("ada")), true),
         (format!("{stream}|{}|+OK|+none", group("bob")), false),
     ] {
-        let (sender, mut receiver) = mpsc::channel(QUEUE);
-        let capacity = Capacity { has_journals: true, ..FLAT };
-        walk::walk(&mut scripted(&[ONE_KEY, &steps]), capacity, sender).await.unwrap();
-        let has_last = std::iter::from_fn(|| receiver.try_recv().ok()).any(|found| {
+        let found = walked_with(PAGED, FieldTtls::Unused, &[ONE_KEY, &steps]).await.unwrap();
+        let has_last = found.into_iter().any(|found| {
             matches!(found, Found::Record(record) if record.values[0].part.unwrap().is_last)
         });
         assert_eq!(has_last, is_complete, "{steps}");
     }
+}
+
+#[tokio::test]
+async fn a_hash_is_skipped_if_a_field_has_a_ttl_unless_the_loss_is_accepted() {
+    let read = format!("+hash|:2|:9|{EXEC}|+hash|:-1|*4|$1|a|$1|1|$1|b|$1|2");
+    let read_again = format!("*2|:-1|:-2|{read}|*2|:-1|:7");
+    for (known, ttls, is_copied) in [
+        (FieldTtls::Unused, "*2|:-1|:4000", false),
+        (FieldTtls::Used, "*2|:-1|:-1", true),
+        (FieldTtls::Ignored, "", true),
+        // A field that is gone may have expired, but only on a server that uses such TTLs.
+        (FieldTtls::Used, &read_again, false),
+        (FieldTtls::Unused, "*2|:-1|:-2", true),
+        (FieldTtls::Unknown, "-ERR unknown command 'HPTTL'", true),
+        (FieldTtls::Unused, "-NOPERM no permissions to run the command", true),
+    ] {
+        let found = walked_with(FLAT, known, &[ONE_KEY, &read, ttls]).await.unwrap();
+        if is_copied {
+            assert!(matches!(found[..], [Found::Record(_)]), "{known:?} {ttls}: {found:?}");
+        } else {
+            assert_eq!(found, skipped(SkipReason::FieldTtl), "{known:?} {ttls}");
+        }
+    }
+    for known in [FieldTtls::Unknown, FieldTtls::Used] {
+        let denied = walked_with(FLAT, known, &[ONE_KEY, &read, "-NOPERM no permissions"]).await;
+        assert!(matches!(denied, Err(RedisError::Refused { command: "HPTTL", .. })));
+    }
+    let in_parts = "+hash|:99|+OK|*2|$1|0|*2|$1|a|$1|1|*1|:4000|+OK";
+    let found = walked_with(PAGED, FieldTtls::Used, &[ONE_KEY, in_parts]).await;
+    assert_eq!(found.unwrap(), skipped(SkipReason::FieldTtl));
 }
 
 #[tokio::test]

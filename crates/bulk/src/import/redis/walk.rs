@@ -1,7 +1,7 @@
 //! Reads every key of a database. Each page of `SCAN` takes four pipelined steps: the types, the
 //! lengths, the memory use of collections, and then each key that may fit in a transaction of its
-//! own. A key that has changed its type in between starts again. Streams and large collections
-//! come last, from `large.rs`.
+//! own. A key that has changed its type in between starts again. Hashes take a fifth step, in
+//! `field_ttls.rs`. Streams and large collections come last, from `large.rs`.
 
 use std::mem;
 
@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 
 use super::connection::{Commands, Connection, Header, Replies, Reply};
 use super::error::MAX_KEY_BYTES;
+use super::field_ttls::{FieldTtls, Fields, Hash};
 use super::large::{self, Fault};
 use super::value::Access;
 use super::{RedisError, SkipReason};
@@ -51,6 +52,9 @@ struct Output {
     changed: Vec<Bytes>,
     /// The keys to read in parts.
     large: Vec<(Bytes, Kind)>,
+    /// The hashes whose fields have yet to be checked for TTLs.
+    hashes: Vec<(Hash, Record)>,
+    field_ttls: FieldTtls,
     capacity: Capacity,
 }
 
@@ -58,9 +62,17 @@ struct Output {
 pub(super) async fn walk(
     connection: &mut Connection,
     capacity: Capacity,
+    field_ttls: FieldTtls,
     found: mpsc::Sender<Found>,
 ) -> Result<(), RedisError> {
-    let mut output = Output { found, changed: Vec::new(), large: Vec::new(), capacity };
+    let mut output = Output {
+        found,
+        changed: Vec::new(),
+        large: Vec::new(),
+        hashes: Vec::new(),
+        field_ttls,
+        capacity,
+    };
     let mut cursor = Bytes::from_static(b"0");
     loop {
         let mut keys;
@@ -71,9 +83,12 @@ pub(super) async fn walk(
             let candidates = read_memory(connection, candidates, &mut output).await?;
             for group in groups(&candidates) {
                 read_values(connection, group, &mut output).await?;
+                check_hashes(connection, &mut output).await?;
             }
             for (key, kind) in mem::take(&mut output.large) {
-                match large::read(connection, &key, kind, capacity.pair_bytes, &output.found).await
+                let Output { field_ttls, found, .. } = &mut output;
+                match large::read(connection, &key, kind, capacity.pair_bytes, field_ttls, found)
+                    .await
                 {
                     Ok(()) => {}
                     Err(Fault::Changed) => output.changed.push(key),
@@ -261,12 +276,32 @@ async fn read_value(
     } else {
         let expiry = u64::try_from(ttl_ms)
             .map_or(Expiry::Unspecified, |ttl_ms| Expiry::At(asked_ms.saturating_add(ttl_ms)));
+        let hash = match &reply {
+            Reply::Strings(elements) if access.kind == Kind::Hash => Some(Hash::new(key, elements)),
+            _ => None,
+        };
         let value = Value::typed(access.kind.tag(), access.encode(reply)?, expiry);
         let record = Record::new(key.clone(), vec![value]);
         if record.size() > output.capacity.pair_bytes && !output.capacity.needs_builder(&record) {
             output.too_large(record.key, access.kind).await;
+        } else if let Some(hash) = hash {
+            output.hashes.push((hash, record));
         } else {
             output.send(Found::Record(record)).await;
+        }
+    }
+    Ok(())
+}
+
+/// Passes on the hashes that were read, unless a field would lose its TTL.
+async fn check_hashes(connection: &mut Connection, output: &mut Output) -> Result<(), RedisError> {
+    let (hashes, records): (Vec<_>, Vec<_>) = mem::take(&mut output.hashes).into_iter().unzip();
+    let results = output.field_ttls.check(connection, &hashes).await?;
+    for (record, fields) in records.into_iter().zip(results) {
+        match fields {
+            Fields::Permanent => output.send(Found::Record(record)).await,
+            Fields::Changed => output.changed.push(record.key),
+            Fields::Expiring => output.skip(record.key, SkipReason::FieldTtl).await,
         }
     }
     Ok(())

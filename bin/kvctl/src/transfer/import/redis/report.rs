@@ -61,17 +61,10 @@ impl<'a> Report<'a> {
                 numbers.join(", ")
             ));
         }
-        if info.hashes_with_field_ttls > 0 {
-            progress.complain(&format!(
-                "note: hash fields in {} have TTLs of their own, which are not copied; these \
-                 fields stay as long as their key",
-                number_of_keys(info.hashes_with_field_ttls)
-            ));
-        }
         if info.is_incomplete {
             progress.complain(&format!(
-                "note: {url} refuses INFO, so a stale replica, TTLs of hash fields and other \
-                 databases go unnoticed; give its user +info"
+                "note: {url} refuses INFO, so a stale replica and other databases go unnoticed; \
+                 give its user +info"
             ));
         }
         let (reasons, skipped) = Default::default();
@@ -136,11 +129,14 @@ impl<'a> Report<'a> {
         }
         let count = |(name, count): (&&str, _)| format!("{}: {count}", name.replace('_', " "));
         let reasons: Vec<_> = self.reasons.iter().map(count).collect();
-        let message = format!(
+        let mut message = format!(
             "cannot import {} of {url} ({}); the others were copied",
             number_of_keys(skipped),
             reasons.join(", ")
         );
+        if self.reasons.contains_key(SkipReason::FieldTtl.name()) {
+            message += ". To copy hashes without the TTLs of their fields, add --accept-loss";
+        }
         Err(Failure::new(Exit::Refused, message))
     }
 }
