@@ -71,6 +71,7 @@ enum Encoding {
 /// Reads a file of JSON objects.
 pub(crate) struct JsonReader<R> {
     objects: Objects<R>,
+    ignores_unknown_fields: bool,
     has_noted_fields: bool,
 }
 
@@ -86,8 +87,9 @@ enum Objects<R> {
 type Rewound<R> = io::Chain<Cursor<Vec<u8>>, R>;
 
 impl<R: BufRead> JsonReader<R> {
-    pub(crate) fn new(text: R) -> JsonReader<R> {
-        JsonReader { objects: Objects::Unread(Some(text)), has_noted_fields: false }
+    pub(crate) fn new(text: R, ignores_unknown_fields: bool) -> JsonReader<R> {
+        let objects = Objects::Unread(Some(text));
+        JsonReader { objects, ignores_unknown_fields, has_noted_fields: false }
     }
 
     /// Returns the line number and text of the next object, or of the invalid input in its place.
@@ -159,23 +161,38 @@ impl<R: BufRead + Send> Parser for JsonReader<R> {
                 note: None,
             }));
         };
-        let (pair, ignored) =
-            parse(&text).map_or_else(|bad| (Err(bad), None), |(pair, ignored)| (Ok(pair), ignored));
-        let note = ignored.filter(|_| !std::mem::replace(&mut self.has_noted_fields, true));
-        Ok(Some(Entry { line, next_line, record: pair, note }))
+        let mut note = None;
+        let record = match parse(&text) {
+            Ok((record, unknown)) if unknown.is_empty() => Ok(record),
+            Ok((record, unknown)) if self.ignores_unknown_fields => {
+                if !self.has_noted_fields {
+                    self.has_noted_fields = true;
+                    note = Some(format!("unknown fields are ignored: {}", unknown.join(", ")));
+                }
+                Ok(record)
+            }
+            // Without a field such as `ttl`, a session would be stored forever.
+            Ok((_, unknown)) => Err(BadLine(format!(
+                "unknown fields would be lost: {}; an expiry belongs in \"expires_at\", and \
+                 --accept-loss ignores the fields",
+                unknown.join(", ")
+            ))),
+            Err(bad) => Err(bad),
+        };
+        Ok(Some(Entry { line, next_line, record, note }))
     }
 }
 
-/// Returns the record, and a note about ignored fields.
-fn parse(text: &[u8]) -> Result<(Record, Option<String>), BadLine> {
+/// Returns the record, and the names of the fields whose data it lacks.
+fn parse(text: &[u8]) -> Result<(Record, Vec<String>), BadLine> {
     let strict = check_json(text).map(|()| serde_json::from_slice::<Object>(text));
     if !matches!(strict, Ok(Ok(_))) && collection::is_collection(text) {
-        return Ok((collection::parse(text)?, None));
+        return Ok((collection::parse(text)?, Vec::new()));
     }
     match strict? {
         // The value is missing or null, and only the loose parser can distinguish the two.
         Ok(Object { value: None, values: None, value_part: None, .. }) => loose::parse(text, ""),
-        Ok(object) => Ok((pair(object)?, None)),
+        Ok(object) => Ok((pair(object)?, Vec::new())),
         Err(error) => loose::parse(text, &error.to_string()),
     }
 }

@@ -28,6 +28,8 @@ pub struct ReadOptions {
     pub value_column: Option<String>,
     /// TSV: reads every backslash literally.
     pub no_escapes: bool,
+    /// JSON: drops unknown fields with a note. By default, an object that has any is a bad line.
+    pub ignore_unknown_fields: bool,
     /// Skips entries that start before this line. Lines count from 1.
     pub from_line: u64,
 }
@@ -157,7 +159,8 @@ impl Reader {
         let length = text.length();
         let position = text.position();
         let tsv = TsvOptions { has_escapes: !options.no_escapes, from_line };
-        let parser = parser(format, text, &head, columns, tsv).map_err(Error::reading)?;
+        let parser = parser(format, text, &head, columns, tsv, options.ignore_unknown_fields)
+            .map_err(Error::reading)?;
         let has_expiries = format == Format::Jsonl && mentions_expiry(&head);
         Ok(Reader {
             parser: Some(parser),
@@ -220,12 +223,13 @@ pub(crate) fn parser(
     head: &[u8],
     columns: Columns,
     options: TsvOptions,
+    ignores_unknown_fields: bool,
 ) -> io::Result<Box<dyn Parser>> {
     let is_old = has_old_line_ends(head) && (format != Format::Tsv || tsv::has_old_line_ends(head));
     let text = if is_old { text.with_newlines() } else { text };
     Ok(match format {
         Format::Tsv => Box::new(TsvReader::new(text, head, options)),
-        Format::Jsonl => Box::new(JsonReader::new(text)),
+        Format::Jsonl => Box::new(JsonReader::new(text, ignores_unknown_fields)),
         Format::Csv => Box::new(CsvReader::open(text, head, columns)?),
     })
 }

@@ -29,7 +29,7 @@ pub(crate) fn read(format: Format, file: &[u8], columns: Columns) -> io::Result<
     let text =
         TextFile::new(io::Cursor::new(file.to_vec()), kvorum_textfile::Encoding::Bytes).unwrap();
     let options = TsvOptions { has_escapes: true, from_line: 1 };
-    let mut reader = parser(format, text, &file[..file.len().min(HEAD)], columns, options)?;
+    let mut reader = parser(format, text, &file[..file.len().min(HEAD)], columns, options, false)?;
     std::iter::from_fn(|| reader.next().transpose()).collect()
 }
 

@@ -239,7 +239,14 @@ fn a_protected_source_is_read_and_mistakes_are_explained() {
 
     assert_fails(&kvctl(&cluster, &format!("import {url} -w all")), 2, "omit -w");
 
-    let limited = kvctl(&cluster, &format!("import redis://copier:s3cret@{address} --ttl 1h"));
+    let import = format!("import redis://copier:s3cret@{address} --ttl 1h");
+    assert_fails(&kvctl(&cluster, &import), 4, "give its user +info, or pass --accept-loss");
+    let shard = RedisServer::start_with(&["--cluster-enabled", "yes"]);
+    let import_shard = format!("import redis://{}", shard.address);
+    assert_fails(&kvctl(&cluster, &import_shard), 4, "every primary, each with --cluster-node");
+    run(&cluster, &format!("{import_shard} --cluster-node"));
+
+    let limited = kvctl(&cluster, &format!("{import} --accept-loss"));
     assert_fails(&limited, 4, "skipped `other`: the Redis user may not read it");
     let mut copy = database(&cluster.node("n1").redis, 0);
     assert!((1..=3600).contains(&copy.run("TTL app:1").integer()));

@@ -195,7 +195,8 @@ pub(crate) struct ImportArgs {
     /// Never expire values that have no expiry in the file, even if the keyspace has a default TTL
     #[arg(long, conflicts_with = "ttl")]
     pub(crate) no_ttl: bool,
-    /// Import keys that would lose something, such as older siblings, instead of skipping them
+    /// Import even if something may be lost: older siblings, unknown JSON fields, or recent writes
+    /// of a Redis that refuses INFO
     #[arg(long)]
     pub(crate) accept_loss: bool,
     /// Start at this line, skipping earlier ones
@@ -206,6 +207,9 @@ pub(crate) struct ImportArgs {
         value_parser = clap::value_parser!(u64).range(1..)
     )]
     pub(crate) from_line: u64,
+    /// redis://: copy only this node's share of a Redis Cluster; repeat it for every primary
+    #[arg(long)]
+    pub(crate) cluster_node: bool,
     /// rediss://: trust the certificates in this PEM file [default: the system's]
     #[arg(long, value_name = "FILE")]
     pub(crate) source_tls_ca: Option<PathBuf>,

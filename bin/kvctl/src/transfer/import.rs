@@ -24,6 +24,9 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
     if args.source_tls_ca.is_some() || args.source_tls_cert.is_some() {
         return Err(redis::needless_tls());
     }
+    if args.cluster_node {
+        return Err(Failure::new(Exit::Usage, "--cluster-node needs a redis:// source; remove it"));
+    }
     let mut stop = interrupt::on_signals();
     let file = Some(args.file.clone()).filter(|file| file != Path::new("-"));
     let name =
@@ -64,6 +67,7 @@ async fn open(file: Option<PathBuf>, args: &ImportArgs) -> Result<Reader, Error>
     options.key_column.clone_from(&args.key);
     options.value_column.clone_from(&args.value);
     options.no_escapes = args.no_escapes;
+    options.ignore_unknown_fields = args.accept_loss;
     options.from_line = args.from_line;
     let opened = tokio::task::spawn_blocking(move || match file {
         Some(file) => Reader::open(&file, options),

@@ -106,6 +106,14 @@ impl Header {
                 let is_unused =
                     |(column, _): &&(usize, String)| *column != value && Some(*column) != end;
                 unused = others.iter().filter(is_unused).map(|(_, name)| name.clone()).collect();
+                // A user who names the value column has chosen to leave out the others.
+                if columns.value.is_none() && !unused.is_empty() {
+                    return Err(format!(
+                        "these columns would be lost: {}; pass --value value to leave them out, \
+                         or --key key to store all columns as JSON",
+                        unused.join(", ")
+                    ));
+                }
                 Layout::Value { value, end }
             }
             None => {

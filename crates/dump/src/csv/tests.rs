@@ -73,7 +73,14 @@ fn other_columns_become_one_object_of_strings() {
     assert_eq!(shown(Format::Csv, file.as_bytes(), by("id", Some("zip"))), [pair(2, "1", "01234")]);
     let entries = read(Format::Csv, file.as_bytes(), by("id", Some("zip"))).unwrap();
     assert_eq!(entries[0].note.as_deref(), Some("these columns are not imported: name"));
-    assert_eq!(csv("key,value,more\na,b,c"), [pair(2, "a", "b")]);
+}
+
+#[test]
+fn columns_are_left_out_only_if_the_value_column_is_named() {
+    let file = b"key,value,ttl\na,b,60";
+    let error = read(Format::Csv, file, Columns::default()).unwrap_err().to_string();
+    assert!(error.starts_with("these columns would be lost: ttl;"), "{error}");
+    assert_eq!(shown(Format::Csv, file, by("key", Some("value"))), [pair(2, "a", "b")]);
 }
 
 #[test]

@@ -8,9 +8,13 @@ use super::{BadLine, Encoding, Object, Record, Value, ValuePart, expiry, pair};
 use crate::Expiry;
 
 const SHAPE: &str = "such as {\"key\":\"a\",\"value\":\"b\"}";
+/// The fields of `kvctl get -o json` that describe the read or a version, and hold no data.
+const READ_METADATA: &[&str] = &["found", "context", "replicas", "version"];
+const VERSION_METADATA: &[&str] = &["actor", "timestamp", "version", "expires_in_ms"];
 
-/// Returns the record, and a note about ignored fields. `error` is the strict parser's error.
-pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Option<String>), BadLine> {
+/// Returns the record, and the names of the fields whose data it lacks. `error` is the strict
+/// parser's error.
+pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Vec<String>), BadLine> {
     if str::from_utf8(text).is_err() {
         let message =
             "the line is not valid UTF-8; --encoding windows-1252 would convert a legacy code page";
@@ -25,8 +29,7 @@ pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Option<String>)
         Ok(Json::Object(fields)) => {
             let mut ignored = Vec::new();
             let object = object(fields, &mut ignored)?;
-            let note = format!("unknown fields are ignored: {}", ignored.join(", "));
-            Ok((pair(object)?, Some(note).filter(|_| !ignored.is_empty())))
+            Ok((pair(object)?, ignored))
         }
         Ok(other) => {
             Err(BadLine(format!("found {}, but expected an object, {SHAPE}", named(&other))))
@@ -44,6 +47,7 @@ pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Option<String>)
 fn object(fields: Map<String, Json>, ignored: &mut Vec<String>) -> Result<Object, BadLine> {
     let mut object = Object::default();
     let mut has_key = false;
+    let metadata = if fields.contains_key("replicas") { READ_METADATA } else { &[] };
     for (name, field) in fields {
         match name.to_lowercase().as_str() {
             "key" => (object.key, has_key) = (text(&name, field)?, true),
@@ -58,6 +62,7 @@ fn object(fields: Map<String, Json>, ignored: &mut Vec<String>) -> Result<Object
                 object.value_part = Some(part);
             }
             "values" => object.values = Some(values(field, ignored)?),
+            _ if field.is_null() || metadata.contains(&name.as_str()) => {}
             _ => ignored.push(name),
         }
     }
@@ -79,11 +84,13 @@ fn values(field: Json, ignored: &mut Vec<String>) -> Result<Vec<Value>, BadLine>
     let value = |element: Json| {
         let Json::Object(fields) = element else { return Err(wrong(&element)) };
         let (mut value, mut encoded, mut expires_at) = (None, Encoding::Utf8, None);
+        let metadata = if fields.contains_key("actor") { VERSION_METADATA } else { &[] };
         for (name, field) in fields {
             match name.to_lowercase().as_str() {
                 "value" => value = Some(text(&name, field)?),
                 "encoding" => encoded = encoding(&name, &field)?,
                 "expires_at" => expires_at = Some(end(&field)?),
+                _ if field.is_null() || metadata.contains(&name.as_str()) => {}
                 _ => ignored.push(name),
             }
         }

@@ -124,9 +124,27 @@ fn names_in_other_letter_case_and_times_in_other_spellings_are_understood() {
 }
 
 #[test]
-fn unknown_fields_are_noted_once_and_ignored() {
+fn an_object_whose_fields_would_be_lost_is_a_bad_line() {
+    for line in [
+        r#"{"key":"a","value":"b","ttl":60}"#,
+        r#"{"key":"a","values":[{"value":"b","expires_in_ms":60}]}"#,
+        r#"{"key":"a","value":"b","memcached_flags":-1}"#,
+    ] {
+        let message = only(line).record.unwrap_err().to_string();
+        assert!(message.starts_with("unknown fields would be lost"), "{message}");
+    }
+    let shown_by_get = r#"{"key":"a","found":true,"values":[{"value":"b","encoding":"utf8",
+        "actor":"00","timestamp":"7.2","expires_at":null,"expires_in_ms":null}],"replicas":{}}"#;
+    for line in [r#"{"key":"a","value":"b","ttl":null}"#, &shown_by_get.replace('\n', "")] {
+        assert!(only(line).record.is_ok(), "{line}");
+    }
+}
+
+#[test]
+fn unknown_fields_are_ignored_on_request_and_noted_once() {
     let file = "{\"key\":\"a\",\"value\":\"b\",\"colour\":\"red\"}\n".repeat(2);
-    let entries = read(Format::Jsonl, file.as_bytes(), Columns::default()).unwrap();
+    let mut reader = JsonReader::new(file.as_bytes(), true);
+    let entries = [(); 2].map(|()| reader.next().unwrap().unwrap());
     assert!(entries[0].note.as_ref().unwrap().ends_with("ignored: colour"));
     assert_eq!((&entries[1].note, entries[1].record.is_ok()), (&None, true));
 }

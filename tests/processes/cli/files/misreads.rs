@@ -67,8 +67,7 @@ fn archives_are_rejected_but_similar_text_is_not() {
 fn ambiguous_input_gets_one_note() {
     let fixture = Fixture::new();
     for (name, file, stored, words) in [
-        ("f.csv", "key,value,Remarks\na,b,c\n", ONE, &["Remarks"][..]),
-        ("f.csv", "a\tb\t\t\n", ONE, &["each row is a key and its value"]),
+        ("f.csv", "a\tb\t\t\n", ONE, &["each row is a key and its value"][..]),
         ("f.tsv", "id\tname\ttown\n7\tA\tB\n", r"A\tB", &["line 1", "--format csv --key id"]),
         ("f.tsv", "a\tb\t\t\nc\td\t\t\n", r"b\t\t", &["line 1", "empty columns"]),
         ("f.tsv", "a\tC:\\temp\nb\tC:\\new\n", r"C:\temp", &["decoded", "--no-escapes"]),
@@ -107,4 +106,22 @@ fn json_takes_any_rfc_3339_time_and_names_a_null_value() {
     );
     let (_, output) = fixture.import("null.jsonl", br#"{"key":"a","value":null}"#, &[]);
     assert_words(&output, &["\"value\" is null"]);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn fields_and_columns_are_dropped_only_on_request() {
+    let fixture = Fixture::new();
+    for (name, file, flags) in [
+        ("f.csv", "key,value,ttl\na,b,60\n", &["--value", "value"][..]),
+        ("f.jsonl", r#"{"key":"a","value":"b","ttl":60}"#, &["--accept-loss"]),
+    ] {
+        let (found, refused) = fixture.import(name, file.as_bytes(), &[]);
+        assert_eq!((refused.status.code(), found.as_str()), (Some(4), ""), "{file}");
+        assert_words(&refused, &["would be lost: ttl", flags[0]]);
+        let (found, output) = fixture.import(name, file.as_bytes(), flags);
+        assert_success(&output, file);
+        assert_eq!(found, ONE);
+        assert_words(&output, &["ttl"]);
+    }
 }

@@ -5,8 +5,8 @@ mod report;
 use std::io;
 
 use kvorum_bulk::{
-    RedisError, RedisImportError, RedisSource, RedisUrl, find_or_create_database, import_redis,
-    is_database,
+    RedisError, RedisImportError, RedisInfo, RedisSource, RedisUrl, find_or_create_database,
+    import_redis, is_database,
 };
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{ClientTls, IdentityFiles, KeyspaceDescription, Placement};
@@ -35,6 +35,7 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Re
     // The source comes first, so that a wrong address creates no keyspace.
     let source = RedisSource::connect(&url, tls(&url, args)?.as_ref(), target.timeout).await;
     let source = source.map_err(|error| unreadable(&url, &error))?;
+    check_completeness(&url, source.info(), args)?;
     let keyspace = keyspace(target, &url).await?;
     if args.write.is_some() && keyspace.keyspace.is_strong() {
         let message = format!("`{}` is strong, and always uses a quorum; omit -w", target.keyspace);
@@ -55,6 +56,21 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Re
 pub(super) fn needless_tls() -> Failure {
     let message = "--source-tls-ca and --source-tls-cert need a source that starts with rediss://";
     Failure::new(Exit::Usage, message)
+}
+
+/// Refuses a source whose copy could be partial or stale, because exit code 0 would tell the user
+/// that Redis can be shut down.
+fn check_completeness(url: &RedisUrl, info: &RedisInfo, args: &ImportArgs) -> Result<(), Failure> {
+    let why = if info.is_cluster_node && !args.cluster_node {
+        "it is one node of a Redis Cluster, and has only some of its keys; import from every \
+         primary, each with --cluster-node"
+    } else if info.is_incomplete && !args.accept_loss {
+        "it refuses INFO, so it could be a stale replica; give its user +info, or pass \
+         --accept-loss"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(Exit::Refused, format!("cannot import {url}: {why}")))
 }
 
 /// The first flag that has a meaning only for files.

@@ -86,9 +86,9 @@ fn scores_may_be_numbers_and_the_expiry_a_date() {
 
 #[test]
 fn a_type_next_to_a_string_is_an_unknown_field() {
-    let (record, note) = jsonl::parse(br#"{"key":"k","type":"hash","value":"5d41"}"#).unwrap();
+    let (record, unknown) = jsonl::parse(br#"{"key":"k","type":"hash","value":"5d41"}"#).unwrap();
     assert_eq!(record.values, [Value::new("5d41".into(), Expiry::Unspecified)]);
-    assert_eq!(note.unwrap(), "unknown fields are ignored: type");
+    assert_eq!(unknown, ["type"]);
 }
 
 #[test]
