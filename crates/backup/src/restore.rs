@@ -6,6 +6,7 @@
 mod decide;
 mod error;
 mod floor;
+mod guarantees;
 mod job;
 mod join;
 mod paged;
@@ -52,7 +53,8 @@ pub struct RestoreOptions {
     /// skipped.
     pub revive_expired: Option<Duration>,
     /// Restores the newest siblings of a key that has more than can be written. By default such a
-    /// key is [skipped](RestoreCounts::skipped).
+    /// key is [skipped](RestoreCounts::skipped). Also restores into a keyspace with
+    /// [weaker guarantees](RestoreError::WeakerGuarantees).
     pub accept_loss: bool,
 }
 

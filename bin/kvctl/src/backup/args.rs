@@ -233,8 +233,9 @@ unless -k is given. Missing keyspaces are created with their settings. Without
 of the same restore wrote. Pause scheduled backups first. After a failure or
 Ctrl-C, repeat the command with --backup ID, so that it uses the same backup.
 
-An existing keyspace keeps its placement. If the backup has another, its keys
-may be sorted on disk: TMPDIR needs room for twice their size.
+An existing keyspace keeps its mode and placement. If they guarantee less than
+the backup's, the restore needs --accept-loss. For another placement, keys may
+be sorted on disk: TMPDIR needs room for twice their size.
 
 Exits with 1 if there is no such backup or keyspace, with 3 if the cluster or
 the bucket is unavailable, and with 4 if the restore is rejected, or has skipped
@@ -257,7 +258,7 @@ pub(crate) struct RestoreArgs {
     /// Also restore the values that have expired since the backup, with this TTL, such as 1d
     #[arg(long, value_name = "TTL", value_parser = duration::parse_positive)]
     pub(crate) revive_expired: Option<Duration>,
-    /// Restore the newest siblings of a key that has too many, instead of skipping the key
+    /// Accept a weaker mode or placement, and only the newest siblings of a key that has too many
     #[arg(long)]
     pub(crate) accept_loss: bool,
     /// Also restore the users, with their rights and tokens

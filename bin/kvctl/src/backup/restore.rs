@@ -152,6 +152,7 @@ fn explain(error: RestoreError) -> Failure {
         | RestoreError::Denied { .. }
         | RestoreError::PairTooLarge { .. }
         | RestoreError::NeedsJournal { .. }
+        | RestoreError::WeakerGuarantees { .. }
         | RestoreError::Mode { .. } => Exit::Refused,
         _ => Exit::Other,
     };

@@ -82,6 +82,19 @@ pub enum RestoreError {
         /// One such key.
         key: Bytes,
     },
+    /// An existing keyspace has a mode or a placement that guarantees less than the backup's.
+    /// Nothing was written.
+    #[error(
+        "keyspace `{keyspace}` has {loss}; nothing was written. Drop the keyspace, restore into a \
+         new one with --into, or pass --accept-loss"
+    )]
+    #[non_exhaustive]
+    WeakerGuarantees {
+        /// The target keyspace.
+        keyspace: String,
+        /// The difference, and its consequence.
+        loss: String,
+    },
     /// The user lacks a right that the restore needs. Nothing was written.
     #[error(
         "user `{user}` may not {action} keyspace `{keyspace}`; nothing was written. Run \

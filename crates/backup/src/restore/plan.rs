@@ -7,6 +7,7 @@ use kvorum_client::{Client, KeyspaceDescription, Outline};
 use kvorum_ring::{Partitions, Placement};
 
 use super::floor::Floor;
+use super::guarantees::Guarantees;
 use super::job::Job;
 use super::rights::Caller;
 use super::select::select;
@@ -119,6 +120,12 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         {
             let (keyspace, needed) = (name.clone(), survey.pair_bytes);
             return Err(RestoreError::PairTooLarge { keyspace, needed, limit });
+        }
+        let saved_guarantees = Guarantees { mode: &source.mode, placement: source.placement };
+        if let Some(loss) = saved_guarantees.lost_in(Guarantees { mode: &mode, placement })
+            && !self.options.accept_loss
+        {
+            return Err(RestoreError::WeakerGuarantees { keyspace: name.clone(), loss });
         }
         self.warn_of_losses(source, &job, &survey);
 
