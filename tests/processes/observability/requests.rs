@@ -177,7 +177,7 @@ fn the_counters_match_the_totals_of_kvbench_while_a_node_is_killed() {
     let history = cluster.path("history.jsonl");
     let mut run = kvbench(
         "run --workload a -w all --no-retries --connections 2 --clients 8 --rate 400 --warm-up 0s \
-         --duration 10m --timeout 30s",
+         --duration 10m --timeout 30s --force",
     );
     run.arg("--record").arg(&history);
     let run = Process::start("kvbench", run);

@@ -9,7 +9,7 @@ use super::{Backend, Connections, Target};
 use crate::Error;
 use crate::workload::Dataset;
 use crate::workload::keys::Keys;
-use crate::workload::values::may_be_generated;
+use crate::workload::values::{TRAILER, is_generated};
 
 /// The number of records that are read at the start of a dataset, and again across its rest.
 /// Reading all would double the time of a load, and warm the caches before a run.
@@ -45,6 +45,7 @@ async fn check_records(store: &Store, keyspace: &str, dataset: Dataset) -> Resul
     let mut keys = Keys::new(store.placement(keyspace).await);
     let reading = GetOptions::new().level(Level::One);
     let options = RequestOptions { reading, ..RequestOptions::default() };
+    let mut has_short_records = false;
     for records in sample(dataset.records).chunks(CONCURRENT_READS) {
         let mut reads = JoinSet::new();
         for record in records {
@@ -55,14 +56,19 @@ async fn check_records(store: &Store, keyspace: &str, dataset: Dataset) -> Resul
         }
         for (key, result) in reads.join_all().await {
             match result {
-                Ok(Some(value)) if !may_be_generated(&value, dataset.value_size) => {
+                Ok(None) => {}
+                // Short values are slow to recognise, so the first stands for all.
+                Ok(Some(value)) if value.len() < TRAILER && has_short_records => {}
+                Ok(Some(value)) if is_generated(&value, dataset.seed) => {
+                    has_short_records |= value.len() < TRAILER;
+                }
+                Ok(Some(_)) => {
                     let key = key.escape_ascii();
                     return Err(Error::Invalid(format!(
                         "the key {key} holds another program's value, which would be overwritten; \
                          {ADVICE}"
                     )));
                 }
-                Ok(_) => {}
                 Err(error) if error.is_denied() => return Ok(()),
                 Err(source) => {
                     let context = "cannot check the records before writing them".to_owned();

@@ -80,10 +80,14 @@ impl Values {
     }
 }
 
-/// Whether a generator may have written `value`. One that is too short for the marker counts only
-/// if `sizes` are that short too.
-pub(crate) fn may_be_generated(value: &[u8], sizes: ValueSize) -> bool {
-    if value.len() < TRAILER { sizes.shortest < TRAILER } else { value.ends_with(MARK) }
+/// Whether a generator has written `value`. One that is too short for a trailer is searched in the
+/// pool of `seed`, which takes milliseconds.
+pub(crate) fn is_generated(value: &[u8], seed: u64) -> bool {
+    if value.len() >= TRAILER {
+        return value.ends_with(MARK);
+    }
+    let values = Values::new(ValueSize { shortest: 0, longest: TRAILER }, seed);
+    value.is_empty() || values.pool.windows(value.len()).any(|window| window == value)
 }
 
 /// A JSON string that identifies a value: its random number or, if it has no trailer, a checksum.
