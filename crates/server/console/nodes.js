@@ -92,7 +92,7 @@ function ago(ms) {
 function commands({ name, partitions, weight, state: memberState }, isLost) {
   if (isLost) {
     return [
-      ["Move its replicas to the node NEW", kvctl("node replace", [name, "NEW"])],
+      ["Replace it with NEW, if it is lost", kvctl("node replace --lost", [name, "NEW"])],
       ["Remove it, if it is permanently lost", kvctl("node remove --lost", [name])],
     ];
   }

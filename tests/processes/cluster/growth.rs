@@ -182,7 +182,9 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
     });
     let refused = cluster.kvctl("n1", &["node", "leave", "n3"]);
     assert_eq!(refused.status.code(), Some(4), "{refused:?}");
-    cluster.run("n1", &["node", "replace", "n3", "n4"]);
+    let refused = cluster.kvctl("n1", &["node", "replace", "n3", "n4"]);
+    assert_eq!(refused.status.code(), Some(4), "{refused:?}");
+    cluster.run("n1", &["node", "replace", "n3", "n4", "--lost"]);
     cluster.wait_until_rebalanced("n1", 3);
     cluster.assert_filled("n4", 300);
     let layout = cluster.layout("n1").unwrap();
@@ -279,7 +281,7 @@ mod acceptance {
             let is = |name: &str, state: &str| states.contains(&(name.into(), state.into()));
             (is("n4", "down") && is("n5", "up")).then_some(())
         });
-        cluster.run("n1", &["node", "replace", "n4", "n5"]);
+        cluster.run("n1", &["node", "replace", "n4", "n5", "--lost"]);
         cluster.node_mut("n1").kill();
         cluster.node_mut("n1").restart();
         cluster.wait_until_rebalanced("n2", 4);

@@ -300,22 +300,3 @@ fn require_live(unanswered: &[Unanswered]) -> Result<(), Failure> {
     let message = format!("cannot ask {}: {error}; {advice}", quoted(name.as_bytes()));
     Err(Failure::new(Exit::Unavailable, message))
 }
-
-/// Copies that are set aside do not move with a node's partitions.
-pub(super) async fn warn_of_copies(target: &Target, leaving: &[String]) {
-    let admin = target.client.admin();
-    // One node can tell that there are none. If it fails, the change itself will say why.
-    if !admin.health().await.is_ok_and(|health| !health.warnings.is_empty()) {
-        return;
-    }
-    let copies = admin.journal_copies().await.unwrap_or_default().copies;
-    for name in leaving {
-        if copies.iter().any(|copy| copy.id.is_some() && copy.node == *name) {
-            KVCTL.complain(&format!(
-                "warning: {} has set aside copies of journals, which do not move; export them \
-                 before you stop it (`kvctl history list`)",
-                quoted(name.as_bytes())
-            ));
-        }
-    }
-}

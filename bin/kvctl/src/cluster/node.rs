@@ -33,12 +33,13 @@ node gets its old partitions back, which recovers the writes that only it had.")
 
 A node keeps serving until its data has been handed off. `kvctl status` then
 shows it as left, and it can be stopped. If it is restarted, it rejoins, unless
---keep-out was given. `kvctl node add` adds it back at any time.")]
+--keep-out was given. `kvctl node add` adds it back at any time. A node that has
+set copies aside (`kvctl history list`) leaves only with --force.")]
     Leave {
         /// Names of the nodes to decommission
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Proceed even if this reduces the number or the spread of replicas
+        /// Proceed even if this reduces the number or the spread of replicas, or abandons copies
         #[arg(long)]
         force: bool,
         /// Do not rejoin after a restart, until `kvctl node add`
@@ -71,16 +72,21 @@ serves stale values for reads that need no other replica.")]
     #[command(after_help = "Examples:
   kvnode run --name n7 --join manual --seeds ...    on the new machine
   kvctl node replace n3 n7 --wait                   then n3 can be stopped
+  kvctl node replace n3 n7 --lost                   if n3 will never come back
 
-No other replicas move. If n3 is down, it is removed, and writes that only it
-acknowledged are lost. So if it can come back with its data, start it first.
-Otherwise, make sure that it is stopped, and not just partitioned.")]
+No other replicas move. n3 must be up, unless --lost is given: writes that only
+it acknowledged are then lost. Make sure that a lost node is stopped, and not
+just partitioned. A node that has set copies aside (`kvctl history list`) is
+replaced only with --force.")]
     Replace {
         /// Name of the node to replace
         old: String,
         /// Name of the replacement node
         new: String,
-        /// Proceed even if this reduces the number or the spread of replicas
+        /// If the old node is down, confirm that its data is lost
+        #[arg(long)]
+        lost: bool,
+        /// Proceed even if this reduces the number or the spread of replicas, or abandons copies
         #[arg(long)]
         force: bool,
     },
@@ -114,7 +120,8 @@ impl NodeCommand {
         match *self {
             Self::Add { .. } | Self::Remove { .. } => options,
             Self::Leave { force, keep_out, .. } => options.force(force).keep_out(keep_out),
-            Self::Replace { force, .. } | Self::Set { force, .. } => options.force(force),
+            Self::Replace { force, lost, .. } => options.force(force).lost(lost),
+            Self::Set { force, .. } => options.force(force),
         }
     }
 
@@ -146,8 +153,5 @@ impl From<NodeCommand> for NodeChange {
 pub(crate) async fn run(target: &Target, command: NodeCommand, waits: bool) -> Result<(), Failure> {
     let action = command.action();
     let options = command.options();
-    if let NodeCommand::Leave { names, .. } = &command {
-        super::history::warn_of_copies(target, names).await;
-    }
     layout::change(target, command.into(), options, &action, waits).await
 }

@@ -100,7 +100,8 @@ pub enum NodeChange {
         /// Proceed even if some partitions have no other replica. They restart empty.
         force: bool,
     },
-    /// Moves all replicas of one node, which may be lost, to another node.
+    /// Moves all replicas of one node to another node. If the old one is down, this needs
+    /// [`NodeChangeOptions::lost`].
     Replace {
         /// The name of the node to replace.
         old: String,
@@ -127,16 +128,18 @@ pub enum NodeChange {
 pub struct NodeChangeOptions {
     force: bool,
     keep_out: bool,
+    lost: bool,
 }
 
 impl NodeChangeOptions {
-    /// Creates the default options: no force, and no keep-out.
+    /// Creates the default options, which are all off.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Applies the change even if it reduces the number or the spread of replicas.
+    /// Applies the change even if it reduces the number or the spread of replicas, or abandons
+    /// copies of journals that a node has set aside.
     #[must_use]
     pub fn force(self, force: bool) -> Self {
         Self { force, ..self }
@@ -146,6 +149,13 @@ impl NodeChangeOptions {
     #[must_use]
     pub fn keep_out(self, keep_out: bool) -> Self {
         Self { keep_out, ..self }
+    }
+
+    /// With [`NodeChange::Replace`]: if the old node is down, it is removed, and the writes that
+    /// only it has are lost.
+    #[must_use]
+    pub fn lost(self, lost: bool) -> Self {
+        Self { lost, ..self }
     }
 }
 
@@ -253,7 +263,7 @@ impl Client {
     async fn ask_for_nodes(
         &self,
         change: NodeChange,
-        NodeChangeOptions { force, keep_out }: NodeChangeOptions,
+        NodeChangeOptions { force, keep_out, lost }: NodeChangeOptions,
         plan: bool,
     ) -> Result<v1::ShowLayoutResponse, Error> {
         if keep_out {
@@ -263,7 +273,7 @@ impl Client {
                 return Err(needs_upgrade(state, "keeping nodes out", EXTENDED_LAYOUT_PROTOCOL));
             }
         }
-        let change = Some(to_wire(change, keep_out));
+        let change = Some(to_wire(change, keep_out, lost));
         self.change_layout(v1::ChangeNodesRequest { change, plan, force, timeout_ms: 0 }).await
     }
 
@@ -295,7 +305,7 @@ fn needs_upgrade(state: ClusterState, feature: &str, protocol: u32) -> Error {
     Error::Invalid { endpoint: state.answered_by, message }
 }
 
-fn to_wire(change: NodeChange, keep_out: bool) -> v1::change_nodes_request::Change {
+fn to_wire(change: NodeChange, keep_out: bool, lost: bool) -> v1::change_nodes_request::Change {
     use v1::change_nodes_request::Change;
     match change {
         NodeChange::Add { name, weight } => Change::Add(v1::AddNode { name, weight }),
@@ -303,7 +313,7 @@ fn to_wire(change: NodeChange, keep_out: bool) -> v1::change_nodes_request::Chan
             Change::Leave(v1::LeaveNodes { names, force, keep_out })
         }
         NodeChange::Remove { name, force } => Change::Remove(v1::RemoveNode { name, force }),
-        NodeChange::Replace { old, new } => Change::Replace(v1::ReplaceNode { old, new }),
+        NodeChange::Replace { old, new } => Change::Replace(v1::ReplaceNode { old, new, lost }),
         NodeChange::Set { name, weight, dc, rack } => {
             Change::Set(v1::SetNode { name, weight, dc, rack })
         }

@@ -56,7 +56,7 @@ impl World {
                     NodeChange::Replace { .. } => !self.simulation.has_mistakes(),
                     _ => true,
                 };
-                let request = LayoutRequest::from(change);
+                let request = LayoutRequest::from(change).confirming_loss();
                 let request = if is_forced { request.forced() } else { request };
                 self.commands.insert(ticket);
                 let (process, disk) = self.hosts[host].running();

@@ -127,7 +127,8 @@ impl World {
     }
 
     pub(super) fn command(&mut self, host: HostIndex, change: NodeChange) {
-        let (ticket, request) = (self.env.identities.next(), LayoutRequest::from(change).forced());
+        let ticket = self.env.identities.next();
+        let request = LayoutRequest::from(change).forced().confirming_loss();
         self.commands.insert(ticket);
         let (process, disk) = self.hosts[host].running();
         let change = ClusterChange::Layout(request);

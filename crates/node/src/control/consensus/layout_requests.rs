@@ -73,6 +73,7 @@ pub struct LayoutRequest {
     action: Action,
     force: bool,
     keep_out: bool,
+    is_loss_confirmed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -86,30 +87,35 @@ enum Action {
 impl From<NodeChange> for LayoutRequest {
     fn from(change: NodeChange) -> Self {
         let force = matches!(change, NodeChange::Leave { is_forced: true, .. });
-        Self { action: Action::Nodes(change), force, keep_out: false }
+        Self { force, ..Self::new(Action::Nodes(change)) }
     }
 }
 
 impl LayoutRequest {
+    fn new(action: Action) -> Self {
+        Self { action, force: false, keep_out: false, is_loss_confirmed: false }
+    }
+
     /// Limits the bytes that each node fetches per second while rebalancing; 0 means automatic.
     #[must_use]
     pub fn transfer_rate(bytes_per_second: u64) -> Self {
-        Self { action: Action::TransferRate(bytes_per_second), force: false, keep_out: false }
+        Self::new(Action::TransferRate(bytes_per_second))
     }
 
     /// Names the data centre whose replicas should lead; `None` spreads the leaders over all.
     #[must_use]
     pub fn leading_centre(dc: Option<Arc<str>>) -> Self {
-        Self { action: Action::LeadingCentre(dc), force: false, keep_out: false }
+        Self::new(Action::LeadingCentre(dc))
     }
 
     /// Lets the partitions that have lost every copy start again empty.
     #[must_use]
     pub fn accept_data_loss() -> Self {
-        Self { action: Action::AcceptDataLoss, force: false, keep_out: false }
+        Self::new(Action::AcceptDataLoss)
     }
 
-    /// Applies the change even if it reduces the number or the spread of replicas.
+    /// Applies the change even if it reduces the number or the spread of replicas, or abandons
+    /// copies of journals that a node has set aside.
     #[must_use]
     pub fn forced(self) -> Self {
         Self { force: true, ..self }
@@ -119,6 +125,13 @@ impl LayoutRequest {
     #[must_use]
     pub fn keeping_out(self) -> Self {
         Self { keep_out: true, ..self }
+    }
+
+    /// With [`NodeChange::Replace`]: if the old node is down, it is removed as lost. Otherwise the
+    /// request is refused then.
+    #[must_use]
+    pub fn confirming_loss(self) -> Self {
+        Self { is_loss_confirmed: true, ..self }
     }
 }
 
@@ -204,6 +217,7 @@ pub(in crate::control) fn with_request(
         }
         Action::Nodes(change) => resolve(topo, current, change)?,
     };
+    check_for_loss(topo, current, request, &change)?;
     let (excluded, reason) = match &change {
         LayoutChange::Leave(nodes) if request.keep_out => (&nodes[..], ExclusionReason::KeptOut),
         LayoutChange::Remove { node, .. }
@@ -221,6 +235,43 @@ pub(in crate::control) fn with_request(
         };
         Ok(excluded.iter().fold(next, |next, node| next.excluding(before, *node, reason)))
     })?)
+}
+
+/// Refuses a change that may lose acknowledged writes, unless the request names that loss.
+fn check_for_loss(
+    topo: Topology<'_>,
+    current: &Cluster,
+    request: &LayoutRequest,
+    change: &LayoutChange,
+) -> Result<(), ChangeError> {
+    let departing = match change {
+        LayoutChange::Leave(nodes) => &nodes[..],
+        LayoutChange::Replace { old: node, .. }
+        | LayoutChange::Set { node, weight: Some(0), .. } => core::slice::from_ref(node),
+        _ => return Ok(()),
+    };
+    let is_lost = matches!(change, LayoutChange::Replace { is_lost: true, .. });
+    for member in current.members().iter().filter(|member| departing.contains(&member.id)) {
+        let name = &member.name;
+        // The node may merely be restarting, and the operator may take it to be up.
+        if is_lost && !request.is_loss_confirmed {
+            return Err(ChangeError::refused(format!(
+                "{name} is down and cannot hand off its data: start it, or pass --lost to give up \
+                 the writes that only it has"
+            )));
+        }
+        // Such copies belong to no partition, so nothing hands them off.
+        let has_copies =
+            topo.members.histories(member.id).is_some_and(|copies| copies.set_aside > 0);
+        if has_copies && !is_lost && !request.force {
+            return Err(ChangeError::refused(format!(
+                "{name} has set aside copies of journals, which do not move, and may hold writes \
+                 that no other node has: export and drop them (`kvctl history list`), or pass \
+                 --force"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn with_leading_centre(

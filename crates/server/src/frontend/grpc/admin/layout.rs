@@ -111,8 +111,10 @@ pub(super) fn request_from_wire(
             Change::Remove(v1::RemoveNode { name, force }) => {
                 NodeChange::Remove { name: name.into(), is_forced: force }
             }
-            Change::Replace(v1::ReplaceNode { old, new }) => {
-                NodeChange::Replace { old: old.into(), new: new.into() }
+            Change::Replace(v1::ReplaceNode { old, new, lost }) => {
+                let change = NodeChange::Replace { old: old.into(), new: new.into() };
+                let request = LayoutRequest::from(change);
+                return Ok(if lost { request.confirming_loss() } else { request });
             }
             Change::Set(v1::SetNode { name, weight, dc, rack }) => NodeChange::Set {
                 name: name.into(),
