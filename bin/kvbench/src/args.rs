@@ -185,7 +185,7 @@ pub(crate) enum Output {
 pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::Error> {
     let matches = Args::command().try_get_matches_from(args)?;
     let mut args = Args::from_arg_matches(&matches)?;
-    crate::KVBENCH.warn_of_slips(&matches, &["assert", "chaos", "find_rate"]);
+    crate::KVBENCH.check_variables(&matches)?;
     if let (Command::Run(run), Some((_, flags))) = (&mut args.command, matches.subcommand()) {
         run.complete(flags.value_source("records") != Some(ValueSource::DefaultValue));
     }

@@ -198,11 +198,11 @@ returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help."
   kvctl scan --prefix user: --keys-only -r one
   kvctl scan -o json
 
-Prints key<TAB>value lines, in the format that import reads. Each sibling of
-a key has its own line, the newest last. Keys are ordered by partition, then by
-key. A scan is not a snapshot: concurrent writes may or may not be included. An
-empty result is not an error. Redis collections are shown as in get, which
-import does not read: use export to copy them.
+Prints key<TAB>value lines. A key with siblings has a line for each, with the
+newest last. Keys are ordered by partition, then by key. A scan is not a
+snapshot: concurrent writes may or may not be included. An empty result is not
+an error. Redis collections are shown as in get. To copy data, use export,
+which keeps types and TTLs.
 
 JSON output is one document with all entries (`rows`), and the replica counts of
 the page with the fewest responses (`replicas`). In a strong keyspace with
@@ -246,7 +246,7 @@ tsv: key<TAB>value. Tab, newline, carriage return and backslash are escaped as
 jsonl (also .ndjson, .json): objects {\"key\":..,\"value\":..}, one per line or
 in an array. Data that is not UTF-8 needs \"key_encoding\":\"base64\" or
 \"encoding\":\"base64\". \"expires_at\" is in milliseconds since 1970; null
-means no expiry.
+means no expiry. An object with unknown fields needs --accept-loss.
 csv: the header names the columns. Without a header, the two columns are key and
 value.
 
@@ -642,7 +642,7 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
         _ => Ok(()),
     };
     checked.map_err(|message| clap::Error::raw(ErrorKind::ArgumentConflict, message))?;
-    KVCTL.warn_of_slips(&matches, &["at"]);
+    KVCTL.check_variables(&matches)?;
     let covers_all_keyspaces =
         matches!(args.command, Command::Repair(_) | Command::Compact { .. } | Command::Verify);
     if is_typed && covers_all_keyspaces {

@@ -3,18 +3,15 @@
 use std::io::Write;
 
 use crate::args::LayerArgs;
-use crate::{Failure, KVNODE, month_warnings, warn_about_unknown_variables};
+use crate::{Failure, KVNODE, check_environment};
 
 pub(crate) fn config(args: &LayerArgs) -> Result<(), Failure> {
-    warn_about_unknown_variables();
+    check_environment()?;
     let mut settings = args.load().map_err(Failure::usage)?;
     let detected = settings.detect_addresses();
     settings.validate().map_err(Failure::usage)?;
     if let Err(error) = detected {
         KVNODE.complain(&format!("warning: {error}"));
-    }
-    for warning in month_warnings(&settings) {
-        KVNODE.complain(&format!("warning: {warning}"));
     }
     let mut out = std::io::stdout();
     match out.write_all(settings.to_annotated_toml().as_bytes()).and_then(|()| out.flush()) {

@@ -10,10 +10,10 @@ use kvorum_devcluster::{Cluster, Directory, Event, Node, shell_command};
 
 use crate::args::DevArgs;
 use crate::flags::Flags;
-use crate::{Failure, KVNODE, warn_about_unknown_variables};
+use crate::{Failure, KVNODE, check_environment};
 
 pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
-    warn_about_unknown_variables();
+    check_environment()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let directory = Directory::new(&args.dir);
     if args.add {

@@ -11,8 +11,8 @@ mod run;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
-use kvorum_cli::{Exit, Program, duration};
-use kvorum_server::config::{Setting, Settings, unknown_variable_warnings};
+use kvorum_cli::{Exit, Program};
+use kvorum_server::config::check_variables;
 
 use args::{Args, Command};
 
@@ -38,21 +38,12 @@ fn main() -> ExitCode {
     }
 }
 
-/// Prints the warnings to standard error, for commands that do not set up logging.
-fn warn_about_unknown_variables() {
-    for warning in unknown_variable_warnings(std::env::vars_os()) {
+/// Checks the environment, for commands that do not set up logging.
+fn check_environment() -> Result<(), Failure> {
+    for warning in check_variables(std::env::vars_os()).map_err(Failure::usage)? {
         KVNODE.complain(&format!("warning: {warning}"));
     }
-}
-
-/// A warning for each duration in `settings` that has the unit `M`.
-fn month_warnings(settings: &Settings) -> Vec<String> {
-    let warning = |setting: &Setting| {
-        let warning = duration::month_warning(settings.get(setting.key())?)?;
-        Some(format!("{}: {warning}", settings.origin(setting.key())?))
-    };
-    let durations = Setting::all().iter().filter(|setting| setting.placeholder() == "DURATION");
-    durations.filter_map(warning).collect()
+    Ok(())
 }
 
 /// A command's error and the corresponding exit code.

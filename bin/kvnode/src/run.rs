@@ -5,17 +5,18 @@ use std::io::Write;
 use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, anyhow};
-use kvorum_server::config::unknown_variable_warnings;
+use kvorum_server::config::check_variables;
 use kvorum_server::{BootstrapSetting, ServerError};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::Failure;
 use crate::args::RunArgs;
-use crate::{Failure, month_warnings};
 
 /// Overrides the peer protocol versions that a node supports, for upgrade tests.
 const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
 
 pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
+    let warnings = check_variables(std::env::vars_os()).map_err(Failure::usage)?;
     let mut settings = args.layers.load().map_err(Failure::usage)?;
     let detected = settings.detect_addresses();
     let mut validated = settings.validate().map_err(Failure::usage)?;
@@ -25,8 +26,6 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
         validated.tuning.peer_protocols = protocols(&range).map_err(Failure::usage)?;
     }
     start_log(&validated.log_filter, validated.log_json)?;
-    let mut warnings = unknown_variable_warnings(std::env::vars_os());
-    warnings.extend(month_warnings(&settings));
     for warning in warnings {
         tracing::warn!("{warning}");
     }

@@ -1,4 +1,5 @@
-//! Durations on the command line: `500ms`, `30s`, `5m`, `2h`, and any other humantime syntax.
+//! Durations on the command line: `500ms`, `30s`, `5m`, `2h`, and any other humantime syntax
+//! except the unit `M`.
 
 use std::time::Duration;
 
@@ -9,6 +10,10 @@ use std::time::Duration;
 pub fn parse(text: &str) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text)
         .map_err(|_| "expected a duration such as 500ms, 30s, 5m or 2h")?;
+    // humantime reads `M` as months, which is 43,834 times the minutes that a user may mean.
+    if text.contains('M') {
+        return Err("M is ambiguous; write m for minutes, or months".into());
+    }
     // Timeouts and TTLs are sent as whole milliseconds.
     let is_whole = duration.subsec_nanos().is_multiple_of(1_000_000);
     if is_whole { Ok(duration) } else { Err("1ms is the smallest unit".into()) }
@@ -27,34 +32,16 @@ pub fn parse_positive(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// A warning if `text` has a duration with the unit `M`, which means months and is easily taken for
-/// minutes.
-#[must_use]
-pub fn month_warning(text: &str) -> Option<String> {
-    let is_unit = |at: usize| {
-        text[..at].trim_end().ends_with(|before: char| before.is_ascii_digit())
-            && !text[at + 1..].starts_with(char::is_alphabetic)
-    };
-    if !text.match_indices('M').any(|(at, _)| is_unit(at)) {
-        return None;
-    }
-    Some(format!(
-        "the M in `{text}` means months; write m for minutes, or months to avoid this warning"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn only_a_capital_m_as_a_unit_causes_a_warning() {
-        for text in ["5M", "5 M", "1h30M", "1M2d", "2M ago", "p99<1M"] {
-            assert!(month_warning(text).is_some(), "{text}");
+    fn a_capital_m_is_refused() {
+        for text in ["5M", "5 M", "1h30M", "1M2d"] {
+            assert!(parse(text).unwrap_err().contains("m for minutes, or months"), "{text}");
         }
-        for text in ["5m", "5months", "5ms", "5MiB", "M", "2026-03-01 14:30"] {
-            assert_eq!(month_warning(text), None, "{text}");
-        }
+        assert_eq!(parse("5months").unwrap().as_secs() / 86_400, 152);
     }
 
     #[test]

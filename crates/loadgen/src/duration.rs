@@ -6,6 +6,9 @@ use std::time::Duration;
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text)
         .map_err(|_| "expected a duration such as 500ms, 30s, 5m or 2h")?;
+    if text.contains('M') {
+        return Err("M is ambiguous; write m for minutes, or months".into());
+    }
     let is_whole = duration.subsec_nanos().is_multiple_of(1_000_000);
     if is_whole { Ok(duration) } else { Err("1ms is the smallest unit".into()) }
 }
@@ -25,7 +28,7 @@ mod tests {
 
     #[test]
     fn results_and_messages_match_the_command_line() {
-        for text in ["0s", "500ms", "1m 30s", "2h", "", "5", "-5s", "5us", "99999999999999999999s"]
+        for text in ["0s", "500ms", "1m 30s", "5M", "", "5", "-5s", "5us", "99999999999999999999s"]
         {
             assert_eq!(parse(text), kvorum_cli::duration::parse(text));
             assert_eq!(parse_positive(text), kvorum_cli::duration::parse_positive(text));

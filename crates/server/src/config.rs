@@ -45,7 +45,7 @@ pub use self::memcached::MemcachedSettings;
 pub use self::redis::RedisSettings;
 pub use self::security::{CertificateSource, PeerTlsFiles, Protection, SecuritySettings};
 pub use self::table::{Setting, format_size};
-pub use self::unknown_variables::unknown_variable_warnings;
+pub use self::unknown_variables::check_variables;
 pub use self::validate::Validated;
 
 /// The configuration of one node.

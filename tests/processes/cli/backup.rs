@@ -83,7 +83,8 @@ fn a_backup_is_chosen_by_time_and_replace_needs_confirmation() {
 
     let mut command = shell.command(&rewind);
     command.env("KVORUM_KEYSPACE", "carts");
-    let (shown, status) = on_terminal(command, "y\n");
+    assert!(ends_with(command, 2).contains("KVORUM_KEYSPACE"));
+    let (shown, status) = on_terminal(shell.command(&rewind), "y\n");
     assert!(status.success(), "{shown}");
     assert_eq!((shell.ok("scan -k carts"), shell.ok("get b")), ("a\told\n".into(), "old\n".into()));
 

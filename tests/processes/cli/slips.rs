@@ -44,38 +44,38 @@ fn stderr(output: Output) -> String {
 }
 
 #[test]
-fn a_capital_m_still_means_months_and_causes_a_warning() {
-    const WARNING: &str = "the M in `5M` means months";
+fn a_capital_m_is_refused_in_every_duration() {
+    const ADVICE: &str = "M is ambiguous; write m for minutes, or months";
     let cluster = CLUSTER.get();
-    assert_eq!(notes(&cluster, "kvctl put code 5M --ttl 5m"), "");
-    assert_eq!(notes(&cluster, "kvctl put code 1 --ttl 5M").matches(WARNING).count(), 1);
+    assert_eq!(notes(&cluster, "kvctl put code 5M --ttl 5months"), "");
     let left_ms = cluster.json("n1", &["get", "code"])["values"][0]["expires_in_ms"].as_u64();
     assert_eq!(left_ms.unwrap() / 86_400_000, 152);
 
-    let create = "kvctl keyspace create codes --mode strong --placement single --ttl 5M";
-    assert!(notes(&cluster, create).contains(WARNING));
+    for line in ["kvctl put code 1 --ttl 5M", "kvbench run --duration 5M"] {
+        assert_refused(finish(command(&cluster, line)), 2, ADVICE);
+    }
     let transaction = br#"{"then": [{"put": {"key": "a", "value": "1", "ttl": "5M"}}]}"#;
-    let output = kvctl(&cluster.node("n1").client, &["txn", "-k", "codes", "-"], transaction);
-    assert!(stderr(output).contains(WARNING));
-    let restore = cluster.kvctl("n1", &["restore", "nowhere", "--at", "5M ago"]);
-    assert!(stderr(restore).contains("means months"));
+    assert_refused(kvctl(&cluster.node("n1").client, &["txn", "-"], transaction), 2, ADVICE);
+    assert_refused(cluster.kvctl("n1", &["restore", "nowhere", "--at", "5M ago"]), 2, ADVICE);
     let mut config = binary("kvnode");
     config.arg("config").env("KVORUM_HINT_AGE", "5M");
-    assert!(stderr(finish(config)).contains(&format!("KVORUM_HINT_AGE: {WARNING}")));
+    assert_refused(finish(config), 2, &format!("KVORUM_HINT_AGE: {ADVICE}"));
 }
 
 #[test]
-fn clients_warn_of_variables_that_no_program_reads() {
+fn clients_refuse_variables_that_were_meant_for_them() {
     let cluster = CLUSTER.get();
-    for line in ["kvctl put stock 99", "kvbench load --records 1 --value-size 100"] {
+    let run_with = |variable: &str, line: &str| {
         let mut command = command(&cluster, line);
-        command.envs(["KVORUM_KEYSPACE", "KVORUM_TOKN", "KVORUM_SEEDS"].map(|name| (name, "shop")));
-        let printed = stderr(finish(command));
-        assert!(printed.contains("KVORUM_KEYSPACE is ignored; use --keyspace"), "{printed}");
-        assert!(printed.contains("did you mean KVORUM_TOKEN?"), "{printed}");
-        assert!(!printed.contains("KVORUM_SEEDS") && !printed.contains("shop"), "{printed}");
+        command.env(variable, "shop");
+        finish(command)
+    };
+    assert_success(&run_with("KVORUM_SEED", "kvctl put stock 99"), "a node's variable");
+    for line in ["kvctl del stock", "kvbench load --records 1 --value-size 100"] {
+        assert_refused(run_with("KVORUM_KEYSPACE", line), 2, "name the keyspace with --keyspace");
+        assert_refused(run_with("KVORUM_TOKN", line), 2, "rename it to KVORUM_TOKEN");
     }
-    assert_eq!(cluster.run("n1", &["get", "stock"]), "99\n");
+    assert_eq!(run_with("KVORUM_KEYSPACE", "kvctl get stock -k default").stdout, b"99\n");
 }
 
 #[test]
@@ -153,12 +153,13 @@ fn a_wrong_argument_is_found_before_anything_is_written() {
 fn kvbench_spares_the_keys_of_an_application() {
     const LOAD: &str = "kvbench load --records 20 --value-size 100";
     let cluster = start();
-    notes(&cluster, "kvctl put user000000000007 Ada");
+    notes(&cluster, "kvctl put user000000000007 Lovelace");
     for line in [LOAD, "kvbench run --ops 1", "kvbench run --records 20 --ops 1"] {
         assert_refused(finish(command(&cluster, line)), 2, "user000000000007 holds another");
     }
-    assert_eq!(cluster.run("n1", &["scan"]), "user000000000007\tAda\n");
-    notes(&cluster, &format!("{LOAD} --force"));
+    assert_eq!(cluster.run("n1", &["scan"]), "user000000000007\tLovelace\n");
+    notes(&cluster, "kvbench load --records 20 --value-size 8 --force");
+    notes(&cluster, LOAD);
     notes(&cluster, LOAD);
 
     let load_cache = || {
@@ -238,7 +239,11 @@ fn a_backup_holds_every_setting_of_a_keyspace() {
     notes(&cluster, "kvctl restore quiet -k db0 --replace --yes");
     assert_eq!(settings()["notifications"], "");
     notes(&cluster, "kvctl keyspace create db1 --mode strong --placement key");
-    let printed = notes(&cluster, "kvctl restore notifying -k db0 --into db1");
+    for (into, loss) in [("db1", "placement key instead"), ("default", "mode lww instead")] {
+        let restore = format!("kvctl restore notifying -k db0 --into {into}");
+        assert_refused(finish(command(&cluster, &restore)), 4, loss);
+    }
+    let printed = notes(&cluster, "kvctl restore notifying -k db0 --into db1 --accept-loss");
     assert!(printed.contains("gets notifications none, not AEn"), "{printed}");
     for refused in ["db0 --notifications Q", "db1 --notifications Ex"] {
         let output = finish(command(&cluster, &format!("kvctl keyspace alter {refused}")));

@@ -10,11 +10,16 @@ use crate::output::unix_ms;
 /// The last millisecond of the year 9999, which is the latest time that can be formatted.
 const LATEST_MS: u64 = 253_402_300_799_999;
 
-pub(super) fn parse(text: &str) -> Result<u64, &'static str> {
-    parse_at(text, unix_ms()).ok_or(
-        "expected a time such as '2h ago', 2026-03-01, '2026-03-01 14:30' (UTC) or \
-         2026-03-01T14:30:00+01:00",
-    )
+pub(super) fn parse(text: &str) -> Result<u64, String> {
+    const EXPECTED: &str = "expected a time such as '2h ago', 2026-03-01, '2026-03-01 14:30' (UTC) \
+                            or 2026-03-01T14:30:00+01:00";
+    parse_at(text, unix_ms()).ok_or_else(|| {
+        let age = text.trim().strip_suffix("ago").map(|age| duration::parse(age.trim_end()));
+        match age {
+            Some(Err(message)) => message,
+            _ => EXPECTED.to_owned(),
+        }
+    })
 }
 
 /// Formats a time: `2026-03-01 14:30:00`.

@@ -6,8 +6,8 @@ use kvorum_server::config::{Setting, Settings, default_memory, format_size};
 use kvorum_server::data_dir::{DataDir, DataDirError};
 use kvorum_server::memory::MIN_MEMORY;
 
+use crate::KVNODE;
 use crate::args::DevArgs;
-use crate::{KVNODE, month_warnings};
 
 const DEFAULT_NODES: u16 = 3;
 
@@ -31,9 +31,6 @@ pub(super) fn plan(args: &DevArgs, directory: &Directory) -> Result<Plan> {
     let count = args.nodes.unwrap_or(if known == 0 { DEFAULT_NODES } else { known });
     let is_secure = args.secure || directory.secrets().is_some();
     let given = common(&args.flags.0, is_secure, |name| std::env::var_os(name))?;
-    for warning in month_warnings(&given) {
-        KVNODE.complain(&format!("warning: {warning}"));
-    }
     Ok(Plan { nodes: directory.plan(count, args.base_port)?, given, is_secure })
 }
 

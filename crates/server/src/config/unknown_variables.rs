@@ -1,20 +1,31 @@
-//! Environment variables that start with `KVORUM_` but set nothing. Most are typos. They get a
-//! warning and not an error, because container platforms inject such variables too.
+//! Environment variables that start with `KVORUM_` but set nothing. A misspelt setting is an error.
+//! The others get a warning, because nodes share their environment with other programs.
 
 use std::ffi::OsString;
 
 use kvorum_wire::internal::variables;
 
-/// A warning for each `KVORUM_*` environment variable that sets nothing. Values are never shown:
-/// they may be secrets.
-pub fn unknown_variable_warnings(
-    variables: impl IntoIterator<Item = (OsString, OsString)>,
-) -> Vec<String> {
-    let warning = |variable: &variables::Unknown| match variable.suggestion() {
-        Some(suggestion) => variable.warning(&suggestion),
-        None => variable.warning("`kvnode run --help` lists the variables"),
-    };
-    variables::unknown(variables).iter().map(warning).collect()
+use super::SettingsError;
+
+/// Returns a warning for each `KVORUM_*` environment variable that sets nothing. Values are never
+/// shown: they may be secrets.
+///
+/// # Errors
+/// If a variable is probably a misspelt setting. The node would otherwise run without that setting,
+/// which may be its key, its seeds or its directory.
+pub fn check_variables(
+    environment: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<Vec<String>, SettingsError> {
+    let mut warnings = Vec::new();
+    for variable in variables::unknown(environment) {
+        if let Some(meant) = variable.meant().filter(|meant| variables::is_for_nodes(meant)) {
+            return Err(SettingsError::new(variable.misspelling(meant)));
+        }
+        let suggestion = variable.suggestion();
+        let advice = suggestion.as_deref().unwrap_or("`kvnode run --help` lists the variables");
+        warnings.push(variable.warning(advice));
+    }
+    Ok(warnings)
 }
 
 #[cfg(test)]
@@ -23,7 +34,7 @@ mod tests {
     use crate::config::Setting;
 
     fn warning(name: &str, value: &str) -> Option<String> {
-        unknown_variable_warnings([(name.into(), value.into())]).pop()
+        check_variables([(name.into(), value.into())]).unwrap().pop()
     }
 
     #[test]
@@ -35,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_typo_gets_the_closest_variable() {
+    fn a_misspelt_setting_is_refused_with_the_closest_variable() {
         for (typo, meant) in [
             ("KVORUM_SEED", "KVORUM_SEEDS"),
             ("kvorum_seeds", "KVORUM_SEEDS"),
@@ -46,11 +57,18 @@ mod tests {
             ("KVORUM_NODE_NAME", "KVORUM_NAME"),
             ("KVORUM_CONFIG_FILE", "KVORUM_CONFIG"),
         ] {
-            let warning = warning(typo, "secret").unwrap();
-            assert!(warning.ends_with(&format!("did you mean {meant}?")), "{warning}");
-            assert!(warning.contains(typo) && !warning.contains("secret"), "{warning}");
+            let error = check_variables([(typo.into(), "secret".into())]).unwrap_err().to_string();
+            assert!(error.contains(&format!("{typo}: rename it to {meant},")), "{error}");
+            assert!(!error.contains("secret"), "{error}");
         }
-        assert!(warning("KVORUM_XYZZY", "").unwrap().contains("kvnode run --help"));
+    }
+
+    #[test]
+    fn other_unknown_variables_get_a_warning() {
+        for name in ["KVORUM_XYZZY", "KVORUM_VERSION", "KVORUM_HOME", "KVORUM_KEYSPACE"] {
+            assert!(warning(name, "").unwrap().contains("kvnode run --help"), "{name}");
+        }
+        assert!(warning("KVORUM_TOKN", "").unwrap().ends_with("did you mean KVORUM_TOKEN?"));
     }
 
     #[test]

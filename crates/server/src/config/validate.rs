@@ -105,6 +105,7 @@ impl Settings {
     /// # Errors
     /// The first value that is not allowed, with its origin.
     pub fn validate(&self) -> Result<Validated> {
+        refuse_months(self)?;
         let formats = [("text", false), ("json", true)];
         let log_filter = parse(self, "log", filter)?;
         let log_json = parse(self, "log-format", |text| one_of(&formats, text))?;
@@ -134,6 +135,18 @@ impl Settings {
             })?,
         })
     }
+}
+
+/// Refuses durations with the unit `M`, which humantime reads as months, and a user as minutes.
+fn refuse_months(settings: &Settings) -> Result<()> {
+    let durations = Setting::all().iter().filter(|setting| setting.placeholder() == "DURATION");
+    for value in durations.filter_map(|setting| settings.given(setting)) {
+        if value.text.contains('M') && humantime::parse_duration(&value.text).is_ok() {
+            let location = value.location();
+            return Err(invalid!("{location}: M is ambiguous; write m for minutes, or months"));
+        }
+    }
+    Ok(())
 }
 
 fn config(settings: &Settings) -> Result<Config> {

@@ -84,6 +84,8 @@ const OPTIONS: &[&str] = &[
 ];
 /// The variables that programs set for their children, and that are never suggested.
 const SET_BY_PROGRAMS: &[&str] = &["KEYSPACES", "NODE", "FENCING_TOKEN"];
+/// No program reads this variable, but users guess it from the flag.
+pub const KEYSPACE: &str = "KEYSPACE";
 /// The Jaro-Winkler similarity from which a known variable is suggested.
 const SIMILAR: f64 = 0.8;
 
@@ -96,25 +98,43 @@ pub struct Unknown {
 }
 
 impl Unknown {
-    /// Advice that names the known variable which was probably meant.
-    pub fn suggestion(&self) -> Option<String> {
+    /// The known variable that was probably meant, without [`PREFIX`]. It may be [`KEYSPACE`].
+    pub fn meant(&self) -> Option<&'static str> {
         let similarity = |known: &str| {
             // KVORUM_NODE_NAME means KVORUM_NAME.
             let floor = if self.suffix.ends_with(&format!("_{known}")) { SIMILAR } else { 0.0 };
             strsim::jaro_winkler(&self.suffix, known).max(floor)
         };
-        let candidates = NODE_SETTINGS.iter().chain(OPTIONS);
+        let candidates = NODE_SETTINGS.iter().chain(OPTIONS).chain(&[KEYSPACE]);
         let closest = candidates.max_by(|a, b| similarity(a).total_cmp(&similarity(b)))?;
-        if similarity(closest) < SIMILAR {
-            return None;
-        }
-        Some(format!("did you mean {PREFIX}{closest}?"))
+        if similarity(closest) < SIMILAR { None } else { Some(closest) }
+    }
+
+    /// Advice that names the known variable which was probably meant.
+    pub fn suggestion(&self) -> Option<String> {
+        let meant = self.meant().filter(|meant| *meant != KEYSPACE)?;
+        Some(format!("did you mean {PREFIX}{meant}?"))
+    }
+
+    /// The error for this variable, which ends with `advice`.
+    pub fn refusal(&self, advice: &str) -> String {
+        format!("unknown environment variable {}: {advice}", self.name.escape_debug())
+    }
+
+    /// The error for a misspelling of the variable `meant`.
+    pub fn misspelling(&self, meant: &str) -> String {
+        self.refusal(&format!("rename it to {PREFIX}{meant}, or unset it"))
     }
 
     /// The warning for this variable, which ends with `advice`.
     pub fn warning(&self, advice: &str) -> String {
         format!("unknown environment variable {} is ignored; {advice}", self.name.escape_debug())
     }
+}
+
+/// Whether `kvnode` reads the known variable `suffix`. Clients read the others.
+pub fn is_for_nodes(suffix: &str) -> bool {
+    suffix == "CONFIG" || NODE_SETTINGS.contains(&suffix)
 }
 
 /// Finds the variables that look like ours but set nothing, and sorts them by name.

@@ -1,12 +1,12 @@
-//! Settings that have no effect get a warning.
+//! Settings that would have no effect are refused, or get a warning.
 
 use super::logged;
 use crate::harness::{Cluster, Node, binary, finish};
 
 #[test]
-fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_ignored() {
+fn a_misspelt_setting_stops_the_node_and_injected_variables_are_ignored() {
     let variables = [
-        ("KVORUM_SEED", "127.0.0.1:1"),
+        ("KVORUM_TOKN", "secret"),
         ("KVORUM_PORT", "tcp://127.0.0.1:7400"),
         ("KVORUM_SERVICE_HOST", "127.0.0.1"),
         ("KVORUM_PEER_PORT_7401_TCP", "tcp://127.0.0.1:7401"),
@@ -22,9 +22,15 @@ fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_ignored() {
     assert!(config.status.success());
     for text in [node.log(), String::from_utf8(config.stderr).unwrap()] {
         let lines: Vec<&str> = text.lines().filter(|line| line.contains("KVORUM_")).collect();
-        let expected = "KVORUM_SEED is ignored; did you mean KVORUM_SEEDS?";
+        let expected = "KVORUM_TOKN is ignored; did you mean KVORUM_TOKEN?";
         assert!(matches!(lines[..], [line] if line.contains(expected)), "{text}");
     }
+
+    let mut misspelt = Node::configured(temp.path(), "n2", &[]).command();
+    misspelt.env("KVORUM_SEED", "127.0.0.1:1");
+    let output = finish(misspelt);
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert!(String::from_utf8(output.stderr).unwrap().contains("rename it to KVORUM_SEEDS"));
 }
 
 #[cfg(feature = "slow")]

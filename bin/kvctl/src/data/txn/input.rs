@@ -2,7 +2,6 @@
 
 use std::io::{self, IsTerminal, Read};
 use std::path::Path;
-use std::time::Duration;
 
 use kvorum_cli::{Exit, Failure, duration};
 use kvorum_client::{Step, Transaction};
@@ -42,7 +41,7 @@ fn read_text(file: Option<&Path>) -> Result<String, kvorum_textfile::Error> {
 }
 
 fn parse(text: &str) -> Result<Transaction, String> {
-    let parsed = kvorum_json::parse_transaction(text, parse_ttl)?;
+    let parsed = kvorum_json::parse_transaction(text, duration::parse_positive)?;
     let mut transaction = Transaction::new();
     for Condition { key, test } in parsed.conditions {
         transaction = match test {
@@ -69,13 +68,6 @@ fn step(Operation { key, action, ttl }: Operation) -> Step {
         Action::Delete => Step::delete(key),
         Action::Increment(amount) => Step::increment(key, amount).ttl(ttl),
     }
-}
-
-fn parse_ttl(text: &str) -> Result<Duration, String> {
-    if let Some(warning) = duration::month_warning(text) {
-        KVCTL.complain(&format!("warning: {warning}"));
-    }
-    duration::parse_positive(text)
 }
 
 #[cfg(test)]

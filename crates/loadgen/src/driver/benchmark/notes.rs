@@ -9,17 +9,10 @@ use crate::Observer;
 use crate::driver::RunOptions;
 use crate::target::{Backend, Target};
 
-/// The length of the unit `M`.
-const MONTH: Duration = Duration::from_secs(2_630_016);
 /// A node that hangs delays the run by no more than this.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn warn(options: &RunOptions, observer: &dyn Observer) {
-    if let Some(ttl) = options.workload.ttl
-        && ttl.as_millis().is_multiple_of(MONTH.as_millis())
-    {
-        observer.warn("note: the workload's ttl is in months; write m for minutes");
-    }
     if options.target.backend != Backend::Kvorum {
         return;
     }
