@@ -261,7 +261,7 @@ pub(crate) struct RestoreArgs {
     /// Accept a weaker mode or placement, and only the newest siblings of a key that has too many
     #[arg(long)]
     pub(crate) accept_loss: bool,
-    /// Also restore the users, with their rights and tokens
+    /// Also restore the users with their rights and tokens, and the need for tokens and TLS
     #[arg(long)]
     pub(crate) users: bool,
     /// Do not ask for confirmation; --replace needs this without a terminal
