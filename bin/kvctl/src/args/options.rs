@@ -149,7 +149,7 @@ pub(crate) struct CountArgs {
 /// Strict or sloppy quorum. Without either flag, the keyspace's setting applies.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct QuorumArgs {
-    /// Strict quorum: count only the key's replicas, never fallback nodes
+    /// Strict quorum: count only the key's replicas, even in a sloppy keyspace
     #[arg(long, conflicts_with = "sloppy")]
     pub(crate) strict: bool,
     /// Sloppy quorum: use fallback nodes for unreachable replicas

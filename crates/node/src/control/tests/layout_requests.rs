@@ -4,9 +4,12 @@ mod workload;
 
 use std::collections::BTreeSet;
 
+use kvorum_ring::PartitionId;
+
 use super::super::*;
 use super::bench::*;
-use crate::Layout;
+use crate::strong::history::{CopyState, HistoryReport, JournalCopy};
+use crate::{KeyspaceId, Layout};
 
 /// A node that joins automatically.
 fn auto_joining(n: u64) -> ControlConfig {
@@ -272,6 +275,51 @@ fn a_node_cannot_replace_itself_or_leave_with_counted_hints() {
     bench.input(3, owed(0));
     bench.run(seconds(2));
     assert_eq!(state(&mut bench), "left");
+}
+
+fn ask_with_options(bench: &mut Bench, ticket: u64, request: LayoutRequest) -> ChangeOutcome {
+    bench.change_layout(1, ticket, request);
+    bench.run(seconds(2));
+    bench.at(1).outcomes.get(&ticket).cloned().expect("the change has completed")
+}
+
+#[test]
+fn a_node_that_is_down_is_replaced_only_if_its_loss_is_confirmed() {
+    let mut bench = bootstrapped();
+    bench.start(new_node(4));
+    bench.kill(3);
+    bench.run(seconds(30));
+    let replace = LayoutRequest::from(NodeChange::Replace { old: "n3".into(), new: "n4".into() });
+    let refused = ask_with_options(&mut bench, 1, replace.clone().forced()).unwrap_err();
+    assert!(refused.message.contains("--lost"), "{}", refused.message);
+    assert!(ask_with_options(&mut bench, 2, replace.confirming_loss()).is_ok());
+    assert!(layout(&mut bench, 1).is_removed(NodeId(3)));
+}
+
+#[test]
+fn a_node_that_has_set_a_copy_aside_departs_only_by_force() {
+    let mut bench = bootstrapped();
+    bench.start(new_node(4));
+    let copy = JournalCopy {
+        state: CopyState::Abandoned,
+        id: 1,
+        keyspace: "db0".to_owned(),
+        storage_id: KeyspaceId(1),
+        partition: PartitionId(0),
+        stamp: kvorum_journal::Stamp::default(),
+        slots: 0,
+        bytes: 0,
+    };
+    let report = HistoryReport { copies: vec![copy], ..HistoryReport::default() };
+    bench.at(3).control.handle_history_report(report);
+    bench.run(seconds(5));
+    let replace = NodeChange::Replace { old: "n3".into(), new: "n4".into() };
+    let drain = NodeChange::Set { name: "n3".into(), weight: Some(0), dc: None, rack: None };
+    for (ticket, change) in (1..).zip([leave(&["n3"]), drain, replace.clone()]) {
+        let refused = ask(&mut bench, ticket, change).unwrap_err();
+        assert!(refused.message.starts_with("n3 has set aside"), "{}", refused.message);
+    }
+    assert!(ask_with_options(&mut bench, 4, LayoutRequest::from(replace).forced()).is_ok());
 }
 
 #[test]
