@@ -634,12 +634,12 @@ impl Clients {
                 1
             }
             ClientOperation::Get { .. } if env.sabotage == Some(Sabotage::SurvivorsCounted) => 1,
+            _ if env.sabotage == Some(Sabotage::LevelsLocal) => 1,
             ClientOperation::Get { level, .. }
             | ClientOperation::Put { level, .. }
-            | ClientOperation::Delete { level, .. } => Levels::count(
-                level.expect("clients always set a consistency level"),
-                &self.replicas,
-            ) as u8,
+            | ClientOperation::Delete { level, .. } => {
+                Levels::count(level.unwrap_or(Level::Quorum), &self.replicas) as u8
+            }
             ClientOperation::Scan(_) => Levels::count(self.levels.read, &self.replicas) as u8,
             _ => unreachable!("these clients do not send {operation:?}"),
         }

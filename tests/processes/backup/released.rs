@@ -82,6 +82,8 @@ impl Sample {
             let mut all = listed["keyspaces"].as_array().unwrap().iter();
             let found = all.find(|it| it["name"] == keyspace["name"]).unwrap();
             for (field, value) in keyspace.as_object().unwrap() {
+                // These versions listed their default as sloppy, although no user had chosen it.
+                let value = if value == "sloppy" { &Value::from("default") } else { value };
                 assert!(field == "id" || found[field] == *value, "{found} is not {keyspace}");
             }
         }

@@ -51,7 +51,7 @@ fn truncated_data_stays_away_after_a_node_returns() {
         assert_eq!(cluster.run(node, &["-k", "other", "get", "kept"]), "v\n");
         let removed = || cluster.node(node).log().contains("removed the data").then_some(());
         wait_for("the old data is deleted", removed);
-        assert_eq!(data_format(&cluster, node), "8");
+        assert_eq!(data_format(&cluster, node), "9");
     }
     cluster.run("n1", &["why", "new"]);
     cluster.run("n1", &["trace", "new"]);

@@ -103,7 +103,7 @@ fn cleanup_after_a_partition_moves_back_is_detected() {
 
 #[test]
 fn stale_replica_sets_lose_no_write() {
-    let total = clean_runs(0..8, Scenario::StaleRows);
+    let total = clean_runs(0..10, Scenario::StaleRows);
     assert!(total.layouts > 20 && total.sent_again > 0, "{total}");
 }
 

@@ -106,8 +106,14 @@ impl Unknown {
             strsim::jaro_winkler(&self.suffix, known).max(floor)
         };
         let candidates = NODE_SETTINGS.iter().chain(OPTIONS).chain(&[KEYSPACE]);
-        let closest = candidates.max_by(|a, b| similarity(a).total_cmp(&similarity(b)))?;
-        if similarity(closest) < SIMILAR { None } else { Some(closest) }
+        // Whole words count first: BACKUP_KEY_PATH means BACKUP_KEY_FILE, and not BACKUP_KEEP.
+        let shared_words = |known: &str| {
+            let pairs = self.suffix.split('_').zip(known.split('_'));
+            pairs.take_while(|(given, known)| given == known).count()
+        };
+        candidates.copied().filter(|known| similarity(known) >= SIMILAR).max_by(|a, b| {
+            shared_words(a).cmp(&shared_words(b)).then(similarity(a).total_cmp(&similarity(b)))
+        })
     }
 
     /// Advice that names the known variable which was probably meant.

@@ -306,7 +306,7 @@ fn a_node_that_has_set_a_copy_aside_departs_only_by_force() {
         keyspace: "db0".to_owned(),
         storage_id: KeyspaceId(1),
         partition: PartitionId(0),
-        stamp: kvorum_journal::Stamp::default(),
+        stamp: kvorum_journal::history::Stamp::default(),
         slots: 0,
         bytes: 0,
     };
