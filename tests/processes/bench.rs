@@ -49,14 +49,13 @@ fn loaded() -> Cluster {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_strict_load_does_not_use_fallback_nodes() {
+fn only_a_sloppy_load_uses_fallback_nodes() {
     let mut cluster = Cluster::start(4, &["--engine", "memory"]);
     cluster.nodes[2..].iter_mut().for_each(Node::kill);
     let load = |flags: &str| finish(kvbench(&cluster, "n1,n2", "load", flags)).status.code();
-    assert_eq!(
-        (load("-w 2 --timeout 30s"), load("-w 2 --strict --timeout 1s")),
-        (Some(0), Some(3))
-    );
+    assert_eq!(load("-w 2 --sloppy --timeout 30s"), Some(0));
+    assert_eq!(load("-w 2 --strict --timeout 1s"), Some(3));
+    assert_eq!(load("-w 2 --timeout 1s"), Some(3));
 }
 
 /// Reads the current contents of a report file.

@@ -69,7 +69,9 @@ fn a_backup_warns_of_writes_that_fallback_nodes_hold() {
     cluster.node_mut("n4").kill();
     cluster.wait_until_up(3);
     // Where n4 is a replica, the third acknowledgement has to come from a fallback node.
-    (0..10).for_each(|number| drop(cluster.run("n1", &["put", &key(number), "v", "-w", "3"])));
+    for number in 0..10 {
+        cluster.run("n1", &["put", &key(number), "v", "-w", "3", "--sloppy"]);
+    }
     wait_for("hints that counted towards W are listed", || {
         let listed = block_on(async { hints(&client_of(&cluster, "default")).await })?;
         listed.queues.iter().any(|queue| queue.owed > 0).then_some(())

@@ -232,11 +232,14 @@ fn recovery_waits_for_a_replica_that_is_down() {
             // any.
             wait_for("the node accepts writes", || {
                 cluster
-                    .kvctl(node, &["put", "meanwhile", node, "-w", "two"])
+                    .kvctl(node, &["put", "meanwhile", node, "-w", "two", "--sloppy"])
                     .status
                     .success()
                     .then_some(())
             });
+            // By default a write must also be newer than all acknowledged ones, and n3 may have
+            // the only copy of the newest.
+            assert_eq!(cluster.kvctl(node, &["put", "refused", "v"]).status.code(), Some(3));
         }
         cluster.node_mut("n2").kill();
     }

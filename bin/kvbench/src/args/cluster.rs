@@ -62,6 +62,9 @@ pub(crate) struct Target {
     /// Use strict quorums: no fallback nodes, and reads return only what a write quorum has
     #[arg(long)]
     pub(crate) strict: bool,
+    /// Use sloppy quorums: fallback nodes replace unreachable replicas, so reads may be stale
+    #[arg(long, conflicts_with = "strict")]
+    pub(crate) sloppy: bool,
     /// Random seed for keys and values
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub(crate) seed: u64,
@@ -110,7 +113,11 @@ impl Target {
             Kind::Redis => Backend::Redis,
             Kind::Etcd => Backend::Etcd,
         };
-        target.consistency = self.strict.then_some(Consistency::Strict);
+        if self.strict {
+            target.consistency = Some(Consistency::Strict);
+        } else if self.sloppy {
+            target.consistency = Some(Consistency::Sloppy);
+        }
         target
     }
 

@@ -308,7 +308,7 @@ fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), 
     let unsupported = match options.target.backend {
         _ if options.chaos.is_some() => "--chaos",
         _ if options.workload.newest.is_some() => "workload newest",
-        _ if has_consistency_options => "consistency levels, --strict or --retry",
+        _ if has_consistency_options => "consistency levels, --strict, --sloppy or --retry",
         Backend::Redis if options.workload.has(Operation::Scan) => "ordered scans",
         Backend::Redis if options.workload.has(Operation::Cas) => "compare-and-set",
         Backend::Redis if options.workload.is_atomic() && options.workload.ttl.is_some() => {

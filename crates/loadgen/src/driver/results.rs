@@ -35,6 +35,7 @@ impl Config {
             timeout_s: target.timeout.as_secs_f64(),
             seed: options.dataset.seed,
             strict: target.consistency == Some(Consistency::Strict),
+            sloppy: target.consistency == Some(Consistency::Sloppy),
             retries: target.backend == Backend::Kvorum && options.retries,
             retry_indeterminate: target.retry_indeterminate,
         }

@@ -169,6 +169,7 @@ pub(crate) struct Config {
     pub(crate) timeout_s: f64,
     pub(crate) seed: u64,
     pub(crate) strict: bool,
+    pub(crate) sloppy: bool,
     /// Whether failed requests were retried. Only Kvorum's client does that.
     pub(crate) retries: bool,
     /// Whether indeterminate writes were retried too.

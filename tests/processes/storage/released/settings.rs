@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{Release, start_all_but};
-use crate::harness::{Cluster, block_on, client, wait_until_no_hints};
+use crate::harness::{Cluster, block_on, client, wait_for, wait_until_no_hints};
 
 const KEYED: Release = Release {
     commit: "5cb9c4f-keyed",
@@ -51,6 +51,10 @@ fn assert_directories_open(release: &Release, keyspaces: &[&str]) -> Cluster {
     let mut cluster = release.unpack();
     start_all_but(&mut cluster, &[]);
     cluster.wait_until_up(3);
+    // Nodes with engine `sled` resync first, if their machine has restarted since they ran.
+    wait_for("the cluster is healthy", || {
+        cluster.kvctl("n1", &["health"]).status.success().then_some(())
+    });
     // n3 has the deleted values on disk, and repair must not spread them.
     block_on(async { wait_until_no_hints(&client(&cluster, &["n1"])).await });
     cluster.run("n1", &["repair", "--watch"]);

@@ -17,13 +17,14 @@ pub(super) struct Config {
     ramp: Option<[u64; 2]>,
     timeout_s: Option<f64>,
     strict: Option<bool>,
+    sloppy: Option<bool>,
     retries: Option<bool>,
     retry_indeterminate: Option<bool>,
 }
 
 impl Config {
     /// The name and value of each option.
-    pub(super) fn options(&self) -> [(&'static str, Option<String>); 10] {
+    pub(super) fn options(&self) -> [(&'static str, Option<String>); 11] {
         // For levels and ramps null means the default, unless the report has no options at all.
         let or = |value: Option<String>, default: &str| {
             self.keyspace.as_ref().map(|_| value.unwrap_or_else(|| default.into()))
@@ -38,6 +39,7 @@ impl Config {
             ("rate", or(self.ramp.map(|[from, to]| format!("{from}..{to}")), "constant")),
             ("timeout", self.timeout_s.map(|seconds| format!("{seconds} s"))),
             ("--strict", switch(self.strict)),
+            ("--sloppy", switch(self.sloppy)),
             ("retries", switch(self.retries)),
             ("--retry", switch(self.retry_indeterminate)),
         ]
