@@ -1,16 +1,16 @@
-//! Generates the modules `v1`, from recorded descriptors, and `internal::v1`, from the .proto
-//! files. These are compiled in pure Rust, so no `protoc` is needed.
+//! Generates the module `v1` from the .proto files. These are compiled in pure Rust, so no `protoc`
+//! is needed.
 
 #[path = "build/limits.rs"]
 mod limits;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::{fs, io};
 
 use prost::Message;
 use prost_types::FileDescriptorSet;
 
-/// The cases that would make the internal `Frame` larger than 128 bytes.
+/// The cases that would make `Frame` larger than 128 bytes.
 const BOXED_FRAMES: &[&str] = &[
     "write",
     "fetch",
@@ -29,37 +29,24 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
     println!("cargo::rustc-env=OPT_LEVEL={}", std::env::var("OPT_LEVEL")?);
     let current = protox::compile(files, ["proto"])?;
-    let released = FileDescriptorSet::decode(&include_bytes!("released/descriptors.bin")[..])?;
 
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     fs::write(out.join("descriptors.bin"), current.encode_to_vec())?;
     let mut client = current.clone();
     client.file.retain(|file| file.name() != "kvorum/v1/peer.proto");
     fs::write(out.join("client_descriptors.bin"), client.encode_to_vec())?;
-    let limits = [
-        limits::counters(),
-        limits::generate("v1", &released),
-        limits::generate("internal::v1", &current),
-    ];
-    fs::write(out.join("limits.rs"), limits.concat())?;
-    generate_types(released, &[], &out.join("released"))?;
-    generate_types(current, BOXED_FRAMES, &out.join("internal"))?;
+    fs::write(out.join("limits.rs"), limits::generate(&current))?;
+    generate_types(current)?;
     Ok(())
 }
 
-fn generate_types(
-    descriptors: FileDescriptorSet,
-    boxed_frames: &[&str],
-    directory: &Path,
-) -> io::Result<()> {
-    fs::create_dir_all(directory)?;
+fn generate_types(descriptors: FileDescriptorSet) -> io::Result<()> {
     let mut builder = tonic_prost_build::configure();
     builder = builder.boxed(".kvorum.v1.StrongKey.request.journal");
-    for case in boxed_frames {
+    for case in BOXED_FRAMES {
         builder = builder.boxed(format!(".kvorum.v1.Frame.message.{case}"));
     }
     builder
-        .out_dir(directory)
         .codec_path("crate::limits::codec::LimitedCodec")
         .bytes(".") // Decoded bytes are slices of the receive buffer, not copies.
         .skip_debug([".kvorum.v1.CreateTokenResponse", ".kvorum.v1.RevokeTokenRequest"])

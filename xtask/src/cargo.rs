@@ -11,7 +11,7 @@ use serde::Deserialize;
 pub(crate) use crate::process::{output, text};
 
 /// The feature that exposes a crate's internals to its fuzz targets. It is not a stable interface.
-pub(crate) const INTERNAL_FEATURE: &str = "fuzzing";
+pub(crate) const INTERNAL_FEATURES: [&str; 2] = ["fuzzing", "mutants"];
 
 /// The parts of `cargo metadata` that the checks use.
 #[derive(Default, Deserialize)]
@@ -65,7 +65,8 @@ impl Metadata {
     /// An argument for Cargo that enables every feature that users may rely on.
     pub(crate) fn public_features(&self) -> String {
         let features = self.published().flat_map(|package| {
-            let public = package.features.keys().filter(|name| *name != INTERNAL_FEATURE);
+            let public =
+                package.features.keys().filter(|name| !INTERNAL_FEATURES.contains(&name.as_str()));
             public.map(|feature| format!("{}/{feature}", package.name))
         });
         format!("--features={}", features.collect::<Vec<_>>().join(","))

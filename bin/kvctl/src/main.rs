@@ -6,7 +6,6 @@ mod args;
 mod backup;
 mod cert;
 mod cluster;
-mod compat;
 mod data;
 mod inspect;
 mod monitor;

@@ -93,8 +93,6 @@ pub enum Warning {
     UnreadableBackup(BackupId),
     /// The cluster could not record the backup, for this reason.
     NotRecorded(String),
-    /// The node was too old to report the keyspace notifications of Redis databases.
-    NotificationsOmitted,
 }
 
 impl Default for CreateOptions {
@@ -157,10 +155,6 @@ impl fmt::Display for Warning {
                 f,
                 "the manifest of backup {id} is corrupt; remove it with `kvctl backup prune \
                  --backup {id}`"
-            ),
-            Warning::NotificationsOmitted => f.write_str(
-                "the setting notify-keyspace-events is not included; upgrade the nodes, or set it \
-                 again after a restore",
             ),
             Warning::NotRecorded(why) => {
                 write!(f, "the backup is complete, but `kvctl status` will not show it: {why}")

@@ -16,7 +16,7 @@ use kvorum_client::{
 };
 use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_ambiguous};
 
-use crate::keyspace::{describe, is_transient};
+use crate::keyspace::{find_keyspace, is_transient};
 use crate::retries::{ATTEMPTS, RETRY_DELAY};
 use crate::{PageFile, StopSignal, Totals, rate_limit};
 pub use error::ExportError;
@@ -328,7 +328,7 @@ impl fmt::Debug for Export {
 
 /// Where a scan without a cursor begins.
 async fn first_cursor(client: &Client) -> Result<Cursor, Error> {
-    let placement = describe(client).await?.map(|found| found.placement).unwrap_or_default();
+    let placement = find_keyspace(client).await?.map(|found| found.placement).unwrap_or_default();
     let partition = placement.first_partition().map_or(0, |first| first.0.into());
     Ok(Cursor::new(placement, partition, None))
 }

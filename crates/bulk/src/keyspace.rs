@@ -2,9 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvorum_client::{
-    CacheSettings, Client, Error, Keyspace, KeyspaceAlteration, KeyspaceDescription, NewKeyspace,
-};
+use kvorum_client::{CacheSettings, Client, Error, Keyspace, KeyspaceAlteration, NewKeyspace};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The number of databases of the Redis port, and the size limit that it gives their keyspaces.
@@ -17,7 +15,25 @@ const DATABASE_VALUE_BYTES: u32 = 64 << 20;
 /// # Errors
 /// If no node responds within the client's timeout, retries included.
 pub async fn find_keyspace(client: &Client) -> Result<Option<Keyspace>, Error> {
-    Ok(describe(client).await?.map(|it| it.keyspace))
+    let start = Instant::now();
+    loop {
+        match client.admin().keyspaces().await {
+            Ok(all) => {
+                return Ok(all
+                    .keyspaces
+                    .into_iter()
+                    .find(|keyspace| keyspace.name == client.keyspace_name()));
+            }
+            Err(error)
+                if is_transient(&error)
+                    && !error.is_tls_failure()
+                    && start.elapsed() + RETRY_DELAY < client.timeout() =>
+            {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
 }
 
 /// Whether the Redis port serves the keyspace with this name: `db0` to `db15`.
@@ -31,49 +47,22 @@ pub fn is_database(keyspace: &str) -> bool {
 ///
 /// # Errors
 /// As [`find_keyspace`] and [`Admin::create_keyspace`](kvorum_client::Admin::create_keyspace).
-pub async fn find_or_create_database(
-    client: &Client,
-) -> Result<Option<KeyspaceDescription>, Error> {
+pub async fn find_or_create_database(client: &Client) -> Result<Option<Keyspace>, Error> {
     let name = client.keyspace_name();
-    match describe(client).await? {
+    match find_keyspace(client).await? {
         None if is_database(name) => {
             let new = NewKeyspace::new(name).mode("strong").max_pair_bytes(DATABASE_PAIR_BYTES);
             let created = client.admin().create_keyspace(&new).await?;
             if created.cache.max_value_bytes.is_none() {
                 return Ok(Some(created));
             }
-            // Only the node knows the placement, and whether all members support large strings.
+            // Only the node knows the placement.
             let mut cache = CacheSettings::default();
             cache.max_value_bytes = Some(DATABASE_VALUE_BYTES);
-            match client.admin().alter_keyspace(name, &KeyspaceAlteration::new().cache(cache)).await
-            {
-                Err(Error::Unsupported { .. } | Error::Invalid { .. }) => Ok(Some(created)),
-                altered => altered.map(Some),
-            }
+            let alteration = KeyspaceAlteration::new().cache(cache);
+            client.admin().alter_keyspace(name, &alteration).await.map(Some)
         }
         found => Ok(found),
-    }
-}
-
-pub(crate) async fn describe(client: &Client) -> Result<Option<KeyspaceDescription>, Error> {
-    let start = Instant::now();
-    loop {
-        match client.admin().keyspaces().await {
-            Ok(all) => {
-                return Ok(all
-                    .keyspaces
-                    .into_iter()
-                    .find(|it| it.keyspace.name == client.keyspace_name()));
-            }
-            Err(error)
-                if is_transient(&error)
-                    && !error.is_tls_failure()
-                    && start.elapsed() + RETRY_DELAY < client.timeout() =>
-            {
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-            Err(error) => return Err(error),
-        }
     }
 }
 

@@ -5,8 +5,6 @@ use std::process::ExitCode;
 
 use kvorum_client::{Attempt, Error};
 
-use crate::compat;
-
 /// Advice for an endpoint that is not a Kvorum node, or not its client port.
 const WRONG_ENDPOINT_ADVICE: &str = "specify the right endpoint with -e or KVORUM_ENDPOINT";
 
@@ -89,17 +87,33 @@ impl Failure {
     /// Describes a client error. `what` names the action, such as "write `key`". Advice is added
     /// only where the node's message does not usually include it.
     pub fn of(what: &str, error: &Error) -> Failure {
+        Failure::describe(what, error, None)
+    }
+
+    /// Like [`Failure::of`], for a command whose `flag` sets the consistency level. If a lower
+    /// level would help, the message suggests it.
+    pub fn offering(flag: &str, what: &str, error: &Error) -> Failure {
+        Failure::describe(what, error, Some(flag))
+    }
+
+    fn describe(what: &str, error: &Error, level_flag: Option<&str>) -> Failure {
         let (exit, advice) = verdict(error);
+        let reason = |message: &str| match (error.lower_level(), level_flag) {
+            (Some((level, reason)), Some(flag)) => format!("{reason}, or use `{flag} {level}`"),
+            (Some((_, reason)), None) => reason.to_owned(),
+            (None, _) => message.to_owned(),
+        };
         let message = match error {
             Error::Connect { attempts, .. } => match &attempts[..] {
                 [attempt] => format!("cannot {what} at {}: {}", attempt.endpoint, attempt.reason()),
                 _ => format!("cannot {what}: {error}"),
             },
-            Error::Protocol { endpoint, message } => {
+            Error::Protocol { endpoint, message }
+            | Error::Unsupported { endpoint, message, .. } => {
                 format!("cannot {what} at {endpoint}: {message}")
             }
             Error::Indeterminate { message, .. } => {
-                format!("the attempt to {what} may or may not take effect: {message}")
+                format!("the attempt to {what} may or may not take effect: {}", reason(message))
             }
             Error::Invalid { message, .. }
             | Error::Precondition { message, .. }
@@ -109,22 +123,11 @@ impl Failure {
             | Error::Unauthenticated { message, .. }
             | Error::PermissionDenied { message, .. }
             | Error::RateLimited { message, .. }
-            | Error::Unsupported { message, .. }
-            | Error::TimedOut { message, .. } => format!("cannot {what}: {message}"),
+            | Error::TimedOut { message, .. } => format!("cannot {what}: {}", reason(message)),
             _ => format!("cannot {what}: {error}"),
         };
         let separator = if advice.is_empty() { "" } else { "; " };
         Failure::new(exit, format!("{message}{separator}{advice}"))
-    }
-
-    /// Rewrites a node's suggestion of a lower consistency level to use the command-line `flag`.
-    pub fn offering(self, flag: &str) -> Failure {
-        match self {
-            Failure::Said(exit, message) => {
-                Failure::Said(exit, compat::with_level_flag(&message, flag))
-            }
-            other => other,
-        }
     }
 
     /// Describes a failed write to standard output or to an output file.
@@ -150,10 +153,7 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
         | Error::PermissionDenied { .. }
         | Error::Siblings { .. }
         | Error::Unsupported { .. } => (Exit::Refused, ""),
-        // Strong keyspaces have no causal contexts.
-        Error::Precondition { message, .. } if compat::is_about_strong_mode(message) => {
-            (Exit::Refused, "")
-        }
+        Error::Precondition { needs_context: false, .. } => (Exit::Refused, ""),
         Error::Precondition { .. } => (Exit::Refused, "see kvctl get --show-context"),
         Error::Rejected { .. }
         | Error::Overloaded { .. }
@@ -230,7 +230,7 @@ mod tests {
         let message =
             "needs 2 of 3 replicas; n2 and n3 are down. Start one, or use level `one`".to_owned();
         let error = Error::Rejected { endpoint: "a:1".into(), message };
-        let Failure::Said(_, line) = Failure::of("write `x`", &error).offering("-w") else {
+        let Failure::Said(_, line) = Failure::offering("-w", "write `x`", &error) else {
             panic!("{error}")
         };
         assert_eq!(

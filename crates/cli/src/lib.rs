@@ -2,7 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-mod compat;
 mod credentials;
 pub mod duration;
 pub mod endpoint;

@@ -22,7 +22,7 @@ pub(crate) mod verify;
 pub(crate) mod watch;
 pub(crate) mod why;
 
-use crate::{Bytes, Client, Error, StatusWithGc, WhyWithGc};
+use crate::{Bytes, Client, Error, StatusReport, Why};
 
 /// Operator calls, from [`Client::admin`]. Later versions may add fields to their results.
 ///
@@ -43,9 +43,9 @@ impl Admin<'_> {
     ///
     /// # Errors
     /// As [`Client::get`]. Every endpoint is tried once.
-    pub async fn status(self) -> Result<StatusWithGc, Error> {
+    pub async fn status(self) -> Result<StatusReport, Error> {
         let core = self.client.core();
-        calls::status(&core.routes, core.config.timeout).await.map(StatusWithGc::from)
+        calls::status(&core.routes, core.config.timeout).await.map(StatusReport::from)
     }
 
     /// Returns each replica's state for a key of the client's keyspace: its versions, including
@@ -54,10 +54,10 @@ impl Admin<'_> {
     /// # Errors
     /// As [`Admin::status`]. An unresponsive replica is not an error, and is reported in its own
     /// entry. [`Why::silent`](crate::Why::silent) lists the members that do not report their hints.
-    pub async fn why(self, key: impl Into<Bytes>) -> Result<WhyWithGc, Error> {
+    pub async fn why(self, key: impl Into<Bytes>) -> Result<Why, Error> {
         let core = self.client.core();
         calls::why(&core.routes, core.config.timeout, self.client.keyspace(), key.into())
             .await
-            .map(WhyWithGc::from)
+            .map(Why::from)
     }
 }

@@ -5,13 +5,12 @@ use core::time::Duration;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::backup_client::BackupClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::backup_client::BackupClient;
 use tonic::{Response, Status};
 
 use crate::admin::calls;
 use crate::admin::change;
-use crate::compat::error_text::recognise_older_node;
 use crate::convert::millis;
 use crate::transport::channel::Channel;
 use crate::{Client, Error};
@@ -118,7 +117,7 @@ impl Client {
     /// Returns the last recorded backup, if there is one. Needs the right `monitor`.
     ///
     /// # Errors
-    /// As [`Admin::status`](crate::Admin::status); [`Error::Unsupported`] from older nodes.
+    /// As [`Admin::status`](crate::Admin::status).
     pub async fn last_backup(&self) -> Result<Option<LastBackup>, Error> {
         let call =
             async |mut node: Service| node.show_last_backup(v1::ShowLastBackupRequest {}).await;
@@ -195,7 +194,7 @@ impl Client {
     ) -> Result<T, Error> {
         let core = self.core();
         let answer = calls::ask_on(&core.routes, core.config.timeout, Service::new, call).await;
-        answer.map(|(_, answer)| answer).map_err(recognise_older_node)
+        answer.map(|(_, answer)| answer)
     }
 
     async fn change_for_backup<T>(
@@ -203,8 +202,7 @@ impl Client {
         call: impl AsyncFn(Service, u32) -> Result<Response<T>, Status>,
     ) -> Result<T, Error> {
         let core = self.core();
-        let answer = change::change(&core.routes, core.config.timeout, Service::new, call).await;
-        answer.map_err(recognise_older_node)
+        change::change(&core.routes, core.config.timeout, Service::new, call).await
     }
 }
 

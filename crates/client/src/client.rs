@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::request::Operation;
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1;
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use core::cmp::Reverse;
 use core::time::Duration;
 
 use kvorum_ring::Token;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::{
     Cursor, Got, InStep, Load, Member, Page, Place, Replicas, Ring, Row, Share, Status, Timestamp,

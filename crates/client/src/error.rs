@@ -7,9 +7,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::ValueType;
 use crate::transport::session::Failure;
 use crate::transport::socket::TlsFailure;
+use crate::{Level, ValueType};
+
+/// The words with which a node's message names a lower level, up to the level's opening quote.
+const LOWER_LEVEL_ADVICE: &str = ", or use level `";
 
 /// The underlying cause of a broken or refused connection.
 pub type Cause = Arc<dyn StdError + Send + Sync>;
@@ -32,13 +35,15 @@ pub enum Error {
     },
 
     /// The state of the key, or the mode or placement of its keyspace, does not allow the request.
-    /// For a write, read the key again, and pass its context. Nothing changed.
+    /// Nothing changed.
     #[error("{endpoint} rejected the request: {message}")]
     Precondition {
         /// The node that reported the error.
         endpoint: String,
         /// The node's message.
         message: String,
+        /// Whether the remedy is to read the key again, and to pass its context.
+        needs_context: bool,
     },
 
     /// A call that returns plain bytes found a Redis collection or stream. Nothing changed.
@@ -243,6 +248,20 @@ impl Error {
         }
     }
 
+    /// If too few replicas were available, but enough for a lower consistency level: that level,
+    /// and the message without its closing suggestion to use it.
+    #[must_use]
+    pub fn lower_level(&self) -> Option<(Level, &str)> {
+        let (Error::Rejected { message, .. }
+        | Error::TimedOut { message, .. }
+        | Error::Indeterminate { message, .. }) = self
+        else {
+            return None;
+        };
+        let (reason, level) = message.strip_suffix('`')?.rsplit_once(LOWER_LEVEL_ADVICE)?;
+        Some((level.parse().ok()?, reason))
+    }
+
     /// Whether this is [`Error::Unauthenticated`] or [`Error::PermissionDenied`]: the call will
     /// fail again until the credentials or the user's rights change.
     #[must_use]
@@ -293,6 +312,13 @@ impl fmt::Display for Attempt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.endpoint, Root(&*self.cause))
     }
+}
+
+/// Strips the outcome from the start of a node's message, because the variant conveys it.
+pub(crate) fn without_outcome(message: String) -> String {
+    let outcomes = ["rejected: ", "indeterminate: "];
+    let rest = outcomes.iter().find_map(|outcome| message.strip_prefix(outcome));
+    rest.map(str::to_owned).unwrap_or(message)
 }
 
 /// Displays the attempts on one line.

@@ -34,7 +34,6 @@ mod ranges;
 mod security;
 mod strong;
 
-pub use gc::why_with_gc;
 pub use keys::{
     decode_context, delete, encode_context, get, get_as, key, put, row, row_as, trace, why,
 };

@@ -6,7 +6,6 @@ mod backup;
 #[cfg(feature = "blocking")]
 pub mod blocking;
 mod client;
-mod compat;
 mod config;
 mod convert;
 mod credentials;
@@ -23,16 +22,14 @@ mod transport;
 pub use admin::Admin;
 pub use admin::cluster_state::{ClusterMember, ClusterState};
 pub use admin::compact::{CompactedNode, Compaction};
-pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};
-pub use admin::health::{Health, HealthReport, Hotspot, Problem};
+pub use admin::gc::{GcStatus, GcWait, StatusReport};
+pub use admin::health::{Health, Hotspot, Problem};
 pub use admin::hints::{HintQueue, Hints};
 pub use admin::keyspace::cache::CacheSettings;
 pub use admin::keyspace::conversion::{Conversion, ConversionStatus};
 pub use admin::keyspace::ranges::{KeyspaceRange, RangeListing, RangeMove, RangeStatus};
 pub use admin::keyspace::truncate::Truncation;
-pub use admin::keyspace::{
-    Keyspace, KeyspaceAlteration, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, NewKeyspace,
-};
+pub use admin::keyspace::{Keyspace, KeyspaceAlteration, Keyspaces, NewKeyspace};
 pub use admin::layout::estimate::RebalanceEstimate;
 pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
 pub use admin::layout::workload::{NodeWorkload, Workload};

@@ -9,12 +9,11 @@ pub(crate) mod disk;
 pub(crate) mod hot_keys;
 pub(crate) mod stats;
 
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::monitor_client::MonitorClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::monitor_client::MonitorClient;
 use tonic::{Response, Status};
 
 use crate::admin::calls::{self, MAX_RESPONSE_BYTES};
-use crate::compat::error_text::is_unknown_call;
 use crate::transport::channel::Channel;
 use crate::{Client, Error};
 
@@ -80,22 +79,15 @@ impl Respondent {
 }
 
 impl Client {
-    /// Tries the nodes in turn, and skips those of older versions.
+    /// Tries the nodes in turn.
     async fn monitor<T>(
         &self,
         call: impl AsyncFn(Service) -> Result<Response<T>, Status>,
     ) -> Result<T, Error> {
         let core = self.core();
         let open = |channel| Service::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        match calls::ask_on(&core.routes, core.config.timeout, open, call).await {
-            Ok((_, response)) => Ok(response),
-            Err(Error::Protocol { endpoint, message }) if is_unknown_call(&message) => {
-                let message = "the node runs an older version without statistics, or is not a \
-                               Kvorum node; upgrade it";
-                Err(Error::Protocol { endpoint, message: message.into() })
-            }
-            Err(error) => Err(error),
-        }
+        let (_, response) = calls::ask_on(&core.routes, core.config.timeout, open, call).await?;
+        Ok(response)
     }
 }
 

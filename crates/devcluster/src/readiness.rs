@@ -51,7 +51,7 @@ pub(crate) async fn is_settling(node: &Node, credentials: &Credentials) -> bool 
         };
     match report {
         Ok(report) => {
-            let mut kinds = report.details.iter().map(|problem| problem.kind.as_str());
+            let mut kinds = report.problems.iter().map(|problem| problem.kind.as_str());
             kinds.any(|kind| matches!(kind, "not_ready" | "recovering"))
         }
         Err(error) => !is_refusal(&error),

@@ -47,7 +47,7 @@ pub trait Host: Send + Sync {
     fn announce_label(&self, name: &'static str, text: String) -> BoxFuture<'_, ()>;
 
     /// The placement that [`Principal::create`] gives a numbered database.
-    fn new_database_placement(&self, view: &View) -> Placement;
+    fn new_database_placement(&self) -> Placement;
 
     /// A catalog version with every created keyspace to which a write has completed. A keyspace
     /// that a view of that version lacks may be read as empty.

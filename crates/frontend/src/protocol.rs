@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, Response, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use kvorum_engine::Figure;
-use kvorum_node::{Control, Record, ShardOptions, StoredKey};
+use kvorum_node::{Control, Record, ShardConfig, StoredKey};
 
 use crate::Host;
 use crate::arrival::{Backlog, SharedBacklog};
@@ -51,7 +51,7 @@ pub trait Service: Send + Sync {
     }
 
     /// Gives a shard the protocol's interpreter.
-    fn equip(&self, _options: &mut ShardOptions, _shard: Arc<dyn ShardAccess>) {}
+    fn equip(&self, _options: &mut ShardConfig, _shard: Arc<dyn ShardAccess>) {}
 
     /// Work that belongs to no connection. It does not run on a shard thread.
     fn background(&self) -> BoxFuture<'static, ()> {

@@ -8,7 +8,7 @@ use kvorum_journal::{Cursor, Event};
 use kvorum_node::strong::FeedPosition;
 use kvorum_node::{FailureKind, KeyspaceId, RequestError};
 use kvorum_ring::PartitionId;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::sync::mpsc;
 
 use crate::Refusal;

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kvorum_client::{BigKeys, Client, Credentials, Error, HealthReport, HotKeys, Stats};
+use kvorum_client::{BigKeys, Client, Credentials, Error, Health, HotKeys, Stats};
 use serde::Serialize;
 
 use crate::connector::{Connector, is_known};
@@ -19,7 +19,7 @@ const HEDGE_DELAY: Duration = Duration::from_millis(2500);
 #[non_exhaustive]
 pub struct Snapshot {
     /// `None` if only this call failed.
-    pub health: Option<HealthReport>,
+    pub health: Option<Health>,
     /// The statistics, without a history.
     #[serde(flatten)]
     pub stats: Stats,

@@ -223,6 +223,7 @@ impl Stamp {
     }
 
     fn agrees_without(&self, other: &Self, rule: Option<Mutant>) -> bool {
+        let rule = rule.filter(|_| cfg!(feature = "mutants"));
         let newer = if other.last_link() > self.last_link() { other } else { self };
         rule == Some(Mutant::MergeHistories) || self.fits(newer, rule) && other.fits(newer, rule)
     }

@@ -33,8 +33,7 @@ pub struct Config {
     /// The size of the data in a row's pages, for its [`Capacity`]; by default 0. It must be the
     /// same function for all leaders.
     pub paged_bytes: fn(&Row) -> u64,
-    #[doc(hidden)]
-    pub mutant: Option<Mutant>,
+    pub(crate) mutant: Option<Mutant>,
 }
 
 impl Default for Config {
@@ -60,8 +59,23 @@ impl Config {
         self.entry_bytes.max(self.bulk_bytes)
     }
 
+    /// Switches off one rule.
+    #[doc(hidden)]
+    #[cfg(feature = "mutants")]
+    pub fn set_mutant(&mut self, mutant: Option<Mutant>) {
+        self.mutant = mutant;
+    }
+
+    /// The rule that is switched off. Without the feature, the compiler knows that there is none.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn mutant(&self) -> Option<Mutant> {
+        self.mutant.filter(|_| cfg!(feature = "mutants"))
+    }
+
     pub(crate) fn omits(&self, rule: Mutant) -> bool {
-        self.mutant == Some(rule)
+        self.mutant() == Some(rule)
     }
 }
 

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use kvorum_frontend::{
     Accepted, Host, Listen, PortSettings, Protocol, Service, ShardAccess, memory,
 };
-use kvorum_node::ShardOptions;
+use kvorum_node::ShardConfig;
 
 use crate::client::Port;
 use crate::command::INTERPRETER;
@@ -63,8 +63,8 @@ impl Service for MemcachedService {
         Box::pin(connection::serve(Arc::clone(&self.0), accepted))
     }
 
-    fn equip(&self, options: &mut ShardOptions, shard: Arc<dyn ShardAccess>) {
+    fn equip(&self, options: &mut ShardConfig, shard: Arc<dyn ShardAccess>) {
         let interpreter = MemcachedInterpreter(AssertUnwindSafe(shard));
-        options.set_interpreter(INTERPRETER, Arc::new(interpreter));
+        options.interpreters.insert(INTERPRETER, Arc::new(interpreter));
     }
 }

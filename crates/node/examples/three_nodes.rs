@@ -160,14 +160,13 @@ impl Node {
         let config = ShardConfig {
             index: ShardIndex(0),
             shards: 1,
-            actor: ActorId(number as u64),
             clock_floor: Timestamp::MIN,
             max_drift_ms: 500,
             hedge_after: Duration::from_secs(1),
             limits: Limits { repair_every: limits.repair_every.filter(|_| anti_entropy), ..limits },
-            seed: number as u64,
+            ..ShardConfig::new(ActorId(number as u64), number as u64)
         };
-        let shard = Shard::with_options(ShardOptions::new(config), Arc::new(view));
+        let shard = Shard::new(config, Arc::new(view));
         Node { shard, store: BTreeMap::new() }
     }
 }

@@ -20,12 +20,13 @@ use kvorum_ring::{PartitionId, Partitions, Replication};
 
 pub use voters::{Candidate, Voter};
 
-use crate::strong::history::HISTORY_PROTOCOL;
 use crate::{
     Catalog, CatalogChange, CatalogError, ClusterId, DirectoryId, Keyspace, KeyspaceChange, Layout,
     LayoutChange, LayoutError, LayoutMember, NodeId, RowVersion, Secret,
 };
 
+/// The oldest peer protocol that this version speaks, which is the newest of release 0.3.0.
+pub const OLDEST_PROTOCOL: u32 = 15;
 /// The first peer protocol in which every default is the safe choice. Until a cluster switches to
 /// it, old and new nodes must agree on the meaning of a setting that was never named.
 pub const SAFE_DEFAULTS_PROTOCOL: u32 = 16;
@@ -184,13 +185,22 @@ impl Cluster {
         voters::chosen(&self.voters, present, members)
     }
 
-    /// The next version, which uses another version of the peer protocol.
+    /// Whether this state was written for a peer protocol that this version does not speak. Until
+    /// the members have agreed to switch, they serve no data, so that the older release can still
+    /// open their directories.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.protocol < OLDEST_PROTOCOL
+    }
+
+    /// The next version, which uses a newer peer protocol.
     #[must_use]
     pub fn with_protocol(&self, protocol: u32) -> Self {
         let next = Self { protocol, ..self.next() };
         let has_journals = self.catalog.storage_ids().any(|id| self.catalog.has_journals(id));
-        if has_journals && self.protocol < HISTORY_PROTOCOL && protocol >= HISTORY_PROTOCOL {
-            // No term, checkpoint or stream may go on without stamps once others use them.
+        if has_journals && self.is_outdated() {
+            // The journals have no stamps yet. No term, checkpoint or stream from that time may go
+            // on once others use them.
             return next.with_new_replica_set_versions();
         }
         next

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use kvorum_merkle::{BadListing, Listing};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use v1::frame::Message as Wire;
 
 use crate::message::repair::{Details, Since, WindowPage};
@@ -23,12 +23,9 @@ use crate::message::{RangeOrder, batch};
 use crate::{
     ActorId, BadRecord, BadStoredKey, Body, ClientResponse, Digest, HINTS_KEYSPACE, KeptHint,
     KeyRange, NodeId, Op, Outline, PeerMessage, PeerShard, Record, RequestError, RowVersion, Rows,
-    ShardIndex, StoredKey, compat,
+    ShardIndex, StoredKey,
 };
 use client::{error_from_wire, error_to_wire};
-
-/// The first peer protocol with frames for strong keyspaces and checkpoints. Older nodes drop them.
-const TYPED_FRAMES_PROTOCOL: u32 = 14;
 
 /// A frame that cannot be decoded, because it is corrupt or comes from a newer peer.
 #[derive(Debug, thiserror::Error)]
@@ -47,19 +44,15 @@ macro_rules! bad_frame_from {
 bad_frame_from!(BadListing, BadRecord, BadStoredKey, RequestError);
 
 impl PeerMessage {
-    /// Encodes the message in the sender's `protocol`. For a response, `to` is the requesting
-    /// shard. The timeout is filled in when the frame is sent.
+    /// Encodes the message. For a response, `to` is the requesting shard. The timeout is filled in
+    /// when the frame is sent.
     #[doc(hidden)]
     #[must_use]
-    pub fn into_frame(self, to: PeerShard, row: RowVersion, protocol: u32) -> v1::Frame {
-        let mut body = self.into_body();
-        if protocol < TYPED_FRAMES_PROTOCOL {
-            body = compat::peer::encode(body);
-        }
-        encode(body, to.shard, row)
+    pub fn into_frame(self, to: PeerShard, row: RowVersion) -> v1::Frame {
+        encode(self.into_body(), to.shard, row)
     }
 
-    /// Decodes a frame of any protocol, because nodes learn of a switch at different times.
+    /// Decodes a frame.
     ///
     /// # Errors
     /// The frame is malformed, or has no message that this version knows.

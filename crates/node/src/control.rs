@@ -374,11 +374,6 @@ impl Control {
         self.settle(out);
     }
 
-    /// The proposal with this ticket, until it has an outcome.
-    pub(crate) fn pending_proposal(&mut self, ticket: u64) -> Option<&mut Proposal> {
-        self.consensus.changes_mut().pending(ticket)
-    }
-
     /// Recovers from the loss of a majority of voters: this node becomes the only voter and
     /// continues from the state it knows. `secret` is used if the cluster's secret is unknown.
     ///

@@ -14,9 +14,6 @@ use crate::{NodeId, ShardIndex};
 pub use status::{GcCounts, GcHoldup, GcStatus, HoldupReason};
 pub use why::{PurgeWait, purge_waits};
 
-/// The first peer protocol with garbage collection, truncation and per-keyspace size limits.
-pub const GC_PROTOCOL: u32 = 9;
-
 /// The times that govern garbage collection on a node, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -89,4 +86,18 @@ pub enum GcMutant {
     NoMirror,
     /// Anti-entropy treats a recovering replica like any other source.
     RepairFromRecovering,
+}
+
+impl GcMutant {
+    /// All mutants.
+    pub const ALL: &[Self] = &[
+        Self::NotClosed,
+        Self::LateCopies,
+        Self::OwedHintsIgnored,
+        Self::FallbackNotFenced,
+        Self::GatherMajority,
+        Self::ConfirmMajority,
+        Self::NoMirror,
+        Self::RepairFromRecovering,
+    ];
 }

@@ -15,7 +15,6 @@ mod cluster;
 #[cfg(feature = "wire")]
 #[doc(hidden)]
 pub mod codec;
-mod compat;
 pub mod control;
 mod data;
 mod gc;
@@ -34,39 +33,33 @@ struct ReadmeExamples;
 
 use std::sync::Arc;
 
-pub use cluster::backup::{BACKUP_PROTOCOL, BackupRecord, BadBackupRecord};
+pub use cluster::backup::{BackupRecord, BadBackupRecord};
 pub use cluster::catalog::{
     Alteration, Catalog, CatalogChange, CatalogError, Conversion, ConversionPhase,
     DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME, KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange,
-    KeyspaceMode, MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, PLACEMENT_PROTOCOL,
-    RANGES_PROTOCOL, Secret, Settings, UNSPLIT_LABEL,
+    KeyspaceMode, MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, Secret, Settings,
+    UNSPLIT_LABEL,
 };
 pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use cluster::layout::{
     DEFAULT_PAIR_BYTES, Exclusion, ExclusionReason, Layout, LayoutChange, LayoutError,
     LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, Row, TransferRate,
 };
-pub use cluster::security::SECURITY_PROTOCOL;
 pub use cluster::view::{Replica, View, ViewMember};
 pub use cluster::{
-    Candidate, ChangeId, Cluster, ClusterVersion, Plan, SAFE_DEFAULTS_PROTOCOL, Voter,
-};
-#[expect(deprecated, reason = "released paths")]
-pub use compat::{
-    Effect, Failure, Input, Message, Operation, Request, Response, partition_of_message,
-    partition_of_request,
+    Candidate, ChangeId, Cluster, ClusterVersion, OLDEST_PROTOCOL, Plan, SAFE_DEFAULTS_PROTOCOL,
+    Voter,
 };
 pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};
 pub use data::context;
 pub use data::key::{BadStoredKey, KeyRange, StoredKey};
-pub use data::openings::{CURSOR_PROTOCOL, Openings, Savepoint};
+pub use data::openings::{Openings, Savepoint};
 pub use data::record::{
     BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
     Version, merge,
 };
 pub use gc::{
-    GC_PROTOCOL, GcCounts, GcHoldup, GcMutant, GcReport, GcStatus, GcTimes, HoldupReason,
-    PurgeWait, purge_waits,
+    GcCounts, GcHoldup, GcMutant, GcReport, GcStatus, GcTimes, HoldupReason, PurgeWait, purge_waits,
 };
 pub use id::{
     ActorId, ClusterId, DirectoryId, KeyspaceId, NodeId, PeerShard, Phase, RowVersion, ShardIndex,
@@ -89,8 +82,7 @@ pub use shard::{
     Agreement, ChangePage, ClientRef, ConversionReport, DISK_LOW, DiskSpace, Divergence,
     HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete,
     RepairMutant, RepairProgress, Report, ScanPage, ScanSince, Shard, ShardConfig, ShardEffect,
-    ShardInput, ShardOptions, Situation, Situations, StoreError, TraceEvent, TraceStep,
-    VerifyReport,
+    ShardInput, Situation, Situations, StoreError, TraceEvent, TraceStep, VerifyReport,
 };
 
 /// A node's network address, as `host:port`.

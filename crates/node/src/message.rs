@@ -376,6 +376,14 @@ impl Body {
         Self::Write { op, key, record, minted: None, fallback_for: None, relay: Vec::new() }
     }
 
+    /// The response to a request about a strong key or a leader, if this is one.
+    pub(crate) fn into_strong_reply(self) -> Option<strong::Reply> {
+        match self {
+            Self::StrongReply { reply, .. } => Some(reply),
+            _ => None,
+        }
+    }
+
     /// The class of connection that carries this message.
     pub(crate) fn lane(&self) -> Lane {
         use Body::{Compare, CompareReply, Fetch, FetchReply, Scan, ScanReply};

@@ -9,8 +9,6 @@ use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Dot;
 
 use crate::broadcast::Broadcast;
-#[expect(deprecated, reason = "released paths")]
-pub use crate::compat::{Failure, Operation, Request, Response};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
 use crate::strong::journal::range_after;
@@ -501,6 +499,8 @@ pub enum Cause {
     Overflow,
     /// The keyspace has reached its size limit, and eviction cannot make room for the write.
     KeyspaceFull,
+    /// The write needs the causal context of a recent read.
+    NeedsContext,
 }
 
 /// The kinds of failure that clients handle differently. Each means that the request was not

@@ -25,21 +25,20 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::strong::StrongMutant;
-use crate::{GcMutant, NodeId, Phases, View};
+#[cfg(feature = "mutants")]
+use crate::{GcMutant, strong::StrongMutant};
+use crate::{NodeId, Phases, View};
 use context::Context;
 use dispatch::operations::{Operations, Parts};
 use dispatch::peers::Parked;
 use kvorum_ring::PartitionId;
 
-#[expect(deprecated, reason = "released paths")]
-pub use crate::compat::{Effect, Input, partition_of_message, partition_of_request};
 pub use context::trace::{TraceEvent, TraceStep};
 pub use io::{
     Agreement, ChangePage, ClientRef, ConversionReport, DiskSpace, Divergence, HINTS_KEYSPACE,
     HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant,
-    RepairProgress, Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput,
-    ShardOptions, Situation, Situations, StoreError, VerifyReport,
+    RepairProgress, Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, Situation,
+    Situations, StoreError, VerifyReport,
 };
 pub(crate) use io::{HighestVersion, Progress};
 pub use store::disk_space::DISK_LOW;
@@ -59,16 +58,15 @@ pub struct Shard {
     receiver: broadcast::Receiver,
     /// Peer requests parked until this node learns of their newer replica set version.
     parked: Vec<Parked>,
-    pub(crate) adapter: crate::compat::Adapter,
 }
 
 impl Shard {
     /// Creates a shard. It rejects requests until it has a view with a layout.
     #[must_use]
-    pub fn with_options(options: ShardOptions, view: Arc<View>) -> Self {
-        let ShardConfig { seed, limits, clock_floor, .. } = options.config;
+    pub fn new(config: ShardConfig, view: Arc<View>) -> Self {
+        let ShardConfig { seed, limits, clock_floor, .. } = config;
         Self {
-            parts: Parts::new(Context::new(options, view)),
+            parts: Parts::new(Context::new(config, view)),
             ops: Operations::new(seed),
             is_started: false,
             hints: hints::HintStore::new(limits.hints, clock_floor),
@@ -78,21 +76,17 @@ impl Shard {
             sender: broadcast::Sender::default(),
             receiver: broadcast::Receiver::default(),
             parked: Vec::new(),
-            adapter: Default::default(),
         }
     }
 
-    pub(crate) fn reconfigure(&mut self, change: impl FnOnce(&mut ShardOptions)) {
-        let options = self.parts.cx.options_mut();
+    #[cfg(test)]
+    pub(crate) fn reconfigure(&mut self, change: impl FnOnce(&mut ShardConfig)) {
+        let options = self.parts.cx.config_mut();
         let cache_bytes = options.version_cache_bytes;
         change(options);
         if options.version_cache_bytes != cache_bytes {
             self.parts.store.cache_versions(options.version_cache_bytes);
         }
-    }
-
-    pub(crate) fn set_disk_space(&mut self, space: DiskSpace) {
-        self.parts.store.set_space(space);
     }
 
     /// The shard's current view of the cluster.
@@ -210,12 +204,6 @@ impl Shard {
         cursors.map(|(partition, node, at)| (partition, node, at.opening, at.sequence)).collect()
     }
 
-    /// Switches off one rule of repair. Only for simulations.
-    #[doc(hidden)]
-    pub fn mutate_repair(&mut self, mutant: RepairMutant) {
-        self.parts.cx.mutants().repair = Some(mutant);
-    }
-
     /// The rare situations that it has been in. Only for simulations.
     #[doc(hidden)]
     #[must_use]
@@ -234,39 +222,44 @@ impl Shard {
     pub fn caches(&self) -> BTreeMap<crate::KeyspaceId, crate::strong::CacheStats> {
         self.parts.leader.state().cache_stats()
     }
+}
 
-    /// Replaces the settings of all journals. Only for simulations.
-    #[doc(hidden)]
+/// Switches with which tests prove that they would notice a broken rule.
+#[cfg(feature = "mutants")]
+#[doc(hidden)]
+impl Shard {
+    /// Switches off one rule of repair.
+    pub fn mutate_repair(&mut self, mutant: RepairMutant) {
+        self.parts.cx.mutants_mut().repair = Some(mutant);
+    }
+
+    /// Replaces the settings of all journals.
     pub fn configure_journals(&mut self, config: kvorum_journal::Config) {
-        self.parts.cx.mutants().journal = Some(config);
+        self.parts.cx.mutants_mut().journal = Some(config);
     }
 
-    /// Switches off one rule of conversions or range reads. Only for simulations.
-    #[doc(hidden)]
+    /// Switches off one rule of conversions or range reads.
     pub fn mutate_placement(&mut self, mutant: PlacementMutant) {
-        self.parts.cx.mutants().placement = Some(mutant);
+        self.parts.cx.mutants_mut().placement = Some(mutant);
     }
 
-    /// Switches off one rule of broadcasts. Only for simulations.
-    #[doc(hidden)]
+    /// Switches off one rule of broadcasts.
     pub fn mutate_broadcast(&mut self, mutant: crate::broadcast::BroadcastMutant) {
-        self.parts.cx.mutants().broadcast = Some(mutant);
+        self.parts.cx.mutants_mut().broadcast = Some(mutant);
     }
 
-    /// Switches off one rule of garbage collection. Only for simulations.
-    #[doc(hidden)]
+    /// Switches off one rule of garbage collection.
     pub fn mutate_gc(&mut self, mutant: GcMutant) {
-        self.parts.cx.mutants().gc = Some(mutant);
+        self.parts.cx.mutants_mut().gc = Some(mutant);
     }
 
-    /// Switches off one rule of strong keyspaces in a new shard. Only for simulations.
-    #[doc(hidden)]
+    /// Switches off one rule of strong keyspaces in a new shard.
     pub fn mutate_strong(&mut self, mutant: StrongMutant) {
         match mutant {
             // All keyspaces share these rules.
             StrongMutant::NoMirror => self.mutate_gc(GcMutant::NoMirror),
             StrongMutant::RepairFromSilent => self.mutate_gc(GcMutant::RepairFromRecovering),
-            _ => self.parts.cx.mutants().strong = Some(mutant),
+            _ => self.parts.cx.mutants_mut().strong = Some(mutant),
         }
     }
 }

@@ -19,25 +19,17 @@ pub(crate) mod transaction;
 pub(crate) mod update;
 
 pub use crate::cluster::catalog::CacheSettings;
-#[expect(deprecated, reason = "a released path")]
-pub use crate::compat::is_update;
-pub use anchor::ANCHOR_PROTOCOL;
 #[doc(hidden)]
 pub use anchor::ClientAnchor;
-pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
+pub use call::{CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
 pub use command::{KeyCommand, Outcome, Updated};
 pub use journal::{CacheStats, FeedPosition, HeldLock, JournalStats};
 pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;
 pub use paged::{ROOT_TAG, Staging};
-pub use procedure::{
-    INTERPRETER_PROTOCOL, Interpreter, InterpreterId, Invocation, Procedure, ProcedureInput,
-};
+pub use procedure::{Interpreter, InterpreterId, Invocation, Procedure, ProcedureInput};
 pub use transaction::{
     MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Step, Test, Transacted, Transaction,
 };
 pub use update::{Condition, Entry, Expiry, Update};
-
-/// The first peer protocol with strong keyspaces.
-pub const STRONG_PROTOCOL: u32 = 11;

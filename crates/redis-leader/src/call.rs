@@ -86,9 +86,6 @@ pub struct Part {
     pub reply_bytes: u64,
 }
 
-/// The first peer protocol whose leaders heed `loads_on_demand`, `lacks_space` and `parts`.
-pub const PROTOCOL: u32 = 15;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum Mode {
     /// The commands are independent, and at least the first one runs.

@@ -67,7 +67,7 @@ impl Procedure for CombinedProcedure {
     fn run(&mut self, rows: &mut Transaction<'_>, input: ProcedureInput) -> Result<Bytes, Miss> {
         // In another turn, other transactions may have changed what the commands have read.
         let is_valid = |progress: &Progress| {
-            progress.turn == rows.turn() || self.leader.mutant == Some(Mutant::KeepProgress)
+            progress.turn == rows.turn() || self.leader.omits(Mutant::KeepProgress)
         };
         let earlier = self.progress.take().filter(is_valid);
         let mut progress = earlier.unwrap_or_else(|| self.begin(rows.turn(), input));
@@ -209,12 +209,12 @@ impl CombinedProcedure {
 
     /// The connection will send the command again, so neither it nor a later one may take effect.
     fn stop(&self, pipeline: &mut Pipeline, end: &UnitEnd, rows: &mut Transaction<'_>) {
-        if self.leader.mutant == Some(Mutant::KeepStoppedWrites)
+        if self.leader.omits(Mutant::KeepStoppedWrites)
             && let UnitEnd::Evaluated(evaluated) = end
         {
             apply(evaluated, rows);
         }
-        if self.leader.mutant == Some(Mutant::SkipStoppedCommand) {
+        if self.leader.omits(Mutant::SkipStoppedCommand) {
             pipeline.rest.start += 1;
             pipeline.budget = PIPELINE_BUDGET;
         } else {

@@ -1,4 +1,4 @@
-//! What a node and a key's leader tell each other about memory and work, from peer protocol 14 on.
+//! What a node and a key's leader tell each other about memory and work.
 //!
 //! ```text
 //! call    0xff | 1 if contended | memory for the replies (4) | program
@@ -6,11 +6,9 @@
 //! ```
 //!
 //! No program or outcome starts with that byte. The output for a small value is only its outcome.
-//! The errors in an outcome have their reasons only if the call has an envelope.
 
 use bytes::{Buf, Bytes};
 
-pub const PROTOCOL: u32 = 14;
 const MARKER: u8 = 0xff;
 
 #[derive(Clone, Copy)]

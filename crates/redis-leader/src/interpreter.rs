@@ -132,7 +132,7 @@ impl Interpreter for RedisInterpreter {
     }
 }
 
-/// For [`ShardOptions::paged_bytes`](kvorum_node::ShardOptions::paged_bytes).
+/// For [`ShardConfig::paged_bytes`](kvorum_node::ShardConfig::paged_bytes).
 pub fn paged_bytes(root: &Row) -> u64 {
     unit::kind_of(root).map_or(0, |kind| paged::stored_bytes(&unit::entry_of(kind, root.clone())))
 }

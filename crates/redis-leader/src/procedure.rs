@@ -56,7 +56,7 @@ impl Procedure for CallProcedure {
         // In another turn, other transactions may have changed what the units have read. Their
         // results are then void, and so are the worker and the check of the watched keys.
         let is_valid = |progress: &Progress| {
-            progress.turn == rows.turn() || self.leader.mutant == Some(Mutant::KeepProgress)
+            progress.turn == rows.turn() || self.leader.omits(Mutant::KeepProgress)
         };
         let mut progress = match self.progress.take() {
             Some(progress) if is_valid(&progress) => progress,
@@ -117,8 +117,7 @@ impl CallProcedure {
             return Ok(Some(Output { stamps, ..no_replies() }));
         }
         // The commands run in the same turn as this check, so no write can come between them.
-        if watch::is_broken(&self.call.watched, rows)?
-            && self.leader.mutant != Some(Mutant::SkipWatchCheck)
+        if watch::is_broken(&self.call.watched, rows)? && !self.leader.omits(Mutant::SkipWatchCheck)
         {
             return Ok(Some(Verdict::WatchBroken(()).into()));
         }

@@ -62,7 +62,28 @@ pub struct Leader {
     pub scripts: Arc<ScriptCache>,
     /// The memory of one command.
     pub command_bytes: usize,
-    pub mutant: Option<Mutant>,
+    mutant: Option<Mutant>,
+}
+
+impl Leader {
+    pub fn new(
+        services: Arc<dyn LeaderServices>,
+        scripts: Arc<ScriptCache>,
+        command_bytes: usize,
+    ) -> Self {
+        Self { services, scripts, command_bytes, mutant: None }
+    }
+
+    /// Switches off one rule.
+    #[cfg(feature = "mutants")]
+    #[must_use]
+    pub fn mutated(self, mutant: Option<Mutant>) -> Self {
+        Self { mutant, ..self }
+    }
+
+    pub(crate) fn omits(&self, rule: Mutant) -> bool {
+        cfg!(feature = "mutants") && self.mutant == Some(rule)
+    }
 }
 
 /// A safety rule that a leader ignores, so that tests can show that they would notice.

@@ -2,7 +2,6 @@
 //! and is created by the first write.
 
 pub(crate) mod calls;
-mod compat;
 pub(crate) mod escalation;
 mod result;
 pub(crate) mod sizes;

@@ -104,7 +104,7 @@ pub(crate) async fn follow(
             let new = Arc::new(old.next(
                 view,
                 members,
-                host.new_database_placement(view),
+                host.new_database_placement(),
                 is_in_use,
                 host.elapsed(),
             ));

@@ -16,7 +16,7 @@ use kvorum_frontend::{
     ShardAccess, Shortfall, memory,
 };
 use kvorum_node::strong::InterpreterId;
-use kvorum_node::{Control, ShardOptions};
+use kvorum_node::{Control, ShardConfig};
 
 use crate::server::{MAX_CONNECTIONS, Server};
 use crate::settings::{RedisPort, SCRIPT_TIMEOUT, Settings};
@@ -98,9 +98,11 @@ impl Service for RedisService {
         Box::pin(connection::serve(accepted, server, port))
     }
 
-    fn equip(&self, options: &mut ShardOptions, shard: Arc<dyn ShardAccess>) {
+    fn equip(&self, options: &mut ShardConfig, shard: Arc<dyn ShardAccess>) {
         options.evaluator = Some(kvorum_redis_leader::evaluator::evaluate);
-        options.set_interpreter(InterpreterId::REDIS, Arc::new(self.leading.interpreter(shard)));
+        options
+            .interpreters
+            .insert(InterpreterId::REDIS, Arc::new(self.leading.interpreter(shard)));
         options.paged_bytes = kvorum_redis_leader::paged_bytes;
         options.audience = Some(Arc::new(self.leading.audience()));
     }

@@ -93,7 +93,7 @@ impl Shared {
     pub(crate) fn placement(&self, database: Database) -> Placement {
         self.host.with_view(|view| match view.catalog.by_name(database.keyspace()) {
             Some(keyspace) => view.catalog.placement(keyspace.id),
-            None => self.host.new_database_placement(view),
+            None => self.host.new_database_placement(),
         })
     }
 

@@ -91,6 +91,7 @@ impl Replica {
 
     /// Switches off one rule of a new replica. Only for tests.
     #[doc(hidden)]
+    #[cfg(feature = "mutants")]
     #[must_use]
     pub fn mutated(self, mutant: Option<Mutant>) -> Self {
         Self { group: mutant.map_or(self.group, |it| it.distort(self.group)), mutant, ..self }
@@ -139,7 +140,7 @@ impl Replica {
 
     /// Adopts the current membership. A new epoch ends the term, and all pulls.
     pub fn set_group(&mut self, group: Group, out: &mut Vec<Effect>) {
-        let group = self.mutant.map_or(group, |it| it.distort(group));
+        let group = self.mutant().map_or(group, |mutant| mutant.distort(group));
         let before = core::mem::replace(&mut self.group, group);
         if before.epoch != group.epoch || self.omits(Mutant::TermWithoutRow) {
             (self.leadership, self.spread, self.is_resynced) = (None, None, false);
@@ -272,8 +273,12 @@ impl Replica {
         self.promised() <= mark.term || self.omits(Mutant::ConfirmAnyTerm)
     }
 
+    fn mutant(&self) -> Option<Mutant> {
+        self.mutant.filter(|_| cfg!(feature = "mutants"))
+    }
+
     fn omits(&self, rule: Mutant) -> bool {
-        self.mutant == Some(rule)
+        self.mutant() == Some(rule)
     }
 
     fn raise_floor(&mut self, floor: Ballot, out: &mut Vec<Effect>) {

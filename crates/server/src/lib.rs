@@ -1,7 +1,6 @@
 #![doc = include_str!("../README.md")]
 
 // The layers, from top to bottom. Imports point down; `cargo xtask layers` checks that.
-mod compat;
 mod wiring;
 
 mod frontend;
@@ -19,8 +18,6 @@ mod host;
 mod net;
 mod report;
 
-#[expect(deprecated, reason = "released paths")]
-pub use compat::{run, run_checked, run_tuned, run_validated};
 pub use config::{Config, Tuning};
 pub use host::descriptors;
 pub use kvorum_engine as engine;

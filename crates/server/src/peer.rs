@@ -3,7 +3,6 @@
 pub(crate) mod acceptor;
 mod call;
 pub mod cluster_key;
-mod compat;
 pub(crate) mod control_lane;
 pub(crate) mod credentials;
 mod dial;
@@ -11,7 +10,6 @@ pub(crate) mod lane;
 pub(crate) mod protocols;
 pub(crate) mod rejection;
 pub(crate) mod reports;
-pub(crate) mod seal;
 pub(crate) mod seeds;
 pub(crate) mod task;
 pub(crate) mod traffic;

@@ -22,8 +22,13 @@ use crate::config::sabotage::Sabotage;
 use crate::config::scenario::Scenario;
 use crate::environment::event::HostIndex;
 use crate::faults::{FaultRates, LosableDisks};
+use crate::gc::GcConfig;
 use crate::random::{Purpose, Random};
+use crate::simulation::PEER_PROTOCOLS;
+use crate::strong::StrongConfig;
 use crate::workload::Mix;
+use kvorum_node::PlacementMutant;
+use placement::PlacementScenario;
 
 /// The maximum number of nodes in a simulated cluster.
 pub const MOST_NODES: usize = 128;
@@ -46,7 +51,7 @@ pub struct SimConfig {
     pub centres: usize,
     /// The replication factor across all data centres, at most `nodes`.
     pub replication: u8,
-    /// Number of shards per node. From peer protocol 14, every third node has one more.
+    /// Number of shards per node. Every third node has one more.
     pub shards: u16,
     /// Number of partitions, a power of two.
     pub partitions: u32,
@@ -97,6 +102,32 @@ pub struct SimConfig {
     pub sabotage: Option<Sabotage>,
     /// Whether to compute the trace digest, for comparing runs. It doubles the run time.
     pub traced: bool,
+    /// If set, nodes collect garbage, with a grace period of 10 s.
+    pub gc: Option<GcConfig>,
+    /// If set, clients use a strong keyspace.
+    pub strong: Option<StrongConfig>,
+    /// Whether the random faults include gray ones: long delays, wide-area latency, hung and very
+    /// slow disks, lost log tails, and a clock that is wrong by hours while another node is down.
+    pub gray_faults: bool,
+    /// The newest of the [`PEER_PROTOCOLS`] that nodes support at the start.
+    pub protocol: u32,
+    /// Whether nodes restart one by one during the faults, and then support all protocols.
+    pub upgrades: bool,
+    /// Whether operators make mistakes in [`Scenario::Growth`]. With `None`, the seed decides.
+    pub mistakes: Option<bool>,
+    /// Whether a strong keyspace, or that of a [`GcScenario`], is truncated even if its scenario
+    /// does not need that. With `None`, the seed decides.
+    pub truncations: Option<bool>,
+    /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
+    pub ignores_lost_log_tails: bool,
+    /// A rule of conversions or range reads that the nodes ignore.
+    #[doc(hidden)]
+    pub placement_sabotage: Option<PlacementMutant>,
+    /// A scenario of range reads or conversions.
+    pub placement: Option<PlacementScenario>,
+    /// Whether stores have sequence numbers. Without them, as with engines `sled` and `memory`,
+    /// repair compares Merkle trees and has no cursors.
+    pub has_sequence_numbers: bool,
 }
 
 /// The consistency levels that clients use.
@@ -237,6 +268,17 @@ impl SimConfig {
             scenario: None,
             sabotage: None,
             traced: false,
+            gc: None,
+            strong: None,
+            gray_faults: false,
+            protocol: *PEER_PROTOCOLS.end(),
+            upgrades: false,
+            mistakes: None,
+            truncations: None,
+            ignores_lost_log_tails: false,
+            placement_sabotage: None,
+            placement: None,
+            has_sequence_numbers: true,
         };
         if config.limits != Limits::default() {
             // Enough clients to exceed the limits.

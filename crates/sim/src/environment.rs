@@ -15,8 +15,9 @@ use kvorum_node::{
     PeerShard, PlacementMutant,
 };
 
+use crate::config::SimConfig;
 use crate::config::repair::RepairConfig;
-use crate::config::sabotage::{IoSabotage, Sabotage};
+use crate::config::sabotage::Sabotage;
 use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
 use crate::environment::event::{Event, Generation, HostIndex, Local, Queue, Route, Sent};
@@ -27,7 +28,6 @@ use crate::gc::GcConfig;
 use crate::gray::GraySchedule;
 use crate::random::{Purpose, Random};
 use crate::report::Stats;
-use crate::simulation::Simulation;
 use crate::strong::StrongConfig;
 use crate::strong::messages::Messages;
 use crate::verdict::agreement::Agreement;
@@ -49,7 +49,6 @@ pub(crate) struct Environment {
     pub(crate) repair_random: Random,
     pub(crate) repair: RepairConfig,
     pub(crate) sabotage: Option<Sabotage>,
-    pub(crate) io_sabotage: Option<IoSabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
     pub(crate) uses_redis: bool,
@@ -84,8 +83,8 @@ struct Entry {
 }
 
 impl Environment {
-    pub(crate) fn new(simulation: &Simulation, sink: Option<TraceSink>) -> Self {
-        let Simulation { ref config, gc, strong, .. } = *simulation;
+    pub(crate) fn new(config: &SimConfig, sink: Option<TraceSink>) -> Self {
+        let SimConfig { gc, strong, .. } = *config;
         let mut identities = Random::stream(config.seed, Purpose::Identity);
         let mut shape = Random::stream(config.seed.rotate_left(32), Purpose::Shape);
         let mut repair_random = Random::stream(config.seed, Purpose::Repair);
@@ -115,25 +114,24 @@ impl Environment {
             trace: Trace::new(config.traced, sink),
             stats: Stats::default(),
             coverage: Coverage::default(),
-            watch: Watch::new(simulation),
+            watch: Watch::new(config),
             agreement: Agreement::default(),
             messages: Messages::default(),
             disk_random: Random::stream(config.seed, Purpose::Disk),
             identities,
             batch_random: Random::stream(config.seed, Purpose::Batches),
-            repair: RepairConfig::draw(simulation, &mut repair_random),
+            repair: RepairConfig::draw(config, &mut repair_random),
             repair_random,
             failed_saves: config.faults.failed_saves_permille,
             failed_loads: config.faults.failed_loads_permille,
             slow_disks: config.slow_disks,
             sabotage: config.sabotage,
-            io_sabotage: simulation.io_sabotage,
             gc,
             strong,
-            uses_redis: simulation.uses_redis(),
-            journal: simulation.journal_config(),
-            placement_sabotage: simulation.placement_sabotage,
-            view_stagger: Duration::from_millis(if simulation.may_convert() { 2 } else { 0 }),
+            uses_redis: config.uses_redis(),
+            journal: config.journal_config(),
+            placement_sabotage: config.placement_sabotage,
+            view_stagger: Duration::from_millis(if config.may_convert() { 2 } else { 0 }),
             gray: GraySchedule::default(),
             version_cache_bytes: 256 << shape.below(7),
             faults_ended: false,

@@ -32,7 +32,7 @@ pub struct GcConfig {
     /// The scenario, which replaces the workload and adds faults.
     pub scenario: Option<GcScenario>,
     /// A rule that the nodes ignore.
-    pub sabotage: Option<GcSabotage>,
+    pub sabotage: Option<GcMutant>,
 }
 
 /// A run of several grace periods, in which keys are written, deleted and then mostly left alone.
@@ -59,43 +59,6 @@ pub enum GcScenario {
     /// Like `old-directory`, but the backup has writes that no replica kept, and one replica
     /// misses the latest floor.
     StaleSource,
-}
-
-/// A rule of garbage collection that is switched off in the nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
-pub enum GcSabotage {
-    /// Replicas accept writes that a checkpoint in progress covers.
-    NotClosed,
-    /// Replicas accept writes below their floor.
-    LateCopies,
-    /// Undelivered counted hints do not hold the horizon back.
-    OwedHintsIgnored,
-    /// A fallback accepts writes below its fence.
-    FallbackNotFenced,
-    /// A checkpoint's coordinator does not pull from one of the replicas.
-    GatherMajority,
-    /// One replica confirms a checkpoint without pulling.
-    ConfirmMajority,
-    /// A recovering or pending replica keeps the versions that its sources have purged.
-    NoMirror,
-    /// Anti-entropy pulls from recovering replicas.
-    RepairFromRecovering,
-}
-
-impl GcSabotage {
-    pub(crate) fn mutant(self) -> GcMutant {
-        match self {
-            Self::NotClosed => GcMutant::NotClosed,
-            Self::LateCopies => GcMutant::LateCopies,
-            Self::OwedHintsIgnored => GcMutant::OwedHintsIgnored,
-            Self::FallbackNotFenced => GcMutant::FallbackNotFenced,
-            Self::GatherMajority => GcMutant::GatherMajority,
-            Self::ConfirmMajority => GcMutant::ConfirmMajority,
-            Self::NoMirror => GcMutant::NoMirror,
-            Self::RepairFromRecovering => GcMutant::RepairFromRecovering,
-        }
-    }
 }
 
 impl GcScenario {

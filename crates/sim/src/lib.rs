@@ -7,25 +7,24 @@
 //!
 //! | topic | items |
 //! |---|---|
-//! | a run as on the command line | [`Simulation::standard`], [`Outcome`] |
+//! | a run as on the command line | [`SimConfig::standard`], [`Outcome`] |
 //! | the event loop and the phases of a run | [`World`] |
 //! | configuration | [`SimConfig`], [`Mix`], [`Levels`], [`Clocks`], [`Retries`] |
 //! | fault injection | [`FaultRates`], [`Fault`], [`Trouble`] |
 //! | scripted scenarios | [`Scenario`] |
-//! | injected bugs | [`Sabotage`], [`IoSabotage`] |
+//! | injected bugs | [`Sabotage`] |
 //! | checking | [`Outcome::violations`]; most checkers are in `kvorum-history` |
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
-//! | garbage collection | [`GcScenario`], [`GcSabotage`] |
-//! | strong keyspaces | [`Simulation::with_strong`], [`StrongScenario`], [`StrongViolation`] |
-//! | transactions, feeds and backups | [`Simulation::with_journal`] |
+//! | garbage collection | [`GcScenario`] |
+//! | strong keyspaces | [`SimConfig::with_strong`], [`StrongScenario`], [`StrongViolation`] |
+//! | transactions, feeds and backups | [`SimConfig::with_journal`] |
 //! | ranges and conversions | [`PlacementScenario`] |
-//! | minimising a failing run | [`shrink`] |
+//! | minimising a failing run | [`Outcome::shrink`] |
 //!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
 mod client;
-mod compat;
 mod config;
 mod coverage;
 mod disk;
@@ -46,7 +45,7 @@ mod world;
 
 pub use config::placement::PlacementScenario;
 pub use config::retries::Retries;
-pub use config::sabotage::{IoSabotage, Sabotage};
+pub use config::sabotage::Sabotage;
 pub use config::scenario::Scenario;
 pub use config::{Clocks, Levels, MOST_NODES, SimConfig};
 pub use coverage::Coverage;
@@ -54,10 +53,9 @@ pub use environment::network::{Cut, HostSet, Weather};
 pub use environment::trace::TraceSink;
 pub use faults::{Fault, FaultRates, LosableDisks, Trouble};
 pub use gc::violation::{GcViolation, GcViolationKind};
-pub use gc::{GcConfig, GcSabotage, GcScenario};
+pub use gc::{GcConfig, GcScenario};
 pub use report::{Report, Stats};
-pub use simulation::shrink::shrink;
-pub use simulation::{AnyViolation, Outcome, PEER_PROTOCOLS, Simulation};
+pub use simulation::{AnyViolation, Outcome, PEER_PROTOCOLS};
 pub use strong::script::StrongScript;
 pub use strong::violation::{StrongViolation, StrongViolationKind};
 pub use strong::{StrongConfig, StrongScenario};
@@ -67,8 +65,7 @@ pub use verdict::watch::Place;
 pub use workload::Mix;
 pub use world::World;
 
-/// Runs one simulation and checks its result. It has no garbage collection and no gray faults,
-/// because a [`Report`] cannot describe them; [`Simulation::standard`] has both.
+/// Runs one simulation, and returns the results of the general checkers.
 #[must_use]
 pub fn run(config: SimConfig) -> Report {
     World::new(config, None).run()

@@ -13,14 +13,13 @@ use kvorum_node::broadcast::BroadcastMutant::{
     self, GapIgnored, NoDedupe, NoResend, RangesOvertake, StaleFilterIgnored, SubscribeAtOnce,
 };
 use kvorum_node::strong::StrongMutant;
-use kvorum_node::{Consistency, GC_PROTOCOL, Mode, PlacementMutant};
+use kvorum_node::{Consistency, GcMutant, Mode, PlacementMutant};
 use kvorum_redis_leader::Mutant::{
     KeepProgress, KeepStoppedWrites, SkipStoppedCommand, SkipWatchCheck,
 };
 use kvorum_sim::{
-    Coverage, GcSabotage, GcScenario, IoSabotage, MOST_NODES, Outcome, PEER_PROTOCOLS,
-    PlacementScenario, Sabotage, Scenario, SimConfig, Simulation, Stats, StrongScenario,
-    StrongScript, TraceSink,
+    Coverage, GcScenario, MOST_NODES, Outcome, PEER_PROTOCOLS, PlacementScenario, Sabotage,
+    Scenario, SimConfig, Stats, StrongScenario, StrongScript, TraceSink,
 };
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
@@ -39,7 +38,7 @@ use kvorum_sim::{
   kvorum-sim --seeds 0..100 --gc-scenario mixed
   kvorum-sim --seeds 0..100 --strong-scenario any
   kvorum-sim --seeds 0..100 --placement-scenario conversions
-  kvorum-sim --seeds 0..100 --protocol 13 --upgrade
+  kvorum-sim --seeds 0..100 --protocol 15 --upgrade
 
 Exit codes: 0 no violations, 1 a violation or a panic, 2 usage error."
 )]
@@ -93,14 +92,11 @@ struct Options {
     /// Add a scripted scenario to the run
     #[arg(long, value_name = "NAME", value_enum)]
     scenario: Option<Scenario>,
-    /// Collect garbage, with a grace period of 10 s (the default)
-    #[arg(long)]
-    gc: bool,
-    /// Switch garbage collection and range deletes off
+    /// Switch garbage collection off
     #[arg(
         long,
         conflicts_with_all = [
-            "gc", "gc_scenario", "gc_sabotage",
+            "gc_scenario", "gc_sabotage",
             "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
             "journal_sabotage", "ranges", "moves",
         ]
@@ -110,7 +106,7 @@ struct Options {
     /// that are wrong by hours
     #[arg(long)]
     no_gray_faults: bool,
-    /// Use this peer protocol, or a later one if the scenario needs it [default: the newest]
+    /// Use this peer protocol [default: the newest]
     #[arg(long, value_name = "VERSION", value_parser = parse_protocol)]
     protocol: Option<u32>,
     /// Upgrade the nodes one by one during the faults, from --protocol to the newest
@@ -125,9 +121,9 @@ struct Options {
     /// Let nodes whose log has lost its tail start without recovery, to test the checkers
     #[arg(long, conflicts_with = "no_gray_faults")]
     ignore_lost_log_tails: bool,
-    /// Inject a bug into batches, snapshot reads or scans, to test the checkers
-    #[arg(long, value_name = "BUG")]
-    io_sabotage: Option<IoSabotage>,
+    /// Use stores without sequence numbers, so that repair has no cursors
+    #[arg(long)]
+    no_sequence_numbers: bool,
     /// Run a garbage collection scenario
     #[arg(
         long,
@@ -137,8 +133,8 @@ struct Options {
     )]
     gc_scenario: Option<GcScenario>,
     /// Switch off a rule of garbage collection, to test the checkers
-    #[arg(long, value_name = "BUG", value_enum)]
-    gc_sabotage: Option<GcSabotage>,
+    #[arg(long, value_name = "BUG", value_parser = |text: &str| parse_mutant(text, GcMutant::ALL))]
+    gc_sabotage: Option<GcMutant>,
     /// Use a strong keyspace, and check it for linearizability
     #[arg(long, conflicts_with_all = ["mode", "consistency"])]
     strong: bool,
@@ -280,7 +276,7 @@ fn parse_range(text: &str) -> Result<Range<u64>, String> {
 }
 
 impl Options {
-    fn simulation(&self, seed: u64) -> Simulation {
+    fn simulation(&self, seed: u64) -> SimConfig {
         let mut config = SimConfig::from_seed(seed);
         if let Some(nodes) = self.nodes {
             config = config.with_nodes(usize::from(nodes));
@@ -302,15 +298,15 @@ impl Options {
         }
         config.sabotage = self.sabotage;
         config.traced = self.digest;
-        let mut simulation = Simulation::standard(config);
+        let mut simulation = config.standard();
         simulation.gray_faults = !self.no_gray_faults;
         simulation.protocol = self.protocol.unwrap_or(simulation.protocol);
         simulation.upgrades = self.upgrade;
         simulation.mistakes = self.mistakes;
         simulation.truncations = self.truncations;
         simulation.ignores_lost_log_tails = self.ignore_lost_log_tails;
-        simulation.io_sabotage = self.io_sabotage;
-        if self.no_gc || simulation.protocol < GC_PROTOCOL && !self.upgrade && !self.gc {
+        simulation.has_sequence_numbers = !self.no_sequence_numbers;
+        if self.no_gc {
             simulation.gc = None;
         }
         if let Some(scenario) = self.gc_scenario {
@@ -350,7 +346,7 @@ impl Options {
             simulation = simulation.with_placement_scenario(scenario);
         }
         simulation.placement_sabotage = self.placement_sabotage;
-        simulation.config.ticks = self.ticks.unwrap_or(simulation.config.ticks);
+        simulation.ticks = self.ticks.unwrap_or(simulation.ticks);
         simulation
     }
 }
@@ -383,8 +379,7 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     if let Some(seed) = options.seed.or(options.seeds.as_ref().map(|seeds| seeds.start))
-        && let (Some(replication), nodes) =
-            (options.replication, options.simulation(seed).config.nodes)
+        && let (Some(replication), nodes) = (options.replication, options.simulation(seed).nodes)
         && usize::from(replication) > nodes
     {
         eprintln!("kvorum-sim: {nodes} nodes cannot hold {replication} replicas; increase --nodes");
@@ -398,12 +393,12 @@ fn main() -> ExitCode {
     if clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn replay(simulation: Simulation, options: &Options) -> bool {
+fn replay(simulation: SimConfig, options: &Options) -> bool {
     let sink = options.trace.then(|| {
         let mut out = BufWriter::new(std::io::stdout());
         Box::new(move |line: &str| drop(writeln!(out, "{line}"))) as TraceSink
     });
-    print_line(format_args!("{:?}", simulation.config));
+    print_line(format_args!("{simulation:?}"));
     let started = now();
     let collects_garbage = simulation.gc.is_some();
     let Ok(outcome) = catch_unwind(AssertUnwindSafe(|| simulation.run(sink))) else {
@@ -491,7 +486,7 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
 
 /// Shrinks a failing run and prints the result.
 fn print_shrunk(outcome: Outcome, tries: u32) {
-    let (seed, config) = (outcome.report.config.seed, outcome.simulation().replay());
+    let (seed, config) = (outcome.report.config.seed, outcome.report.config.replay());
     print_line(format_args!("seed {seed} failed: {config}"));
     print_line(format_args!("smallest failing run: {}\n", outcome.shrink(tries).complaint()));
 }

@@ -18,17 +18,18 @@ use std::sync::{Arc, mpsc};
 use kvorum_gossip as gossip;
 use kvorum_node::control::{ClusterChange, Founding, Load, Proposal};
 use kvorum_node::strong::history::JournalCopy;
+use kvorum_node::strong::{Interpreter, InterpreterId};
 use kvorum_node::{
     ActorId, Address, ClientOperation, ClientRef, ClientRequest, ClusterVersion, Consistency,
     Control, ControlConfig, ControlEffect, ControlInput, DirectoryId, GcReport, Limits, MemberMeta,
     NodeId, Now, PeerShard, RangeDelete, RowVersion, Shard, ShardConfig, ShardIndex, ShardInput,
-    ShardOptions, StoreError, View,
+    StoreError, View,
 };
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
-use crate::config::sabotage::{IoSabotage, Sabotage};
+use crate::config::sabotage::Sabotage;
 use crate::coverage::{Observer, reads_failed};
 use crate::disk::store::savepoints::SavedShard;
 use crate::disk::{Disk, SaveOutcome};
@@ -43,8 +44,6 @@ use crate::verdict::watch::Place;
 use crate::workload::attempt_of;
 use broadcast::{Heard, Subscribers, Topics};
 
-/// The first peer protocol with batches. Runs below it also have no snapshot reads.
-pub(crate) const BATCH_PROTOCOL: u32 = 14;
 /// Timestamps further ahead than this are rejected. It exceeds the clock lease and any single clock
 /// jump, but not their sum, so nodes occasionally reject each other's writes.
 const MAX_DRIFT_MS: u64 = 30_000;
@@ -198,7 +197,6 @@ impl Process {
         let shard = |index| ShardConfig {
             index: ShardIndex(index),
             shards: usize::from(settings.shards),
-            actor,
             clock_floor: ShardConfig::floor(disk.ceiling, disk.boot),
             max_drift_ms: MAX_DRIFT_MS,
             hedge_after: HEDGE_AFTER,
@@ -207,7 +205,7 @@ impl Process {
             } else {
                 settings.limits
             },
-            seed: env.identities.next(),
+            ..ShardConfig::new(actor, env.identities.next())
         };
         let configs: Vec<ShardConfig> = (0..settings.shards).map(shard).collect();
         let saved = disk.store.take_saved();
@@ -408,7 +406,7 @@ impl Process {
             const SAME: u32 = 0;
             reply.answers.fill(SAME);
         }
-        if env.io_sabotage == Some(IoSabotage::ExceptionsAcknowledged)
+        if env.sabotage == Some(Sabotage::ExceptionsAcknowledged)
             && let Some(BatchReply(reply)) = &mut frame.message
         {
             for exception in message_in(packet.decode()).unbatched() {
@@ -664,7 +662,7 @@ impl Process {
 }
 
 fn new_shard(
-    config: ShardConfig,
+    mut options: ShardConfig,
     saved: Option<SavedShard>,
     view: &Arc<View>,
     probe: &Arc<Probe>,
@@ -672,19 +670,17 @@ fn new_shard(
     disk: &Disk,
     env: &Environment,
 ) -> Shard {
-    let mut options = ShardOptions::new(config);
     options.evaluator = Some(kvorum_redis_leader::evaluator::evaluate);
-    options.interpreter = match env.strong {
+    let interpreter: Arc<dyn Interpreter> = match env.strong {
         Some(strong) if env.uses_redis => {
-            let seed = options.config.seed;
-            Some(Arc::new(services::interpreter(Arc::clone(probe), seed, strong.redis_sabotage)))
+            let seed = options.seed;
+            Arc::new(services::interpreter(Arc::clone(probe), seed, strong.redis_sabotage))
         }
-        _ => Some(probe.clone()),
+        _ => probe.clone(),
     };
+    options.interpreters.insert(InterpreterId::REDIS, interpreter);
     options.version_cache_bytes = env.version_cache_bytes;
-    options.histories = true;
     options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);
-    options.range_deletes &= env.gc.is_some();
     options.openings.clone_from(&disk.store.openings);
     if let Some((state, unsaved)) = saved {
         options.saved = Some(state);
@@ -697,9 +693,9 @@ fn new_shard(
     if env.journal.is_some() {
         options.audience = Some(Arc::new(subscribers));
     }
-    let mut shard = Shard::with_options(options, Arc::clone(view));
+    let mut shard = Shard::new(options, Arc::clone(view));
     if let Some(sabotage) = env.gc.and_then(|gc| gc.sabotage) {
-        shard.mutate_gc(sabotage.mutant());
+        shard.mutate_gc(sabotage);
     }
     if let Some(mutant) = env.strong.and_then(|strong| strong.sabotage) {
         shard.mutate_strong(mutant);

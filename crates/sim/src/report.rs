@@ -323,14 +323,8 @@ impl Report {
 }
 
 impl SimConfig {
-    /// Returns the command that replays this run. If flags cannot express the configuration
-    /// exactly, the full configuration is appended.
-    #[must_use]
-    pub fn replay(&self) -> String {
-        crate::Simulation::new(self.clone()).replay()
-    }
-
-    /// Like `replay`, with the flags of the settings outside this configuration.
+    /// The command that replays a run without a scenario of its own, given the `flags` of garbage
+    /// collection and gray faults. If flags cannot express the configuration, it is appended.
     pub(crate) fn replay_with(&self, flags: &str) -> String {
         let drawn = Self::from_seed(self.seed);
         let mut command = format!("cargo run -p kvorum-sim -- --seed {}", self.seed);
@@ -367,8 +361,23 @@ impl SimConfig {
         }
         command.push_str(flags);
         command.push_str(" --trace");
-        let Self { ticks, only_faults, sabotage, traced, .. } = self.clone();
-        let expressed = Self { ticks, only_faults, sabotage, traced, ..expressed };
+        let own = self.clone();
+        let expressed = Self {
+            ticks: own.ticks,
+            only_faults: own.only_faults,
+            sabotage: own.sabotage,
+            traced: own.traced,
+            gc: own.gc,
+            gray_faults: own.gray_faults,
+            protocol: own.protocol,
+            upgrades: own.upgrades,
+            mistakes: own.mistakes,
+            truncations: own.truncations,
+            ignores_lost_log_tails: own.ignores_lost_log_tails,
+            placement_sabotage: own.placement_sabotage,
+            has_sequence_numbers: own.has_sequence_numbers,
+            ..expressed
+        };
         if format!("{expressed:?}") != format!("{self:?}") {
             command.push_str(&format!(" (approximate; the exact configuration was {self:?})"));
         }

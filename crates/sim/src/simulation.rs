@@ -1,5 +1,4 @@
-//! A run's complete description and result. They wrap [`SimConfig`] and [`Report`], which cannot
-//! get new fields.
+//! The kinds of runs, the command that replays one, and its result.
 
 pub(crate) mod shrink;
 
@@ -8,21 +7,16 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
-use kvorum_node::strong::{CALL_PROTOCOL, CacheSettings, STRONG_PROTOCOL};
-use kvorum_node::{
-    BACKUP_PROTOCOL, CURSOR_PROTOCOL, DEFAULT_KEYSPACE, GC_PROTOCOL, KeyspaceId,
-    PLACEMENT_PROTOCOL, PlacementMutant, RANGES_PROTOCOL,
-};
+use kvorum_node::{DEFAULT_KEYSPACE, GcMutant, KeyspaceId};
 
 use crate::config::SimConfig;
 use crate::config::placement::PlacementScenario;
-use crate::config::sabotage::IoSabotage;
 use crate::config::scenario::Scenario;
 use crate::coverage::Coverage;
 use crate::environment::trace::TraceSink;
 use crate::gc::faults::GcTrouble;
 use crate::gc::violation::GcViolation;
-use crate::gc::{GcConfig, GcSabotage, GcScenario};
+use crate::gc::{GcConfig, GcScenario};
 use crate::gray::GrayTrouble;
 use crate::report::Report;
 use crate::strong::StrongConfig;
@@ -33,51 +27,8 @@ use crate::world::World;
 
 /// The peer protocols that simulated nodes support, as real ones do.
 pub const PEER_PROTOCOLS: RangeInclusive<u32> = kvorum_wire::PEER_PROTOCOLS;
-/// The first peer protocol with all layout changes.
-const LAYOUT_PROTOCOL: u32 = 8;
 
-/// Everything that determines a run.
-///
-/// ```
-/// use kvorum_sim::{SimConfig, Simulation};
-///
-/// let config = SimConfig { ticks: 500, ..SimConfig::from_seed(42) };
-/// let outcome = Simulation::standard(config).run(None);
-/// assert!(outcome.is_clean(), "{}", outcome.complaint());
-/// ```
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Simulation {
-    /// The cluster, the workload and the faults.
-    pub config: SimConfig,
-    /// If set, nodes collect garbage, with a grace period of 10 s.
-    pub gc: Option<GcConfig>,
-    /// If set, clients use a strong keyspace.
-    pub strong: Option<StrongConfig>,
-    /// Whether the random faults include gray ones: long delays, wide-area latency, hung and very
-    /// slow disks, lost log tails, and a clock that is wrong by hours while another node is down.
-    pub gray_faults: bool,
-    /// The newest of the [`PEER_PROTOCOLS`] that nodes support at the start. A run that needs a
-    /// later one, such as 11 for a strong keyspace, uses that.
-    pub protocol: u32,
-    /// Whether nodes restart one by one during the faults, and then support all protocols.
-    pub upgrades: bool,
-    /// Whether operators make mistakes in [`Scenario::Growth`]. With `None`, the seed decides.
-    pub mistakes: Option<bool>,
-    /// Whether a strong keyspace, or that of a [`GcScenario`], is truncated even if its scenario
-    /// does not need that. With `None`, the seed decides.
-    pub truncations: Option<bool>,
-    /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
-    pub ignores_lost_log_tails: bool,
-    /// A bug in batches, snapshot reads or scans.
-    pub io_sabotage: Option<IoSabotage>,
-    /// A rule of conversions or range reads that the nodes ignore.
-    #[doc(hidden)]
-    pub placement_sabotage: Option<PlacementMutant>,
-    pub(crate) placement: Option<PlacementScenario>,
-}
-
-/// The result of a [`Simulation`].
+/// The result of a [`SimConfig`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Outcome {
@@ -86,12 +37,9 @@ pub struct Outcome {
     /// The rare situations that the run reached.
     pub coverage: Coverage,
     /// The violations of the garbage collection checkers.
-    #[deprecated(note = "use `Outcome::violations`")]
-    pub gc_violations: Vec<GcViolation>,
+    pub(crate) gc_violations: Vec<GcViolation>,
     /// The violations of the checkers for strong keyspaces.
-    #[deprecated(note = "use `Outcome::violations`")]
-    pub strong_violations: Vec<StrongViolation>,
-    pub(crate) simulation: Simulation,
+    pub(crate) strong_violations: Vec<StrongViolation>,
     pub(crate) repair_violations: Vec<RepairViolation>,
     pub(crate) placement_violations: Vec<String>,
     pub(crate) placement_log: Vec<String>,
@@ -141,30 +89,20 @@ impl fmt::Display for AnyViolation<'_> {
     }
 }
 
-impl Simulation {
-    /// A run as on the command line: nodes work as real ones do, and all faults can occur.
+impl SimConfig {
+    /// Adds garbage collection and gray faults, as the command line does. A drawn configuration has
+    /// neither, because checkpoints would repair the damage of many sabotages.
+    ///
+    /// ```
+    /// use kvorum_sim::SimConfig;
+    ///
+    /// let config = SimConfig { ticks: 500, ..SimConfig::from_seed(42) };
+    /// let outcome = config.standard().run(None);
+    /// assert!(outcome.is_clean(), "{}", outcome.complaint());
+    /// ```
     #[must_use]
-    pub fn standard(config: SimConfig) -> Self {
-        Self { gray_faults: true, ..Self::new(config).with_gc() }
-    }
-
-    /// A run without garbage collection, range deletes and gray faults.
-    #[must_use]
-    pub fn new(config: SimConfig) -> Self {
-        Self {
-            config,
-            gc: None,
-            strong: None,
-            gray_faults: false,
-            protocol: *PEER_PROTOCOLS.end(),
-            upgrades: false,
-            mistakes: None,
-            truncations: None,
-            ignores_lost_log_tails: false,
-            io_sabotage: None,
-            placement_sabotage: None,
-            placement: None,
-        }
+    pub fn standard(self) -> Self {
+        Self { gray_faults: true, ..self.with_gc() }
     }
 
     /// Switches garbage collection on.
@@ -177,12 +115,12 @@ impl Simulation {
     #[must_use]
     pub fn with_gc_scenario(self, scenario: GcScenario) -> Self {
         let gc = GcConfig { scenario: Some(scenario), ..self.gc.unwrap_or_default() };
-        Self { config: scenario.configure(self.config), gc: Some(gc), ..self }
+        Self { gc: Some(gc), ..scenario.configure(self) }
     }
 
     /// Switches garbage collection on, without one of its rules.
     #[must_use]
-    pub fn with_gc_sabotage(self, sabotage: GcSabotage) -> Self {
+    pub fn with_gc_sabotage(self, sabotage: GcMutant) -> Self {
         let gc = GcConfig { sabotage: Some(sabotage), ..self.gc.unwrap_or_default() };
         Self { gc: Some(gc), ..self }
     }
@@ -190,8 +128,7 @@ impl Simulation {
     /// Switches garbage collection on, and adapts the configuration to a scenario of placements.
     #[must_use]
     pub fn with_placement_scenario(self, scenario: PlacementScenario) -> Self {
-        let config = scenario.configure(self.config);
-        Self { config, placement: Some(scenario), ..self }.with_gc()
+        Self { placement: Some(scenario), ..scenario.configure(self) }.with_gc()
     }
 
     /// Executes and checks the run. Trace lines go to `sink`.
@@ -200,7 +137,7 @@ impl Simulation {
     /// If the configuration is invalid.
     #[must_use]
     pub fn run(self, sink: Option<TraceSink>) -> Outcome {
-        World::of(self, sink).execute()
+        World::new(self, sink).execute()
     }
 
     /// The command that replays this run.
@@ -210,17 +147,17 @@ impl Simulation {
             return self.replay_strong(strong);
         }
         let GcConfig { scenario, sabotage } = self.gc.unwrap_or_default();
-        let SimConfig { seed, mode, ticks, ref only_faults, .. } = self.config;
+        let SimConfig { seed, mode, ticks, ref only_faults, .. } = *self;
         let mut flags = self.common_flags();
         flags.extend(scenario.map(|scenario| format!(" --gc-scenario {}", name(scenario))));
-        flags.extend(sabotage.map(|it| format!(" --gc-sabotage {}", name(it))));
+        flags.extend(sabotage.map(|it| format!(" --gc-sabotage {it:?}")));
         flags
             .extend(self.placement.map(|placed| format!(" --placement-scenario {}", name(placed))));
         flags.extend(self.placement_sabotage.map(|bug| format!(" --placement-sabotage {bug:?}")));
         if scenario.is_none() && self.placement.is_none() {
-            return self.config.replay_with(&flags);
+            return self.replay_with(&flags);
         }
-        flags.extend(self.config.sabotage.map(|it| format!(" --sabotage {}", name(it))));
+        flags.extend(self.sabotage.map(|it| format!(" --sabotage {}", name(it))));
         if let Some(only) = only_faults {
             let ids: Vec<String> = only.iter().map(u32::to_string).collect();
             flags.push_str(&format!(" --only-faults={}", ids.join(",")));
@@ -230,34 +167,15 @@ impl Simulation {
         )
     }
 
-    /// The newest peer protocol that nodes support at the start.
-    pub(crate) fn first_protocol(&self) -> u32 {
-        let needed = match self.strong {
-            Some(strong) if strong.has_ranges => RANGES_PROTOCOL,
-            Some(strong) if strong.habits(self.config.seed).uses_cache => CacheSettings::PROTOCOL,
-            Some(strong) if strong.has_journals => PLACEMENT_PROTOCOL,
-            Some(strong) if strong.raises_floors() => BACKUP_PROTOCOL,
-            Some(strong) if strong.habits(self.config.seed).has_calls => CALL_PROTOCOL,
-            Some(_) => STRONG_PROTOCOL,
-            None if self.placement.is_some() => PLACEMENT_PROTOCOL,
-            None if self.gc.is_some_and(|gc| gc.scenario.is_some() || !self.upgrades) => {
-                GC_PROTOCOL
-            }
-            None if self.has_mistakes() => LAYOUT_PROTOCOL,
-            None => *PEER_PROTOCOLS.start(),
-        };
-        self.protocol.clamp(needed, *PEER_PROTOCOLS.end())
-    }
-
     /// Whether nodes repair with cursors at some point, for which they need Merkle trees.
     pub(crate) fn has_cursors(&self) -> bool {
-        let has_trees = self.config.repairs || self.gc.is_some();
-        has_trees && (self.upgrades || self.first_protocol() >= CURSOR_PROTOCOL)
+        let has_trees = self.repairs || self.gc.is_some();
+        has_trees && self.has_sequence_numbers
     }
 
     /// The keyspace that clients use, unless it is strong.
-    pub(crate) fn keyspace(&self) -> KeyspaceId {
-        self.placement.map_or(self.config.keyspace(), |_| KeyspaceId(DEFAULT_KEYSPACE.0 + 1))
+    pub(crate) fn workload_keyspace(&self) -> KeyspaceId {
+        self.placement.map_or(self.keyspace(), |_| KeyspaceId(DEFAULT_KEYSPACE.0 + 1))
     }
 
     /// Whether the run follows conversions, and waits for the last one.
@@ -275,13 +193,12 @@ impl Simulation {
     }
 
     pub(crate) fn has_mistakes(&self) -> bool {
-        self.config.scenario == Some(Scenario::Growth)
-            && self.mistakes.unwrap_or(self.config.seed % 4 == 2)
+        self.scenario == Some(Scenario::Growth) && self.mistakes.unwrap_or(self.seed % 4 == 2)
     }
 
     /// Whether the keyspace is truncated, as it is by default on one seed in `one_in`.
     pub(crate) fn has_truncations(&self, one_in: u64) -> bool {
-        self.truncations.unwrap_or(self.config.seed.is_multiple_of(one_in))
+        self.truncations.unwrap_or(self.seed.is_multiple_of(one_in))
     }
 
     /// The flags that any kind of run can have, each after a space.
@@ -289,7 +206,7 @@ impl Simulation {
         let protocol = format!(" --protocol {}", self.protocol);
         let flags = [
             (self.gc.is_none(), " --no-gc"),
-            (self.gc.is_some() && self.protocol < GC_PROTOCOL && !self.upgrades, " --gc"),
+            (!self.has_sequence_numbers, " --no-sequence-numbers"),
             (!self.gray_faults, " --no-gray-faults"),
             (self.upgrades || self.protocol != *PEER_PROTOCOLS.end(), &protocol),
             (self.upgrades, " --upgrade"),
@@ -299,13 +216,12 @@ impl Simulation {
             (self.truncations == Some(false), " --truncations false"),
             (self.ignores_lost_log_tails, " --ignore-lost-log-tails"),
         ];
-        let sabotage = self.io_sabotage.map(|bug| format!(" --io-sabotage {}", name(bug)));
         let flags = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag));
-        flags.chain(sabotage.as_deref()).collect()
+        flags.collect()
     }
 
     fn replay_strong(&self, strong: StrongConfig) -> String {
-        let SimConfig { seed, nodes, replication, ticks, scenario, .. } = self.config;
+        let SimConfig { seed, nodes, replication, ticks, scenario, .. } = *self;
         let gc = self.gc.unwrap_or_default();
         let mut flags = vec![format!("--seed {seed} --ticks {ticks} --strong")];
         if let Some(script) = strong.script {
@@ -323,7 +239,7 @@ impl Simulation {
         if flags.len() == 1 && (nodes, replication) != (drawn.nodes, drawn.replication) {
             flags.push(format!("--nodes {nodes} --replication {replication}"));
         }
-        flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {}", name(it))));
+        flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {it:?}")));
         flags.extend(strong.has_journals.then(|| "--journal".to_owned()));
         if strong.has_moves {
             flags.push("--moves".to_owned());
@@ -335,8 +251,8 @@ impl Simulation {
         flags.extend(strong.broadcast_sabotage.map(|bug| format!("--broadcast-sabotage {bug:?}")));
         flags.extend(self.placement_sabotage.map(|bug| format!("--placement-sabotage {bug:?}")));
         flags.extend(strong.sabotage.map(|it| format!("--strong-sabotage {it:?}")));
-        flags.extend(self.config.sabotage.map(|it| format!("--sabotage {}", name(it))));
-        if let Some(only) = &self.config.only_faults {
+        flags.extend(self.sabotage.map(|it| format!("--sabotage {}", name(it))));
+        if let Some(only) = &self.only_faults {
             let ids: Vec<String> = only.iter().map(u32::to_string).collect();
             flags.push(format!("--only-faults={}", ids.join(",")));
         }
@@ -345,10 +261,14 @@ impl Simulation {
 }
 
 impl Outcome {
-    /// The run that had this outcome.
-    #[must_use]
-    pub fn simulation(&self) -> Simulation {
-        Simulation { config: self.report.config.clone(), ..self.simulation.clone() }
+    /// The violations of all checkers.
+    pub fn violations(&self) -> impl Iterator<Item = AnyViolation<'_>> {
+        let strong = self.strong_violations.iter().map(AnyViolation::Strong);
+        let gc = self.gc_violations.iter().map(AnyViolation::Gc);
+        let general = self.report.violations.iter().map(AnyViolation::General);
+        let repair = self.repair_violations.iter().map(AnyViolation::Repair);
+        let placement = self.placement_violations.iter().map(|what| AnyViolation::Placement(what));
+        strong.chain(gc).chain(general).chain(repair).chain(placement)
     }
 
     /// Whether no checker found a violation.
@@ -366,7 +286,7 @@ impl Outcome {
     /// fault schedule.
     #[must_use]
     pub fn complaint(&self) -> String {
-        let mut text = self.report.describe(self.violation_kinds(), &self.simulation().replay());
+        let mut text = self.report.describe(self.violation_kinds(), &self.report.config.replay());
         text.extend(self.gray_schedule.iter().map(|trouble| format!("\n{trouble}")));
         text.extend(self.gc_schedule.iter().map(|trouble| format!("\n{trouble}")));
         let mut gc = BTreeMap::new();

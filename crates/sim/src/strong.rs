@@ -31,7 +31,6 @@ use crate::config::{Levels, SimConfig};
 use crate::faults::{FaultRates, LosableDisks};
 use crate::gc::GcScenario;
 use crate::random::{Purpose, Random};
-use crate::simulation::Simulation;
 use crate::workload::Mix;
 use script::StrongScript;
 
@@ -190,7 +189,7 @@ impl StrongConfig {
     }
 }
 
-impl Simulation {
+impl SimConfig {
     /// Runs on a strong keyspace, with garbage collection. Call this after choosing other
     /// scenarios.
     ///
@@ -202,8 +201,7 @@ impl Simulation {
             return self;
         }
         let is_churn = self.gc.is_some_and(|gc| gc.scenario.is_some());
-        let (config, strong) = (configure(self.config, is_churn), Some(StrongConfig::default()));
-        Self { config, strong, ..self }.with_gc()
+        Self { strong: Some(StrongConfig::default()), ..configure(self, is_churn) }.with_gc()
     }
 
     /// Like [`with_strong`](Self::with_strong), and adapts the configuration to a scenario.
@@ -226,7 +224,7 @@ impl Simulation {
                 | StrongScenario::WideArea
                 | StrongScenario::WrongClocks
         );
-        self.config = scenario.configure(self.config);
+        self = scenario.configure(self);
         let mut simulation = self.with_strong();
         simulation.strong.get_or_insert_default().scenario = Some(scenario);
         match scenario {
@@ -241,8 +239,8 @@ impl Simulation {
     }
 
     fn with_drawn_scenario(self) -> Self {
-        let mut random = Random::stream(self.config.seed, Purpose::StrongScenario);
-        let general = |it| Self { config: self.config.clone().with_scenario(it), ..self.clone() };
+        let mut random = Random::stream(self.seed, Purpose::StrongScenario);
+        let general = |it| self.clone().with_scenario(it);
         match random.below(28) {
             0..3 => self,
             3..6 => self.with_strong_scenario(StrongScenario::Elections),

@@ -1,12 +1,12 @@
 //! A sample of whole runs, short enough without optimisation. `tests/it` has the scenarios.
 
-use crate::{Sabotage, SimConfig, Simulation};
+use crate::{Sabotage, SimConfig};
 
 fn short(seed: u64) -> SimConfig {
     SimConfig { ticks: 2000, ..SimConfig::from_seed(seed) }
 }
 
-fn assert_clean(simulation: impl Fn(SimConfig) -> Simulation) {
+fn assert_clean(simulation: impl Fn(SimConfig) -> SimConfig) {
     let mut total = crate::Stats::default();
     for seed in 1..=4 {
         let outcome = simulation(short(seed)).run(None);
@@ -18,12 +18,12 @@ fn assert_clean(simulation: impl Fn(SimConfig) -> Simulation) {
 
 #[test]
 fn ordinary_keyspaces_survive_faults() {
-    assert_clean(Simulation::standard);
+    assert_clean(SimConfig::standard);
 }
 
 #[test]
 fn strong_keyspaces_survive_faults() {
-    assert_clean(|config| Simulation::standard(config).with_strong());
+    assert_clean(|config| config.standard().with_strong());
 }
 
 #[test]

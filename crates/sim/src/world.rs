@@ -46,10 +46,10 @@ use crate::environment::trace::TraceSink;
 use crate::faults::{self, Trouble};
 use crate::gc::SLOW_REPAIR;
 use crate::gray::HUNG_HOST;
-use crate::process::{BATCH_PROTOCOL, Misconfiguration, Process, Settings};
+use crate::process::{Misconfiguration, Process, Settings};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
-use crate::simulation::{Outcome, PEER_PROTOCOLS, Simulation};
+use crate::simulation::{Outcome, PEER_PROTOCOLS};
 use crate::strong::StrongScenario;
 use crate::strong::bank::Bank;
 use crate::strong::clients::StrongClients;
@@ -68,7 +68,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A simulated cluster.
 pub struct World {
-    simulation: Simulation,
     config: SimConfig,
     env: Environment,
     hosts: Vec<Host>,
@@ -104,14 +103,10 @@ impl World {
     /// If the configuration is invalid.
     #[must_use]
     pub fn new(config: SimConfig, sink: Option<TraceSink>) -> Self {
-        Self::of(Simulation::new(config), sink)
-    }
-
-    pub(crate) fn of(simulation: Simulation, sink: Option<TraceSink>) -> Self {
-        let Simulation { config, gc, strong, .. } = simulation.clone();
+        let SimConfig { gc, strong, .. } = config;
         config.check();
         let partitions = Partitions::new(config.partitions).expect("the configuration was checked");
-        let mut env = Environment::new(&simulation, sink);
+        let mut env = Environment::new(&config, sink);
         let starts_alone =
             strong.is_some_and(|it| it.scenario == Some(StrongScenario::FromOneNode));
         let plan = Plan {
@@ -138,7 +133,7 @@ impl World {
             let is_intact = host != HUNG_HOST
                 && strong.is_some_and(|strong| strong.scenario == Some(StrongScenario::HungDisk));
             // A batch is split only between nodes with different numbers of shards.
-            let has_extra_shard = host % 3 == 2 && simulation.first_protocol() >= BATCH_PROTOCOL;
+            let has_extra_shard = host % 3 == 2;
             let shards = config.shards + u16::from(has_extra_shard);
             let disk_config = SimConfig { shards, ..config.clone() };
             let settings = Settings {
@@ -151,8 +146,8 @@ impl World {
                 dc: config.centre(host),
                 rack: host % config.racks,
                 misconfiguration: Misconfiguration::None,
-                joins: simulation.has_mistakes(),
-                protocol: simulation.first_protocol(),
+                joins: config.has_mistakes(),
+                protocol: config.protocol,
                 limits: limits(if is_intact { Limits::default() } else { config.limits }),
                 unlimited: limits(Limits::default()),
             };
@@ -161,7 +156,7 @@ impl World {
         };
         let hosts = (0..config.nodes).map(host).collect();
         let mut clients = Clients::new(&config, partitions);
-        let is_churn = simulation.has_churn();
+        let is_churn = config.has_churn();
         if is_churn {
             clients.use_churn();
         }
@@ -170,8 +165,7 @@ impl World {
             StrongClients::new(&config, partitions, is_churn, strong.habits(config.seed), bank)
         });
         Self {
-            storage_id: simulation.keyspace(),
-            simulation,
+            storage_id: config.workload_keyspace(),
             strong: strong_clients.map(|clients| StrongRun::new(clients, config.seed)),
             gc_faults: GcFaults::new(config.seed),
             filters: Vec::new(),
@@ -203,7 +197,7 @@ impl World {
 
     pub(crate) fn execute(mut self) -> Outcome {
         let strong = self.env.strong;
-        let _replay = Replay(self.simulation.replay());
+        let _replay = Replay(self.config.replay());
         self.start_all();
         if !self.config.rough_start {
             let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
@@ -211,7 +205,7 @@ impl World {
         }
         if strong.is_some() {
             self.create_strong_keyspace();
-        } else if let Some(scenario) = self.simulation.placement {
+        } else if let Some(scenario) = self.config.placement {
             self.create_placed_keyspace(scenario);
         } else {
             self.create_keyspace();
@@ -243,17 +237,19 @@ impl World {
             placement_log: self.placement.log,
             gray_schedule: self.env.gray.troubles,
             gc_schedule: self.gc_faults.schedule,
-            ..Outcome::new(self.simulation, report, gc_violations, strong_violations)
+            report,
+            gc_violations,
+            strong_violations,
         }
     }
 
     /// Runs the faults and heals them. Returns the replicas of each key, and the violations of a
     /// strong keyspace.
     fn run_and_check(&mut self) -> (BTreeMap<Arc<str>, Vec<HostIndex>>, Vec<StrongViolation>) {
-        if self.simulation.has_cursors() {
+        if self.config.has_cursors() {
             self.check_cursors();
         }
-        match (self.env.strong.and_then(|strong| strong.script), self.simulation.placement) {
+        match (self.env.strong.and_then(|strong| strong.script), self.config.placement) {
             (Some(script), _) => self.run_script(script),
             (None, Some(scenario)) => self.run_placement_scenario(scenario),
             (None, None) => self.run_fault_phase(),
@@ -276,7 +272,7 @@ impl World {
             return BTreeMap::new();
         };
         let hosts = |name: &Arc<str>| {
-            let partition = view.partition_in(self.simulation.keyspace(), name.as_bytes())?;
+            let partition = view.partition_in(self.config.workload_keyspace(), name.as_bytes())?;
             Some(view.replicas(partition).map(|replica| self.env.host_of(replica.id)).collect())
         };
         self.clients
@@ -338,10 +334,10 @@ impl World {
         if self.strong.is_some() {
             self.prepare_strong_faults();
         }
-        if self.simulation.gray_faults {
+        if self.config.gray_faults {
             self.schedule_gray_faults(until);
         }
-        if self.simulation.upgrades {
+        if self.config.upgrades {
             self.schedule_upgrade();
         }
         for trouble in &self.schedule {
@@ -361,13 +357,13 @@ impl World {
             self.env.queue.push(self.env.now, Event::Audit);
         }
         // A restart would be a second fault.
-        if !self.simulation.upgrades {
+        if !self.config.upgrades {
             self.expect_progress();
         }
         self.run_to(until);
         let protocol = self.env.agreement.newest().map(|state| state.protocol);
         self.env.coverage.protocol_switches +=
-            u64::from(self.simulation.upgrades && protocol == Some(*PEER_PROTOCOLS.end()));
+            u64::from(self.config.upgrades && protocol == Some(*PEER_PROTOCOLS.end()));
     }
 
     /// Whether operators add and remove nodes.
@@ -481,7 +477,7 @@ impl World {
             }
             Event::Operator if self.grows() => self.submit_layout_change(),
             Event::Operator => self.submit_keyspace_changes(),
-            Event::Decided { .. } if self.simulation.may_convert() => {
+            Event::Decided { .. } if self.config.may_convert() => {
                 self.follow_conversion();
             }
             Event::Decided { host } => self.crash_first_learner(host),

@@ -99,6 +99,11 @@ impl HandshakeError {
         self.kind
     }
 
+    /// The message without its advice, which assumes that the other side is a Kvorum node.
+    pub fn reason(&self) -> &str {
+        self.message.split_once("; ").map_or(&self.message, |(reason, _)| reason)
+    }
+
     pub(crate) fn invalid_host(host: &str) -> Self {
         let message = format!("{host:?} is neither a host name nor an IP address");
         Self { kind: Kind::Other, message }

@@ -88,12 +88,8 @@ const SEALED: [&str; 2] = ["ControlFrame", "SecurityState"];
 /// Messages by name, with the name of their file.
 type Messages<'a> = BTreeMap<&'a str, (&'a str, &'a DescriptorProto)>;
 
-pub(crate) fn counters() -> String {
-    format!("const COUNTERS: usize = {};\n", ELEMENTS.len())
-}
-
-/// An `impl Limited` for every message in `module`. Responses have no limits.
-pub(crate) fn generate(module: &str, descriptors: &FileDescriptorSet) -> String {
+/// An `impl Limited` for every message. Responses have no limits.
+pub(crate) fn generate(descriptors: &FileDescriptorSet) -> String {
     let files = &descriptors.file;
     let messages: Messages<'_> = files
         .iter()
@@ -101,12 +97,12 @@ pub(crate) fn generate(module: &str, descriptors: &FileDescriptorSet) -> String 
         .collect();
     let methods = files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
     let requests: Vec<_> = methods.map(|it| short(it.input_type())).chain(SEALED).collect();
-    let mut code = String::new();
+    let mut code = format!("const COUNTERS: usize = {};\n", ELEMENTS.len());
     for name in messages.keys() {
         let fields = if requests.contains(name) { fields(&messages, name) } else { String::new() };
         writeln!(
             code,
-            "impl Limited for crate::{module}::{name} {{ \
+            "impl Limited for crate::v1::{name} {{ \
              const LIMITS: Limits = Limits::new(&[{fields}]); }}"
         )
         .expect("writing to a string succeeds");

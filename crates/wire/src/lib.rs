@@ -4,37 +4,30 @@
     reason = "generated from the .proto files, whose comments are the documentation"
 )]
 
+mod cursor;
 #[cfg(test)]
 mod evolution;
 pub mod limits;
 pub mod plain;
 mod redacted;
 
-/// The package `kvorum.v1`, as of version 0.1.1. These types never change, because a new field or
-/// case would break struct literals and exhaustive matches.
+/// The package `kvorum.v1`. Later versions add fields, cases and calls.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]
 pub mod v1 {
-    include!(concat!(env!("OUT_DIR"), "/released/kvorum.v1.rs"));
+    include!(concat!(env!("OUT_DIR"), "/kvorum.v1.rs"));
 }
 
-/// The types of the current .proto files, and other definitions that Kvorum's own nodes and clients
-/// share. Not a stable interface.
+// Larger values are moved by calls to `memcpy`. `build.rs` lists the cases to box.
+const _: () = assert!(size_of::<v1::Frame>() <= 128);
+
+/// Definitions that Kvorum's own nodes and clients share. Not a stable interface.
 #[doc(hidden)]
 pub mod internal {
-    mod cursor;
     pub mod variables;
 
     /// Whether this program was compiled without optimisation, as by the profiles `dev` and
     /// `quick`.
     pub const IS_UNOPTIMISED: bool = matches!(env!("OPT_LEVEL").as_bytes(), b"0");
-
-    #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]
-    pub mod v1 {
-        include!(concat!(env!("OUT_DIR"), "/internal/kvorum.v1.rs"));
-    }
-
-    // Larger values are moved by calls to `memcpy`. `build.rs` lists the cases to box.
-    const _: () = assert!(size_of::<v1::Frame>() <= 128);
 }
 
 /// The compiled descriptors of all files, for gRPC server reflection.
@@ -82,7 +75,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 pub const RELEASE: &str = "0.3.0";
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=16;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 15..=16;
 
 #[cfg(test)]
 mod tests {

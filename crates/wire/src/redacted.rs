@@ -2,16 +2,12 @@
 
 use core::fmt;
 
-use crate::{internal, v1};
+use crate::v1;
 
 /// Shows only the listed fields.
 macro_rules! redact {
-    ($message:ident $fields:tt) => {
-        redact!(v1::$message, $message $fields);
-        redact!(internal::v1::$message, $message $fields);
-    };
-    ($path:ty, $message:ident { $($field:ident),* }) => {
-        impl fmt::Debug for $path {
+    ($message:ident { $($field:ident),* }) => {
+impl fmt::Debug for v1::$message {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.debug_struct(stringify!($message))
                     $(.field(stringify!($field), &self.$field))*

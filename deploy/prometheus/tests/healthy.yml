@@ -57,7 +57,7 @@ tests:
         values: 7776000x120
       - series: kvorum_peer_tls_required{job="kvorum", instance="n1"}
         values: 1x120
-      - series: kvorum_peer_refusals_total{job="kvorum", instance="n1", reason="plaintext"}
+      - series: kvorum_peer_refusals_total{job="kvorum", instance="n1", reason="unsealed"}
         values: 4x120
       - series: kvorum_audit_dropped_lines_total{job="kvorum", instance="n1", cause="queue_full"}
         values: 0x120

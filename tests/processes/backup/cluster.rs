@@ -12,7 +12,6 @@ use crate::harness::{Cluster, Node, block_on, client, config, now_ms, wait_for};
 
 const HOUR_MS: u64 = 3_600_000;
 const AGE: &str = "kvorum_backup_age_seconds";
-const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
 const CREATE_LOCKS: [&str; 5] = ["keyspace", "create", "locks", "--mode", "strong"];
 
 fn backup(id: &str, ended_ms: u64) -> BackupRecord {
@@ -72,23 +71,16 @@ fn assert_invalid<T: std::fmt::Debug>(result: Result<T, Error>, words: &str) {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn the_last_backup_waits_for_the_upgrade_never_moves_back_and_survives_a_restart() {
-    let mut cluster = single_with(PROTOCOLS, "7-12");
+fn the_last_backup_never_moves_back_and_survives_a_restart() {
+    let mut cluster = Cluster::start(1, &["--partitions", "4"]);
     cluster.run("n1", &CREATE_LOCKS);
     let ended_ms = now_ms() - 3 * HOUR_MS;
     let record = |cluster: &Cluster, id, ended_ms| {
         block_on(async { client(cluster, &["n1"]).record_backup(&backup(id, ended_ms)).await })
     };
-    let floor = block_on(async { client(&cluster, &["n1"]).raise_version_floor("locks", 1).await });
-    for error in [record(&cluster, "early", ended_ms).unwrap_err(), floor.unwrap_err()] {
-        assert!(error.is_unsupported() && error.to_string().contains("protocol 13"), "{error}");
-    }
-
-    cluster.node_mut("n1").variables.clear();
-    restart(&mut cluster, "n1");
     assert_eq!(cluster.json("n1", &["status"])["last_backup"], Value::Null);
     assert!(!cluster.node("n1").http("/metrics").contains(AGE));
-    wait_for("the backup is recorded", || record(&cluster, "nightly", ended_ms).ok());
+    record(&cluster, "nightly", ended_ms).unwrap();
     record(&cluster, "late", ended_ms - HOUR_MS).unwrap();
     record(&cluster, "nightly", now_ms()).unwrap();
     assert_invalid(record(&cluster, "tomorrow", now_ms() + 24 * HOUR_MS), "in the future");

@@ -42,8 +42,7 @@ fn a_write_that_surfaces_late_is_in_the_next_backup() {
     cluster.node_mut("n3").restart();
     for name in ["added", "overwritten"] {
         wait_for("the late write has reached all replicas", || {
-            let why =
-                block_on(async { client(&cluster, &["n1"]).admin().why(name).await }).ok()?.why;
+            let why = block_on(async { client(&cluster, &["n1"]).admin().why(name).await }).ok()?;
             let mut newest = why.replicas.iter().map(|replica| replica.versions.first());
             let is_late = |it: &kvorum_client::WhyVersion| it.bytes == 4 && it.timestamp <= late;
             newest.all(|version| version.is_some_and(is_late)).then_some(())

@@ -4,7 +4,7 @@ mod checks;
 mod interrupted;
 mod modes;
 
-use kvorum_client::{Bytes, Client, KeyspaceDescription, Level, PutOptions};
+use kvorum_client::{Bytes, Client, Keyspace, Level, PutOptions};
 use serde_json::{Value, json};
 
 use super::cluster::an_hour_behind;
@@ -49,9 +49,9 @@ fn values(cluster: &Cluster, keyspace: &str, key: &str) -> Vec<Bytes> {
     got.versions.into_iter().map(|version| version.value).collect()
 }
 
-fn describe(cluster: &Cluster, name: &str) -> Option<KeyspaceDescription> {
+fn describe(cluster: &Cluster, name: &str) -> Option<Keyspace> {
     let all = with_client(cluster, name, async |client| client.admin().keyspaces().await.unwrap());
-    all.keyspaces.into_iter().find(|it| it.keyspace.name == name)
+    all.keyspaces.into_iter().find(|it| it.name == name)
 }
 
 /// The numbers of written, unchanged, deleted and expired keys.
@@ -105,12 +105,15 @@ fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
         assert_eq!(values(&target, "carts", "cart"), values(&source, "carts", "cart"), "the order");
         for name in KEYSPACES {
             let [mut expected, found] = [&source, &target].map(|it| describe(it, name).unwrap());
-            expected.keyspace.id = found.keyspace.id;
             if name == "carts" {
-                expected.keyspace.write = Some(Level::All);
-                expected.keyspace.min_write = 1;
+                expected.write = Some(Level::All);
+                expected.min_write = 1;
             }
-            assert_eq!(found.keyspace, expected.keyspace);
+            let settings = |keyspace: &Keyspace| {
+                let Keyspace { read, write, min_read, min_write, ttl, consistency, .. } = *keyspace;
+                (keyspace.mode.clone(), read, write, min_read, min_write, ttl, consistency)
+            };
+            assert_eq!(settings(&found), settings(&expected));
             assert_eq!(found.max_pair_bytes, expected.max_pair_bytes);
         }
         let warnings = restored["warnings"].to_string();

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tonic::transport::Endpoint;
 
 use crate::harness::{
-    Cluster, Node, assert_success, block_on, client, config, for_each, kvctl, wait_for,
+    Cluster, assert_success, block_on, client, config, for_each, kvctl, wait_for,
     wait_until_no_hints,
 };
 
@@ -89,27 +89,6 @@ fn requests_succeed_during_repeated_truncations() {
         };
         tokio::join!(truncations, requests("a"), requests("b"), requests("c"));
     });
-}
-
-#[cfg(feature = "slow")]
-#[test]
-#[ignore = "cargo xtask ci runs it"]
-fn both_features_wait_for_peer_protocol_9() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut node = Node::configured(directory.path(), "n1", &[]);
-    node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", "7-8".to_owned()));
-    node.launch();
-    node.wait_until_ready();
-    let cluster = Cluster::of_nodes(vec![node], directory);
-    for change in [
-        &["truncate", "default", "--yes"][..],
-        &["create", "large", "--max-pair", "1MiB"],
-        &["alter", "default", "--max-pair", "1MiB"],
-    ] {
-        assert_fails(&cluster, &[&["keyspace"], change].concat(), 4, "needs peer protocol 9");
-    }
-    assert_eq!(keyspace(&cluster, "n1", &["create", "plain"])["max_pair_bytes"], 10_240);
-    assert_eq!(data_format(&cluster, "n1"), "2", "a rollback is still possible");
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.

@@ -121,7 +121,7 @@ mod acceptance {
             for_each(0..KEYS as usize, 16, |n| {
                 let (client, key) = (through.clone(), format!("key-{n}"));
                 async move {
-                    let why = client.admin().why(key.clone()).await.unwrap().why;
+                    let why = client.admin().why(key.clone()).await.unwrap();
                     if why.replicas.iter().any(|replica| replica.found) {
                         assert_equal_replicas(&key, &why, 3);
                     }

@@ -127,13 +127,10 @@ fn diverging_replicas_are_detected() {
         bytes: 3,
         hints: Vec::new(),
     };
-    let equal = || Why {
-        place: None,
-        mode: "lww".into(),
-        replicas: ["n1", "n2", "n3"].map(replica).to_vec(),
-        silent: Vec::new(),
-        unasked: 0,
-        agreements: Vec::new(),
+    let equal = || {
+        let mut why = Why::default();
+        why.replicas = ["n1", "n2", "n3"].map(replica).to_vec();
+        why
     };
     assert!(are_equal(&equal(), 3));
     assert!(!are_equal(&equal(), 6), "replicas are missing");

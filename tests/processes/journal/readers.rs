@@ -1,6 +1,6 @@
 //! Watches of transactions that are larger than a message, or than the memory for watches.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::Streaming;
 use tonic::transport::Endpoint;
 use v1::strong_client::StrongClient;

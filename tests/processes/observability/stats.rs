@@ -172,25 +172,6 @@ fn assert_strangers_get_no_report(node: &Node) {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_member_of_an_older_version_is_shown_as_such() {
-    let directory = tempfile::tempdir().unwrap();
-    let flags = [&MEMORY[..], &["--initial-nodes", "2"]].concat();
-    let mut old = Node::configured(directory.path(), "n1", &flags);
-    old.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", "7-11".to_owned()));
-    old.restart();
-    let mut cluster = Cluster::of_nodes(vec![old], directory);
-    cluster.join(&MEMORY);
-    cluster.wait_until_up(2);
-    let stats = wait_for("the older member to be recognised", || {
-        let stats = Caller(cluster.node("n2"), "").stats(60);
-        (answers(&stats) == ["older_version", "answered"]).then_some(stats)
-    });
-    assert_eq!((&stats.members[0].gauges, &stats.members[0].traffic), (&None, &None));
-}
-
-#[cfg(feature = "slow")]
-#[test]
-#[ignore = "cargo xtask ci runs it"]
 fn changes_of_keyspaces_and_of_the_layout_are_events() {
     let mut cluster = Cluster::bootstrap(1, &["--partitions", "4"], &MEMORY);
     let wait_for_event = |cluster: &Cluster, kind, subject| {

@@ -97,7 +97,7 @@ async fn scan(
     keyspace: &str,
     first: Option<u32>,
 ) -> Result<Vec<Bytes>, Status> {
-    let cursor = first.map(|partition| v1::Cursor { partition, after: None });
+    let cursor = first.map(|partition| v1::Cursor { partition, after: None, placement: 0 });
     let request = v1::ScanRequest { keyspace: keyspace.into(), cursor, ..Default::default() };
     let mut pages = kv.scan(request).await?.into_inner();
     let mut keys = Vec::new();

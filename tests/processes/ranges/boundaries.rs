@@ -2,7 +2,7 @@
 
 use std::process::Output;
 
-use kvorum_wire::internal::v1::{self, admin_client::AdminClient};
+use kvorum_wire::v1::{self, admin_client::AdminClient};
 use serde_json::{Value, json};
 use tonic::transport::Endpoint;
 

@@ -126,7 +126,8 @@ fn scans_of_released_clients_that_would_miss_data_are_refused() {
         let mut kv = KvClient::new(endpoint.unwrap().connect().await.unwrap());
         // A released backup program names each partition in turn.
         for partition in (0..8).map(Some).chain([None]) {
-            let cursor = partition.map(|partition| v1::Cursor { partition, after: None });
+            let cursor =
+                partition.map(|partition| v1::Cursor { partition, after: None, placement: 0 });
             let scan =
                 v1::ScanRequest { keyspace: "released".into(), cursor, ..Default::default() };
             let refusal = kv.scan(scan).await.unwrap().into_inner().message().await.unwrap_err();

@@ -174,26 +174,14 @@ fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn databases_get_placement_single_in_a_cluster_of_any_age() {
-    for protocols in ["7-13", "7-14"] {
-        let directory = tempfile::tempdir().unwrap();
-        let mut node = Node::configured(directory.path(), "n1", &REDIS);
-        node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", protocols.to_owned()));
-        node.restart();
-        node.stop();
-        node.variables.pop();
-        node.restart();
-        let cluster = Cluster::of_nodes(vec![node], directory);
-        wait_for("the upgrade is complete", || {
-            cluster.run("n1", &["cluster", "show"]).contains("protocol 16").then_some(())
-        });
-        assert_eq!(Raw::connect(&cluster.nodes[0].redis).run("SET k v"), Value::ok());
-        for name in ["db1", "memcached", "other"] {
-            cluster.run("n1", &["keyspace", "create", name, "--mode", "strong"]);
-        }
-        for name in ["db0", "db1", "memcached", "other"] {
-            let placement = if name == "other" { "key" } else { "single" };
-            assert_eq!(cluster.json("n1", &["keyspace", "show", name])["placement"], placement);
-        }
+fn the_keyspaces_of_the_redis_and_memcached_ports_get_placement_single() {
+    let cluster = Cluster::start(1, &REDIS);
+    assert_eq!(Raw::connect(&cluster.nodes[0].redis).run("SET k v"), Value::ok());
+    for name in ["db1", "memcached", "other"] {
+        cluster.run("n1", &["keyspace", "create", name, "--mode", "strong"]);
+    }
+    for name in ["db0", "db1", "memcached", "other"] {
+        let placement = if name == "other" { "key" } else { "single" };
+        assert_eq!(cluster.json("n1", &["keyspace", "show", name])["placement"], placement);
     }
 }

@@ -134,7 +134,7 @@ mod acceptance {
             for_each(0..TASKS * KEYS_OF_TASK, 16, |n| {
                 let (client, key) = (through.clone(), key(n / KEYS_OF_TASK, n));
                 async move {
-                    let held = client.admin().why(key.clone()).await.unwrap().why;
+                    let held = client.admin().why(key.clone()).await.unwrap();
                     assert_equal_replicas(&key, &held, 6);
                 }
             })

@@ -50,7 +50,7 @@ fn delete(cluster: &Cluster, prefix: &str) {
 pub(crate) fn wait_until_absent(cluster: &Cluster, keyspace: &str, key: &str) {
     wait_for(&format!("{key} is purged from {keyspace}"), || {
         let why = async { client_of(cluster, keyspace).admin().why(key.to_owned()).await };
-        let replicas = block_on(why).ok()?.why.replicas;
+        let replicas = block_on(why).ok()?.replicas;
         replicas.iter().all(|replica| replica.error.is_none() && !replica.found).then_some(())
     });
 }

@@ -141,14 +141,14 @@ fn sloppy_writes_succeed_on_both_sides_and_converge() {
         let [accounts, carts] =
             [client(&cluster, "n3", "default"), client(&cluster, "n4", "carts")];
         for n in 0..KEYS {
-            let why = accounts.admin().why(account(n)).await.unwrap().why;
+            let why = accounts.admin().why(account(n)).await.unwrap();
             assert_equal_replicas(&account(n), &why, 3);
             assert_eq!(why.replicas[0].versions.len(), 1, "one write must win: {why:?}");
             // All nodes share one machine's clock, and the minority side wrote later.
             let got = accounts.get(account(n)).await.unwrap();
             assert_eq!(got.value().map(|value| &value[..]), Some(&b"side 1"[..]), "{}", account(n));
 
-            let why = carts.admin().why(account(n)).await.unwrap().why;
+            let why = carts.admin().why(account(n)).await.unwrap();
             assert_equal_replicas(&account(n), &why, 3);
             assert_eq!(why.replicas[0].versions.len(), 2, "{why:?}");
             let got = carts.get(account(n)).await.unwrap();
@@ -238,11 +238,7 @@ fn requests_without_options_succeed_on_exactly_one_side() {
                 "{}",
                 account(n)
             );
-            assert_equal_replicas(
-                &account(n),
-                &through.admin().why(account(n)).await.unwrap().why,
-                3,
-            );
+            assert_equal_replicas(&account(n), &through.admin().why(account(n)).await.unwrap(), 3);
         }
     });
 }

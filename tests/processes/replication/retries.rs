@@ -106,7 +106,7 @@ mod acceptance {
                     values.iter().all(|value| held.contains(value)),
                     "{key} holds {held:?}, but {values:?} were acknowledged"
                 );
-                assert_equal_replicas(key, &client.admin().why(key.clone()).await.unwrap().why, 3);
+                assert_equal_replicas(key, &client.admin().why(key.clone()).await.unwrap(), 3);
             }
         });
     }

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_wire::{internal, plain, v1};
+use kvorum_wire::{plain, v1};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
@@ -602,31 +602,18 @@ fn the_peer_port_rejects_non_members() {
             v1::ControlFrame { reply_to: "x".repeat(100_000), ..frame(None) },
         ];
         let bytes = frames.iter().map(prost::Message::encode_to_vec);
-        let unsealed =
-            bytes.map(|frame| v1::SealedFrame { frame: frame.into(), seal: Bytes::new() });
+        let unsealed = bytes.map(|frame| v1::SealedFrame { frame: frame.into() });
         let messages =
             tokio_stream::iter(vec![v1::ControlFrames { frames: unsealed.collect() }; 100]);
         let mut end = outsider.control(introduced(messages, &[])).await.unwrap().into_inner();
         assert!(matches!(end.message().await, Ok(None)));
-        // A malformed frame closes the connection, and so does a MAC if the node has no cluster
-        // key.
-        for (frame, seal, word) in
-            [(&[0xff; 40][..], &[][..], "is malformed"), (&[], &[7; 16], "has a cluster key")]
-        {
-            let sealed =
-                v1::SealedFrame { frame: frame.to_vec().into(), seal: seal.to_vec().into() };
-            let messages =
-                tokio_stream::iter(vec![v1::ControlFrames { frames: vec![sealed] }; 100]);
-            let mut end = outsider.control(introduced(messages, &[])).await.unwrap().into_inner();
-            let refused = end.message().await.unwrap_err();
-            assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
-            assert!(refused.message().contains(word), "{refused}");
-        }
-        let sealed = outsider
-            .lane(introduced(tokio_stream::empty(), &[("kvorum-seal", "4f4f")]))
-            .await
-            .unwrap_err();
-        assert!(sealed.message().contains("has a cluster key"), "{sealed}");
+        // A malformed frame closes the connection.
+        let malformed = v1::SealedFrame { frame: vec![0xff; 40].into() };
+        let messages = tokio_stream::iter(vec![v1::ControlFrames { frames: vec![malformed] }; 100]);
+        let mut end = outsider.control(introduced(messages, &[])).await.unwrap().into_inner();
+        let refused = end.message().await.unwrap_err();
+        assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
+        assert!(refused.message().contains("is malformed"), "{refused}");
     });
     let states = victim.cluster.states("n1").unwrap();
     assert_eq!(states, [("n1".to_owned(), "up".to_owned())], "no other node may have joined");
@@ -644,11 +631,11 @@ fn invalid_frames() -> Vec<v1::Frame> {
     let put =
         v1::PutRequest { key: "k".into(), value: vec![0; 1 << 20].into(), ..Default::default() };
     let forward = |operation| {
-        Message::Forward(v1::Forward {
+        Message::Forward(Box::new(v1::Forward {
             keyspace: 9,
             timeout_ms: u32::MAX,
             request: Some(v1::Request { id: 1, operation }),
-        })
+        }))
     };
     let row = v1::StoredRow { stored_key: Bytes::new(), record: record() };
     let forward_reply = |record| {
@@ -663,7 +650,7 @@ fn invalid_frames() -> Vec<v1::Frame> {
         })
     };
     let write = |stored_key, record, minted| {
-        Message::Write(v1::Write { stored_key, record, minted, ..v1::Write::default() })
+        Message::Write(Box::new(v1::Write { stored_key, record, minted, ..v1::Write::default() }))
     };
     let messages = vec![
         write(key(), record(), Some(1)),
@@ -672,7 +659,7 @@ fn invalid_frames() -> Vec<v1::Frame> {
         write(key(), [&[2][..], &garbage(4, 100)].concat().into(), None),
         write(key(), b"\x02\x00"[..].into(), None),
         write(stored_key(0, 60_000, b"unknown partition"), record(), None),
-        Message::Write(v1::Write::default()),
+        Message::Write(Box::default()),
         Message::WriteReply(v1::WriteReply { timestamp: u64::MAX, actor: u64::MAX }),
         Message::Read(v1::Read {
             stored_key: stored_key(0, 60_000, b"unknown partition"),
@@ -710,9 +697,15 @@ fn invalid_frames() -> Vec<v1::Frame> {
             end: None,
             limit_bytes: u32::MAX,
             fetches: true,
+            ..v1::Scan::default()
         }),
         Message::Scan(v1::Scan::default()),
-        Message::ScanReply(v1::ScanReply { rows: vec![row], more: true, digest: "short".into() }),
+        Message::ScanReply(Box::new(v1::ScanReply {
+            rows: vec![row],
+            more: true,
+            digest: "short".into(),
+            ..Default::default()
+        })),
         forward(None),
         forward(Some(Operation::Put(put))),
         forward(Some(Operation::Put(v1::PutRequest::default()))),
@@ -752,9 +745,9 @@ fn invalid_frames() -> Vec<v1::Frame> {
 }
 
 /// Batches of every kind, and responses to none: malformed, cut short or too long.
-fn invalid_batches() -> internal::v1::Frames {
-    use internal::v1::frame::Message;
-    use internal::v1::{BatchReply, Frame, Frames};
+fn invalid_batches() -> v1::Frames {
+    use v1::frame::Message;
+    use v1::{BatchReply, Frame, Frames};
     let entry = |partition: u16| {
         let lengths = [0, 9, 0, 9];
         let row = 1_u64.to_be_bytes();
@@ -799,7 +792,7 @@ fn invalid_frames_from_a_member_are_harmless() {
                 let ended: Result<Option<v1::Nothing>, Status> = end.message().await;
                 assert!(matches!(ended, Ok(None)), "{ended:?}");
 
-                let mut member = internal::v1::peer_client::PeerClient::new(channel(&peer).await);
+                let mut member = v1::peer_client::PeerClient::new(channel(&peer).await);
                 let request = introduced(tokio_stream::iter([invalid_batches()]), &introduction);
                 let ended = member.lane(request).await.unwrap().into_inner().message().await;
                 assert!(matches!(ended, Ok(None)), "{ended:?}");

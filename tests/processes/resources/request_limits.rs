@@ -76,7 +76,7 @@ fn every_rejection_reports_its_outcome() {
         };
         assert_rejected(&status, Code::InvalidArgument, "4096");
 
-        let ring = v1::RingRequest { key: Some(vec![0; 4097].into()) };
+        let ring = v1::RingRequest { key: Some(vec![0; 4097].into()), ..Default::default() };
         assert_rejected(&admin.ring(ring).await.unwrap_err(), Code::InvalidArgument, "4096");
         let mut topology = tonic::Request::new(v1::TopologyRequest {});
         topology.metadata_mut().insert("kvorum-after-epoch", "soon".parse().unwrap());

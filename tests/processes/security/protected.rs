@@ -163,7 +163,7 @@ fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn earlier_release(directory: &Path, flags: &[&str]) -> Node {
     let flags = [&["--partitions", "4", "--replication", "1"], flags].concat();
     let mut node = Node::configured(directory, "n1", &flags);
-    node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", "7-15".to_owned()));
+    node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", "15-15".to_owned()));
     node.restart();
     node.stop();
     node

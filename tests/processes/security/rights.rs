@@ -6,7 +6,7 @@ mod walk;
 
 use kvorum_auth::Token;
 use kvorum_tls::{ClientTls, IdentityFiles, Protocol};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::Code::{PermissionDenied, Unauthenticated, Unavailable};

@@ -4,8 +4,6 @@ use std::process::Output;
 
 use crate::harness::{Cluster, Node, Secrets, wait_for};
 
-const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
-
 /// Runs a command that prints a token, and returns the path of a file with that token.
 fn token_file(cluster: &Cluster, node: &str, name: &str, arguments: &[&str]) -> String {
     let path = cluster.path(name);
@@ -32,13 +30,8 @@ fn assert_contains(text: &str, words: &str) {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut old = Node::configured(directory.path(), "n1", &["--partitions", "16"]);
-    old.variables.push((PROTOCOLS, "7-9".to_owned()));
-    old.launch();
-    old.wait_until_ready();
-    let mut cluster = Cluster::of_nodes(vec![old], directory);
+fn an_open_cluster_gets_users_and_keeps_them() {
+    let mut cluster = Cluster::start(1, &["--partitions", "16"]);
     cluster.join(&[]);
     cluster.wait_until_up(2);
     // A node that restarts without knowing another member is ready at once, and then rejects
@@ -50,19 +43,6 @@ fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
         (partitions > 0 && status["phase"] == "stable").then_some(())
     });
     let create = ["user", "create", "shop", "--read", "def*"];
-    assert_contains(&refusal(cluster.kvctl("n2", &create)), "needs peer protocol 10");
-
-    cluster.node_mut("n1").variables.retain(|(name, _)| *name != PROTOCOLS);
-    cluster.node_mut("n1").kill();
-    cluster.node_mut("n1").restart();
-    wait_for("the cluster to accept users", || {
-        cluster
-            .kvctl("n2", &["user", "grant", "anonymous", "--admin"])
-            .status
-            .success()
-            .then_some(())
-    });
-    cluster.wait_until_up(2);
     let shop = token_file(&cluster, "n2", "shop.token", &create);
     cluster.run("n1", &["put", "k", "v"]);
 

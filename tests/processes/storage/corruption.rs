@@ -254,7 +254,7 @@ fn reads_stay_correct_during_recovery_from_corruption() {
         let client = client(&cluster, &["n1"]);
         wait_until_no_hints(&client).await;
         for key in (0..KEYS).map(|n| format!("k{n}")) {
-            assert_equal_replicas(&key, &client.admin().why(key.clone()).await.unwrap().why, 3);
+            assert_equal_replicas(&key, &client.admin().why(key.clone()).await.unwrap(), 3);
         }
     });
     assert_stores_all_locally(&mut cluster, "n2", "v");

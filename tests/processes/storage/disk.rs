@@ -129,7 +129,7 @@ fn a_node_with_a_full_disk_catches_up_once_space_is_freed() {
         let client = client(&cluster, &["n2"]);
         wait_until_no_hints(&client).await;
         for key in keys.iter().map(String::as_str).chain(["k"]) {
-            assert_equal_replicas(key, &client.admin().why(key.to_owned()).await.unwrap().why, 3);
+            assert_equal_replicas(key, &client.admin().why(key.to_owned()).await.unwrap(), 3);
         }
     });
     drop(cluster);

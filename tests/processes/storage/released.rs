@@ -2,6 +2,8 @@
 //! the data, and its README describes the state in which each cluster was stopped.
 
 #[cfg(feature = "slow")]
+mod outdated;
+#[cfg(feature = "slow")]
 mod settings;
 mod with_backups;
 
@@ -111,8 +113,7 @@ fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str, keys: usize) {
     for key in (1..=keys).map(|number| format!("{prefix}{number}")) {
         wait_for(&format!("the replicas of {key} agree"), || {
             let why = block_on(async { client(cluster, &["n1"]).admin().why(key.clone()).await })
-                .unwrap()
-                .why;
+                .unwrap();
             let agreeing = why.replicas.iter().filter(|replica| {
                 is_stored(replica) && replica.versions == why.replicas[0].versions
             });

@@ -16,7 +16,7 @@ use v1::request::Operation;
 use v1::response::Result as Answer;
 use v1::security_client::SecurityClient;
 
-use crate::harness::{Cluster, Node, assert_success, block_on, finish, missing, wait_for};
+use crate::harness::{Cluster, assert_success, block_on, finish, missing, wait_for};
 use calls::{BANK, Calls, TIMEOUT_MS, add, assert_rejected, set};
 
 const MIB: usize = 1 << 20;
@@ -24,26 +24,10 @@ const MIB: usize = 1 << 20;
 /// With two replicas on three nodes, every key has a leader, a follower and a node that forwards.
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn an_upgraded_cluster_serves_strong_keyspaces() {
-    let directory = tempfile::tempdir().unwrap();
-    let flags = ["--initial-nodes", "3", "--replication", "2"];
-    let mut old = Node::configured(directory.path(), "n1", &flags);
-    old.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", "7-10".to_owned()));
-    old.launch();
-    let mut cluster = Cluster::of_nodes(vec![old], directory);
-    (0..2).for_each(|_| cluster.join(&[]));
-    cluster.wait_until_up(3);
-    let create = |cluster: &Cluster| {
-        block_on(async { Calls::to(cluster.node("n2")).await.create_bank().await })
-    };
-    assert_rejected(create(&cluster), FailedPrecondition, "needs peer protocol 11: upgrade");
-
-    let old = cluster.node_mut("n1");
-    old.variables.pop();
-    old.kill();
-    old.restart();
-    cluster.wait_until_up(3);
-    assert_eq!(wait_for("the keyspace is created", || create(&cluster).ok()).mode, "strong");
+fn grpc_clients_use_strong_keyspaces() {
+    let mut cluster = Cluster::start(3, &["--replication", "2"]);
+    let created = block_on(async { Calls::to(cluster.node("n2")).await.create_bank().await });
+    assert_eq!(created.unwrap().mode, "strong");
     for node in &cluster.nodes {
         let knows = || cluster.run(&node.name, &["keyspace", "list"]).contains("strong");
         wait_for("every node knows the keyspace", || knows().then_some(()));
@@ -93,8 +77,9 @@ async fn conditions_decide(nodes: &[Calls]) {
 }
 
 async fn retries_return_the_first_result(nodes: &[Calls]) {
-    let attempt =
-        |id, retried_after_ms| Some(v1::Attempt { id, retried_after_ms, first_asked: None });
+    let attempt = |id, retried_after_ms| {
+        Some(v1::Attempt { id, retried_after_ms, first_asked: None, anchor: None })
+    };
     let increment = |age| v1::IncrementRequest { attempt: attempt(1, age), ..add("retried", -5) };
     let swap = |age| v1::CompareAndSetRequest {
         attempt: attempt(2, age),

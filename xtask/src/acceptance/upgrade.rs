@@ -1,16 +1,16 @@
-//! A rolling upgrade from a released commit, as docs/operating/upgrades.md describes it.
+//! Upgrades from released commits, as docs/operating/upgrades.md describes them.
 //!
-//! The old and the new `kvbench verify` run throughout, until after the switch to the newest peer
-//! protocol. If the release has them, so do loads on strong keyspaces and the Redis port, which
-//! must be linearizable. Each node also misses writes and deletes while it is down, so that hints
-//! cross between the versions. From 0.1.1 on, a release is upgraded under a hold, rolled back, and
-//! upgraded again. `open` does that once more for 0.3.0, with addresses beyond loopback.
+//! A release that speaks this version's oldest peer protocol is upgraded node by node under a hold,
+//! rolled back, and upgraded again. The old and the new `kvbench verify` run throughout, and so do
+//! loads on strong keyspaces and the Redis port, which must be linearizable. Each node also misses
+//! writes and deletes while it is down, so that hints cross between the versions. `open` does that
+//! once more with addresses beyond loopback. `stopped` upgrades the older releases.
 
 mod database;
-mod leaders;
 mod open;
 mod placement;
 mod redis;
+mod stopped;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,12 +31,8 @@ const KEYSPACES: [&str; 2] = ["lww", "causal"];
 const IMPORTED_KEYS: usize = 500;
 /// How many operations of each load must succeed in every stage of the upgrade.
 const OPERATIONS_PER_STAGE: usize = 500;
-/// The peer protocol of the first release with strong keyspaces and a Redis port.
-const STRONG_RELEASE_PROTOCOL: u64 = 13;
-/// The first peer protocol with placements.
-const PLACEMENT_PROTOCOL: u64 = 14;
-/// The peer protocol of 0.3.0, the first with placement `range`.
-const RANGE_PROTOCOL: u64 = 15;
+/// The peer protocol of 0.3.0, which is the oldest that this version speaks.
+const OLDEST_PROTOCOL: u64 = 15;
 
 /// The expected contents of each keyspace.
 type Entries = BTreeMap<String, String>;
@@ -57,39 +53,32 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     let mut cluster = Cluster::start(old, NODES, directory, flags)?;
     let mut expected = import(&cluster, old, directory)?;
     let before = retry("the release's peer protocol", || check_protocol(&cluster, new))?;
+    if before < OLDEST_PROTOCOL {
+        return stopped::upgrade(cluster, old, new, directory, expected, before);
+    }
     let start =
         |programs, name, flags: &str| Load::start(&cluster, programs, flags, &directory.join(name));
     let mut loads =
         vec![start(old, "old-register", "--mode register")?, start(new, "new-set", "--mode set")?];
-    let mut increments = None;
-    if before >= STRONG_RELEASE_PROTOCOL {
-        for (programs, name, mode) in [
-            (old, "old-counter", "counter"),
-            (new, "new-counter", "counter"),
-            (new, "new-cas", "cas"),
-        ] {
-            cluster.kvctl(old, 0, &["keyspace", "create", name, "--mode", "strong"])?;
-            loads.push(start(programs, name, &format!("-k {name} --mode {mode} --retry"))?);
-        }
-        increments = Some(Increments::start(&cluster, directory.join("redis.jsonl"))?);
-    }
-    if before >= PLACEMENT_PROTOCOL {
-        for (programs, name, placement) in [(old, "old-single", "single"), (new, "new-tag", "tag")]
-        {
-            let create = ["keyspace", "create", name, "--mode", "strong", "--placement", placement];
-            cluster.kvctl(old, 0, &create)?;
-            loads.push(start(programs, name, &format!("-k {name} --mode counter --retry"))?);
-        }
-    }
-    if before >= RANGE_PROTOCOL {
-        let create = "keyspace create old-range --mode strong --placement range --split-at m";
-        cluster.kvctl(old, 0, &Vec::from_iter(create.split(' ')))?;
-        loads.push(start(old, "old-range", "-k old-range --mode counter --retry")?);
-    }
-    wait_for_progress(&mut loads, increments.as_ref())?;
 
-    let is_held = before >= STRONG_RELEASE_PROTOCOL;
-    let rounds = if is_held { vec![new, old, new] } else { vec![new] };
+    for (programs, name, mode) in
+        [(old, "old-counter", "counter"), (new, "new-counter", "counter"), (new, "new-cas", "cas")]
+    {
+        cluster.kvctl(old, 0, &["keyspace", "create", name, "--mode", "strong"])?;
+        loads.push(start(programs, name, &format!("-k {name} --mode {mode} --retry"))?);
+    }
+    let increments = Increments::start(&cluster, directory.join("redis.jsonl"))?;
+    for (programs, name, placement) in [(old, "old-single", "single"), (new, "new-tag", "tag")] {
+        let create = ["keyspace", "create", name, "--mode", "strong", "--placement", placement];
+        cluster.kvctl(old, 0, &create)?;
+        loads.push(start(programs, name, &format!("-k {name} --mode counter --retry"))?);
+    }
+    let create = "keyspace create old-range --mode strong --placement range --split-at m";
+    cluster.kvctl(old, 0, &Vec::from_iter(create.split(' ')))?;
+    loads.push(start(old, "old-range", "-k old-range --mode counter --retry")?);
+    wait_for_progress(&mut loads, Some(&increments))?;
+
+    let rounds = [new, old, new];
     for step in 0..rounds.len() * NODES {
         let programs = rounds[step / NODES];
         let node = step % NODES;
@@ -104,54 +93,35 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
         }
         expected.insert(added, "value".to_owned());
         expected.remove(&deleted);
-        wait_for_progress(&mut loads, increments.as_ref())?;
+        wait_for_progress(&mut loads, Some(&increments))?;
 
         cluster.start_node(node, programs)?;
         cluster.wait_until_settled(new)?;
-        wait_for_progress(&mut loads, increments.as_ref())?;
+        wait_for_progress(&mut loads, Some(&increments))?;
         check_data(&cluster, old, node, &expected)?;
-        if step == 0 && before < PLACEMENT_PROTOCOL {
-            placement::check_refused(&cluster, new)?;
-        }
-        if is_held && step == 0 {
-            // Through a node of the release, which may be too old for it.
+        if step == 0 {
             cluster.kvctl(new, other, &["cluster", "upgrade", "hold"])?;
         }
         // Each version rewrites the cluster state and the tables, which the other must then read.
         cluster.kvctl(new, node, &["keyspace", "create", &format!("step{step}")])?;
-        if is_held {
-            cluster.kvctl(new, node, &["compact"])?;
-        }
+        cluster.kvctl(new, node, &["compact"])?;
     }
-    if is_held {
-        let in_use = &cluster_state(&cluster, new)?["protocol"];
-        ensure!(*in_use == before, "the cluster has switched to {in_use} under a hold");
-        cluster.kvctl(new, NODES - 1, &["cluster", "upgrade", "finish"])?;
-    }
+    let in_use = &cluster_state(&cluster, new)?["protocol"];
+    ensure!(*in_use == before, "the cluster has switched to {in_use} under a hold");
+    cluster.kvctl(new, NODES - 1, &["cluster", "upgrade", "finish"])?;
 
     let after = retry("the newest common peer protocol", || check_protocol(&cluster, new))?;
     println!("the peer protocol was {before}, and is {after}");
-    wait_for_progress(&mut loads, increments.as_ref())?;
-    increments.map_or(Ok(()), |increments| increments.finish(new))?;
+    wait_for_progress(&mut loads, Some(&increments))?;
+    increments.finish(new)?;
     loads.into_iter().try_for_each(Load::finish)?;
     cluster.wait_until_settled(old)?;
     cluster.kvctl(new, 0, &["verify"])?;
     (0..NODES).try_for_each(|node| check_data(&cluster, new, node, &expected))?;
     println!("the cluster is healthy, and every node returns all {} keys", expected.len());
-    if before < PLACEMENT_PROTOCOL {
-        placement::check_old_client(&cluster, old, new, directory, &expected)?;
-    }
-    // Only the load on the Redis port has made the release create `db0`.
-    let redis_placement = if before == STRONG_RELEASE_PROTOCOL { "key" } else { "single" };
-    database::check(&cluster, new, directory, redis_placement)?;
+    database::check(&cluster, new, directory, "single")?;
     (0..NODES).try_for_each(|node| cluster.stop_node(node))?;
-    if before == PLACEMENT_PROTOCOL {
-        leaders::check(old, new, &directory.join("grown"))?;
-    }
-    if before == RANGE_PROTOCOL {
-        open::check(old, new, &directory.join("open"))?;
-    }
-    Ok(())
+    open::check(old, new, &directory.join("open"))
 }
 
 fn key(number: usize) -> String {

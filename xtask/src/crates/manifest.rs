@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cargo::{INTERNAL_FEATURE, Metadata, Package};
+use crate::cargo::{INTERNAL_FEATURES, Metadata, Package};
 use crate::release::NAMES_TAKEN;
 
 /// The limit of crates.io, for keywords and for categories.
@@ -76,13 +76,14 @@ fn shared_field(package: &Package, workspace: &Metadata) -> Option<String> {
 fn docs_problem(package: &Package) -> Option<String> {
     let settings = &package.metadata["docs"]["rs"];
     let all = package.features.keys().map(String::as_str).filter(|name| *name != "default");
-    let public: BTreeSet<_> = all.clone().filter(|name| *name != INTERNAL_FEATURE).collect();
+    let public: BTreeSet<_> =
+        all.clone().filter(|name| !INTERNAL_FEATURES.contains(name)).collect();
     let shown: BTreeSet<_> = if settings["all-features"] == true {
         all.collect()
     } else {
         settings["features"].as_array().into_iter().flatten().filter_map(|it| it.as_str()).collect()
     };
-    let setting = if package.features.contains_key(INTERNAL_FEATURE) {
+    let setting = if INTERNAL_FEATURES.iter().any(|name| package.features.contains_key(*name)) {
         format!("features = {:?}", Vec::from_iter(&public))
     } else {
         "all-features = true".to_owned()

@@ -79,7 +79,7 @@ mod tests {
     /// A crate without violations, in which `Shard` has methods in five files.
     const FILES: [(&str, &str); 9] = [
         ("lib.rs", "mod codec; mod compat; mod shard; pub use shard::{Page, Purge, Shard};"),
-        ("codec.rs", "use kvorum_wire::internal::v1;"),
+        ("codec.rs", "use kvorum_wire::v1;"),
         ("compat.rs", "use crate::Shard;"),
         (
             "shard.rs",

@@ -9,7 +9,7 @@ use super::imports::{self, Import};
 
 /// The top-level modules, from top to bottom. `lib.rs` is above all of them.
 const LAYERS: &[&str] = &[
-    "compat", "wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "report", "net",
+    "wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "report", "net",
     "config", // `memory` only re-exports, from `host` and `kvorum-engine`.
     "memory", "host", "error",
 ];
@@ -114,7 +114,7 @@ mod tests {
             "use tonic::Status;",
             "use tonic_health::pb;",
             "use kvorum_wire::{limits, v1};",
-            "use kvorum_wire::internal::v1;",
+            "use kvorum_wire::v1;",
             "use kvorum_wire as wire;",
             "use crate::messages::Get;",
             "fn f(_: ::kvorum_wire::v1::Get) {}",

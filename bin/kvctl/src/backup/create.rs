@@ -27,7 +27,12 @@ pub(super) async fn run(target: &Target, args: CreateArgs) -> Result<(), Failure
     let stop = interrupt::on_signals();
     let created = repository.create(&target.client, &options, stop, |it| meter.show(it)).await;
     drop(meter);
-    let created = created.map_err(|error| failure::of(error).offering("-r"))?;
+    let created = created.map_err(|error| match error {
+        kvorum_backup::Error::Cluster { action, source } => {
+            Failure::offering("-r", &action, &source)
+        }
+        error => failure::of(error),
+    })?;
     let warnings: Vec<_> = created.warnings.iter().map(ToString::to_string).collect();
     warn(&warnings);
     let seconds = describe::seconds(started);

@@ -3,12 +3,10 @@
 use kvorum_backup::{Error, StorageError, StorageErrorKind};
 use kvorum_cli::{Exit, Failure};
 
-use crate::output::advice;
-
 pub(super) fn of(error: Error) -> Failure {
     let exit = match &error {
         Error::Storage(error) => return of_storage(error),
-        Error::Cluster { action, source } => return advice::without_context(action, source),
+        Error::Cluster { action, source } => return Failure::of(action, source),
         Error::NoBackup { .. } => Exit::Nothing,
         Error::KeyFile { .. } => Exit::Usage,
         Error::NoQuorum { .. }

@@ -16,8 +16,7 @@ use super::progress::Meter;
 use super::{describe, failure, unless_stopped, warn};
 use crate::KVCTL;
 use crate::args::bytes;
-use crate::compat;
-use crate::output::{advice, amended, ask, number_of_keys, print, print_json};
+use crate::output::{amended, ask, number_of_keys, print, print_json};
 use crate::target::Target;
 use crate::transfer::interrupt;
 
@@ -143,7 +142,7 @@ fn explain(error: RestoreError) -> Failure {
     let exit = match error {
         RestoreError::Backup(error) => return failure::of(error),
         RestoreError::Cluster { action, source } => {
-            return compat::without_level(advice::without_context(&action, &source));
+            return Failure::of(&action, &source);
         }
         RestoreError::NoLayout => Exit::Unavailable,
         RestoreError::Options(_) => Exit::Usage,

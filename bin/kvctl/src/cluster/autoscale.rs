@@ -158,7 +158,7 @@ impl Scaler<'_> {
             hot_keys = self.target.client.hot_keys().await.map(|hot| hot.keys).unwrap_or_default();
         }
         self.autoscaler.observe_hotspots(&health.hotspots, &hot_keys);
-        health.details
+        health.problems
     }
 
     async fn decommission(&mut self, status: &Status, name: &str) -> Result<(), Failure> {

@@ -15,9 +15,7 @@ pub(crate) async fn majority_warning(target: &Target, layout: &Layout) -> Option
     // Most layouts need no warning, and so no further request.
     describe(layout, &[])?;
     let listed = target.client.admin().keyspaces().await;
-    let descriptions = listed.map(|listed| listed.keyspaces).unwrap_or_default();
-    let keyspaces: Vec<Keyspace> =
-        descriptions.into_iter().map(|description| description.keyspace).collect();
+    let keyspaces = listed.map(|listed| listed.keyspaces).unwrap_or_default();
     describe(layout, &keyspaces)
 }
 
@@ -117,17 +115,12 @@ mod tests {
 
     #[test]
     fn keyspaces_whose_levels_need_the_lost_data_centre_are_named() {
-        let keyspace = |name: &str, read, write| Keyspace {
-            name: name.into(),
-            id: 1,
-            mode: "lww".into(),
-            replication: "3".into(),
-            read,
-            write,
-            min_read: 1,
-            min_write: 1,
-            ttl: None,
-            consistency: None,
+        let keyspace = |name: &str, read, write| {
+            let mut keyspace = Keyspace::default();
+            keyspace.name = name.into();
+            keyspace.read = read;
+            keyspace.write = write;
+            keyspace
         };
         let local = Some(Level::LocalQuorum);
         let keyspaces = [

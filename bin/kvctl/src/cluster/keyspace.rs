@@ -7,7 +7,7 @@ mod ranges;
 use std::time::Duration;
 
 use kvorum_cli::{Exit, Failure, one_line};
-use kvorum_client::{Consistency, Error, KeyspaceDescription, KeyspaceDescriptions, Level};
+use kvorum_client::{Consistency, Error, Keyspace, Keyspaces, Level};
 
 pub(crate) use args::KeyspaceCommand;
 
@@ -20,22 +20,10 @@ use crate::target::Target;
 pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(), Failure> {
     match command {
         KeyspaceCommand::Create(create) => {
-            // An older node would ignore the boundaries.
-            if !create.split_at.is_empty() && create.placement.as_deref() != Some("range") {
-                let message =
-                    "--split-at needs placement range; add --mode strong --placement range";
-                return Err(Failure::new(Exit::Usage, message));
-            }
             let name = create.name.clone();
-            let has_limits = create.max_size.max(create.max_value) > Some(0);
             let made = target.client.admin().create_keyspace(&create.into_keyspace()).await;
             let made = made.map_err(|error| failure("create", &name, &error))?;
-            if has_limits && made.cache.max_size_bytes.is_none() {
-                let message = "an older node has created the keyspace without its limits; upgrade \
-                               all nodes, and then run kvctl keyspace alter";
-                return Err(Failure::new(Exit::Other, message));
-            }
-            if made.keyspace.mode == "strong"
+            if made.mode == "strong"
                 && let Some(warning) = fetch_majority_warning(target).await
             {
                 KVCTL.complain(&format!("warning: {warning}"));
@@ -45,16 +33,11 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         KeyspaceCommand::List { names } => {
             let all = list(target).await?;
             if names && target.wants_json() {
-                return print_json(
-                    &all.keyspaces.iter().map(|it| &it.keyspace.name).collect::<Vec<_>>(),
-                );
+                return print_json(&all.keyspaces.iter().map(|it| &it.name).collect::<Vec<_>>());
             }
             if names {
-                let names: String = all
-                    .keyspaces
-                    .iter()
-                    .map(|it| format!("{}\n", one_line(&it.keyspace.name)))
-                    .collect();
+                let names: String =
+                    all.keyspaces.iter().map(|it| format!("{}\n", one_line(&it.name))).collect();
                 return print(names.as_bytes());
             }
             if target.wants_json() {
@@ -64,8 +47,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
             }
         }
         KeyspaceCommand::Show { name } => {
-            let found =
-                list(target).await?.keyspaces.into_iter().find(|it| it.keyspace.name == name);
+            let found = list(target).await?.keyspaces.into_iter().find(|it| it.name == name);
             let missing = || {
                 let message = format!(
                     "there is no keyspace {}; see kvctl keyspace list",
@@ -86,7 +68,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
                 .alter_keyspace(&alter.name, &alter.settings.into_alteration())
                 .await;
             let altered = altered.map_err(|error| failure("alter", &alter.name, &error))?;
-            if is_sloppy && altered.keyspace.consistency.is_none() {
+            if is_sloppy && altered.consistency.is_none() {
                 let message = "an older node has not recorded --sloppy, which would end with the \
                                upgrade; upgrade all nodes, and then repeat this command";
                 return Err(Failure::new(Exit::Refused, message));
@@ -129,7 +111,7 @@ async fn truncate(target: &Target, name: &str, is_confirmed: bool) -> Result<(),
     print(text.as_bytes())
 }
 
-async fn list(target: &Target) -> Result<KeyspaceDescriptions, Failure> {
+async fn list(target: &Target) -> Result<Keyspaces, Failure> {
     let all = target.client.admin().keyspaces().await;
     all.map_err(|error| Failure::of("list the keyspaces", &error))
 }
@@ -143,7 +125,7 @@ fn failure(verb: &str, name: &str, error: &Error) -> Failure {
     }
 }
 
-fn print_one(target: &Target, keyspace: KeyspaceDescription) -> Result<(), Failure> {
+fn print_one(target: &Target, keyspace: Keyspace) -> Result<(), Failure> {
     if target.wants_json() { print_json(&keyspace) } else { print(lines(&keyspace).as_bytes()) }
 }
 
@@ -159,16 +141,17 @@ fn ttl_text(ttl: Option<Duration>) -> String {
     ttl.map_or_else(|| "none".to_owned(), |ttl| humantime::format_duration(ttl).to_string())
 }
 
-fn size_text(bytes: Option<impl Into<u64>>) -> String {
-    match bytes.map(Into::into) {
-        None => "unknown".to_owned(),
-        Some(bytes) if bytes.is_multiple_of(1 << 20) => format!("{}MiB", bytes >> 20),
-        Some(bytes) if bytes.is_multiple_of(1 << 10) => format!("{}KiB", bytes >> 10),
-        Some(bytes) => format!("{bytes}B"),
+fn size_text(bytes: u64) -> String {
+    if bytes.is_multiple_of(1 << 20) {
+        format!("{}MiB", bytes >> 20)
+    } else if bytes.is_multiple_of(1 << 10) {
+        format!("{}KiB", bytes >> 10)
+    } else {
+        format!("{bytes}B")
     }
 }
 
-fn table(keyspaces: &[KeyspaceDescription]) -> String {
+fn table(keyspaces: &[Keyspace]) -> String {
     let mut table = Table::new([
         ("NAME", Align::Left),
         ("ID", Align::Right),
@@ -183,7 +166,7 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
         ("SIZE LIMIT", Align::Left),
         ("PLACEMENT", Align::Left),
     ]);
-    for KeyspaceDescription { keyspace, max_pair_bytes, placement, .. } in keyspaces {
+    for keyspace in keyspaces {
         table.row([
             Cell::from(&keyspace.name),
             Cell::from(keyspace.id),
@@ -195,15 +178,14 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
             Cell::from(keyspace.min_write),
             Cell::from(ttl_text(keyspace.ttl)),
             Cell::from(consistency_text(keyspace.consistency)),
-            Cell::from(size_text(*max_pair_bytes)),
-            Cell::from(placement),
+            Cell::from(size_text(keyspace.max_pair_bytes.into())),
+            Cell::from(&keyspace.placement),
         ]);
     }
     table.render(false)
 }
 
-fn lines(description: &KeyspaceDescription) -> String {
-    let keyspace = &description.keyspace;
+fn lines(keyspace: &Keyspace) -> String {
     let mut text = format!(
         "name         {}\nid           {}\nmode         {}\nreplication  {}\nread         \
          {}\nwrite        {}\nmin r        {}\nmin w        {}\nttl          {}\nconsistency  {}\n\
@@ -218,18 +200,18 @@ fn lines(description: &KeyspaceDescription) -> String {
         keyspace.min_write,
         ttl_text(keyspace.ttl),
         consistency_text(keyspace.consistency),
-        size_text(description.max_pair_bytes),
-        description.placement,
+        size_text(keyspace.max_pair_bytes.into()),
+        keyspace.placement,
     );
-    if !description.ranges.is_empty() {
-        text += &format!("ranges       {}\n", description.ranges.len());
+    if !keyspace.ranges.is_empty() {
+        text += &format!("ranges       {}\n", keyspace.ranges.len());
     }
-    match description.split_size_bytes {
+    match keyspace.split_size_bytes {
         None => {}
         Some(0) => text += "split size   off\n",
-        bytes => text += &format!("split size   {}\n", size_text(bytes)),
+        Some(bytes) => text += &format!("split size   {}\n", size_text(bytes)),
     }
-    let cache = &description.cache;
+    let cache = &keyspace.cache;
     let eviction = cache.eviction.as_deref().unwrap_or("none");
     if cache.max_size_bytes > Some(0) || eviction != "none" {
         let limit = cache
@@ -238,10 +220,10 @@ fn lines(description: &KeyspaceDescription) -> String {
             .map_or("none".into(), crate::output::size);
         text += &format!("max size     {limit}\neviction     {}\n", one_line(eviction));
     }
-    if cache.max_value_bytes > Some(0) {
-        text += &format!("max value    {}\n", size_text(cache.max_value_bytes));
+    if let Some(bytes) = cache.max_value_bytes.filter(|bytes| *bytes > 0) {
+        text += &format!("max value    {}\n", size_text(bytes.into()));
     }
-    if let Some(flags) = &description.notifications
+    if let Some(flags) = &keyspace.notifications
         && !flags.is_empty()
     {
         text += &format!("notify       {}\n", one_line(flags));
@@ -256,44 +238,42 @@ mod tests {
     use super::*;
 
     fn carts() -> Keyspace {
-        Keyspace {
-            name: "carts".into(),
-            id: 2,
-            mode: "causal".into(),
-            replication: "3".into(),
-            read: None,
-            write: Some(Level::All),
-            min_read: 1,
-            min_write: 2,
-            ttl: Some(Duration::from_secs(5400)),
-            consistency: Some(Consistency::Strict),
-        }
+        let mut carts = Keyspace::default();
+        carts.name = "carts".into();
+        carts.id = 2;
+        carts.mode = "causal".into();
+        carts.replication = "3".into();
+        carts.write = Some(Level::All);
+        carts.min_read = 1;
+        carts.min_write = 2;
+        carts.ttl = Some(Duration::from_secs(5400));
+        carts.consistency = Some(Consistency::Strict);
+        carts
     }
 
-    fn limited(keyspace: Keyspace, bytes: u32) -> KeyspaceDescription {
-        let mut description = KeyspaceDescription::from(keyspace);
-        description.max_pair_bytes = Some(bytes);
-        description
+    fn limited(mut keyspace: Keyspace, bytes: u32) -> Keyspace {
+        keyspace.max_pair_bytes = bytes;
+        keyspace
     }
 
     #[test]
     fn json_shape_is_stable() {
-        let carts_keyspace = carts();
-        let all = Keyspaces { keyspaces: vec![carts()], version: 4 };
-        let text = serde_json::to_string(&all).unwrap();
+        let all = Keyspaces { keyspaces: vec![limited(carts(), 2048)], version: 4 };
         let carts = concat!(
             r#"{"name":"carts","id":2,"mode":"causal","replication":"3","read":null,"#,
-            r#""write":"all","min_read":1,"min_write":2,"ttl_ms":5400000,"consistency":"strict"}"#
+            r#""write":"all","min_read":1,"min_write":2,"ttl_ms":5400000,"consistency":"strict","#,
+            r#""max_pair_bytes":2048,"placement":"key","partition":null}"#
         );
+        let text = serde_json::to_string(&all).unwrap();
         assert_eq!(text, format!(r#"{{"keyspaces":[{carts}],"version":4}}"#));
-        let described = serde_json::to_string(&limited(carts_keyspace, 2048)).unwrap();
-        let added = r#","max_pair_bytes":2048,"placement":"key","partition":null}"#;
-        assert_eq!(described, carts.replace('}', added));
     }
 
     #[test]
     fn text_output_is_aligned() {
-        let mut plain = Keyspace { name: "default".into(), id: 1, mode: "lww".into(), ..carts() };
+        let mut plain = carts();
+        plain.name = "default".into();
+        plain.id = 1;
+        plain.mode = "lww".into();
         (plain.write, plain.ttl, plain.consistency) = (None, None, None);
         let text = table(&[limited(plain, 10 << 10), limited(carts(), 1 << 20)]);
         let expected = concat!(

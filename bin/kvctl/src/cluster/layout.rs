@@ -177,18 +177,12 @@ async fn plan(target: &Target, planned: PlannedChange) -> Result<(), Failure> {
     if let Some(report) = report {
         print_report(target, report).await?;
     }
-    verdict.map_err(|error| Failure::of(&action, &error))?;
-    check(target, &change, options, &action).await
+    verdict.map(drop).map_err(|error| Failure::of(&action, &error))
 }
 
 async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
-    let missed = target.client.set_transfer_rate(rate).await;
-    let missed = missed.map_err(|error| Failure::of("set the transfer rate", &error))?;
-    if !missed.is_empty() {
-        let names: Vec<&str> = missed.iter().map(|member| member.name.as_str()).collect();
-        let message = format!("{} did not respond, and did not change the rate", names.join(", "));
-        return Err(Failure::new(Exit::Unavailable, message));
-    }
+    let changed = target.client.set_transfer_rate(rate).await;
+    changed.map_err(|error| Failure::of("set the transfer rate", &error))?;
     if target.wants_json() {
         print_json(&serde_json::json!({ "bytes_per_second": rate }))?;
     }
@@ -203,7 +197,6 @@ pub(crate) async fn change(
     action: &str,
     waits: bool,
 ) -> Result<(), Failure> {
-    check(target, &change, options, action).await?;
     let changed = target.client.change_nodes_with(change, options).await;
     let mut layout = changed.map_err(|error| Failure::of(action, &error))?;
     if waits {
@@ -245,16 +238,6 @@ async fn wait(target: &Target, layout: Layout) -> Result<Layout, Failure> {
         }
         _ => Failure::new(Exit::Unavailable, error.to_string()),
     })
-}
-
-async fn check(
-    target: &Target,
-    change: &NodeChange,
-    options: NodeChangeOptions,
-    action: &str,
-) -> Result<(), Failure> {
-    let checked = target.client.check_replica_reduction(change, options).await;
-    checked.map_err(|error| Failure::of(action, &error))
 }
 
 /// Formats the remaining moves, and an estimate of the remaining time at the rate so far.

@@ -79,7 +79,7 @@ pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), 
 async fn accept_data_loss(target: &Target, is_confirmed: bool) -> Result<(), Failure> {
     let failure = |error| Failure::of("accept the data loss", &error);
     let health = target.client.admin().health().await.map_err(failure)?;
-    let Some(loss) = health.details.iter().find(|problem| problem.kind == "data_lost") else {
+    let Some(loss) = health.problems.iter().find(|problem| problem.kind == "data_lost") else {
         let message = format!("no partition has lost its data, as seen by {}", health.answered_by);
         return Err(Failure::new(Exit::Nothing, message));
     };

@@ -5,7 +5,6 @@ use kvorum_client::{Compared, Expected, json};
 
 use crate::args::{self, CasArgs, IncrArgs};
 use crate::data::put;
-use crate::output::advice::without_context;
 use crate::output::{print, print_json, quoted};
 use crate::target::{Target, key_action};
 
@@ -26,7 +25,7 @@ pub(crate) async fn compare_and_set(target: &Target, cas: CasArgs) -> Result<(),
         None => ("delete", "deleted", client.compare_and_delete(key.clone(), expected).await),
     };
     let action = key_action(verb, &key);
-    let compared = compared.map_err(|error| without_context(&action, &error))?;
+    let compared = compared.map_err(|error| Failure::of(&action, &error))?;
     if !compared.is_applied {
         // A closed pipe must not turn a failed comparison into success.
         if target.wants_json() {
@@ -46,7 +45,7 @@ pub(crate) async fn compare_and_set(target: &Target, cas: CasArgs) -> Result<(),
 pub(crate) async fn increment(target: &Target, incr: IncrArgs) -> Result<(), Failure> {
     let (key, options) = (args::bytes(incr.key), incr.expiry.options());
     let sum = target.client.increment_with(key.clone(), incr.amount, &options).await;
-    let sum = sum.map_err(|error| without_context(&key_action("increment", &key), &error))?;
+    let sum = sum.map_err(|error| Failure::of(&key_action("increment", &key), &error))?;
     if target.wants_json() {
         print_json(&json::increment(&key, &sum))
     } else {

@@ -4,7 +4,7 @@ use kvorum_cli::Failure;
 use kvorum_client::ScanOptions;
 
 use crate::args::{self, CountArgs};
-use crate::output::{advice, print, print_json};
+use crate::output::{print, print_json};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, args: CountArgs) -> Result<(), Failure> {
@@ -27,5 +27,5 @@ pub(crate) async fn keys(
     flag: &str,
 ) -> Result<u64, Failure> {
     let count = kvorum_bulk::count_keys(&target.client, options).await;
-    count.map_err(|error| advice::without_context("count the keys", &error).offering(flag))
+    count.map_err(|error| Failure::offering(flag, "count the keys", &error))
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
         were_all_absent &= existed == Some(false);
         let deleted = target.client.delete_with(key.clone(), &options).await;
         let deleted = deleted
-            .map_err(|error| Failure::of(&key_action("delete", &key), &error).offering("-w"))?;
+            .map_err(|error| Failure::offering("-w", &key_action("delete", &key), &error))?;
         print_written(target, Write::Deleted { existed, are_several }, &key, &deleted)?;
         if has_context && exists(target, &key).await == Some(true) {
             KVCTL.complain(&format!(

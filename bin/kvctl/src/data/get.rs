@@ -65,7 +65,7 @@ async fn one(
         return Err(amended(failure, |message| format!("{message}; it is {outline}")));
     }
     let TypedGot { mut got, value_type, .. } =
-        got.map_err(|error| Failure::of(&key_action("read", &key), &error).offering("-r"))?;
+        got.map_err(|error| Failure::offering("-r", &key_action("read", &key), &error))?;
     if get.show_context {
         let none = || {
             format!("cannot show the context of {}: the node has none yet; try again", quoted(&key))

@@ -9,7 +9,6 @@ use serde_json::json;
 
 use crate::KVCTL;
 use crate::args::{self, Global, LockArgs};
-use crate::output::advice::without_context;
 use crate::output::{print_json, quoted};
 use crate::security::date;
 use crate::target::{Target, key_action};
@@ -73,7 +72,7 @@ async fn acquire(
         last = Some(holder);
     };
     let lock = target.client.lock_as(name.clone(), &me, &options, on_taken).await;
-    let lock = lock.map_err(|error| without_context(&key_action("lock", name), &error))?;
+    let lock = lock.map_err(|error| Failure::of(&key_action("lock", name), &error))?;
     Ok(lock.ok_or(last.flatten()))
 }
 

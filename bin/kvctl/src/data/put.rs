@@ -22,7 +22,7 @@ pub(crate) async fn run(target: &Target, put: PutArgs) -> Result<(), Failure> {
     let options = if put.no_ttl { options.forever() } else { options };
     let written = target.client.put_with(key.clone(), value, &options).await;
     let written =
-        written.map_err(|error| Failure::of(&key_action("write", &key), &error).offering("-w"))?;
+        written.map_err(|error| Failure::offering("-w", &key_action("write", &key), &error))?;
     print_written(target, Write::Stored, &key, &written)
 }
 

@@ -13,7 +13,7 @@ use crate::KVCTL;
 use crate::args::{self, RangeArgs, ScanArgs};
 use crate::data::collection;
 use crate::output::terminal::{print_data, print_json_text};
-use crate::output::{advice, number_of_keys, print, unix_ms};
+use crate::output::{number_of_keys, print, unix_ms};
 use crate::target::Target;
 
 /// Output state of a scan.
@@ -128,7 +128,7 @@ fn failure(action: &str, printed: u64, error: &Error) -> Failure {
         0 => action.to_owned(),
         rows => format!("continue the scan after {rows} keys"),
     };
-    advice::without_context(&what, error).offering("-r")
+    Failure::offering("-r", &what, error)
 }
 
 impl ScanOutput {

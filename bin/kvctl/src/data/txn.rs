@@ -8,7 +8,6 @@ use serde_json::json;
 
 use crate::args::TxnArgs;
 use crate::data::value;
-use crate::output::advice::without_context;
 use crate::output::print_json;
 use crate::output::terminal::print_data;
 use crate::target::Target;
@@ -16,7 +15,7 @@ use crate::target::Target;
 pub(crate) async fn run(target: &Target, args: TxnArgs) -> Result<(), Failure> {
     let transaction = input::read(&args.file)?;
     let result = target.client.transact(&transaction).await;
-    let result = result.map_err(|error| without_context("run the transaction", &error))?;
+    let result = result.map_err(|error| Failure::of("run the transaction", &error))?;
     let printed = print_result(target, &transaction, &result);
     // A closed pipe must not turn a failed condition into success.
     if !result.succeeded {

@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use crate::KVCTL;
 use crate::args::{self, WatchArgs};
 use crate::data::value;
+use crate::output::print_json;
 use crate::output::terminal::print_data;
-use crate::output::{advice, print_json};
 use crate::target::Target;
 
 /// How long a watch is quiet before `--cursors` looks at its cursor.
@@ -97,7 +97,7 @@ fn print_event(target: &Target, event: &WatchEvent, cursor: &WatchCursor) -> Res
 
 fn failure(error: WatchError) -> Failure {
     match error {
-        WatchError::Failed(error) => advice::without_context("watch", &error),
+        WatchError::Failed(error) => Failure::of("watch", &error),
         _ => Failure::new(
             Exit::Refused,
             "cannot watch: the changes after the cursor are not available: it has expired or is \

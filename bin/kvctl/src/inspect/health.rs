@@ -16,13 +16,14 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     if target.wants_json() {
         print_json(&report)?;
     } else if report.is_healthy() {
-        print(summary(report.nodes, report.partitions, report.is_rebalancing))?;
+        print(summary(report.nodes_up as usize, report.partitions, report.moves > 0))?;
     }
     if report.is_healthy() {
         return Ok(());
     }
     let seen_by = &report.answered_by;
-    let problems = report.problems.join("; ");
+    let messages = report.problems.iter().map(|problem| problem.message.as_str());
+    let problems = Vec::from_iter(messages).join("; ");
     let message = format!("not healthy, as seen by {seen_by}: {problems}; see kvctl status");
     Err(Failure::new(Exit::Nothing, message))
 }

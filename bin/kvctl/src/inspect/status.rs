@@ -62,7 +62,7 @@ async fn fetch_impact(target: &Target, status: &Status) -> Option<String> {
     if status.warnings.is_empty() && status.members.iter().all(|member| member.state == "up") {
         return None;
     }
-    let mut problems = target.client.admin().health().await.ok()?.details.into_iter();
+    let mut problems = target.client.admin().health().await.ok()?.problems.into_iter();
     problems.find(|problem| problem.kind == "no_quorum").map(|problem| problem.message)
 }
 

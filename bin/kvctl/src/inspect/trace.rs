@@ -6,7 +6,6 @@ use std::time::Duration;
 use kvorum_cli::{Failure, one_line};
 use kvorum_client::{Trace, TraceEvent, TraceStep, json};
 
-use crate::compat;
 use crate::output::{Align, Cell, Table, print, print_json};
 use crate::target::{Target, key_action};
 use crate::{KVCTL, args};
@@ -31,7 +30,7 @@ pub(crate) async fn run(
         }
     }
     let Some(error) = trace.error else { return Ok(()) };
-    Err(compat::without_level(Failure::of(&key_action("trace", &key), &error)))
+    Err(Failure::of(&key_action("trace", &key), &error))
 }
 
 /// Returns the node that the request was forwarded to. The trace does not include its steps.

@@ -21,18 +21,18 @@ pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
     let why = target.client.admin().why(key.clone()).await;
     let why = why.map_err(|error| Failure::of(&key_action("explain", &key), &error))?;
     if target.wants_json() {
-        return print_json(&json::why_with_gc(&key, &why));
+        return print_json(&json::why(&key, &why));
     }
-    for note in missing(&why.why) {
+    for note in missing(&why) {
         KVCTL.complain(&note);
     }
-    if why.why.replicas.iter().all(|replica| !replica.found && replica.error.is_none()) {
+    if why.replicas.iter().all(|replica| !replica.found && replica.error.is_none()) {
         target.note_nothing_found();
     }
     let now_ms = unix_ms();
     let waits: String = why.purge_waits_for.iter().map(|wait| purge_wait(wait, now_ms)).collect();
-    let is_strong = why.why.mode == "strong";
-    let text = if is_strong { strong::text(&why, now_ms) } else { text(&why.why, now_ms) };
+    let is_strong = why.mode == "strong";
+    let text = if is_strong { strong::text(&why, now_ms) } else { text(&why, now_ms) };
     print((text + &waits).as_bytes())
 }
 

@@ -1,20 +1,6 @@
 //! Advice in errors that depends on the command, or on where it runs.
 
-use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Error, Unanswered};
-
-use crate::compat;
-
-/// As [`Failure::of`], for a request whose preconditions are not about causal contexts.
-pub(crate) fn without_context(what: &str, error: &Error) -> Failure {
-    match error {
-        Error::Precondition { message, .. } => Failure::new(
-            Exit::Refused,
-            format!("cannot {what}: {}", compat::without_action(message)),
-        ),
-        _ => Failure::of(what, error),
-    }
-}
 
 /// The advice of a command that asks every member.
 pub(crate) fn for_unanswered(members: &[Unanswered]) -> &'static str {

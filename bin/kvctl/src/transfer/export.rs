@@ -113,9 +113,8 @@ fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
             Failure::new(Exit::Refused, message)
         }
         ExportError::Scan { source, partial } => {
-            let failure =
-                Failure::of(&format!("export from {} to {name}", target.endpoints), &source)
-                    .offering("-r");
+            let action = format!("export from {} to {name}", target.endpoints);
+            let failure = Failure::offering("-r", &action, &source);
             let Some(path) = partial else { return failure };
             amended(failure, |message| format!("{message}; {}", resume(&path)))
         }

@@ -112,7 +112,7 @@ fn failure(name: &str, error: ImportError) -> Failure {
     match error {
         ImportError::Write { resume_line: line, key, source } => {
             let what = format!("import line {line} of {name} ({})", quoted(&key));
-            resumable(Failure::of(&what, &source).offering("-w"), line)
+            resumable(Failure::offering("-w", &what, &source), line)
         }
         ImportError::Stopped { resume_line: line } => Failure::other(format!(
             "stopped in {name}: lines before {line} are done, resume with --from-line {line}"

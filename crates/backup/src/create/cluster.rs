@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvorum_client::{BackupRecord, Client, Consistency, KeyspaceDescription, KeyspaceDescriptions};
-use kvorum_ring::Placement;
+use kvorum_client::{BackupRecord, Client, Consistency, Keyspaces};
 
 use super::Warning;
 use crate::format::manifest::Keyspace;
@@ -46,24 +45,17 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
         return Err(Error::NoCluster);
     }
     check_rights(client).await?;
-    let KeyspaceDescriptions { keyspaces, version, .. } = keyspaces(client).await?;
+    let Keyspaces { keyspaces, version, .. } = keyspaces(client).await?;
     let mut warnings = Vec::new();
-    if keyspaces.iter().any(has_unknown_notifications) {
-        warnings.push(Warning::NotificationsOmitted);
-    }
     let mut journals = BTreeMap::new();
-    for description in keyspaces.iter().filter(|description| !description.ranges.is_empty()) {
-        journals.insert(description.keyspace.id, journals_of(description));
+    for keyspace in keyspaces.iter().filter(|keyspace| !keyspace.ranges.is_empty()) {
+        journals.insert(keyspace.id, journals_of(keyspace));
     }
     let keyspaces = keyspaces.into_iter().map(settings).collect();
     let users = match retrying(|| client.export_users()).await {
         Ok(users) => Some(STANDARD.encode(users)),
         Err(error) if error.is_denied() => {
             warnings.push(Warning::UsersOmitted("that needs an admin's token".into()));
-            None
-        }
-        Err(error) if error.is_unsupported() => {
-            warnings.push(Warning::UsersOmitted("upgrade all nodes first".into()));
             None
         }
         Err(error) => return Err(Error::cluster("export the users", error)),
@@ -77,7 +69,7 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
     Ok(Described { started_ms, cluster, partitions, keyspaces, journals, version, users, warnings })
 }
 
-pub(super) async fn keyspaces(client: &Client) -> Result<KeyspaceDescriptions, Error> {
+pub(super) async fn keyspaces(client: &Client) -> Result<Keyspaces, Error> {
     let listed = retrying(|| client.admin().keyspaces()).await;
     listed.map_err(|error| Error::cluster("list the keyspaces", error))
 }
@@ -91,12 +83,8 @@ pub(super) async fn record(client: &Client, backup: &BackupInfo) -> Option<Warni
 
 /// A user sees only the keyspaces that it has a right on, so a backup would silently omit others.
 async fn check_rights(client: &Client) -> Result<(), Error> {
-    let identity = match retrying(|| client.who_am_i()).await {
-        Ok(identity) => identity,
-        // A node that predates users does not know the call.
-        Err(kvorum_client::Error::Protocol { .. }) => return Ok(()),
-        Err(error) => return Err(Error::cluster("check the user's rights", error)),
-    };
+    let identity = retrying(|| client.who_am_i()).await;
+    let identity = identity.map_err(|error| Error::cluster("check the user's rights", error))?;
     let rights = &identity.rights;
     if rights.admin || rights.read.iter().chain(&rights.write).any(|pattern| pattern == "*") {
         Ok(())
@@ -105,28 +93,20 @@ async fn check_rights(client: &Client) -> Result<(), Error> {
     }
 }
 
-/// Whether the keyspace can have notifications, and the node was too old to report them.
-fn has_unknown_notifications(description: &KeyspaceDescription) -> bool {
-    description.keyspace.is_strong()
-        && description.placement != Placement::Key
-        && description.notifications.is_none()
-}
-
-pub(super) fn journals_of(description: &KeyspaceDescription) -> Vec<Journal> {
-    let ranges = description.ranges.iter();
+pub(super) fn journals_of(keyspace: &kvorum_client::Keyspace) -> Vec<Journal> {
+    let ranges = keyspace.ranges.iter();
     let starts: BTreeMap<_, _> = ranges.map(|range| (range.partition, &range.from)).collect();
     starts.into_iter().map(|(partition, key)| Journal { partition, key: key.clone() }).collect()
 }
 
-fn settings(description: KeyspaceDescription) -> Keyspace {
-    let keyspace = description.keyspace;
+fn settings(keyspace: kvorum_client::Keyspace) -> Keyspace {
     Keyspace {
         name: keyspace.name,
         id: keyspace.id,
         mode: keyspace.mode,
-        placement: description.placement,
-        boundaries: description.ranges.into_iter().filter_map(|range| range.to).collect(),
-        split_size_bytes: description.split_size_bytes,
+        placement: keyspace.placement,
+        boundaries: keyspace.ranges.into_iter().filter_map(|range| range.to).collect(),
+        split_size_bytes: keyspace.split_size_bytes,
         replication: keyspace.replication,
         read: keyspace.read.map(|level| level.to_string()),
         write: keyspace.write.map(|level| level.to_string()),
@@ -135,12 +115,12 @@ fn settings(description: KeyspaceDescription) -> Keyspace {
         ttl_ms: keyspace.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)),
         is_strict: keyspace.consistency == Some(Consistency::Strict),
         is_sloppy: keyspace.consistency == Some(Consistency::Sloppy),
-        max_pair_bytes: description.max_pair_bytes,
-        notifications: description.notifications,
-        max_size_bytes: description.cache.max_size_bytes,
-        eviction: description.cache.eviction,
-        max_value_bytes: description.cache.max_value_bytes,
-        highest_version: description.version_floor,
+        max_pair_bytes: Some(keyspace.max_pair_bytes),
+        notifications: keyspace.notifications,
+        max_size_bytes: keyspace.cache.max_size_bytes,
+        eviction: keyspace.cache.eviction,
+        max_value_bytes: keyspace.cache.max_value_bytes,
+        highest_version: keyspace.version_floor,
         partitions: Default::default(),
     }
 }

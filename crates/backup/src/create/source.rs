@@ -291,7 +291,7 @@ impl Source for Cluster {
         for _ in 0..LISTING_TRIES {
             let start = self.start_of(keyspace, WatchOptions::new().keys_only()).await?;
             let listed = cluster::keyspaces(&self.client).await?.keyspaces;
-            let own = listed.iter().find(|description| description.keyspace.id == keyspace);
+            let own = listed.iter().find(|description| description.id == keyspace);
             let journals = own.map(cluster::journals_of).unwrap_or_default();
             if start.partitions().eq(journals.iter().map(|journal| journal.partition)) {
                 lock(&self.journals).insert(keyspace, journals);
@@ -337,7 +337,7 @@ impl Source for Cluster {
 
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {
         let listed = cluster::keyspaces(&self.client).await?;
-        let names = listed.keyspaces.into_iter().map(|it| (it.keyspace.id, it.keyspace.name));
+        let names = listed.keyspaces.into_iter().map(|it| (it.id, it.name));
         // A node that lags would make a new keyspace look dropped.
         Ok((listed.version > self.version).then(|| names.collect()))
     }

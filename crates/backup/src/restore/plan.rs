@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kvorum_client::{Client, KeyspaceDescription, Outline};
+use kvorum_client::{Client, Keyspace, Outline};
 use kvorum_ring::{Partitions, Placement};
 
 use super::floor::Floor;
@@ -87,7 +87,7 @@ struct Planner<'a, F> {
     options: &'a RestoreOptions,
     caller: Caller,
     outline: Outline,
-    existing: Vec<KeyspaceDescription>,
+    existing: Vec<Keyspace>,
     /// The keys in all selected keyspaces, and in those that are planned.
     total_keys: u64,
     finished_keys: u64,
@@ -103,14 +103,13 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
     ) -> Result<(Step, KeyspaceRestore), RestoreError> {
         let name = self.options.into.as_ref().unwrap_or(&source.name);
         self.caller.check_write(name)?;
-        let existing = self.existing.iter().find(|it| it.keyspace.name == *name);
+        let existing = self.existing.iter().find(|it| it.name == *name);
         let current = existing.map(Settings::of_target);
-        let mode = existing.map_or(&source.mode, |it| &it.keyspace.mode).clone();
+        let mode = existing.map_or(&source.mode, |it| &it.mode).clone();
         let placement = existing.map_or(source.placement, |target| target.placement);
         let job = self.job(source, name, &mode, placement, &current.clone().unwrap_or_default())?;
         // The versions of the very keyspace that was backed up rise anyway.
-        let is_source =
-            self.is_source_cluster() && existing.is_some_and(|it| it.keyspace.id == source.id);
+        let is_source = self.is_source_cluster() && existing.is_some_and(|it| it.id == source.id);
         let floor = (job.is_strong() && !is_source).then(|| Floor::of(self.backup.info()));
         let is_empty = current.is_none() || job.is_target_empty().await?;
         let job = if is_empty { job } else { job.joinable().await? };
@@ -142,11 +141,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                 ..current.clone()
             };
         }
-        // A user may see no keyspace yet, which says nothing about the cluster's age.
-        let has_limits =
-            self.existing.is_empty() || self.existing.iter().any(|it| it.max_pair_bytes.is_some());
-        let limit = size_limit(saved.max_pair_bytes, current.as_ref(), survey.pair_bytes);
-        let max_pair_bytes = limit.filter(|_| has_limits);
+        let max_pair_bytes = size_limit(saved.max_pair_bytes, current.as_ref(), survey.pair_bytes);
         let wanted = Settings {
             max_pair_bytes,
             notifications: notifications(&saved, current.as_ref()),
@@ -271,16 +266,11 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         for difference in wanted.differences(saved) {
             let reason = match difference.name {
                 "max-pair" if saved.max_pair_bytes.is_none() => continue,
-                "max-pair" if wanted.max_pair_bytes.is_none() => {
-                    "the cluster is too old for size limits".to_owned()
-                }
                 "max-pair" => "the backup holds larger pairs".to_owned(),
                 "notifications" if saved.notifications.is_none() => continue,
                 "max-size" | "eviction" | "max-value" if saved.cache.eviction.is_none() => continue,
                 "notifications" | "max-size" | "eviction" | "max-value" => {
-                    "they need a strong keyspace with placement single, range or tag, on nodes \
-                     later than 0.2.0"
-                        .to_owned()
+                    "they need a strong keyspace with placement single, range or tag".to_owned()
                 }
                 _ if replicas == 1 => "the cluster keeps only one replica".to_owned(),
                 _ => format!("the cluster's {replicas} replicas cannot meet that"),

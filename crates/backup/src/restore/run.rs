@@ -79,7 +79,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         for step in steps {
             let target_placement = step.define_keyspace(&mut warnings).await?;
             jobs.push(Arc::new(Job { target_placement, ..Job::clone(&step.job) }));
-            warnings.extend(step.raise_version_floor().await?);
+            step.raise_version_floor().await?;
         }
         let pacer = Arc::new(Pacer::new(options.rate));
         let window = Arc::default();
@@ -205,17 +205,13 @@ impl Step {
     }
 
     /// Makes new versions of a strong keyspace exceed all that the source issued, also after the
-    /// backup, because they are fencing tokens. Returns a warning if the cluster cannot.
-    async fn raise_version_floor(&self) -> Result<Option<String>, RestoreError> {
-        let Some(floor) = self.floor else { return Ok(None) };
+    /// backup, because they are fencing tokens.
+    async fn raise_version_floor(&self) -> Result<(), RestoreError> {
+        let Some(floor) = self.floor else { return Ok(()) };
         let (client, name) = (&self.job.client, self.job.target());
         let floor = floor.version(unix_ms());
         match retrying(|| client.raise_version_floor(name, floor)).await {
-            Ok(_) => Ok(None),
-            Err(error) if error.is_unsupported() => Ok(Some(format!(
-                "the cluster is too old to raise the versions of keyspace `{name}`, so its fencing \
-                 tokens may be lower than earlier ones; upgrade all nodes and repeat the restore"
-            ))),
+            Ok(_) => Ok(()),
             Err(error) => Err(RestoreError::cluster(
                 format!("raise the versions of keyspace `{name}`"),
                 error,

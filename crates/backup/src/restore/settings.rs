@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use kvorum_client::{
-    CacheSettings, Consistency, KeyspaceAlteration, KeyspaceDescription, Level, NewKeyspace,
-};
+use kvorum_client::{CacheSettings, Consistency, Keyspace, KeyspaceAlteration, Level, NewKeyspace};
 
 use super::SettingDifference;
 use crate::KeyspaceInfo;
@@ -58,10 +56,10 @@ impl Settings {
         }
     }
 
-    pub(super) fn of_target(target: &KeyspaceDescription) -> Settings {
+    pub(super) fn of_target(target: &Keyspace) -> Settings {
         let kvorum_client::Keyspace { read, write, min_read, min_write, ttl, consistency, .. } =
-            target.keyspace;
-        let max_pair_bytes = target.max_pair_bytes;
+            *target;
+        let max_pair_bytes = Some(target.max_pair_bytes);
         let notifications = target.notifications.clone();
         Settings {
             read,

@@ -3,7 +3,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use kvorum_client::{Bytes, KeyspaceDescription, Placement};
+use kvorum_client::{Bytes, Keyspace, Placement};
 use kvorum_dump::{Record, Value};
 use kvorum_redis::collections::Collection;
 use kvorum_redis::database::{Database, Rows, Settings};
@@ -12,9 +12,6 @@ use kvorum_redis::{Budget, Context, Entry, Extent, Interruption, Kind};
 
 use super::writes::Write;
 use crate::PageFile;
-
-/// The largest entry of any keyspace.
-const MAX_PAIR_BYTES: u32 = 1 << 20;
 
 /// What a keyspace can hold.
 #[derive(Debug, Clone, Copy, Default)]
@@ -27,11 +24,11 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
-    pub(super) fn of(described: &KeyspaceDescription) -> Capacity {
+    pub(super) fn of(keyspace: &Keyspace) -> Capacity {
         Capacity {
-            pair_bytes: described.max_pair_bytes.unwrap_or(MAX_PAIR_BYTES) as usize,
-            has_journals: described.keyspace.is_strong() && described.placement != Placement::Key,
-            string_bytes: described.cache.max_value_bytes.unwrap_or(0) as usize,
+            pair_bytes: keyspace.max_pair_bytes as usize,
+            has_journals: keyspace.is_strong() && keyspace.placement != Placement::Key,
+            string_bytes: keyspace.cache.max_value_bytes.unwrap_or(0) as usize,
         }
     }
 

@@ -9,7 +9,7 @@ use super::builder::{Builder, Capacity};
 use super::store::unix_ms;
 use super::writes::{Done, Write, Writes};
 use super::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, input};
-use crate::keyspace::describe;
+use crate::keyspace::find_keyspace;
 use crate::{MAX_SIBLINGS, StopSignal, writable_siblings};
 
 /// Writes the records of a dump to the client's keyspace, whose settings are `keyspace`.
@@ -123,7 +123,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         let client = &self.writes.store.client;
         let has_siblings = record.values.len() > 1;
         if self.capacity.is_none() && (self.writes.store.is_strong || has_siblings) {
-            match describe(client).await {
+            match find_keyspace(client).await {
                 Ok(found) => self.capacity = found.as_ref().map(Capacity::of),
                 Err(error) => return self.fail(line, record.key, error),
             }

@@ -13,7 +13,7 @@ mod url;
 mod value;
 mod walk;
 
-use kvorum_client::{Client, Error, KeyspaceDescription};
+use kvorum_client::{Client, Error, Keyspace};
 use kvorum_dump::{Expiry, Record};
 use tokio::sync::mpsc;
 
@@ -72,21 +72,21 @@ pub struct RedisImportSummary {
 /// not errors.
 pub async fn import_redis(
     client: &Client,
-    keyspace: &KeyspaceDescription,
+    keyspace: &Keyspace,
     mut source: RedisSource,
     options: &ImportOptions,
     mut stop: StopSignal,
     on_event: impl FnMut(RedisImportEvent<'_>),
 ) -> Result<RedisImportSummary, RedisImportError> {
     // Each import would add a sibling to every key that has changed or has a TTL.
-    if keyspace.keyspace.mode == "causal" {
+    if keyspace.mode == "causal" {
         return Err(RedisImportError::Causal);
     }
     if options.accept_loss {
         source.drop_field_ttls();
     }
     let ttl = if options.ttl == Ttl::Auto { Ttl::Never } else { options.ttl };
-    let writes = Writes::new(client, &keyspace.keyspace, options.level, ttl);
+    let writes = Writes::new(client, keyspace, options.level, ttl);
     let capacity = Capacity::of(keyspace);
     let mut copy = Copying {
         writes,

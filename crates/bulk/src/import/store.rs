@@ -114,7 +114,11 @@ impl Store {
                 record.key.escape_ascii(),
                 missing.len()
             );
-            return Err(Error::Precondition { endpoint: String::new(), message });
+            return Err(Error::Precondition {
+                endpoint: String::new(),
+                message,
+                needs_context: false,
+            });
         }
         for (number, value) in missing {
             let options = PutOptions::new().level(self.level).timeout(left()).copy(number, now_ms);

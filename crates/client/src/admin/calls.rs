@@ -5,10 +5,10 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1::admin_client::AdminClient;
-use kvorum_wire::internal::v1::cluster_client::ClusterClient;
-use kvorum_wire::internal::v1::maintenance_client::MaintenanceClient;
-use kvorum_wire::internal::v1::{
+use kvorum_wire::v1::admin_client::AdminClient;
+use kvorum_wire::v1::cluster_client::ClusterClient;
+use kvorum_wire::v1::maintenance_client::MaintenanceClient;
+use kvorum_wire::v1::{
     HintsRequest, HintsResponse, ListKeyspacesRequest, ListKeyspacesResponse,
     RecoverClusterRequest, RepairRequest, RepairResponse, RingRequest, RingResponse,
     ShowClusterRequest, ShowClusterResponse, ShowHealthRequest, ShowHealthResponse,
@@ -21,8 +21,8 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Response, Status, Streaming};
 
 use crate::Trace;
-use crate::compat::error_text::{UNKNOWN_CALL, plain};
 use crate::convert::timeout_ms;
+use crate::error::without_outcome;
 use crate::error::{Error, Outcome};
 use crate::retry::failures::{Failures, turned_away, unreachable};
 use crate::retry::perform::{TRY_ANOTHER, refusal, silence};
@@ -61,14 +61,14 @@ pub(crate) async fn topology(
     ask(routes, timeout, call).await
 }
 
-/// Like [`topology`], with the cluster id that the node reports, if it does.
+/// Like [`topology`], with the cluster id that the node reports.
 pub(crate) async fn topology_with_cluster(
     routes: &Routes,
     timeout: Duration,
-) -> Result<(TopologyResponse, Option<String>), Error> {
+) -> Result<(TopologyResponse, String), Error> {
     let call = async |mut node: AdminClient<Channel>| {
         let response = node.topology(TopologyRequest {}).await?;
-        let cluster = reported(response.metadata()).map(str::to_owned);
+        let cluster = reported(response.metadata()).unwrap_or_default().to_owned();
         Ok(response.map(|topology| (topology, cluster)))
     };
     ask(routes, timeout, call).await
@@ -184,20 +184,13 @@ pub(crate) async fn layout(
     ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
 }
 
-/// Fetches the cluster's health from any node. Returns `None` if that node lacks the RPC.
+/// Fetches the cluster's health from any node.
 pub(crate) async fn health(
     routes: &Routes,
     timeout: Duration,
-) -> Result<Option<ShowHealthResponse>, Error> {
-    let is_too_old =
-        |status: &Status| status.code() == Code::Unimplemented && wrong_port(status).is_none();
-    let call = async |mut node: ClusterClient<Channel>| {
-        let answer = node.show_health(ShowHealthRequest {}).await;
-        match answer {
-            Err(status) if is_too_old(&status) => Ok(Response::new(None)),
-            answer => answer.map(|response| response.map(Some)),
-        }
-    };
+) -> Result<ShowHealthResponse, Error> {
+    let call =
+        async |mut node: ClusterClient<Channel>| node.show_health(ShowHealthRequest {}).await;
     ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
 }
 
@@ -343,8 +336,12 @@ pub(crate) async fn channel(node: &Node, by: Instant) -> Result<Channel, Error> 
 }
 
 /// Explains an `UNIMPLEMENTED` status.
-pub(crate) fn unknown_call(status: &Status) -> String {
-    wrong_port(status).unwrap_or_else(|| UNKNOWN_CALL.into())
+pub(crate) fn unknown_call(endpoint: String, status: &Status) -> Error {
+    if let Some(message) = wrong_port(status) {
+        return Error::Protocol { endpoint, message };
+    }
+    let message = "the endpoint is not a Kvorum node, or runs an older version".to_owned();
+    Error::Unsupported { endpoint, message }
 }
 
 pub(crate) fn refused(endpoint: &str, status: Status) -> Error {
@@ -352,7 +349,7 @@ pub(crate) fn refused(endpoint: &str, status: Status) -> Error {
         return error;
     }
     let endpoint = endpoint.to_owned();
-    let message = plain(status.message().to_owned());
+    let message = without_outcome(status.message().to_owned());
     match status.code() {
         _ if is_wrong_cluster(&status) => unreachable(&endpoint, Failure::from(status)),
         Code::InvalidArgument | Code::FailedPrecondition => Error::Invalid { endpoint, message },
@@ -363,7 +360,7 @@ pub(crate) fn refused(endpoint: &str, status: Status) -> Error {
         Code::Unavailable if status.metadata().contains_key("kvorum-outcome") => {
             Error::Rejected { endpoint, message }
         }
-        Code::Unimplemented => Error::Protocol { endpoint, message: unknown_call(&status) },
+        Code::Unimplemented => unknown_call(endpoint, &status),
         // The connection, or an intermediary, failed.
         _ => unreachable(&endpoint, Failure::from(status)),
     }

@@ -8,9 +8,9 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Response, Status};
 
 use crate::admin::calls;
-use crate::compat::error_text::plain;
 use crate::convert::timeout_ms;
 use crate::error::Error;
+use crate::error::without_outcome;
 use crate::retry::failures::{Failures, turned_away};
 use crate::retry::perform::silence;
 use crate::routing::node::Node;
@@ -74,7 +74,7 @@ fn refused(node: &Node, status: &Status) -> Error {
         return error;
     }
     let endpoint = node.address().to_owned();
-    let message = plain(status.message().to_owned());
+    let message = without_outcome(status.message().to_owned());
     let outcome =
         status.metadata().get("kvorum-outcome").is_some_and(|outcome| outcome == "rejected");
     match status.code() {
@@ -87,7 +87,7 @@ fn refused(node: &Node, status: &Status) -> Error {
         }
         Code::ResourceExhausted => Error::Overloaded { endpoint, message },
         Code::Unavailable if outcome => Error::Rejected { endpoint, message },
-        Code::Unimplemented => Error::Protocol { endpoint, message: calls::unknown_call(status) },
+        Code::Unimplemented => calls::unknown_call(endpoint, status),
         // The node reported an unknown outcome, or the connection failed mid-request.
         _ => Error::Indeterminate { endpoint, message },
     }

@@ -2,7 +2,7 @@
 
 mod upgrade;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::time::Instant;
 
 use crate::admin::calls;

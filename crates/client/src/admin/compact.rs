@@ -3,8 +3,8 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::maintenance_client::MaintenanceClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::maintenance_client::MaintenanceClient;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 

@@ -1,21 +1,18 @@
 //! Garbage collection: the nodes that hold it back, and what the purge of one key waits for.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
-use crate::{
-    ConversionStatus, LastBackup, RedisStatus, Status, ValueType, VerifyProgress, Why, WhyBallot,
-};
+use crate::{ConversionStatus, LastBackup, RedisStatus, Status, VerifyProgress};
 
 /// A [`Status`] with the state of garbage collection, the Redis port, backups and verification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct StatusWithGc {
+pub struct StatusReport {
     /// The cluster as the responding node sees it.
     pub status: Status,
-    /// `None` if the responding node runs a version without garbage collection.
+    /// `None` if the responding node collects no garbage.
     pub gc: Option<GcStatus>,
     /// `None` if the responding node has no Redis port.
     pub redis: Option<RedisStatus>,
@@ -29,29 +26,11 @@ pub struct StatusWithGc {
     pub is_unoptimised: bool,
 }
 
-/// A [`Why`] with the reasons why the key's tombstone or expired value is still stored.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct WhyWithGc {
-    /// The state of the key on each replica.
-    pub why: Why,
-    /// Empty if there is nothing to purge, or the responding node has no garbage collection.
-    pub purge_waits_for: Vec<GcWait>,
-    /// In a `strong` keyspace: the ballot of each replica that has a record, by its name.
-    pub ballots: BTreeMap<String, WhyBallot>,
-    /// The type of the value on each replica that holds a collection, by its name.
-    pub value_types: BTreeMap<String, ValueType>,
-    /// The number of elements on each of those replicas. Older nodes do not report it.
-    pub lengths: BTreeMap<String, u64>,
-    /// The size of the value on each replica whose record holds only the root of its pages.
-    pub paged_bytes: BTreeMap<String, u64>,
-}
-
 /// Garbage collection as the responding node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GcStatus {
-    /// Whether collection has started, which it does once all members support it.
+    /// Whether collection has started, which it does once the node has joined its cluster.
     pub started: bool,
     /// The node's grace period: the minimum age of a tombstone before it is purged.
     pub grace: Duration,
@@ -75,7 +54,7 @@ pub struct GcWait {
     pub message: String,
 }
 
-impl From<v1::StatusResponse> for StatusWithGc {
+impl From<v1::StatusResponse> for StatusReport {
     fn from(mut response: v1::StatusResponse) -> Self {
         let gc = response.gc.take().map(|gc| GcStatus {
             started: gc.started,
@@ -93,25 +72,7 @@ impl From<v1::StatusResponse> for StatusWithGc {
     }
 }
 
-impl From<v1::WhyResponse> for WhyWithGc {
-    fn from(mut response: v1::WhyResponse) -> Self {
-        let purge_waits_for = waits(core::mem::take(&mut response.purge_waits_for));
-        let ballot = |it: &v1::WhyReplica| Some((it.name.clone(), it.ballot?.into()));
-        let ballots = response.replicas.iter().filter_map(ballot).collect();
-        let typed = |it: &v1::WhyReplica| (it.name.clone(), ValueType::from_wire(it.value_type));
-        let value_types =
-            response.replicas.iter().map(typed).filter(|(_, it)| !it.is_string()).collect();
-        let by_replica = |figure: fn(&v1::WhyReplica) -> Option<u64>| {
-            let replicas = response.replicas.iter();
-            replicas.filter_map(|replica| Some((replica.name.clone(), figure(replica)?))).collect()
-        };
-        let lengths = by_replica(|replica| replica.length);
-        let paged_bytes = by_replica(|replica| replica.paged_bytes);
-        Self { why: response.into(), purge_waits_for, ballots, value_types, lengths, paged_bytes }
-    }
-}
-
-fn waits(waits: Vec<v1::GcWait>) -> Vec<GcWait> {
+pub(super) fn waits(waits: Vec<v1::GcWait>) -> Vec<GcWait> {
     let wait = |wait: v1::GcWait| GcWait {
         reason: wait.reason,
         node: Some(wait.node).filter(|node| !node.is_empty()),

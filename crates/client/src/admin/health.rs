@@ -1,11 +1,9 @@
 //! The cluster's health, as assessed by one node.
 
-mod legacy;
-
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::admin::calls;
-use crate::{Admin, Client, Error};
+use crate::{Admin, Error};
 
 /// The health of the cluster, as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,28 +37,6 @@ pub struct Problem {
     pub message: String,
 }
 
-/// The health of the cluster, from a node of any version.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct HealthReport {
-    /// A description of each problem; empty if the cluster is healthy.
-    pub problems: Vec<String>,
-    /// The same problems with their categories; empty if the node predates `ShowHealth`.
-    pub details: Vec<Problem>,
-    /// What needs an operator's attention, although the cluster works.
-    pub warnings: Vec<String>,
-    /// The load that more nodes cannot divide.
-    pub hotspots: Vec<Hotspot>,
-    /// The number of nodes that are up, or of all members if the node predates `ShowHealth`.
-    pub nodes: usize,
-    /// The number of partitions; 0 before there is a layout.
-    pub partitions: u32,
-    /// Whether rebalancing is in progress.
-    pub is_rebalancing: bool,
-    /// The name of the node that responded.
-    pub answered_by: String,
-}
-
 /// A partition that is most of a node's load. No other node can take over a part of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -79,7 +55,7 @@ pub struct Hotspot {
     pub message: String,
 }
 
-impl HealthReport {
+impl Health {
     /// Whether there are no problems.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
@@ -95,45 +71,14 @@ impl Problem {
     }
 }
 
-impl Client {
-    /// Returns an endpoint's own assessment, or `None` if it predates `ShowHealth`.
-    pub(crate) async fn reported_health(&self) -> Result<Option<Health>, Error> {
-        let core = self.core();
-        Ok(calls::health(&core.routes, core.config.timeout).await?.map(Health::from))
-    }
-}
-
 impl Admin<'_> {
-    /// Returns the health of the cluster, as one of the endpoints sees it. If that node predates
-    /// the `ShowHealth` RPC, the report is derived from the status and the ring.
+    /// Returns the health of the cluster, as one of the endpoints sees it.
     ///
     /// # Errors
     /// As [`Admin::status`].
-    pub async fn health(self) -> Result<HealthReport, Error> {
-        if let Some(health) = self.client.reported_health().await? {
-            return Ok(HealthReport {
-                problems: health.problems.iter().map(|problem| problem.message.clone()).collect(),
-                details: health.problems,
-                warnings: health.warnings,
-                hotspots: health.hotspots,
-                nodes: health.nodes_up as usize,
-                partitions: health.partitions,
-                is_rebalancing: health.moves > 0,
-                answered_by: health.answered_by,
-            });
-        }
-        let status = self.status().await?.status;
-        let ring = if status.epoch == 0 { None } else { Some(self.client.ring(None).await?) };
-        Ok(HealthReport {
-            problems: legacy::problems(&status, ring.as_ref()),
-            details: Vec::new(),
-            warnings: Vec::new(),
-            hotspots: Vec::new(),
-            nodes: status.members.len(),
-            partitions: status.partitions,
-            is_rebalancing: status.phase == "moving",
-            answered_by: status.answered_by,
-        })
+    pub async fn health(self) -> Result<Health, Error> {
+        let core = self.client.core();
+        calls::health(&core.routes, core.config.timeout).await.map(Health::from)
     }
 }
 

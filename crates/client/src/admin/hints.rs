@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::time::Instant;
 
 use crate::admin::calls;

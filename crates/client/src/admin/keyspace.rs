@@ -5,15 +5,13 @@ pub(crate) mod conversion;
 pub(crate) mod ranges;
 pub(crate) mod truncate;
 
-use core::convert::identity;
 use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_ring::PartitionId;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::admin_client::AdminClient;
-use tonic::metadata::MetadataValue;
-use tonic::{Code, Response, Status};
+use kvorum_wire::v1;
+use kvorum_wire::v1::admin_client::AdminClient;
+use tonic::{Response, Status};
 
 use self::cache::CacheSettings;
 use self::ranges::KeyspaceRange;
@@ -22,8 +20,6 @@ use crate::convert::millis;
 use crate::data::{consistency, level};
 use crate::error::Error;
 use crate::transport::channel::Channel;
-use crate::transport::identity::is_wrong_cluster;
-use crate::transport::socket::TlsFailure;
 use crate::{Admin, Client, Consistency, Level, Placement};
 
 /// All keyspaces, as known to one node.
@@ -36,7 +32,8 @@ pub struct Keyspaces {
 }
 
 /// A keyspace and its settings.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Keyspace {
     /// The keyspace's name.
     pub name: String,
@@ -58,35 +55,8 @@ pub struct Keyspace {
     pub ttl: Option<Duration>,
     /// The kind of quorum for requests that name none; `None` if no user has chosen one.
     pub consistency: Option<Consistency>,
-}
-
-impl Keyspace {
-    /// Whether the keyspace is linearizable, and supports compare-and-set, counters and locks.
-    #[must_use]
-    pub fn is_strong(&self) -> bool {
-        self.mode == "strong"
-    }
-}
-
-/// All keyspaces with their size limits, as known to one node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct KeyspaceDescriptions {
-    /// The keyspaces, in order of creation.
-    pub keyspaces: Vec<KeyspaceDescription>,
-    /// A version number that increases with every change.
-    pub version: u64,
-}
-
-/// A keyspace with the settings that [`Keyspace`] has no field for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct KeyspaceDescription {
-    /// The keyspace and its other settings.
-    pub keyspace: Keyspace,
     /// The size limit of a key and its value together: the keyspace's own, or else the cluster's.
-    /// `None` if the responding node is too old to report it.
-    pub max_pair_bytes: Option<u32>,
+    pub max_pair_bytes: u32,
     /// New versions are higher than this; 0 unless [`Client::raise_version_floor`] has set it.
     pub version_floor: u64,
     /// Which keys share a partition.
@@ -97,10 +67,18 @@ pub struct KeyspaceDescription {
     /// With placement `range`, the size at which a journal gives a range away; 0 if none does.
     pub split_size_bytes: Option<u64>,
     /// Redis's `notify-keyspace-events`; empty for none. `None` unless the keyspace is strong with
-    /// a placement other than `key`, or if the responding node is too old to report it.
+    /// a placement other than `key`.
     pub notifications: Option<String>,
     /// Its size limit and eviction.
     pub cache: CacheSettings,
+}
+
+impl Keyspace {
+    /// Whether the keyspace is linearizable, and supports compare-and-set, counters and locks.
+    #[must_use]
+    pub fn is_strong(&self) -> bool {
+        self.mode == "strong"
+    }
 }
 
 /// The settings of a keyspace to create. Unset ones get the cluster's defaults.
@@ -212,15 +190,13 @@ impl NewKeyspace {
         self
     }
 
-    /// Sets Redis's `notify-keyspace-events`, such as `Ex`. Nodes up to 0.2.0 ignore it, and then
-    /// return no [`KeyspaceDescription::notifications`].
+    /// Sets Redis's `notify-keyspace-events`, such as `Ex`.
     pub fn notifications(mut self, flags: impl Into<String>) -> NewKeyspace {
         self.keyspace.notify_keyspace_events = Some(flags.into());
         self
     }
 
-    /// Sets the size limit and eviction. Nodes up to 0.2.0 ignore them, and then return none in
-    /// [`KeyspaceDescription::cache`].
+    /// Sets the size limit and eviction.
     pub fn cache(mut self, settings: CacheSettings) -> NewKeyspace {
         settings.apply(&mut self.keyspace);
         self
@@ -323,11 +299,9 @@ impl Admin<'_> {
     ///
     /// # Errors
     /// As [`Admin::status`].
-    pub async fn keyspaces(self) -> Result<KeyspaceDescriptions, Error> {
+    pub async fn keyspaces(self) -> Result<Keyspaces, Error> {
         let core = self.client.core();
-        let list = calls::keyspaces(&core.routes, core.config.timeout).await?;
-        let keyspaces = list.keyspaces.into_iter().map(KeyspaceDescription::from).collect();
-        Ok(KeyspaceDescriptions { keyspaces, version: list.version })
+        calls::keyspaces(&core.routes, core.config.timeout).await.map(Keyspaces::from)
     }
 
     /// Creates a keyspace. On return, it can be used through any node that is up. The call is
@@ -337,34 +311,16 @@ impl Admin<'_> {
     /// [`Error::Invalid`] if the settings are invalid, or a different keyspace has this name.
     /// [`Error::Rejected`] if a majority of the voters is unavailable. [`Error::outcome`] indicates
     /// whether the keyspace may still have been created.
-    pub async fn create_keyspace(self, new: &NewKeyspace) -> Result<KeyspaceDescription, Error> {
-        let is_placed = !matches!(new.keyspace.placement.as_str(), "" | "key");
-        let call = async |channel: Channel, timeout_ms| {
-            let mut node = AdminClient::new(channel.clone());
-            // An older node would ignore these settings and create the keyspace.
-            if is_placed {
-                conversion::require_placements(channel, &new.keyspace).await?;
-            }
-            if new.keyspace.max_pair_bytes.is_some() {
-                require_protocol_9(&mut node, "a size limit").await?;
-            }
+    pub async fn create_keyspace(self, new: &NewKeyspace) -> Result<Keyspace, Error> {
+        let call = async |mut node: AdminClient<Channel>, timeout_ms| {
             let keyspace = Some(new.keyspace.clone());
             node.create_keyspace(v1::CreateKeyspaceRequest { keyspace, timeout_ms }).await
         };
-        let core = self.client.core();
-        let created = change::change(&core.routes, core.config.timeout, identity, call).await?;
-        if is_placed {
-            // Behind a proxy, the check may have reached another node. Any other placement comes
-            // from a conversion that has begun since.
-            if matches!(created.placement.as_str(), "" | "key") {
-                let message = "an older node created the keyspace with placement `key`; upgrade \
-                               all nodes, then convert it";
-                let endpoint = core.config.endpoints.join(",");
-                return Err(Error::Indeterminate { endpoint, message: message.into() });
-            }
-            core.routes.request_refresh();
+        let created = Keyspace::from(self.client.change(call).await?);
+        if created.placement != Placement::Key {
+            self.client.core().routes.request_refresh();
         }
-        Ok(created.into())
+        Ok(created)
     }
 
     /// Alters a keyspace, and returns its new settings.
@@ -375,16 +331,13 @@ impl Admin<'_> {
         self,
         name: impl Into<String>,
         alteration: &KeyspaceAlteration,
-    ) -> Result<KeyspaceDescription, Error> {
+    ) -> Result<Keyspace, Error> {
         let keyspace = v1::Keyspace { name: name.into(), ..alteration.keyspace.clone() };
         let call = async |mut node: AdminClient<Channel>, timeout_ms| {
-            if keyspace.max_pair_bytes.is_some() {
-                require_protocol_9(&mut node, "a size limit").await?;
-            }
             let (keyspace, fields) = (Some(keyspace.clone()), alteration.fields.clone());
             node.alter_keyspace(v1::AlterKeyspaceRequest { keyspace, fields, timeout_ms }).await
         };
-        self.client.change(call).await.map(KeyspaceDescription::from)
+        self.client.change(call).await.map(Keyspace::from)
     }
 }
 
@@ -410,72 +363,6 @@ impl Client {
     }
 }
 
-/// Fails if the node's build predates peer protocol 9, in which case it reports no size limits.
-async fn require_protocol_9(node: &mut AdminClient<Channel>, feature: &str) -> Result<(), Status> {
-    let list = node.list_keyspaces(v1::ListKeyspacesRequest {}).await.map_err(|status| {
-        let is_final = matches!(
-            status.code(),
-            Code::Unimplemented | Code::Unauthenticated | Code::PermissionDenied
-        );
-        if is_final || is_wrong_cluster(&status) || TlsFailure::caused(&status) {
-            return status;
-        }
-        // No change has been submitted, so another node may be tried.
-        let mut rejected = Status::unavailable(status.message());
-        rejected.metadata_mut().insert("kvorum-outcome", MetadataValue::from_static("rejected"));
-        rejected
-    })?;
-    // Only a node that knows users, and thus size limits, hides all keyspaces from a caller.
-    let keyspaces = &list.get_ref().keyspaces;
-    if keyspaces.is_empty() || keyspaces.iter().any(|it| it.effective_max_pair_bytes > 0) {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(format!(
-        "{feature} needs peer protocol 9: upgrade all nodes first; `kvctl status` names the old \
-         ones"
-    )))
-}
-
-impl From<v1::Keyspace> for KeyspaceDescription {
-    fn from(keyspace: v1::Keyspace) -> KeyspaceDescription {
-        let max_pair_bytes = Some(keyspace.effective_max_pair_bytes).filter(|bytes| *bytes > 0);
-        let version_floor = keyspace.version_floor;
-        let single = PartitionId(keyspace.partition as u16);
-        let placement = Placement::from_name(&keyspace.placement, single).unwrap_or_default();
-        let notifications = keyspace.notify_keyspace_events.clone();
-        let cache = CacheSettings::of(&keyspace);
-        let ranges = keyspace.ranges.as_ref().map(KeyspaceRange::all_of).unwrap_or_default();
-        let split_size_bytes = keyspace.split_size_bytes;
-        let keyspace = keyspace.into();
-        KeyspaceDescription {
-            keyspace,
-            max_pair_bytes,
-            version_floor,
-            placement,
-            ranges,
-            split_size_bytes,
-            notifications,
-            cache,
-        }
-    }
-}
-
-impl From<Keyspace> for KeyspaceDescription {
-    /// A description whose size limit is unknown, with placement `key`.
-    fn from(keyspace: Keyspace) -> KeyspaceDescription {
-        KeyspaceDescription {
-            keyspace,
-            max_pair_bytes: None,
-            version_floor: 0,
-            placement: Placement::Key,
-            ranges: Vec::new(),
-            split_size_bytes: None,
-            notifications: None,
-            cache: CacheSettings::default(),
-        }
-    }
-}
-
 impl From<v1::ListKeyspacesResponse> for Keyspaces {
     fn from(list: v1::ListKeyspacesResponse) -> Keyspaces {
         Keyspaces {
@@ -487,7 +374,15 @@ impl From<v1::ListKeyspacesResponse> for Keyspaces {
 
 impl From<v1::Keyspace> for Keyspace {
     fn from(keyspace: v1::Keyspace) -> Keyspace {
+        let single = PartitionId(keyspace.partition as u16);
         Keyspace {
+            max_pair_bytes: keyspace.effective_max_pair_bytes,
+            version_floor: keyspace.version_floor,
+            placement: Placement::from_name(&keyspace.placement, single).unwrap_or_default(),
+            ranges: keyspace.ranges.as_ref().map(KeyspaceRange::all_of).unwrap_or_default(),
+            split_size_bytes: keyspace.split_size_bytes,
+            cache: CacheSettings::of(&keyspace),
+            notifications: keyspace.notify_keyspace_events.clone(),
             consistency: consistency::of_keyspace(&keyspace),
             read: keyspace.read.and_then(level::from_wire),
             write: keyspace.write.and_then(level::from_wire),

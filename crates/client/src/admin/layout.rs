@@ -1,24 +1,18 @@
 //! Inspecting and changing the layout: the placement of replicas on nodes.
 
 pub(crate) mod estimate;
-mod legacy;
 pub(crate) mod rebalance;
 pub(crate) mod workload;
 
 use core::time::Duration;
 
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::cluster_client::ClusterClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::cluster_client::ClusterClient;
 
 use crate::admin::calls;
 use crate::admin::change::change;
 use crate::transport::channel::Channel;
-use crate::{Client, ClusterMember, ClusterState, Error, RepairOptions, Unanswered};
-
-/// The first peer protocol that supports keeping nodes out, and stores the transfer rate in the
-/// cluster state.
-const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
-const LEADING_CENTRE_PROTOCOL: u32 = 15;
+use crate::{Client, Error};
 
 /// The placement of replicas on nodes, and the pending moves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -216,20 +210,12 @@ impl Client {
     /// Limits the bytes that each node fetches per second while rebalancing; 0 uses the capacity
     /// that requests leave free. The rate is stored in the cluster state.
     ///
-    /// Until a rolling upgrade from peer protocol 7 is complete, only the running nodes get the
-    /// rate. In that case, returns the members that did not get it.
-    ///
     /// # Errors
     /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
-    pub async fn set_transfer_rate(&self, bytes_per_second: u64) -> Result<Vec<Unanswered>, Error> {
-        if !has_protocol(&self.cluster_state().await?, EXTENDED_LAYOUT_PROTOCOL) {
-            let transfer_bytes_per_second = Some(bytes_per_second);
-            let options = RepairOptions { transfer_bytes_per_second, ..RepairOptions::default() };
-            return Ok(self.repair(options).await?.unanswered);
-        }
+    pub async fn set_transfer_rate(&self, bytes_per_second: u64) -> Result<(), Error> {
         let change = Some(v1::change_nodes_request::Change::TransferRate(bytes_per_second));
         self.change_layout(v1::ChangeNodesRequest { change, ..Default::default() }).await?;
-        Ok(Vec::new())
+        Ok(())
     }
 
     /// Names the data centre whose replicas should lead; `None` spreads the leaders over all. That
@@ -237,12 +223,8 @@ impl Client {
     ///
     /// # Errors
     /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace); [`Error::Invalid`] if that
-    /// centre holds no replicas, or a node is too old.
+    /// centre holds no replicas.
     pub async fn set_leading_centre(&self, dc: Option<&str>) -> Result<Layout, Error> {
-        let state = self.cluster_state().await?;
-        if !has_protocol(&state, LEADING_CENTRE_PROTOCOL) {
-            return Err(needs_upgrade(state, "a leading data centre", LEADING_CENTRE_PROTOCOL));
-        }
         let dc = dc.unwrap_or_default().to_owned();
         let change = Some(v1::change_nodes_request::Change::LeadingCentre(dc));
         let request = v1::ChangeNodesRequest { change, ..Default::default() };
@@ -266,13 +248,6 @@ impl Client {
         NodeChangeOptions { force, keep_out, lost }: NodeChangeOptions,
         plan: bool,
     ) -> Result<v1::ShowLayoutResponse, Error> {
-        if keep_out {
-            // An old node would ignore the option.
-            let state = self.cluster_state().await?;
-            if !has_protocol(&state, EXTENDED_LAYOUT_PROTOCOL) {
-                return Err(needs_upgrade(state, "keeping nodes out", EXTENDED_LAYOUT_PROTOCOL));
-            }
-        }
         let change = Some(to_wire(change, keep_out, lost));
         self.change_layout(v1::ChangeNodesRequest { change, plan, force, timeout_ms: 0 }).await
     }
@@ -288,21 +263,6 @@ impl Client {
         };
         change(&core.routes, timeout, ClusterClient::new, call).await
     }
-}
-
-/// Whether the cluster uses the protocol, or will for the next change because all members support
-/// it.
-fn has_protocol(state: &ClusterState, protocol: u32) -> bool {
-    let speaks_it = |member: &ClusterMember| member.protocol >= Some(protocol);
-    state.protocol >= protocol || state.members.iter().all(speaks_it)
-}
-
-fn needs_upgrade(state: ClusterState, feature: &str, protocol: u32) -> Error {
-    let message = format!(
-        "{feature} needs peer protocol {protocol}: upgrade all nodes first; `kvctl cluster show` \
-         lists their protocols"
-    );
-    Error::Invalid { endpoint: state.answered_by, message }
 }
 
 fn to_wire(change: NodeChange, keep_out: bool, lost: bool) -> v1::change_nodes_request::Change {

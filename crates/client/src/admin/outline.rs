@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::admin::calls;
 use crate::{Client, Error};
@@ -31,14 +31,7 @@ impl Client {
         let (topology, cluster) =
             calls::topology_with_cluster(&core.routes, core.config.timeout).await?;
         let replicas = fewest_replicas(&topology);
-        match cluster {
-            Some(cluster) => Ok(Outline { cluster, partitions: topology.partitions, replicas }),
-            // Older nodes report their cluster only in their status.
-            None => {
-                let status = self.admin().status().await?.status;
-                Ok(Outline { cluster: status.cluster, partitions: status.partitions, replicas })
-            }
-        }
+        Ok(Outline { cluster, partitions: topology.partitions, replicas })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 /// The Redis port of the responding node. Other nodes have their own figures.
 #[derive(Debug, Clone, PartialEq, Eq)]

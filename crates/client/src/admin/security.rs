@@ -6,8 +6,8 @@ pub(crate) mod users;
 
 use core::time::Duration;
 
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::security_client::SecurityClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::security_client::SecurityClient;
 use tonic::{Response, Status};
 
 use self::users::{Identity, IssuedToken, LimitChange, NewUser, Rights, SecurityChange, User};

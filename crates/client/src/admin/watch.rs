@@ -1,6 +1,6 @@
 //! Watching a cluster: the status, then each membership change as one node sees it.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::Streaming;
 use v1::watch_status_response::Update;
 

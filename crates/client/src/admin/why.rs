@@ -1,11 +1,15 @@
 //! Diagnostics for one key: each replica's versions and pending hints.
 
-use kvorum_wire::internal::v1;
+use std::collections::BTreeMap;
 
-use crate::{Agreement, Place, Timestamp};
+use kvorum_wire::v1;
+
+use super::gc::waits;
+use crate::{Agreement, GcWait, Place, Timestamp, ValueType};
 
 /// The state of a key on each replica, and the hints stored for replicas that missed writes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Why {
     /// The key's placement.
     pub place: Option<Place>,
@@ -22,6 +26,16 @@ pub struct Why {
     /// If the responding node is a replica: the sync state of the key's partition with each other
     /// replica.
     pub agreements: Vec<Agreement>,
+    /// Why the key's tombstone or expired value is still stored; empty if there is none.
+    pub purge_waits_for: Vec<GcWait>,
+    /// In a `strong` keyspace: the ballot of each replica that has a record, by its name.
+    pub ballots: BTreeMap<String, WhyBallot>,
+    /// The type of the value on each replica that holds a collection, by its name.
+    pub value_types: BTreeMap<String, ValueType>,
+    /// The number of elements on each of those replicas.
+    pub lengths: BTreeMap<String, u64>,
+    /// The size of the value on each replica whose record holds only the root of its pages.
+    pub paged_bytes: BTreeMap<String, u64>,
 }
 
 /// The state of a key on one replica.
@@ -114,7 +128,22 @@ impl From<v1::WhyBallot> for WhyBallot {
 }
 
 impl From<v1::WhyResponse> for Why {
-    fn from(why: v1::WhyResponse) -> Why {
+    fn from(mut why: v1::WhyResponse) -> Why {
+        let purge_waits_for = waits(core::mem::take(&mut why.purge_waits_for));
+        let ballot =
+            |replica: &v1::WhyReplica| Some((replica.name.clone(), replica.ballot?.into()));
+        let ballots = why.replicas.iter().filter_map(ballot).collect();
+        let typed = |replica: &v1::WhyReplica| {
+            (replica.name.clone(), ValueType::from_wire(replica.value_type))
+        };
+        let value_types =
+            why.replicas.iter().map(typed).filter(|(_, it)| !it.is_string()).collect();
+        let by_replica = |figure: fn(&v1::WhyReplica) -> Option<u64>| {
+            let replicas = why.replicas.iter();
+            replicas.filter_map(|replica| Some((replica.name.clone(), figure(replica)?))).collect()
+        };
+        let lengths = by_replica(|replica| replica.length);
+        let paged_bytes = by_replica(|replica| replica.paged_bytes);
         Why {
             place: why.place.map(Place::from),
             mode: why.mode,
@@ -122,6 +151,11 @@ impl From<v1::WhyResponse> for Why {
             silent: why.silent,
             unasked: why.unasked,
             agreements: why.agreements.into_iter().map(Agreement::from).collect(),
+            purge_waits_for,
+            ballots,
+            value_types,
+            lengths,
+            paged_bytes,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 /// A kind of quorum that a request or its keyspace can name. If neither does, only replicas count,
 /// and a read of a majority returns only values that are durable on a majority. For the consistency

@@ -4,7 +4,7 @@
 use core::num::NonZeroU8;
 
 use kvorum_quorum::Level;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 pub(crate) fn to_wire(level: Level) -> v1::Level {
     use v1::level::{Level as Wire, Name};

@@ -2,9 +2,9 @@
 //! `kvorum_redis::paged` reads their elements.
 
 use bytes::{Buf, Bytes};
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::compare_and_set_request::{Change, Condition};
-use kvorum_wire::internal::v1::request::Operation;
+use kvorum_wire::v1;
+use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
+use kvorum_wire::v1::request::Operation;
 
 use super::typed::ROOT_BIT;
 use crate::client::{new_attempt, random_id};

@@ -3,12 +3,11 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::request::Operation;
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1;
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
 
 use crate::client::RESPONSE_MATCHES;
-use crate::compat::error_text::recognise_older_node;
 use crate::data::level;
 use crate::retry::perform::perform;
 use crate::routing::route::Target;
@@ -165,9 +164,7 @@ impl Range {
             ..options.request.clone()
         });
         let answer = perform(&self.client, Target::Range(&options.request), request, timeout).await;
-        let Answer::Range(page) = answer.map_err(recognise_older_node)? else {
-            unreachable!("{RESPONSE_MATCHES}")
-        };
+        let Answer::Range(page) = answer? else { unreachable!("{RESPONSE_MATCHES}") };
         let v1::RangeResponse { rows, next, replicas, snapshot } = page;
         let snapshot = snapshot.map(WatchCursor::from_wire);
         options.limit = options.limit.map(|limit| limit.saturating_sub(rows.len() as u64));

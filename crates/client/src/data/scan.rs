@@ -5,7 +5,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::convert::timeout_ms;
 use crate::data::level;

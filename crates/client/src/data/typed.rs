@@ -4,13 +4,12 @@
 use core::fmt;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::compare_and_set_request::{Change, Condition};
-use kvorum_wire::internal::v1::request::Operation;
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1;
+use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
 
 use crate::client::{RESPONSE_MATCHES, new_attempt};
-use crate::compat::error_text::is_unknown_condition;
 use crate::data::options::Ttl;
 use crate::data::result::STRONG_ACTOR;
 use crate::{
@@ -199,7 +198,6 @@ impl Client {
         value: Bytes,
         options: &PutOptions,
     ) -> Result<v1::CompareAndSetResponse, Error> {
-        // Nodes that predate types can store a string.
         let change = if value_type.is_string() {
             Change::Set(value)
         } else {
@@ -217,15 +215,9 @@ impl Client {
             asked_ms: None,
         };
         let update = UpdateOptions::new().timeout(options.timeout);
-        match self.send_update(&key, Operation::CompareAndSet(request), &update).await {
-            Ok(Answer::CompareAndSet(stored)) => Ok(stored),
-            Ok(_) => unreachable!("{RESPONSE_MATCHES}"),
-            Err(Error::Invalid { endpoint, message }) if is_unknown_condition(&message) => {
-                let message =
-                    format!("the node is too old to store a {value_type}; upgrade all nodes");
-                Err(Error::Invalid { endpoint, message })
-            }
-            Err(error) => Err(error),
+        match self.send_update(&key, Operation::CompareAndSet(request), &update).await? {
+            Answer::CompareAndSet(stored) => Ok(stored),
+            _ => unreachable!("{RESPONSE_MATCHES}"),
         }
     }
 }

@@ -3,11 +3,10 @@
 use core::time::Duration;
 
 use crate::{
-    Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, HealthReport, HintQueue,
-    Hints, InStep, Keyspace, KeyspaceDescription, KeyspaceDescriptions, KeyspaceRange, Keyspaces,
-    LayoutNode, LayoutReport, Load, Member, MemberEvent, NodeRepair, NodeWorkload, Place,
-    Placement, Problem, Repairs, ReplicaMove, Ring, Share, Status, Unanswered, Verification,
-    VerifiedNode,
+    Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, Health, HintQueue, Hints,
+    InStep, Keyspace, KeyspaceRange, Keyspaces, LayoutNode, LayoutReport, Load, Member,
+    MemberEvent, NodeRepair, NodeWorkload, Place, Placement, Problem, Repairs, ReplicaMove, Ring,
+    Share, Status, Unanswered, Verification, VerifiedNode,
 };
 
 shape!(Status, |it| {
@@ -62,10 +61,10 @@ shape!(MemberEvent, |it| {
     seen_by: it.seen_by,
 });
 
-shape!(HealthReport, |it| {
+shape!(Health, |it| {
     healthy: it.is_healthy(),
-    problems: it.problems,
-    details: it.details,
+    problems: Vec::from_iter(it.problems.iter().map(|problem| &problem.message)),
+    details: it.problems,
     seen_by: it.answered_by,
     warnings: it.warnings,
 });
@@ -153,28 +152,21 @@ shape!(ReplicaMove, |it| { partition: it.partition, from: it.from, to: it.to, be
 
 shape!(Keyspaces, |it| { keyspaces: it.keyspaces, version: it.version });
 
-shape!(Keyspace, |it| {
-    name: it.name,
-    id: it.id,
-    mode: it.mode,
-    replication: it.replication,
-    read: it.read.map(|level| level.to_string()),
-    write: it.write.map(|level| level.to_string()),
-    min_read: it.min_read,
-    min_write: it.min_write,
-    ttl_ms: it.ttl.map(millis),
-    consistency: it.consistency.map_or("default".to_owned(), |kind| kind.to_string()),
-});
-
-shape!(KeyspaceDescriptions, |it| { keyspaces: it.keyspaces, version: it.version });
-
-impl serde::Serialize for KeyspaceDescription {
+impl serde::Serialize for Keyspace {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(serde::Serialize)]
         struct Shape<'a> {
-            #[serde(flatten)]
-            keyspace: &'a Keyspace,
-            max_pair_bytes: Option<u32>,
+            name: &'a str,
+            id: u32,
+            mode: &'a str,
+            replication: &'a str,
+            read: Option<String>,
+            write: Option<String>,
+            min_read: u32,
+            min_write: u32,
+            ttl_ms: Option<u64>,
+            consistency: String,
+            max_pair_bytes: u32,
             #[serde(skip_serializing_if = "Option::is_none")]
             version_floor: Option<String>,
             placement: &'a str,
@@ -192,15 +184,22 @@ impl serde::Serialize for KeyspaceDescription {
             #[serde(skip_serializing_if = "Option::is_none")]
             max_value_bytes: Option<u32>,
         }
-        let Self {
-            keyspace, max_pair_bytes, version_floor, placement, notifications, cache, ..
-        } = self;
+        let Self { max_pair_bytes, version_floor, placement, notifications, cache, .. } = self;
         let partition = if let Placement::Single(only) = placement { Some(only.0) } else { None };
         let placement = placement.name();
         let version_floor = (*version_floor > 0).then(|| version_floor.to_string());
         let max_pair_bytes = *max_pair_bytes;
         Shape {
-            keyspace,
+            name: &self.name,
+            id: self.id,
+            mode: &self.mode,
+            replication: &self.replication,
+            read: self.read.map(|level| level.to_string()),
+            write: self.write.map(|level| level.to_string()),
+            min_read: self.min_read,
+            min_write: self.min_write,
+            ttl_ms: self.ttl.map(millis),
+            consistency: self.consistency.map_or("default".to_owned(), |kind| kind.to_string()),
             max_pair_bytes,
             version_floor,
             placement,

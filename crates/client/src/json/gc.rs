@@ -1,44 +1,15 @@
-//! The shapes of results about garbage collection, which extend those of `status` and `why`.
+//! The shapes of results about garbage collection, which extend those of `status`.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 
 use crate::{
     ConversionStatus, GcStatus, GcWait, LastBackup, RedisIncompatibility, RedisStatus, Status,
-    StatusWithGc, ValueType, VerifyProgress, WhyBallot, WhyWithGc,
+    StatusReport, VerifyProgress,
 };
 
-/// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
-/// keyspace `ballots`, and `types`, `lengths` and `paged_bytes` if it is a collection.
-#[must_use]
-pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
-    #[derive(Serialize)]
-    struct Shape<'a, T> {
-        #[serde(flatten)]
-        why: T,
-        purge_waits_for: &'a [GcWait],
-        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-        ballots: &'a BTreeMap<String, WhyBallot>,
-        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-        types: &'a BTreeMap<String, ValueType>,
-        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-        lengths: &'a BTreeMap<String, u64>,
-        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-        paged_bytes: &'a BTreeMap<String, u64>,
-    }
-    Shape {
-        why: super::why(key, &why.why),
-        purge_waits_for: &why.purge_waits_for,
-        ballots: &why.ballots,
-        types: &why.value_types,
-        lengths: &why.lengths,
-        paged_bytes: &why.paged_bytes,
-    }
-}
-
-impl Serialize for StatusWithGc {
+impl Serialize for StatusReport {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
         struct Shape<'a> {

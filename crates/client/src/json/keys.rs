@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
@@ -9,8 +11,8 @@ use serde::Serialize;
 
 use crate::data::result::STRONG_ACTOR;
 use crate::{
-    Got, Replicas, Row, Timestamp, Trace, TraceEvent, TraceStep, Version, Why, WhyEntry, WhyHint,
-    WhyReplica, WhyVersion, Written,
+    Got, Replicas, Row, Timestamp, Trace, TraceEvent, TraceStep, ValueType, Version, Why,
+    WhyBallot, WhyEntry, WhyHint, WhyReplica, WhyVersion, Written,
 };
 
 /// The result of a get. `now_ms`, in milliseconds since the Unix epoch, gives the remaining TTLs.
@@ -56,10 +58,25 @@ pub fn key(key: &[u8]) -> impl Serialize {
     keyed(key, ())
 }
 
-/// Each replica's state for a key.
+/// Each replica's state for a key. A stored key of a `strong` keyspace also has `ballots`, and a
+/// collection `types`, `lengths` and `paged_bytes`.
 #[must_use]
 pub fn why(key: &[u8], why: &Why) -> impl Serialize {
-    keyed(key, why)
+    #[derive(Serialize)]
+    struct Shape<'a> {
+        #[serde(flatten)]
+        why: &'a Why,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        ballots: &'a BTreeMap<String, WhyBallot>,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        types: &'a BTreeMap<String, ValueType>,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        lengths: &'a BTreeMap<String, u64>,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        paged_bytes: &'a BTreeMap<String, u64>,
+    }
+    let Why { ballots, value_types, lengths, paged_bytes, .. } = why;
+    keyed(key, Shape { why, ballots, types: value_types, lengths, paged_bytes })
 }
 
 /// The trace of a request.
@@ -184,6 +201,7 @@ shape!(Why, |it| {
     silent: it.silent,
     unasked: it.unasked,
     agreements: it.agreements,
+    purge_waits_for: it.purge_waits_for,
 });
 
 shape!(WhyReplica, |it| {

@@ -1,7 +1,7 @@
 //! The largest and the fastest-growing keys of a cluster.
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::{Respondent, Service, convert_all};
 use crate::{Client, Error};

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::convert_all;
 use crate::{

@@ -1,6 +1,6 @@
 //! Each member's settings, metrics, events and view of the cluster.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::{ClusterEvent, Respondent, Service, convert_all};
 use crate::{Client, Error};

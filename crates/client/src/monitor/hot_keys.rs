@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::{Respondent, Service, convert_all};
 use crate::{Client, Error};

@@ -3,8 +3,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kvorum_wire::internal::v1::Anchor;
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1::Anchor;
+use kvorum_wire::v1::response::Result as Answer;
 use tokio::time::{Instant, timeout_at};
 
 use crate::transport::session::Session;
@@ -96,7 +96,7 @@ impl<'a> Anchoring<'a> {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_wire::internal::v1::PutResponse;
+    use kvorum_wire::v1::PutResponse;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use tonic::{Code, Status};
 
-use crate::compat::error_text::plain;
+use crate::error::without_outcome;
 use crate::transport::session::Failure;
 use crate::{Attempt, Error, Outcome};
 
@@ -65,7 +65,7 @@ impl Failures {
 
 /// Returns the error for a status that refuses the caller or its rate, and `None` for any other.
 pub(crate) fn turned_away(address: &str, status: &Status) -> Option<Error> {
-    let (endpoint, message) = (address.to_owned(), plain(status.message().to_owned()));
+    let (endpoint, message) = (address.to_owned(), without_outcome(status.message().to_owned()));
     match status.code() {
         Code::Unauthenticated => Some(Error::Unauthenticated { endpoint, message }),
         Code::PermissionDenied => Some(Error::PermissionDenied { endpoint, message }),

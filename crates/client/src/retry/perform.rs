@@ -13,15 +13,15 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use kvorum_wire::MAX_REQUEST_BYTES;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::error::{Denial, Kind};
-use kvorum_wire::internal::v1::request::Operation;
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1;
+use kvorum_wire::v1::error::{Denial, Kind};
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
 use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
-use crate::compat::error_text::plain;
 use crate::convert::{millis, timeout_ms};
+use crate::error::without_outcome;
 use crate::retry::anchor::Anchoring;
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::{Failures, unreachable};
@@ -418,8 +418,9 @@ pub(crate) fn refusal(node: &Node, refusal: v1::Error, is_read: bool) -> Error {
 fn refused(node: &Node, refusal: v1::Error, idempotency: Idempotency) -> Failed {
     let is_read = idempotency == Idempotency::Read;
     let (kind, denial) = (refusal.kind(), refusal.denial());
+    let needs_context = refusal.cause() == v1::Cause::NeedsContext;
     let retry_after = Duration::from_millis(refusal.retry_after_ms.into());
-    let (message, endpoint) = (plain(refusal.message), endpoint(node));
+    let (message, endpoint) = (without_outcome(refusal.message), endpoint(node));
     let (error, again) = match kind {
         Kind::Invalid if denial == Denial::Unauthenticated => {
             (Error::Unauthenticated { endpoint, message }, RetryAction::Never)
@@ -432,7 +433,9 @@ fn refused(node: &Node, refusal: v1::Error, idempotency: Idempotency) -> Failed 
             RetryAction::AfterWait(retry_after),
         ),
         Kind::Invalid => (Error::Invalid { endpoint, message }, RetryAction::Never),
-        Kind::Precondition => (Error::Precondition { endpoint, message }, RetryAction::Never),
+        Kind::Precondition => {
+            (Error::Precondition { endpoint, message, needs_context }, RetryAction::Never)
+        }
         Kind::Rejected => (
             Error::Rejected { endpoint, message },
             refusal.anchor_version.map_or(RetryAction::Elsewhere, RetryAction::WithNewAnchor),

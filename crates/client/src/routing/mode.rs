@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1::response::Result as Answer;
 
 use crate::data::result::STRONG_ACTOR;
 use crate::routing::route::Target;

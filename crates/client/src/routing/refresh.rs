@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::sync::{Arc, Weak};
 
-use kvorum_wire::internal::v1::TopologyResponse;
+use kvorum_wire::v1::TopologyResponse;
 use tokio::time::sleep;
 
 use crate::Error;

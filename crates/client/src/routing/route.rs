@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use kvorum_wire::internal::v1::RangeRequest;
+use kvorum_wire::v1::RangeRequest;
 use tokio::sync::Notify;
 
 use crate::routing::node::Node;
@@ -215,7 +215,7 @@ impl Candidates<'_> {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_wire::internal::v1::{TopologyNode, TopologyResponse, TopologyRow};
+    use kvorum_wire::v1::{TopologyNode, TopologyResponse, TopologyRow};
 
     use super::*;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_ring::{Partitions, Placement};
-use kvorum_wire::internal::v1::{RangeRequest, Ranges, TopologyResponse, TopologyRow};
+use kvorum_wire::v1::{RangeRequest, Ranges, TopologyResponse, TopologyRow};
 
 use crate::routing::node::Node;
 use crate::routing::route::Target;
@@ -159,7 +159,7 @@ fn index_of_page(ranges: &Ranges, read: &RangeRequest) -> usize {
 #[cfg(test)]
 mod tests {
     use kvorum_ring::Token;
-    use kvorum_wire::internal::v1::TopologyNode;
+    use kvorum_wire::v1::TopologyNode;
     use tokio::sync::Notify;
 
     use super::*;

@@ -4,13 +4,12 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::compare_and_set_request::{Change, Condition};
-use kvorum_wire::internal::v1::request::Operation;
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1;
+use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
 
 use crate::client::{RESPONSE_MATCHES, new_attempt};
-use crate::compat::error_text::is_unknown_operation;
 use crate::data::options::Ttl;
 use crate::retry::perform::perform;
 use crate::routing::route::Target;
@@ -275,12 +274,6 @@ impl Client {
         options: &UpdateOptions,
     ) -> Result<Answer, Error> {
         let timeout = self.timeout_of(options.timeout)?;
-        match perform(self, Target::Leader(key), operation, timeout).await {
-            Err(Error::Invalid { endpoint, message }) if is_unknown_operation(&message) => {
-                let message = "the node is too old for strong keyspaces; upgrade all nodes".into();
-                Err(Error::Invalid { endpoint, message })
-            }
-            result => result,
-        }
+        perform(self, Target::Leader(key), operation, timeout).await
     }
 }

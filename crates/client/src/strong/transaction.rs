@@ -6,14 +6,13 @@ pub(crate) mod optimistic;
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::request::Operation;
-use kvorum_wire::internal::v1::response::Result as Answer;
-use kvorum_wire::internal::v1::transact_condition::Test;
-use kvorum_wire::internal::v1::transact_operation::Write;
+use kvorum_wire::v1;
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
+use kvorum_wire::v1::transact_condition::Test;
+use kvorum_wire::v1::transact_operation::Write;
 
 use crate::client::{RESPONSE_MATCHES, new_attempt};
-use crate::compat::error_text::recognise_older_node;
 use crate::data::options::Ttl;
 use crate::retry::perform::perform;
 use crate::routing::route::Target;
@@ -192,9 +191,7 @@ impl Client {
         });
         let key = transaction.keys().next().cloned().unwrap_or_default();
         let answer = perform(self, Target::Leader(&key), request, self.timeout()).await;
-        let Answer::Transact(response) = answer.map_err(recognise_older_node)? else {
-            unreachable!("{RESPONSE_MATCHES}")
-        };
+        let Answer::Transact(response) = answer? else { unreachable!("{RESPONSE_MATCHES}") };
         let results = response.results;
         Ok(Transacted {
             succeeded: response.succeeded,

@@ -7,9 +7,9 @@ mod feed;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::watch_event::Type;
-use kvorum_wire::internal::v1::watch_request::Keys;
+use kvorum_wire::v1;
+use kvorum_wire::v1::watch_event::Type;
+use kvorum_wire::v1::watch_request::Keys;
 use tokio::sync::mpsc;
 
 use crate::{Client, Error, ValueType, Version, WatchCursor};

@@ -23,9 +23,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_core::Stream;
 use kvorum_wire::MAX_REQUEST_BYTES;
-use kvorum_wire::internal::v1::request::Operation;
-use kvorum_wire::internal::v1::response::Result as Answer;
-use kvorum_wire::internal::v1::{Anchor, Request, SessionRequest, SessionResponse};
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
+use kvorum_wire::v1::{Anchor, Request, SessionRequest, SessionResponse};
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};

@@ -22,6 +22,7 @@ fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
 /// The attempt fields of the writes that a node received.
 fn attempts(fake: &Fake) -> Vec<Option<v1::Attempt>> {
     let attempt = |operation: &Operation| match operation {
+        Operation::Range(_) | Operation::Transact(_) => None,
         Operation::Put(put) => Some(put.attempt),
         Operation::Delete(delete) => Some(delete.attempt),
         Operation::CompareAndSet(update) => Some(update.attempt),
@@ -140,7 +141,7 @@ async fn an_unresponsive_node_leaves_time_for_another() {
 }
 
 fn attempt(id: u64, retried_after_ms: Option<u64>) -> v1::Attempt {
-    v1::Attempt { id, retried_after_ms, first_asked: None }
+    v1::Attempt { id, retried_after_ms, first_asked: None, anchor: None }
 }
 
 #[tokio::test]

@@ -240,13 +240,14 @@ impl Fake {
         if !operations.is_empty() {
             self.inner.log.send_modify(|log| log.messages.push(operations));
         }
-        end.map_or(Ok(v1::SessionResponse { responses }), Err)
+        end.map_or(Ok(v1::SessionResponse { responses, anchor: None }), Err)
     }
 }
 
 /// A successful response. A get returns its key as the value.
 pub(crate) fn done(operation: &Operation) -> Answer {
     match operation {
+        Operation::Range(_) | Operation::Transact(_) => unreachable!("no test sends {operation:?}"),
         Operation::Get(get) => Answer::Get(found(get.key.clone())),
         Operation::Put(put) => Answer::Put(v1::PutResponse {
             actor: 1,
@@ -302,7 +303,15 @@ fn unary<T>() -> Result<T, Status> {
 #[tonic::async_trait]
 impl Kv for Fake {
     type ScanStream = Channel<v1::ScanResponse>;
+    type RangeStream = Channel<v1::RangeResponse>;
     type SessionStream = Channel<v1::SessionResponse>;
+
+    async fn range(
+        &self,
+        _: Request<v1::RangeRequest>,
+    ) -> Result<Response<Self::RangeStream>, Status> {
+        Err(Status::unimplemented("the client reads ranges on its session"))
+    }
 
     async fn session(
         &self,

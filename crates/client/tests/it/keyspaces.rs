@@ -30,20 +30,19 @@ async fn keyspaces_are_created_altered_dropped_and_listed() {
         mode: "causal".into(),
         ..Default::default()
     }));
-    let made =
+    let carts =
         client.admin().create_keyspace(&NewKeyspace::new("carts").mode("causal")).await.unwrap();
-    let carts = &made.keyspace;
     assert_eq!(
         (carts.name.as_str(), carts.id, carts.mode.as_str(), carts.min_read),
         ("carts", 2, "causal", 1)
     );
     assert_eq!(
         client.admin().alter_keyspace("users", &KeyspaceAlteration::new().ttl(None)).await.unwrap(),
-        made
+        carts
     );
     client.drop_keyspace("gone").await.unwrap();
     let all = client.admin().keyspaces().await.unwrap();
-    assert_eq!((all.keyspaces, all.version), (vec![made], 9));
+    assert_eq!((all.keyspaces, all.version), (vec![carts], 9));
     let log = fake.log();
     let names: Vec<&str> = log.changes.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["carts", "users", "gone"]);

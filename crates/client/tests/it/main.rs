@@ -5,7 +5,6 @@ mod attempts;
 mod budget;
 mod clock;
 mod cluster;
-mod compat;
 mod data;
 mod fake;
 mod hints;

@@ -13,8 +13,17 @@ fn page(operation: &Operation) -> Reply {
     let Operation::Scan(scan) = operation else { panic!("{operation:?}") };
     let partition = scan.cursor.as_ref().map_or(0, |cursor| cursor.partition);
     let row = v1::Row { key: format!("key{partition}").into(), versions: Vec::new() };
-    let next = (partition < 2).then_some(v1::Cursor { partition: partition + 1, after: None });
-    Reply::Answer(Answer::Scan(v1::ScanResponse { rows: vec![row], next, replicas: None }))
+    let next = (partition < 2).then_some(v1::Cursor {
+        partition: partition + 1,
+        after: None,
+        placement: 0,
+    });
+    Reply::Answer(Answer::Scan(v1::ScanResponse {
+        rows: vec![row],
+        next,
+        replicas: None,
+        ..Default::default()
+    }))
 }
 
 fn client(fake: &Fake) -> Client {

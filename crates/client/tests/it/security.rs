@@ -31,7 +31,13 @@ fn patient(endpoints: &[&str], credentials: Credentials) -> Client {
 
 fn refusal(kind: Kind, denial: Denial, retry_after_ms: u32) -> Reply {
     let (kind, denial, message) = (kind.into(), denial.into(), "by script".into());
-    Reply::Answer(Answer::Error(v1::Error { kind, denial, message, retry_after_ms }))
+    Reply::Answer(Answer::Error(v1::Error {
+        kind,
+        denial,
+        message,
+        retry_after_ms,
+        ..Default::default()
+    }))
 }
 
 /// Terminates TLS in front of a node, and serves raw streams itself.
@@ -85,7 +91,7 @@ async fn serve(
         };
         Ok(tonic::Response::new(requests.map(move |message| {
             let responses = message?.requests.into_iter().map(&answer).collect();
-            Ok(v1::SessionResponse { responses })
+            Ok(v1::SessionResponse { responses, anchor: None })
         })))
     };
     plain::serve_stream(stream, plain::SESSION, 1 << 20, handler).await;
@@ -176,6 +182,8 @@ async fn without_tls_a_token_reaches_no_endpoint_and_no_member_beyond_loopback()
     // This address reaches the member on this machine, but is not a loopback address.
     let remote = member.address.replace("127.0.0.1", "0.0.0.0");
     endpoint.topology(v1::TopologyResponse {
+        placements: Default::default(),
+        ranges: Default::default(),
         epoch: 1,
         partitions: 1,
         nodes: vec![v1::TopologyNode { client: remote.clone(), up: true, ..Default::default() }],

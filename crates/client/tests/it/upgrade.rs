@@ -22,7 +22,10 @@ async fn answer(socket: TcpStream) {
     let answers = |message: v1::SessionRequest| {
         let answer =
             |it: v1::Request| v1::Response { id: it.id, result: it.operation.as_ref().map(done) };
-        v1::SessionResponse { responses: message.requests.into_iter().map(answer).collect() }
+        v1::SessionResponse {
+            responses: message.requests.into_iter().map(answer).collect(),
+            anchor: None,
+        }
     };
     let handler = move |_: &_, requests: plain::Incoming<_>| {
         Ok(tonic::Response::new(requests.map(move |message| message.map(answers))))

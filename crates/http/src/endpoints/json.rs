@@ -7,7 +7,7 @@ use kvorum_frontend::watch::WatchCursor;
 use kvorum_journal::Row;
 use kvorum_json::Shown;
 use kvorum_node::{ActorId, Record, Replicas};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 

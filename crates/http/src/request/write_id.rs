@@ -32,7 +32,7 @@ impl WriteId {
     pub(crate) fn issue(host: &dyn Host) -> Result<Self, ApiError> {
         let now = host.now();
         let Some(anchor) = host.with_view(|view| ClientAnchor::issue(view, now.unix_ms)) else {
-            let why = "this node is not ready, or a member is too old for ids; see `kvctl status`";
+            let why = "this node is not ready; see `kvctl status`";
             return Err(ApiError::new(&Code::UNAVAILABLE, why));
         };
         let process = host.facts().process;

@@ -200,7 +200,7 @@ impl<C> Journal<C> {
     /// Its recovery has ended.
     pub fn share_keys(&mut self, number: u32, ranges: Arc<RangeMap>) {
         assert!(self.stage == super::Stage::Recovering, "recovery has to find the locks");
-        let mutant = self.config.mutant;
+        let mutant = self.config.mutant();
         self.across = Some(Box::new(Across {
             site: Site { number, ranges, locks: Participant::default(), mutant },
             coordinator: Coordinator::default(),

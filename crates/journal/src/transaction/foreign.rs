@@ -195,7 +195,7 @@ impl<'a> Access<'a> {
     }
 
     pub(super) fn omits(self, rule: Mutant) -> bool {
-        self.site.mutant == Some(rule)
+        cfg!(feature = "mutants") && self.site.mutant == Some(rule)
     }
 }
 

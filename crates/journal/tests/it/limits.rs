@@ -180,7 +180,7 @@ fn staging_can_be_repeated_and_only_one_row_adopts_all_pages() {
 fn a_busy_transaction_gets_a_new_turn_when_expiry_resumes() {
     for mutant in [None, Some(Mutant::KeepTurn)] {
         let mut config = Config::default();
-        config.mutant = mutant;
+        config.set_mutant(mutant);
         let mut journal = Journal::new(config);
         journal.submit(Request::new(()));
         io_of(&mut journal, |(), _| Ok(()));

@@ -97,7 +97,7 @@ async fn connect_other(
 /// shows up in the results.
 pub(crate) async fn keyspace_mode(client: &Client, name: &str) -> Result<Option<String>, Error> {
     let Ok(listed) = client.admin().keyspaces().await else { return Ok(None) };
-    let mut keyspaces = listed.keyspaces.into_iter().map(|described| described.keyspace);
+    let mut keyspaces = listed.keyspaces.into_iter();
     match keyspaces.find(|keyspace| keyspace.name == name) {
         Some(keyspace) => Ok(Some(keyspace.mode)),
         None => Err(Error::Invalid(format!("unknown keyspace {name}; see kvctl keyspace list"))),
@@ -111,10 +111,8 @@ pub(crate) async fn require_journals(
     purpose: &str,
 ) -> Result<(), Error> {
     let Ok(listed) = client.admin().keyspaces().await else { return Ok(()) };
-    let found = listed.keyspaces.iter().find(|described| described.keyspace.name == name);
-    if found
-        .is_none_or(|found| found.keyspace.mode == "strong" && found.placement != Placement::Key)
-    {
+    let found = listed.keyspaces.iter().find(|described| described.name == name);
+    if found.is_none_or(|found| found.mode == "strong" && found.placement != Placement::Key) {
         return Ok(());
     }
     Err(Error::Invalid(format!(

@@ -64,7 +64,7 @@ impl Store {
     pub(crate) async fn placement(&self, name: &str) -> Placement {
         let Some(client) = self.kvorum() else { return Placement::Key };
         let Ok(listed) = client.admin().keyspaces().await else { return Placement::Key };
-        let found = listed.keyspaces.iter().find(|described| described.keyspace.name == name);
+        let found = listed.keyspaces.iter().find(|described| described.name == name);
         found.map_or(Placement::Key, |described| described.placement)
     }
 

@@ -5,9 +5,6 @@ use std::sync::Arc;
 
 use super::{ChangeId, Cluster};
 
-/// The peer protocol version that carries the last backup and version floors.
-pub const BACKUP_PROTOCOL: u32 = 13;
-
 const MAX_ID_BYTES: usize = 64;
 /// Clocks that differ by less than this count as equal.
 const CLOCK_TOLERANCE_MS: u64 = 1000;

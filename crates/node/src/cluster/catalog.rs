@@ -27,9 +27,9 @@ use storage_ids::StorageIds;
 
 pub use cache::CacheSettings;
 pub use change::KeyspaceChange;
-pub use placement::{Conversion, ConversionPhase, PLACEMENT_PROTOCOL};
+pub use placement::{Conversion, ConversionPhase};
 pub(crate) use ranges::range_remedy;
-pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, RANGES_PROTOCOL, UNSPLIT_LABEL};
+pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, UNSPLIT_LABEL};
 pub use strong::KeyspaceMode;
 pub(crate) use version_floors::check_version_floor;
 
@@ -134,7 +134,6 @@ pub struct Catalog {
     storage: StorageIds,
     conversion: Option<Conversion>,
     failed_conversion: Option<KeyspaceId>,
-    redis_placement: Placement,
     default_notifications: BTreeMap<Arc<str>, u32>,
     default_caches: BTreeMap<Arc<str>, CacheSettings>,
     security: Arc<Security>,
@@ -366,7 +365,6 @@ impl Default for Catalog {
             failed_conversion: None,
             default_notifications: BTreeMap::new(),
             default_caches: BTreeMap::new(),
-            redis_placement: Placement::Key,
             security: Arc::default(),
             last_backup: None,
         }

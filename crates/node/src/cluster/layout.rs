@@ -23,7 +23,6 @@ use crate::{NodeId, RowVersion};
 pub use change::{LayoutChange, Move};
 use draft::Draft;
 pub use exclusion::{Exclusion, ExclusionReason, MAX_EXCLUSIONS};
-pub(crate) use leaders::SCALE_PROTOCOL;
 
 /// An index into [`Layout::members`].
 pub type MemberIndex = u16;

@@ -6,12 +6,9 @@ use kvorum_auth::{Change, Circumstances, Security, SecurityError};
 
 use super::{ChangeId, Cluster};
 
-/// The peer protocol version that carries users and the security policy.
-pub const SECURITY_PROTOCOL: u32 = 10;
-
 impl Cluster {
     /// Applies a change of users or the policy. Returns the next version, or the current one if the
-    /// change is a no-op. The caller checks the peer protocol.
+    /// change is a no-op.
     ///
     /// # Errors
     /// Fails if the change is invalid or refused.
@@ -28,8 +25,7 @@ impl Cluster {
         Ok(self.with_security(security).with_change_id(id))
     }
 
-    /// The next version, in which nodes require TLS of each other. The caller checks the peer
-    /// protocol.
+    /// The next version, in which nodes require TLS of each other.
     #[must_use]
     pub fn with_peer_tls(&self) -> Self {
         self.next().requiring_peer_tls()
@@ -48,9 +44,7 @@ impl Cluster {
     pub(crate) fn closed(self) -> Self {
         let catalog =
             Arc::unwrap_or_clone(self.catalog).with_security(Arc::new(Security::closed()));
-        // A node of an older protocol would ignore the policy and serve everybody.
-        let protocol = self.protocol.max(SECURITY_PROTOCOL);
-        Self { catalog: Arc::new(catalog), protocol, ..self }
+        Self { catalog: Arc::new(catalog), ..self }
     }
 
     /// Whether nodes require TLS of each other.
@@ -59,11 +53,11 @@ impl Cluster {
         self.catalog.security().policy().peers_need_tls()
     }
 
-    /// Whether members that have credentials accept peers that have none. This is false before
-    /// [`SECURITY_PROTOCOL`], because such a state does not record whether the cluster has a key.
+    /// Whether members that have credentials accept peers that have none. This is false for an
+    /// outdated state, which may not record whether the cluster has a key.
     #[must_use]
     pub fn is_open_to_peers(&self) -> bool {
-        self.protocol >= SECURITY_PROTOCOL && !self.requires_peer_tls()
+        !self.is_outdated() && !self.requires_peer_tls()
     }
 
     fn with_security(&self, security: Security) -> Self {

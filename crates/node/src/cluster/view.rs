@@ -10,10 +10,10 @@ use kvorum_quorum::Level;
 use kvorum_ring::{PartitionId, Placement};
 
 use crate::cluster::conditions::{Conditions, clocks_agree};
-use crate::cluster::layout::{MemberIndex, SCALE_PROTOCOL};
+use crate::cluster::layout::MemberIndex;
 use crate::{
     ActorId, Address, Catalog, ClusterId, Consistency, Fitness, GcTimes, Keyspace, KeyspaceId,
-    Layout, NodeId, Now, Row, RowVersion, SAFE_DEFAULTS_PROTOCOL,
+    Layout, NodeId, Now, OLDEST_PROTOCOL, Row, RowVersion, SAFE_DEFAULTS_PROTOCOL,
 };
 
 /// An immutable snapshot of the cluster.
@@ -152,7 +152,7 @@ impl View {
             waiting_for,
             fitness,
             gc: None,
-            protocol: 0,
+            protocol: SAFE_DEFAULTS_PROTOCOL,
             conditions: Conditions::default(),
         }
     }
@@ -206,7 +206,7 @@ impl View {
         self
     }
 
-    /// The peer protocol that the cluster uses; 0 until this node has joined one.
+    /// The peer protocol that the cluster uses; the newest until this node has joined one.
     #[must_use]
     pub fn protocol(&self) -> u32 {
         self.protocol
@@ -253,7 +253,7 @@ impl View {
     /// Ranks equally quick replicas for a read. The order is the same in all partitions, so that
     /// reads share their batches, and starts after this node, so that all are asked equally often.
     pub(crate) fn partner_rank(&self, replica: &Replica) -> u64 {
-        if self.protocol < SCALE_PROTOCOL || replica.centre != self.local_centre {
+        if replica.centre != self.local_centre {
             return 0;
         }
         replica.id.0.wrapping_sub(self.me.0)
@@ -492,6 +492,9 @@ impl View {
     pub fn not_ready_because(&self) -> String {
         if let Some(bar) = self.fitness.bar.filter(|_| self.layout.is_some()) {
             return bar.to_string();
+        }
+        if self.protocol < OLDEST_PROTOCOL {
+            return "the cluster has not finished its upgrade; see `kvctl health`".to_owned();
         }
         match self.waiting_for {
             Some((present, needed)) => {

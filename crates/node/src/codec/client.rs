@@ -3,12 +3,12 @@
 use std::num::NonZeroU8;
 
 use kvorum_quorum::Level;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::error_text;
 use crate::{
     ActorId, Attempt, Cause, ClientOperation, Consistency, Copied, FailureKind, Replicas,
-    RequestError, compat,
+    RequestError,
 };
 
 /// Decodes a get, ignoring its keyspace and timeout.
@@ -172,6 +172,7 @@ pub fn error_to_wire(failure: RequestError) -> v1::Error {
         Some(Cause::WrongMode) => v1::Cause::WrongMode,
         Some(Cause::NotAnInteger) => v1::Cause::NotAnInteger,
         Some(Cause::Overflow) => v1::Cause::Overflow,
+        Some(Cause::NeedsContext) => v1::Cause::NeedsContext,
         Some(Cause::KeyspaceFull) => v1::Cause::KeyspaceFull,
     };
     let message = error_text::bounded(failure.message);
@@ -191,11 +192,12 @@ pub(super) fn error_from_wire(error: v1::Error) -> RequestError {
         Kind::Indeterminate | Kind::Unspecified => FailureKind::Indeterminate,
     };
     let cause = match error.cause() {
-        v1::Cause::Unspecified => compat::cause_in(kind, &error.message),
+        v1::Cause::Unspecified => None,
         v1::Cause::DiskFull => Some(Cause::DiskFull),
         v1::Cause::WrongMode => Some(Cause::WrongMode),
         v1::Cause::NotAnInteger => Some(Cause::NotAnInteger),
         v1::Cause::Overflow => Some(Cause::Overflow),
+        v1::Cause::NeedsContext => Some(Cause::NeedsContext),
         v1::Cause::KeyspaceFull => Some(Cause::KeyspaceFull),
     };
     RequestError { kind, message: error.message, cause }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message;
 use v1::command::Action;
 use v1::update::Change;
@@ -115,10 +115,9 @@ pub(super) fn outcome_from_wire(outcome: v1::Outcome) -> Result<Outcome, BadFram
 }
 
 fn update_to_wire(update: Update, anchor: Option<Anchor>) -> v1::Update {
-    let anchor = anchor.map(|Anchor { storage_id, version, is_legacy }| v1::UpdateAnchor {
+    let anchor = anchor.map(|Anchor { storage_id, version }| v1::UpdateAnchor {
         storage_id: storage_id.0,
         version: version.to_bits(),
-        is_legacy,
     });
     let wire = |change, condition: Option<Condition>, expiry: Option<Expiry>| v1::Update {
         change: Some(change),
@@ -175,14 +174,11 @@ fn update_from_wire(wire: v1::Update) -> Result<Command, BadFrame> {
             Invocation { input: call, needs_space, interpreter }.into_call()
         }
     };
-    let Some(v1::UpdateAnchor { storage_id, version, is_legacy }) = anchor else {
+    let Some(v1::UpdateAnchor { storage_id, version }) = anchor else {
         return Ok(Command::Update(update));
     };
-    if is_legacy && !matches!(update, Update::Call { .. }) {
-        return Err(BadFrame("only a call can have a legacy anchor".to_owned()));
-    }
     let version = Timestamp::from_bits(version);
-    Ok(Command::Anchored(update, Anchor { storage_id: KeyspaceId(storage_id), version, is_legacy }))
+    Ok(Command::Anchored(update, Anchor { storage_id: KeyspaceId(storage_id), version }))
 }
 
 fn expiry_to_wire(expiry: Expiry) -> Option<v1::update::Expiry> {

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use kvorum_vclock::{Dot, Timestamp};
-use kvorum_wire::internal::v1::{self, frame};
+use kvorum_wire::v1::{self, frame};
 
 use super::client::{
     attempt_to_wire, consistency_to_wire, delete_from_wire, error_from_wire, error_to_wire,

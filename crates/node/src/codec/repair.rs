@@ -2,7 +2,7 @@
 
 use kvorum_merkle::{Answer, FAN_OUT, Mine, Part, Question};
 use kvorum_ring::PartitionId;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::{BadFrame, narrow};
 use crate::data::openings::StoreSeq;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvorum_register::{self as register, Ballot, Term};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message;
 
 use super::{BadFrame, required};

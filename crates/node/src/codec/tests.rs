@@ -1,4 +1,4 @@
-//! Tests of both encodings of peer messages.
+//! Tests of the encoding of peer messages.
 
 mod batches;
 mod cursors;
@@ -8,20 +8,18 @@ mod samples;
 use prost::Message as _;
 
 use super::*;
-use crate::compat::command::decode_outcome;
-use crate::compat::peer::{decode_request, strong_reply};
 use crate::strong::command::dot_of;
-use crate::{Catalog, Cause, DEFAULT_KEYSPACE, DISK_LOW, FailureKind, KeyspaceChange, Secret};
+use crate::{Catalog, Cause, DEFAULT_KEYSPACE, FailureKind, KeyspaceChange, Secret};
 
 const TO: PeerShard = PeerShard { node: NodeId(1), shard: ShardIndex(3) };
 const ROW: RowVersion = RowVersion(4);
 
-fn sent(body: &Body, protocol: u32) -> Bytes {
-    PeerMessage::new(body.clone()).into_frame(TO, ROW, protocol).encode_to_vec().into()
+fn sent(body: &Body) -> Bytes {
+    PeerMessage::new(body.clone()).into_frame(TO, ROW).encode_to_vec().into()
 }
 
-fn received(body: &Body, protocol: u32) -> Body {
-    let frame = v1::Frame::decode(sent(body, protocol)).unwrap();
+fn received(body: &Body) -> Body {
+    let frame = v1::Frame::decode(sent(body)).unwrap();
     // A relayed write goes to the shard that owns the key, and carries the coordinator's shard.
     let to = if let Body::Relayed { coordinator, .. } = body { *coordinator } else { TO };
     assert_eq!(shard_of(&frame).unwrap(), to.shard);
@@ -31,56 +29,32 @@ fn received(body: &Body, protocol: u32) -> Body {
 }
 
 #[test]
-fn every_message_round_trips_in_both_encodings() {
+fn every_message_round_trips() {
     let create =
         KeyspaceChange::CreateStrong { name: "locks".into(), ttl_ms: None, pair_bytes: None };
     let catalog = Catalog::found(Secret([7; 32])).apply(&create).unwrap().0;
     let locks = catalog.by_name("locks").unwrap().id;
     for seed in 0..64 {
-        for body in samples::journal(seed, locks) {
-            assert_eq!(received(&body, 14), body, "seed {seed}");
+        let strong = samples::typed(seed, locks).into_iter().chain(samples::journal(seed, locks));
+        for body in samples::ordinary(seed).into_iter().chain(strong) {
+            assert_eq!(received(&body), body, "seed {seed}");
         }
-        for body in samples::ordinary(seed).into_iter().chain(samples::typed(seed, locks)) {
-            assert_eq!(received(&body, 14), body, "seed {seed}");
-            let released = kvorum_wire::v1::Frame::decode(sent(&body, 13)).unwrap();
-            assert_eq!(sent(&body, 13), released.encode_to_vec(), "seed {seed}: an unknown field");
-            for protocol in [13, 14] {
-                let mut arrived = received(&body, protocol);
-                assert!(decode_request(&mut arrived, &catalog), "seed {seed}: {body:?}");
-                assert_eq!(as_awaited(arrived, &body), body, "seed {seed}, protocol {protocol}");
-            }
-        }
-    }
-}
-
-/// Interprets a response as the operation does that awaits one like `awaited`.
-fn as_awaited(arrived: Body, awaited: &Body) -> Body {
-    let op = arrived.op();
-    match (arrived, awaited) {
-        (arrived, Body::StrongReply { .. }) => {
-            Body::StrongReply { op, reply: strong_reply(arrived).unwrap() }
-        }
-        (
-            Body::ForwardReply { response, .. },
-            Body::ForwardReply { response: ClientResponse::Outcome(_), .. },
-        ) => Body::ForwardReply { op, response: decode_outcome(response) },
-        (arrived, _) => arrived,
     }
 }
 
 /// Each paragraph of `released.txt` is a frame in hexadecimal, as the codec of b6c8fef3 wrote it.
 #[test]
-fn protocol_13_reproduces_the_released_frames() {
+fn ordinary_frames_keep_their_released_encoding() {
     let recorded: Vec<_> = include_str!("tests/released.txt").split("\n\n").collect();
     let bodies: Vec<_> = (0..3).flat_map(samples::ordinary).collect();
     assert_eq!(bodies.len(), recorded.len());
     for (body, frame) in bodies.iter().zip(recorded) {
-        assert_eq!(format!("{:x}", sent(body, 13)), frame.replace('\n', ""), "{body:?}");
+        assert_eq!(format!("{:x}", sent(body)), frame.replace('\n', ""), "{body:?}");
     }
 }
 
 #[test]
-fn a_cause_is_sent_from_protocol_14_on_and_otherwise_found_in_the_text() {
+fn a_cause_is_sent_with_its_error() {
     let op = Op::UNNAMED;
     let refused = |failure| Body::Refused { op, failure };
     let failed = |failure| Body::ForwardReply { op, response: ClientResponse::Failed(failure) };
@@ -88,13 +62,9 @@ fn a_cause_is_sent_from_protocol_14_on_and_otherwise_found_in_the_text() {
     for cause in [Cause::DiskFull, Cause::WrongMode, Cause::NotAnInteger, Cause::Overflow] {
         for wrap in [&refused as &dyn Fn(RequestError) -> Body, &failed] {
             let body = wrap(plain.clone().with_cause(cause));
-            assert_eq!(received(&body, 14), body);
-            assert_eq!(sent(&body, 13), sent(&wrap(plain.clone()), 13));
+            assert_eq!(received(&body), body);
         }
     }
-    let full =
-        refused(RequestError::new(FailureKind::Rejected, DISK_LOW).with_cause(Cause::DiskFull));
-    assert_eq!(received(&full, 13), full);
 }
 
 #[test]
@@ -150,7 +120,6 @@ fn malformed_typed_frames_are_rejected() {
         command(1, Some(Action::Update(v1::Update { change, condition, expiry: None, anchor })))
     };
     let wide_tag = Change::SetTyped(v1::TaggedValue { value: Bytes::new(), tag: 256 });
-    let legacy = v1::UpdateAnchor { is_legacy: true, ..Default::default() };
     for message in [
         on_partition(0, None),
         on_partition(65_536, Some(leadership::Request::Probe(nothing))),
@@ -169,7 +138,6 @@ fn malformed_typed_frames_are_rejected() {
         update(None, None, None),
         update(Some(Change::Delete(nothing)), None, None),
         update(Some(wide_tag), Some(Condition::Always(nothing)), None),
-        update(Some(Change::Increment(1)), None, Some(legacy)),
         Wire::Outcome(Box::new(v1::Outcome { status: 99, ..Default::default() })),
     ] {
         let frame = v1::Frame { message: Some(message), ..Default::default() };

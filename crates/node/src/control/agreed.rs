@@ -69,10 +69,10 @@ impl AgreedState {
         self.current()?.layout.as_deref()
     }
 
-    /// Whether this build supports the peer protocol version.
+    /// Whether this build understands a state with that peer protocol. It serves no data under an
+    /// outdated one, but must still learn of it, to vote on the switch.
     pub(super) fn supports(&self, protocol: u32) -> bool {
-        // States from builds that predate voters record no protocol.
-        protocol == 0 || self.protocols.contains(&protocol)
+        protocol <= *self.protocols.end()
     }
 
     pub(super) fn protocols(&self) -> &RangeInclusive<u32> {

@@ -323,8 +323,8 @@ impl Consensus {
             return None;
         }
         let wants_change = self.changes.has_pending()
-            || identity.data_loss_mut().wants_change(topo)
-            || self.joining.wants_change(topo)
+            || !current.is_outdated()
+                && (identity.data_loss_mut().wants_change(topo) || self.joining.wants_change(topo))
             || self.maintenance.wants_change(topo)
             || self.acceptor.is_decision_overdue(topo);
         if !wants_change {
@@ -352,12 +352,13 @@ impl Consensus {
         if self.changes.has_pending() && current.layout.is_some() && protocol > current.protocol {
             return Some(current.with_protocol(protocol));
         }
-        let next = self
-            .changes
-            .next_state(topo, current, cx)
-            .or_else(|| identity.data_loss_mut().next_state(topo, current))
-            .or_else(|| self.joining.next_state(topo, current, cx))
-            .or_else(|| self.maintenance.next_state(topo, current, cx));
+        let mut next = self.changes.next_state(topo, current, cx);
+        // No data can move before the switch that ends an outdated state.
+        if next.is_none() && !current.is_outdated() {
+            let data_loss = identity.data_loss_mut().next_state(topo, current);
+            next = data_loss.or_else(|| self.joining.next_state(topo, current, cx));
+        }
+        let next = next.or_else(|| self.maintenance.next_state(topo, current, cx));
         // A voter that is down may have accepted a change. Unless this version is decided, even as
         // an unchanged copy, that change could be made days later: a truncation would then delete
         // all that was written in between.

@@ -24,8 +24,7 @@ use super::membership::Membership;
 use super::membership::gc::Obstacles;
 use crate::gc::millis;
 use crate::{
-    ClockFault, Fitness, GC_PROTOCOL, GcCounts, GcReport, GcTimes, Layout, MAX_DRIFT, NodeId,
-    ShardIndex,
+    ClockFault, Fitness, GcCounts, GcReport, GcTimes, Layout, MAX_DRIFT, NodeId, ShardIndex,
 };
 use delays::Delays;
 
@@ -129,10 +128,10 @@ impl Horizon {
         is_alone: bool,
         cx: &mut Context,
     ) {
-        let is_supported = state.current().is_some_and(|it| it.protocol >= GC_PROTOCOL);
+        let has_state = state.current().is_some_and(|current| !current.is_outdated());
         let times = self
             .grace
-            .filter(|_| is_supported)
+            .filter(|_| has_state)
             .map(|grace| self.step(grace, members, state.layout(), fitness, is_alone, cx));
         if times != self.times {
             self.times = times;

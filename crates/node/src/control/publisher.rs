@@ -39,8 +39,10 @@ impl Publisher {
         }
         let mut view = build_view(topo, cx.cluster(), identity)
             .with_fitness(identity.fitness(topo, clock))
-            .with_gc(gc)
-            .with_protocol(topo.current().map_or(0, |current| current.protocol));
+            .with_gc(gc);
+        if let Some(current) = topo.current() {
+            view = view.with_protocol(current.protocol);
+        }
         view.conditions = topo.members.conditions();
         if self.published.as_deref().is_none_or(|published| !published.same_as(&view)) {
             let view = Arc::new(view);
@@ -79,10 +81,13 @@ fn build_view(topo: Topology<'_>, cluster: Option<ClusterId>, identity: &Identit
     let waiting_for = current
         .filter(|current| current.layout.is_none())
         .map(|current| (topo.initial_members().len(), current.plan.nodes as usize));
+    // Without a layout, the shards neither serve nor change their data. Under an outdated state they
+    // would write records that the older release cannot read, before the operator has given it up.
+    let served = current.filter(|current| !current.is_outdated());
     View::new(
         topo.me,
         cluster,
-        current.and_then(|current| current.layout.clone()),
+        served.and_then(|current| current.layout.clone()),
         current.map(|current| Arc::clone(&current.catalog)).unwrap_or_default(),
         members,
         &topo.own().dc,

@@ -19,6 +19,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_gossip as gossip;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::consensus::Consensus;
 use super::consensus::joining::why_not_admitted;
@@ -191,6 +192,7 @@ impl Inspector<'_> {
             // A start script may wait for this node before it starts the next one.
             let has_losses = self.fitness().bar == Some(Bar::Losses);
             current.layout.is_none()
+                || current.is_outdated()
                 || has_losses && why_undecidable_by(self.topo, current).is_some()
         });
         self.accepts_requests()
@@ -204,7 +206,10 @@ impl Inspector<'_> {
 
     fn accepts_requests(&self) -> bool {
         let is_healthy = self.reports.store_failure().is_none() && self.fitness().bar.is_none();
-        is_healthy && self.topo.layout().is_some_and(|layout| self.knows_all_members(layout))
+        let is_outdated = self.topo.current().is_some_and(|current| current.is_outdated());
+        is_healthy
+            && !is_outdated
+            && self.topo.layout().is_some_and(|layout| self.knows_all_members(layout))
     }
 
     /// Whether gossip knows all layout members. Just after bootstrap some may still be unknown, and
@@ -229,6 +234,7 @@ impl Inspector<'_> {
             Some(StoreError::Io(why)) => format!("the node's store has failed: {why}"),
             Some(error) => format!("the node's store has failed: {error}"),
             None if let Some(problem) = self.hung_disk(self.topo.me) => problem.message,
+            None if let Some(why) = self.unfinished_upgrade() => why,
             None if self.cx.cluster().is_none()
                 && let Some(why) = self.consensus.bootstrap().error() =>
             {
@@ -326,8 +332,8 @@ impl Inspector<'_> {
     }
 
     fn redis_placement_warning(&self) -> Option<String> {
-        let current = self.topo.current()?;
-        let default = current.catalog.default_redis_placement(current.protocol);
+        self.topo.current()?;
+        let default = Placement::Single(PartitionId(0));
         let placement = |id| self.topo.members.redis_placement(id).unwrap_or(default);
         let own = placement(self.topo.me);
         self.topo.remaining().find_map(|(member, meta)| {

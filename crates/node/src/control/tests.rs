@@ -4,7 +4,6 @@ mod bench;
 mod bootstrap;
 mod changes;
 mod clock;
-mod compat;
 mod conditions;
 mod data_loss;
 mod defaults;

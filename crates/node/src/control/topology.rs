@@ -11,7 +11,8 @@ use super::context::Context;
 use super::membership::{Member, Membership, candidate};
 use super::{MemberMeta, STATES};
 use crate::{
-    Address, Candidate, Cluster, Layout, NodeId, SAFE_DEFAULTS_PROTOCOL, ViewMember, Voter,
+    Address, Candidate, Cluster, Layout, LayoutMember, NodeId, OLDEST_PROTOCOL,
+    SAFE_DEFAULTS_PROTOCOL, ViewMember, Voter,
 };
 
 /// A read-only snapshot of the cluster, at the time of the current input.
@@ -116,6 +117,11 @@ impl<'a> Topology<'a> {
     /// The newest protocol that all members support, and that the cluster state allows.
     pub(super) fn possible_protocol(&self, current: &Cluster) -> u32 {
         let supported = self.supported_protocol(current);
+        // Data is served again from the oldest protocol on, so nothing that a later one waits for
+        // may delay that switch.
+        if current.is_outdated() {
+            return supported.min(OLDEST_PROTOCOL);
+        }
         // After the switch, an unnamed level needs a majority across all data centres. No keyspace
         // may stop surviving the loss of one before its operator has chosen that.
         if current.keyspaces_that_must_name_levels().next().is_some() {
@@ -133,10 +139,20 @@ impl<'a> Topology<'a> {
 
     /// The newest protocol that all members support; 0 while a layout member is unknown to gossip.
     pub(super) fn supported_protocol(&self, current: &Cluster) -> u32 {
-        let all_are_known =
-            current.members().iter().all(|member| self.members.get(&member.id).is_some());
+        let all_are_known = self.unheard_members(current).next().is_none();
         let protocols = self.staying().map(|(_, meta)| meta.protocol);
         if all_are_known { protocols.min().unwrap_or(0) } else { 0 }
+    }
+
+    /// The members of the layout that gossip does not know, except those that were removed as lost.
+    pub(super) fn unheard_members<'c>(
+        &self,
+        current: &'c Cluster,
+    ) -> impl Iterator<Item = &'c LayoutMember> {
+        let is_removed = |id| current.layout.as_ref().is_some_and(|layout| layout.is_removed(id));
+        let members = current.members().iter();
+        members
+            .filter(move |member| self.members.get(&member.id).is_none() && !is_removed(member.id))
     }
 
     /// Whether a node can get data only through an admin's command: a client without a token may

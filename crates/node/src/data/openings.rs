@@ -9,9 +9,6 @@ use kvorum_vclock::{Dot, Timestamp};
 
 use crate::{ActorId, HINTS_KEYSPACE, Record, StoredKey};
 
-/// The first peer protocol with repair cursors.
-pub const CURSOR_PROTOCOL: u32 = 14;
-
 const MAX_OPENINGS: usize = 64;
 
 /// Another layout of the saved state needs another text, so that older files fail the checksum.

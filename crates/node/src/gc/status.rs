@@ -10,7 +10,7 @@ use crate::NodeId;
 pub struct GcStatus {
     /// This node's grace period.
     pub grace: Duration,
-    /// Whether the cluster uses a peer protocol with garbage collection.
+    /// Whether this node takes part, which it does once it has a current cluster state.
     pub is_started: bool,
     /// The horizon, in milliseconds since the Unix epoch; `None` while a member has announced none.
     pub horizon_ms: Option<u64>,
@@ -56,8 +56,6 @@ pub struct GcHoldup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HoldupReason {
-    /// It runs a version without garbage collection.
-    OlderVersion,
     /// It is down or unreachable.
     Down,
     /// It holds hints that counted towards W.
@@ -94,7 +92,6 @@ impl HoldupReason {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::OlderVersion => "older_version",
             Self::Down => "down",
             Self::CountedHints => "counted_hints",
             Self::WrongClock => "clock_wrong",
@@ -112,9 +109,6 @@ impl HoldupReason {
 
     pub(super) fn message(self, node: &str) -> String {
         let cause = match self {
-            Self::OlderVersion => {
-                "it runs an older version, so collection has not started; upgrade it"
-            }
             Self::Down => "it is down; restart it, or run `kvctl node remove --lost` if it is lost",
             Self::CountedHints => {
                 "it holds hints that counted towards a write quorum; `kvctl hints` shows the \

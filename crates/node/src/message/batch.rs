@@ -22,8 +22,6 @@ use kvorum_vclock::{Dot, Timestamp};
 use super::strong::{KeyRequest, Reply, Vote};
 use crate::{ActorId, Body, ClientResponse, Digest, Op, Record, RowVersion, StoredKey};
 
-/// The first peer protocol with batches.
-pub(crate) const BATCH_PROTOCOL: u32 = 14;
 /// A response has one bit for each request.
 pub(crate) const MAX_REQUESTS: u8 = u64::BITS as u8;
 /// Packing is a copy. A heavier message gets its own frame, which shares the record's bytes.

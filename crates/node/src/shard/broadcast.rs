@@ -24,8 +24,6 @@ use format::{Acknowledgement, FRAME_BYTES, Item, Part};
 pub(crate) use receiver::Receiver;
 use stream::{Queued, Stream};
 
-const BROADCAST_PROTOCOL: u32 = 14;
-
 #[derive(Debug, Default)]
 pub(crate) struct Sender {
     /// The number of the next item.
@@ -108,7 +106,7 @@ impl Sender {
     pub(crate) fn on_response(&mut self, cx: &mut Context, from: NodeId, packed: Bytes) {
         let Ok(response) = Acknowledgement::decode(packed) else { return };
         let Some(stream) = self.streams.get_mut(&from) else { return };
-        if response.receiver != stream.actor.0 || response.sender != cx.options().config.actor.0 {
+        if response.receiver != stream.actor.0 || response.sender != cx.config().actor.0 {
             return;
         }
         for result in response.results {
@@ -197,7 +195,7 @@ impl Sender {
             is_of_range: item.part.is_some_and(|part| has_ranges(cx, KeyspaceId(part.storage_id))),
         };
         let mut topics = Vec::new();
-        if let Some(audience) = &cx.options().audience
+        if let Some(audience) = &cx.config().audience
             && self.streams.values().any(|stream| stream.filter.is_in_use())
         {
             topics.extend(item.messages.iter().map(|message| audience.topics(message)));
@@ -245,13 +243,13 @@ impl Sender {
 }
 
 fn is_enabled(cx: &Context) -> bool {
-    cx.options().audience.is_some() && cx.view().protocol() >= BROADCAST_PROTOCOL
+    cx.config().audience.is_some()
 }
 
 /// A member's current process.
 fn actor_of(cx: &Context, node: NodeId) -> Option<ActorId> {
     if node == cx.me().node {
-        return Some(cx.options().config.actor);
+        return Some(cx.config().actor);
     }
     cx.view().members.get(&node).map(|member| member.actor)
 }
@@ -272,7 +270,7 @@ fn has_ranges(cx: &Context, storage_id: KeyspaceId) -> bool {
 fn removed(cx: &Context, storage_id: KeyspaceId, notice: &Notice) -> Option<Vec<Bytes>> {
     let catalog = &cx.view().catalog;
     let keyspace = catalog.by_storage_id(storage_id)?;
-    let interpreter = cx.options().interpreter.as_ref()?;
+    let interpreter = cx.config().interpreter_by_id(crate::strong::InterpreterId::REDIS)?;
     let notifications = catalog.notifications(keyspace.id);
     if notice.is_eviction {
         return Some(interpreter.evicted(&keyspace.name, notifications, &notice.bytes));

@@ -20,16 +20,14 @@ use kvorum_register::Place;
 use kvorum_ring::PartitionId;
 
 use crate::broadcast::BroadcastMutant;
-use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::data::record::Pruned;
-use crate::message::batch::BATCH_PROTOCOL;
 use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
-    Body, CURSOR_PROTOCOL, ClientRef, ClientResponse, ClockFault, GcMutant, KeyspaceId, Limits,
-    NodeId, Now, Op, Openings, PeerMessage, PeerShard, Phases, PlacementMutant, Record,
-    RepairMutant, Replica, Report, RequestError, RequestPhase, RowVersion, ShardEffect, ShardIndex,
-    ShardOptions, Situations, StoredKey, TraceEvent, View,
+    Body, ClientRef, ClientResponse, ClockFault, GcMutant, KeyspaceId, Limits, NodeId, Now, Op,
+    Openings, PeerMessage, PeerShard, Phases, PlacementMutant, Record, RepairMutant, Replica,
+    Report, RequestError, RequestPhase, RowVersion, ShardConfig, ShardEffect, ShardIndex,
+    Situations, StoredKey, TraceEvent, View,
 };
 use batches::Batches;
 use clock::Clock;
@@ -46,7 +44,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) struct Context {
     now: Now,
     me: PeerShard,
-    options: ShardOptions,
+    config: ShardConfig,
     view: Arc<View>,
     clock: Clock,
     /// PRNG state.
@@ -69,7 +67,7 @@ pub(crate) struct Context {
 }
 
 /// The rules that a simulation has switched off.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Mutants {
     pub(crate) strong: Option<StrongMutant>,
     pub(crate) broadcast: Option<BroadcastMutant>,
@@ -77,6 +75,17 @@ pub(crate) struct Mutants {
     pub(crate) repair: Option<RepairMutant>,
     pub(crate) placement: Option<PlacementMutant>,
     pub(crate) journal: Option<kvorum_journal::Config>,
+}
+
+impl Mutants {
+    const NONE: Self = Self {
+        strong: None,
+        broadcast: None,
+        gc: None,
+        repair: None,
+        placement: None,
+        journal: None,
+    };
 }
 
 /// What happens to the current operation once its handler returns.
@@ -142,8 +151,7 @@ pub(crate) enum NoResponse {
 }
 
 impl Context {
-    pub(crate) fn new(options: ShardOptions, view: Arc<View>) -> Self {
-        let config = &options.config;
+    pub(crate) fn new(config: ShardConfig, view: Arc<View>) -> Self {
         Self {
             now: Now { elapsed: Duration::ZERO, unix_ms: 0 },
             me: PeerShard { node: view.me, shard: config.index },
@@ -151,7 +159,7 @@ impl Context {
             random: config.seed,
             batches: Batches::new(config.seed),
             peers: Peers::new(config.hedge_after),
-            options,
+            config,
             view,
             newer_set_reported_at: Duration::ZERO,
             deadlines: Deadlines::default(),
@@ -159,7 +167,7 @@ impl Context {
             delays: Delays::default(),
             phases: Phases::default(),
             traces: Traces::default(),
-            mutants: Mutants::default(),
+            mutants: Mutants::NONE,
             situations: Situations::default(),
             disposition: Disposition::default(),
             tickets: Tickets::default(),
@@ -191,16 +199,16 @@ impl Context {
         &self.view
     }
 
-    pub(crate) fn options(&self) -> &ShardOptions {
-        &self.options
+    pub(crate) fn config(&self) -> &ShardConfig {
+        &self.config
     }
 
-    pub(crate) fn options_mut(&mut self) -> &mut ShardOptions {
-        &mut self.options
+    pub(crate) fn config_mut(&mut self) -> &mut ShardConfig {
+        &mut self.config
     }
 
     pub(crate) fn limits(&self) -> &Limits {
-        &self.options.config.limits
+        &self.config.limits
     }
 
     pub(crate) fn clock(&mut self) -> &mut Clock {
@@ -225,16 +233,13 @@ impl Context {
 
     /// Whether requests are sent in batches.
     pub(crate) fn is_batching(&self) -> bool {
-        self.options.batches && self.view.protocol() >= BATCH_PROTOCOL
+        self.config.batches
     }
 
     /// The store's openings, if repair uses cursors.
     pub(crate) fn openings(&self) -> Option<&Openings> {
         let has_trees = self.limits().repair_every.is_some() && self.limits().tree_bytes > 0;
-        self.options
-            .openings
-            .as_ref()
-            .filter(|_| has_trees && self.view.protocol() >= CURSOR_PROTOCOL)
+        self.config.openings.as_ref().filter(|_| has_trees)
     }
 
     pub(crate) fn uses_cursors(&self) -> bool {
@@ -243,9 +248,7 @@ impl Context {
 
     /// Whether streams request several pages at once, and are paced apart from other repair.
     pub(crate) fn uses_windows(&self) -> bool {
-        self.options.window_bytes > 0
-            && self.uses_cursors()
-            && self.view.protocol() >= SCALE_PROTOCOL
+        self.config.window_bytes > 0 && self.uses_cursors()
     }
 
     pub(crate) fn phases(&mut self) -> &mut Phases {
@@ -256,8 +259,14 @@ impl Context {
         &mut self.tickets
     }
 
-    pub(crate) fn mutants(&mut self) -> &mut Mutants {
+    #[cfg(feature = "mutants")]
+    pub(crate) fn mutants_mut(&mut self) -> &mut Mutants {
         &mut self.mutants
+    }
+
+    /// Without the feature, the compiler knows that no rule is switched off, and drops the bugs.
+    pub(crate) fn mutants(&self) -> &Mutants {
+        if cfg!(feature = "mutants") { &self.mutants } else { &Mutants::NONE }
     }
 
     /// Number of requests received from clients and other coordinators.
@@ -271,23 +280,23 @@ impl Context {
 
     /// Whether a simulation has switched off this rule of strong keyspaces.
     pub(crate) fn omits(&self, rule: StrongMutant) -> bool {
-        self.mutants.strong == Some(rule)
+        self.mutants().strong == Some(rule)
     }
 
     pub(crate) fn omits_gc(&self, rule: GcMutant) -> bool {
-        self.mutants.gc == Some(rule)
+        self.mutants().gc == Some(rule)
     }
 
     pub(crate) fn omits_repair(&self, rule: RepairMutant) -> bool {
-        self.mutants.repair == Some(rule)
+        self.mutants().repair == Some(rule)
     }
 
     pub(crate) fn journal_override(&self) -> Option<kvorum_journal::Config> {
-        self.mutants.journal
+        self.mutants().journal
     }
 
     pub(crate) fn omits_placement(&self, rule: PlacementMutant) -> bool {
-        self.mutants.placement == Some(rule)
+        self.mutants().placement == Some(rule)
     }
 
     pub(crate) fn send_local(&mut self, local: Local) {
@@ -355,7 +364,7 @@ impl Context {
     /// Sends a response.
     pub(crate) fn send(&mut self, to: PeerShard, message: Body) {
         debug_assert!(!message.is_request());
-        if !(self.options.batches && self.batches.add_response(to, &message)) {
+        if !(self.config.batches && self.batches.add_response(to, &message)) {
             self.route(to, RowVersion::default(), Duration::MAX, message);
         }
     }
@@ -396,7 +405,7 @@ impl Context {
     }
 
     fn owner(&self, partition: PartitionId) -> ShardIndex {
-        ShardIndex((usize::from(partition.0) % self.options.config.shards) as u16)
+        ShardIndex((usize::from(partition.0) % self.config.shards) as u16)
     }
 
     fn route(&mut self, to: PeerShard, row: RowVersion, until: Duration, message: Body) {

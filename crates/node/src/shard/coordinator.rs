@@ -117,7 +117,7 @@ pub(crate) fn start_request(
     spread: usize,
 ) -> Started {
     if let Some(attempt) = request.operation.attempt_mut() {
-        let actor = env.cx.options().config.actor;
+        let actor = env.cx.config().actor;
         env.state.started_writes.recognise(attempt, actor, env.cx.now().elapsed);
     }
     let view = Arc::clone(env.cx.view());

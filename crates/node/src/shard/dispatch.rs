@@ -47,7 +47,7 @@ impl Shard {
         self.parts.cx.batches().needs_flush() || self.parts.leader.state().has_scheduled()
     }
 
-    /// Sends the [batches](crate::ShardOptions::batches) that have been collected. Call it whenever
+    /// Sends the [batches](crate::ShardConfig::batches) that have been collected. Call it whenever
     /// no further input is ready.
     pub fn flush(&mut self, out: &mut impl Extend<ShardEffect>) {
         while self.parts.leader.state().has_scheduled() {
@@ -106,8 +106,8 @@ impl Shard {
             ShardInput::ScannedChanges { op, result } => dispatch!(self, op, on_changes(result)),
             ShardInput::Backfilled { left_out } => self.backfilled(left_out),
             ShardInput::VerifyRate(rate) => {
-                if cx.options().verify_rate > 0 {
-                    cx.options_mut().verify_rate = rate.get();
+                if cx.config().verify_rate > 0 {
+                    cx.config_mut().verify_rate = rate.get();
                 }
             }
             ShardInput::Durable(seq) => self.durable(seq),
@@ -128,11 +128,11 @@ impl Shard {
             ShardInput::PeerLost(node) => self.peer_lost(node),
             ShardInput::Repair { run } => self.repair.everything(&mut self.parts.repair(), run),
             ShardInput::RepairRate(rate) => {
-                cx.options_mut().config.limits.repair_rate = rate;
+                cx.config_mut().limits.repair_rate = rate;
                 self.repair.on_rate_change(&mut self.parts.repair());
             }
             ShardInput::TransferRate(rate) => {
-                cx.options_mut().config.limits.transfer_rate = rate;
+                cx.config_mut().limits.transfer_rate = rate;
                 self.repair.on_rate_change(&mut self.parts.repair());
             }
             ShardInput::View(view) => self.adopt(&view),

@@ -78,9 +78,7 @@ impl Keeper {
 
 /// Call once the store is open.
 pub(crate) fn start(env: &mut Env<'_>) {
-    if env.cx.options().histories {
-        env.spawn(Load::default());
-    }
+    env.spawn(Load::default());
 }
 
 pub(crate) fn adopt_view(env: &mut Env<'_>, before: &View) {

@@ -204,7 +204,7 @@ pub enum ShardInput {
         /// The page that was read.
         result: Result<ChangePage, StoreError>,
     },
-    /// Changes [`ShardOptions::verify_rate`], unless that is 0.
+    /// Changes [`ShardConfig::verify_rate`], unless that is 0.
     VerifyRate(NonZeroU64),
 }
 
@@ -311,7 +311,7 @@ pub enum ShardEffect {
     /// those whose key is stored, and any others. The shard writes none of the new keys meanwhile.
     /// No crash may keep the rows without the appends that were reported as durable before.
     Backfill(Arc<Rows>),
-    /// Read one page of the keys that were appended or erased in [`ShardOptions::unsaved`].
+    /// Read one page of the keys that were appended or erased in [`ShardConfig::unsaved`].
     #[non_exhaustive]
     ScanChanges {
         /// The operation id to return in [`ShardInput::ScannedChanges`].
@@ -486,44 +486,20 @@ pub struct ShardConfig {
     pub limits: Limits,
     /// PRNG seed.
     pub seed: u64,
-}
-
-impl ShardConfig {
-    /// The lowest hint timestamp for a node's `boot`th process. Earlier processes may have numbered
-    /// hints up to `ceiling`, the durable clock high-water mark. A short-lived process does not
-    /// raise that mark, so each boot gets its own millisecond above it.
-    #[must_use]
-    pub fn floor(ceiling: Timestamp, boot: u64) -> Timestamp {
-        Timestamp::from_parts(ceiling.millis().saturating_add(boot % STARTS_MS), 0)
-    }
-}
-
-/// What a shard is created with. A later kind of [`ShardEffect`] has to be switched on here,
-/// because an older caller cannot execute it.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct ShardOptions {
-    /// The shard's identity and limits.
-    pub config: ShardConfig,
     /// Memory for the versions of `lww` and strong values, at 64 bytes per key: 1 MiB. Overwriting
     /// such a value, or confirming it to a reader, then usually needs no [`ShardEffect::Load`].
     /// Unless this is 0, the caller must change the shard's keys only as it asks, but may drop
     /// retired keyspaces and expired values.
     pub version_cache_bytes: usize,
-    /// Whether partitions that have moved away are dropped with [`ShardEffect::DeleteRanges`], as
-    /// by default, or with one [`ShardEffect::Erase`] per key.
-    pub range_deletes: bool,
     /// The function that evaluates [`Update::Call`](crate::strong::Update::Call). All nodes must
     /// use the same one.
     pub evaluator: Option<Evaluator>,
-    /// The same for [procedures](crate::ClientOperation::procedure) with [`InterpreterId::REDIS`].
-    pub interpreter: Option<Arc<dyn Interpreter>>,
-    /// The interpreters with other ids.
-    pub(crate) other_interpreters: BTreeMap<InterpreterId, Arc<dyn Interpreter>>,
+    /// The same for [procedures](crate::ClientOperation::procedure), by their interpreter's id.
+    pub interpreters: BTreeMap<InterpreterId, Arc<dyn Interpreter>>,
     /// Switches on [broadcasts](crate::broadcast), for which all shards of all nodes need one.
     pub audience: Option<Arc<dyn Audience>>,
     /// Whether messages to a peer are collected in batches, which the caller must then
-    /// [flush](crate::Shard::flush). Off by default. A shard serves batches either way.
+    /// [flush](crate::Shard::flush). On by default. A shard serves batches either way.
     pub batches: bool,
     /// For a store with sequence numbers. It switches on repair with cursors and background
     /// verification, and with them [`ShardEffect::ReadSequence`], [`ShardEffect::ScanSince`] and
@@ -544,31 +520,40 @@ pub struct ShardOptions {
     pub verify_interval: Duration,
     /// A stream saves its position after this many bytes: 64 MiB.
     pub resume_bytes: u64,
-    /// Keeps the [histories](crate::strong::history) of journals apart, and switches on
-    /// [`ShardEffect::HistoryReport`]. Off by default, and must be the same on all nodes.
-    pub histories: bool,
     /// The size of the data in a row's pages, for keyspaces with a size limit; by default 0. All
     /// nodes must use the same function.
     pub paged_bytes: fn(&kvorum_journal::Row) -> u64,
     /// The memory in which all shards of this node together note the keys that are in use: 1 MiB.
     pub sketch_bytes: u64,
-    /// Whether the probes of a busy node get more time. `Shard::new` keeps its released timing.
-    pub(crate) adapts_probes: bool,
 }
 
-impl ShardOptions {
-    /// The default options.
+impl ShardConfig {
+    /// The lowest hint timestamp for a node's `boot`th process. Earlier processes may have numbered
+    /// hints up to `ceiling`, the durable clock high-water mark. A short-lived process does not
+    /// raise that mark, so each boot gets its own millisecond above it.
     #[must_use]
-    pub fn new(config: ShardConfig) -> Self {
+    pub fn floor(ceiling: Timestamp, boot: u64) -> Timestamp {
+        Timestamp::from_parts(ceiling.millis().saturating_add(boot % STARTS_MS), 0)
+    }
+
+    /// The settings of a node's only shard. `seed` must differ between processes.
+    #[must_use]
+    pub fn new(actor: ActorId, seed: u64) -> Self {
         Self {
-            config,
+            index: ShardIndex(0),
+            shards: 1,
+            actor,
+            clock_floor: Timestamp::MIN,
+            max_drift_ms: crate::gc::millis(crate::MAX_DRIFT),
+            hedge_after: Duration::from_millis(50),
+            limits: Limits::default(),
+            seed,
             version_cache_bytes: 1 << 20,
-            range_deletes: true,
             evaluator: None,
-            interpreter: None,
-            other_interpreters: BTreeMap::new(),
+
+            interpreters: BTreeMap::new(),
             audience: None,
-            batches: false,
+            batches: true,
             openings: None,
             saved: None,
             unsaved: None,
@@ -576,38 +561,23 @@ impl ShardOptions {
             verify_rate: 4 << 20,
             verify_interval: Duration::from_secs(7 * 24 * 3600),
             resume_bytes: 64 << 20,
-            histories: false,
             paged_bytes: |_| 0,
             sketch_bytes: 1 << 20,
-            adapts_probes: true,
-        }
-    }
-
-    /// Registers an interpreter, in place of any other with that id.
-    pub fn set_interpreter(&mut self, id: InterpreterId, interpreter: Arc<dyn Interpreter>) {
-        if id == InterpreterId::REDIS {
-            self.interpreter = Some(interpreter);
-        } else {
-            self.other_interpreters.insert(id, interpreter);
         }
     }
 
     pub(crate) fn interpreter_by_id(&self, id: InterpreterId) -> Option<&Arc<dyn Interpreter>> {
-        if id == InterpreterId::REDIS {
-            self.interpreter.as_ref()
-        } else {
-            self.other_interpreters.get(&id)
-        }
+        self.interpreters.get(&id)
     }
 
     /// The interpreter that owns the rows with this tag.
     pub(crate) fn interpreter_by_tag(&self, tag: u32) -> Option<&Arc<dyn Interpreter>> {
-        let owner = self.other_interpreters.values().find(|other| other.owns_tag(tag));
-        owner.or(self.interpreter.as_ref())
+        let owner = self.interpreters.values().find(|interpreter| interpreter.owns_tag(tag));
+        owner.or_else(|| self.interpreters.get(&InterpreterId::REDIS))
     }
 
     /// The interpreter with the lowest id.
     pub(crate) fn first_interpreter(&self) -> Option<&Arc<dyn Interpreter>> {
-        self.interpreter.as_ref().or_else(|| self.other_interpreters.values().next())
+        self.interpreters.values().next()
     }
 }

@@ -38,7 +38,7 @@ use kvorum_ring::{PartitionId, Placement};
 use crate::shard::context::{Context, Local, Origin};
 use crate::shard::operation::{InFlight, Layer, LayerEnv};
 use crate::strong::command::{Command, Outcome};
-use crate::strong::{CALL_PROTOCOL, KeyCommand, MAX_CALL_BYTES, Update};
+use crate::strong::{KeyCommand, MAX_CALL_BYTES, Update};
 use crate::{
     Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, Op,
     PAIR_BYTES_RANGE, RequestError, StoredKey,
@@ -161,20 +161,7 @@ pub(crate) fn start_strong(
     }
     let KeyCommand { key, command, mut attempt, hops, .. } = KeyCommand::of(request)
         .ok_or_else(|| invalid("a strong keyspace takes no causal context; omit it"))?;
-    // A peer has checked the protocol itself, and may have learnt of the switch before this node.
-    if !matches!(origin, Origin::Peer(_)) {
-        admission::admit_interpreter(env.cx, &command)?;
-    }
     match command.update() {
-        Some(Update::Call { .. } | Update::SetTyped { .. })
-            if !matches!(origin, Origin::Peer(_)) && env.cx.view().protocol() < CALL_PROTOCOL =>
-        {
-            let why = format!(
-                "Redis commands and typed values need peer protocol {CALL_PROTOCOL}: upgrade \
-                 all nodes first"
-            );
-            return Err(RequestError::new(FailureKind::Precondition, why));
-        }
         Some(update) if update.is_call() && update.bytes() > MAX_CALL_BYTES => {
             return Err(invalid("the commands for one key exceed 2 MiB; split them"));
         }

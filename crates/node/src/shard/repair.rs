@@ -113,7 +113,7 @@ impl Outcome {
             Self::Targets(targets) => targets.as_ref().map(|_| 16),
             Self::Compared(compared) => compared.as_ref().map(|compared| compared.bytes),
             Self::Fetched(fetched) => fetched.as_ref().map(|fetched| fetched.bytes),
-            Self::Cleared(cleared) => cleared.as_ref().map(|cleared| cleared.bytes),
+            Self::Cleared(cleared) => cleared.as_ref().map(|_| 0),
             Self::Scrubbed(page) => page.as_ref().map(|page| page.examined_bytes),
             Self::TargetLost => None,
             Self::CursorsLoaded | Self::Wanted(..) | Self::Agreed(..) | Self::Pull(..) => Some(0),

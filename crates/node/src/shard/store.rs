@@ -114,10 +114,10 @@ pub(crate) enum Source {
 
 impl Store {
     pub(crate) fn new(cx: &Context) -> Self {
-        let ShardConfig { limits, seed, shards, .. } = cx.options().config;
+        let ShardConfig { limits, seed, shards, .. } = *cx.config();
         let overlay = Overlay::new(seed, cx.me().node);
         Self {
-            versions: Versions::new(cx.options().version_cache_bytes, overlay.hasher()),
+            versions: Versions::new(cx.config().version_cache_bytes, overlay.hasher()),
             overlay,
             log: Log::new(cx.me().node),
             trees: Trees::new(limits.repair_every.map_or(0, |_| limits.tree_bytes), shards),

@@ -9,17 +9,12 @@ use kvorum_vclock::Timestamp;
 use super::update::Status;
 use crate::{ClientRequest, ClientResponse, HINTS_KEYSPACE, KeyspaceId, View};
 
-/// The first peer protocol in which every update can have an anchor.
-pub const ANCHOR_PROTOCOL: u32 = 14;
 /// The storage id of an anchor under which nothing can run.
 pub(crate) const NO_STORAGE_ID: KeyspaceId = HINTS_KEYSPACE;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Anchor {
     pub(crate) storage_id: KeyspaceId,
     pub(crate) version: Timestamp,
-    /// Whether this is a call's anchor from before [`ANCHOR_PROTOCOL`]. Its version is a committed
-    /// one of the key, and leaders check it only for retries.
-    pub(crate) is_legacy: bool,
 }
 
 /// An anchor that a client attaches to all attempts of a write, in any strong keyspace.
@@ -33,13 +28,12 @@ pub struct ClientAnchor {
 }
 
 impl ClientAnchor {
-    /// The anchor for writes that start now, once all members support anchors.
+    /// The anchor for writes that start now; `None` while the node has no layout.
     #[must_use]
     pub fn issue(view: &View, unix_ms: u64) -> Option<Self> {
-        (view.protocol() >= ANCHOR_PROTOCOL).then(|| Self {
-            epoch: view.catalog.storage_epoch(),
-            version: version_before(unix_ms).to_bits(),
-        })
+        view.layout.as_ref()?;
+        let version = version_before(unix_ms).to_bits();
+        Some(Self { epoch: view.catalog.storage_epoch(), version })
     }
 
     /// Adds the anchor to a write, if its keyspace is strong.
@@ -49,7 +43,6 @@ impl ClientAnchor {
             request.anchor = Some(Anchor {
                 storage_id: storage_id.unwrap_or(NO_STORAGE_ID),
                 version: Timestamp::from_bits(self.version),
-                is_legacy: false,
             });
         }
     }

@@ -4,8 +4,6 @@ use bytes::Bytes;
 
 use super::Entry;
 
-/// The first peer protocol with calls and typed values.
-pub const CALL_PROTOCOL: u32 = 12;
 /// The maximum size of a call.
 pub const MAX_CALL_BYTES: usize = (2 << 20) + (64 << 10);
 /// The maximum size of a call's output.

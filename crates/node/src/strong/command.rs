@@ -96,9 +96,8 @@ impl ClientResponse {
     pub fn into_updated(self) -> Result<Updated, RequestError> {
         let Outcome { status, version, expires_at_ms, output, found, replicas } =
             self.into_outcome()?;
-        let refuse = |cause, why| {
-            let message = format!("cannot increment the key: {why}");
-            Err(RequestError::new(FailureKind::Precondition, message).with_cause(cause))
+        let refuse = |cause, why: &str| {
+            Err(RequestError::new(FailureKind::Precondition, why).with_cause(cause))
         };
         let version = version.to_bits();
         let applied = Updated {

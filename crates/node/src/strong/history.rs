@@ -13,9 +13,6 @@ use crate::{
     ShardIndex, StoreError, StoredKey,
 };
 
-/// The first peer protocol in which journals have histories.
-pub const HISTORY_PROTOCOL: u32 = 15;
-
 /// In the internal keyspace, a register of an abandoned copy has the key `9 | id (8) | register`.
 const REGISTERS: u8 = 9;
 const PREFIX_BYTES: usize = 1 + 8;

@@ -19,8 +19,6 @@ use super::update::{Entry, Status};
 use crate::data::record::History;
 use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
 
-/// The first peer protocol whose leaders can replay splices and lazily flushed commits.
-pub(crate) const SPLICE_PROTOCOL: u32 = 15;
 /// The label of [`Control::announce_journal_memory`](crate::Control::announce_journal_memory).
 pub(crate) const MEMORY_LABEL: &str = "journal-memory";
 

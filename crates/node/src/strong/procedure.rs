@@ -14,9 +14,6 @@ use super::command::{Command, KeyCommand};
 use super::{CallInput, Evaluation, Update};
 use crate::{Attempt, ClientOperation, KeyspaceId, Record, StoredKey};
 
-/// The first peer protocol with interpreters other than [`InterpreterId::REDIS`].
-pub const INTERPRETER_PROTOCOL: u32 = 15;
-
 /// Identifies an [`Interpreter`] on all nodes of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InterpreterId(u32);
@@ -38,7 +35,7 @@ impl InterpreterId {
 }
 
 /// Gives procedures and calls their meaning on a leader. All nodes must
-/// [register](crate::ShardOptions::set_interpreter) the same ones, under the same ids.
+/// [register](crate::ShardConfig::set_interpreter) the same ones, under the same ids.
 pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     /// Decodes the input of an [`Invocation`]. Also returns the keys to load beforehand.
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)>;
@@ -90,7 +87,7 @@ pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
 
     /// Evaluates a [call](ClientOperation::call), under the rules of an
     /// [`Evaluator`](super::Evaluator). `None` rejects it. The calls of [`InterpreterId::REDIS`] go
-    /// to [`ShardOptions::evaluator`](crate::ShardOptions::evaluator) instead.
+    /// to [`ShardConfig::evaluator`](crate::ShardConfig::evaluator) instead.
     fn evaluate(&self, _call: &Bytes, _input: CallInput<'_>) -> Option<Evaluation> {
         None
     }

@@ -1,6 +1,5 @@
 //! The released API, decoder properties, and models of lost disks and partition moves.
 
-mod compat;
 mod decoders;
 mod lost_disks;
 mod moves;

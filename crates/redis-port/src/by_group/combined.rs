@@ -10,7 +10,6 @@ use kvorum_frontend::memory::{Cost, Permit, VALUE_COPIES};
 use kvorum_frontend::{DEFAULT_TIMEOUT, Outcome, Part, Right, Session, lock};
 use kvorum_node::FailureKind;
 use kvorum_redis::{Attribute, Reply};
-use kvorum_redis_leader::call::PROTOCOL;
 use kvorum_redis_leader::tier::weight;
 use kvorum_redis_leader::{Database, Resolved, check_key};
 use kvorum_ring::Placement;
@@ -93,10 +92,7 @@ fn admit(
     let group = client.shared.host.with_view(|view| {
         let keyspace = view.catalog.by_name(database.keyspace())?.id;
         let placement = view.catalog.placement(keyspace);
-        if view.protocol() < PROTOCOL
-            || placement == Placement::Key
-            || !view.catalog.is_strong(keyspace)
-        {
+        if placement == Placement::Key || !view.catalog.is_strong(keyspace) {
             return None;
         }
         let range = match placement {

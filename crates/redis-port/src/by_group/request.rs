@@ -11,9 +11,7 @@ use kvorum_node::strong::Invocation;
 use kvorum_node::{Attempt, ClientOperation};
 use kvorum_redis::database::Settings;
 use kvorum_redis::{Attribute, Error, Exhausted, Reason, Reply};
-use kvorum_redis_leader::call::{
-    GroupCall, Mode, Output, PROTOCOL, Stamp, Verdict, Words, decode_replies,
-};
+use kvorum_redis_leader::call::{GroupCall, Mode, Output, Stamp, Verdict, Words, decode_replies};
 use kvorum_redis_leader::footprint::Footprint;
 use kvorum_redis_leader::tier::Tier;
 use kvorum_redis_leader::unit::{Empty, Scope, Stop};
@@ -65,10 +63,8 @@ pub(crate) async fn run(
 ) -> Result<Option<Vec<Reply>>, Fault> {
     let mut key = group_key(db, steps, watched)?;
     let limits = db.client.account.limits();
-    let is_upgraded = db.with_view(|view| view.protocol() >= PROTOCOL);
-    let mut may_use_reserve = is_upgraded && may_add_nothing(steps, mode);
-    let KeyPlan { count, bytes: key_bytes, loads_on_demand } =
-        plan_keys(limits, steps, watched, is_upgraded)?;
+    let mut may_use_reserve = may_add_nothing(steps, mode);
+    let KeyPlan { count, bytes: key_bytes, loads_on_demand } = plan_keys(limits, steps, watched)?;
     let words = |Prepared { args, script, .. }: &Prepared| {
         let mut args = args.clone();
         if let Some(script) = script {
@@ -129,7 +125,7 @@ pub(crate) async fn run(
                 return Box::pin(run_on_nothing(db, steps, mode)).await.map(Some);
             }
             // Deleting or counting keys does not need their values in memory together.
-            Ok(Sent::TooLarge) if is_upgraded && !call.loads_on_demand => {
+            Ok(Sent::TooLarge) if !call.loads_on_demand => {
                 call.loads_on_demand = true;
                 continue;
             }
@@ -264,17 +260,12 @@ struct KeyPlan {
 }
 
 /// The leader loads all keys before it runs a command, if they fit.
-fn plan_keys(
-    limits: Limits,
-    steps: &[Prepared],
-    watched: &[Stamp],
-    can_load_on_demand: bool,
-) -> Result<KeyPlan, TooLarge> {
+fn plan_keys(limits: Limits, steps: &[Prepared], watched: &[Stamp]) -> Result<KeyPlan, TooLarge> {
     let keys = || declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
     let most = most_keys(limits);
     let count = keys().count();
     let loads_on_demand = count > most && BTreeSet::from_iter(keys()).len() > most;
-    if loads_on_demand && (!can_load_on_demand || count * BYTES_PER_UNLOADED_KEY > limits.command) {
+    if loads_on_demand && count * BYTES_PER_UNLOADED_KEY > limits.command {
         return Err(limits.too_large(FEWER_KEYS));
     }
     let bytes = count.min(most).saturating_sub(CONCURRENT_KEYS) * BYTES_PER_KEY;

@@ -8,7 +8,6 @@ use kvorum_redis_leader::envelope::Envelope;
 use kvorum_redis_leader::tier::{Replies, weight};
 use kvorum_redis_leader::{check_key, envelope};
 
-use super::compat;
 use crate::db::Db;
 use crate::fault::{Fault, malformed};
 
@@ -25,14 +24,10 @@ pub(crate) async fn call(
     }
     let copies = VALUE_COPIES * bytes;
     let mut cost = Cost::Request(copies + program.steps.len() * size_of::<Reply>());
-    let has_envelope = db.with_view(|view| view.protocol() >= envelope::PROTOCOL);
     let updated = loop {
         let permit = db.acquire(cost).await?;
-        let mut call = program.encode();
-        if has_envelope {
-            let reply_bytes = permit.bytes.saturating_sub(copies) + permit.slack;
-            call = Envelope { is_contended, reply_bytes }.wrap(&call);
-        }
+        let reply_bytes = permit.bytes.saturating_sub(copies) + permit.slack;
+        let call = Envelope { is_contended, reply_bytes }.wrap(&program.encode());
         let bytes = key.len() + call.len();
         let update = Update::Call { call, needs_space: program.needs_space() };
         let mut updated = db.update(key, update, bytes).await?;
@@ -47,12 +42,7 @@ pub(crate) async fn call(
         let why = "the command has run, but its reply was lost when the key's leader changed";
         return Err(Fault::Indeterminate(why.to_owned(), None));
     }
-    let mut outcome = Outcome::decode(&updated.output).map_err(|_| malformed())?;
-    if !has_envelope && let Outcome::Replies(replies) = &mut outcome {
-        for reply in replies {
-            compat::restore_reasons(reply);
-        }
-    }
+    let outcome = Outcome::decode(&updated.output).map_err(|_| malformed())?;
     match outcome {
         Outcome::Replies(mut replies) if replies.len() != program.steps.len() => {
             Err(match replies.pop() {

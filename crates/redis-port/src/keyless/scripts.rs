@@ -8,7 +8,7 @@ use kvorum_node::strong::{Condition, Expiry, Update};
 use kvorum_redis::{Attribute, Command, Error, Reason, Reply};
 use kvorum_redis_leader::messages::{Answer, Question};
 use kvorum_redis_leader::script_cache::Storage;
-use kvorum_redis_leader::{Database, ScriptSource, call, keys_and_arguments};
+use kvorum_redis_leader::{Database, ScriptSource, keys_and_arguments};
 use kvorum_script::sha1_hex;
 use prost::Message;
 
@@ -108,12 +108,9 @@ pub(crate) async fn kill(db: Db<'_>) -> Result<Reply, Fault> {
         return Err(NOT_BUSY.into());
     };
     let mut has_killed = db.shared().leading.running.kill(&kill_in);
-    // The leaders of older versions cannot stop a script, but limit it to two seconds.
-    if db.with_view(|view| view.protocol() >= call::PROTOCOL) {
-        let question = Question { kill_in, ..Question::default() };
-        for answer in pubsub::ask_all(db.with(first), question.encode_to_vec().into()).await? {
-            has_killed |= Answer::decode(answer).is_ok_and(|answer| answer.has_killed);
-        }
+    let question = Question { kill_in, ..Question::default() };
+    for answer in pubsub::ask_all(db.with(first), question.encode_to_vec().into()).await? {
+        has_killed |= Answer::decode(answer).is_ok_and(|answer| answer.has_killed);
     }
     if has_killed { Ok(Reply::OK) } else { Err(NOT_BUSY.into()) }
 }

@@ -14,9 +14,9 @@ use kvorum_journal::{Changes, Cursor, Watch};
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
-    FailureKind, KeyRange, KeyspaceChange, KeyspaceId, Layout, LayoutMember, Limits, NodeId, Now,
-    Page, Record, RequestError, ScanPage, Secret, Shard, ShardConfig, ShardEffect, ShardIndex,
-    ShardInput, ShardOptions, StoredKey, View, ViewMember,
+    FailureKind, KeyRange, KeyspaceChange, KeyspaceId, Layout, LayoutMember, NodeId, Now, Page,
+    Record, RequestError, ScanPage, Secret, Shard, ShardConfig, ShardEffect, ShardInput, StoredKey,
+    View, ViewMember,
 };
 use kvorum_ring::{Partitions, Placement, Replication};
 use tokio::sync::{oneshot, watch};
@@ -70,7 +70,7 @@ fn view(catalog: Catalog) -> Arc<View> {
     };
     let view =
         View::new(ME, None, Some(layout.into()), catalog.into(), [(ME, member)].into(), "dc", None);
-    Arc::new(view.with_protocol(kvorum_node::strong::INTERPRETER_PROTOCOL))
+    Arc::new(view)
 }
 
 impl OneShard {
@@ -91,18 +91,9 @@ impl OneShard {
             Self { facts, placement, started: Instant::now(), stopping: watch::Sender::new(false) };
         let bound: Vec<_> = protocol.ports().listens.iter().map(|listen| listen.address).collect();
         let service = protocol.start(Arc::new(host.clone()), &bound);
-        let mut options = ShardOptions::new(ShardConfig {
-            index: ShardIndex(0),
-            shards: 1,
-            actor: ActorId(1),
-            clock_floor: kvorum_vclock::Timestamp::MIN,
-            max_drift_ms: 30_000,
-            hedge_after: Duration::from_secs(1),
-            limits: Limits::default(),
-            seed: 1,
-        });
+        let mut options = ShardConfig::new(ActorId(1), 1);
         service.equip(&mut options, Arc::new(host.clone()));
-        let shard = Shard::with_options(options, view(Catalog::found(Secret([7; 32]))));
+        let shard = Shard::new(options, view(Catalog::found(Secret([7; 32]))));
         let mut node = Node {
             host: host.clone(),
             shard,
@@ -228,7 +219,7 @@ impl Host for OneShard {
         Box::pin(async {})
     }
 
-    fn new_database_placement(&self, _: &View) -> Placement {
+    fn new_database_placement(&self) -> Placement {
         self.placement
     }
 

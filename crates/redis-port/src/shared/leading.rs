@@ -64,12 +64,9 @@ impl Leading {
     }
 
     pub(crate) fn interpreter(self: &Arc<Self>, shard: Arc<dyn ShardAccess>) -> RedisInterpreter {
-        RedisInterpreter(Arc::new(Leader {
-            services: Arc::new(OnShard { leading: Arc::clone(self), shard }),
-            scripts: Arc::clone(&self.scripts),
-            command_bytes: self.limits.command,
-            mutant: None,
-        }))
+        let services = Arc::new(OnShard { leading: Arc::clone(self), shard });
+        let leader = Leader::new(services, Arc::clone(&self.scripts), self.limits.command);
+        RedisInterpreter(Arc::new(leader))
     }
 }
 

@@ -360,7 +360,7 @@ pub(crate) fn with_view<T>(f: impl FnOnce(&View) -> T) -> T {
     })
 }
 
-/// The anchor for a client's next writes, if the cluster supports anchors.
+/// The anchor for a client's next writes, once this node has a layout.
 pub(crate) fn anchor() -> Option<ClientAnchor> {
     shard_loop::with(|shard| ClientAnchor::issue(shard.view(), shard.clock().now().unix_ms))
 }

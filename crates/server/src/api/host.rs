@@ -89,8 +89,8 @@ impl Host for ProtocolHost {
         Box::pin(async move { drop(self.node.control.send(ControlEvent::Label(name, text)).await) })
     }
 
-    fn new_database_placement(&self, view: &View) -> Placement {
-        self.node.new_database_placement(view)
+    fn new_database_placement(&self) -> Placement {
+        self.node.new_database_placement()
     }
 
     fn current_catalog(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, Failure>> {

@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use kvorum_auth::{Security, SecurityError};
 use kvorum_node::{BackupRecord, BadBackupRecord};
-use kvorum_wire::internal::v1;
 use kvorum_wire::limits::Limited;
+use kvorum_wire::v1;
 use prost::Message;
 
 use crate::codec::security::{security_from_wire, security_state};

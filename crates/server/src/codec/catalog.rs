@@ -12,7 +12,7 @@ use kvorum_node::{
 use kvorum_quorum::Level;
 use kvorum_redis::Notifications;
 use kvorum_ring::{PartitionId, Placement};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use self::ranges::{ranges_from_wire, ranges_to_wire};
 use crate::codec::backup::{backup_from_wire, backup_to_wire};
@@ -291,7 +291,8 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         security: security_to_wire(catalog.security()),
         last_backup: catalog.last_backup().map(backup_to_wire),
         failed_conversion: catalog.failed_conversion().map(|id| id.0),
-        redis_placement: catalog.redis_placement().to_number(),
+        // Nodes of 0.3.0 give this placement to a new Redis database.
+        redis_placement: Placement::Single(PartitionId(0)).to_number(),
         conversion: catalog.conversion().map(|conversion| v1::Conversion {
             keyspace: conversion.keyspace.0,
             placement: conversion.placement.to_number(),
@@ -357,8 +358,7 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
             decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;
         }
     }
-    decoded = decoded
-        .with_redis_placement(Placement::from_number(catalog.redis_placement).unwrap_or_default());
+
     Ok(decoded.with_failed_conversion(catalog.failed_conversion.map(KeyspaceId)))
 }
 

@@ -12,7 +12,7 @@ use kvorum_node::{
 use kvorum_paxos::{Acceptor, Answer, Ballot, Request};
 use kvorum_quorum::ReplicaSet;
 use kvorum_ring::{PartitionId, Partitions, Replication};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::codec::catalog::{BadCatalog, catalog_from_wire, catalog_to_wire};
 

@@ -6,7 +6,7 @@ use kvorum_gossip::{self as gossip, DecodeError};
 use kvorum_node::control::Remembered;
 use kvorum_node::{ActorId, ClusterId, ControlBody, ControlMessage, DirectoryId, NodeId};
 use kvorum_vclock::Timestamp;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use v1::control_frame::Body as Wire;
 
 use crate::codec::cluster::{
@@ -29,7 +29,7 @@ pub(crate) enum BadControl {
     Cluster(#[from] BadCluster),
 }
 
-/// Overhead that the frame, its MAC and their headers add to a gossip message, excluding the
+/// Overhead that the frame and its headers add to a gossip message, excluding the
 /// sender's address.
 const FRAME_BYTES: usize = 96;
 /// The maximum size of a gossip message on the wire, including its frame.
@@ -213,9 +213,8 @@ mod tests {
             clock_ms: 1 << 62,
             body,
         };
-        let sealed = crate::peer::seal::Seal::new(&[crate::peer::cluster_key::ClusterKey([7; 32])]);
         let frame = prost::Message::encode_to_vec(&control_frame(message));
-        let frames = v1::ControlFrames { frames: vec![sealed.seal(frame.into())] };
+        let frames = v1::ControlFrames { frames: vec![v1::SealedFrame { frame: frame.into() }] };
         let bytes = prost::Message::encoded_len(&frames);
         assert!(bytes <= MAX_WIRE_BYTES, "{bytes} bytes");
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvorum_node::codec::{BadFrame, shard_of};
 pub(crate) use kvorum_node::codec::{is_request, keys_to_load};
 use kvorum_node::{PeerMessage, RowVersion, ShardIndex};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use v1::frame::Message as Wire;
 
 /// A decoded frame. For a response, `shard` is the requesting shard.

@@ -3,7 +3,7 @@
 pub(crate) mod causes;
 pub(crate) mod peer;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::report::{
     BigKey, CacheStats, ClientConnection, ClusterEvent, Diagnostics, DiskParts, HistoryPoint,

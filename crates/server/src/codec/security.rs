@@ -5,8 +5,8 @@ use std::sync::Arc;
 use kvorum_auth::{
     Access, Grant, Policy, RateLimits, Rights, Security, SecurityError, TokenRecord, User,
 };
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::grant_state::Access as WireAccess;
+use kvorum_wire::v1;
+use kvorum_wire::v1::grant_state::Access as WireAccess;
 
 /// `None` for an open cluster, whose state is then encoded as it was before there were users.
 pub(crate) fn security_to_wire(security: &Security) -> Option<v1::SecurityState> {

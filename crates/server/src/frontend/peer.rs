@@ -14,9 +14,9 @@ use futures_core::Stream;
 use kvorum_frontend::arrival::StallWatch;
 use kvorum_frontend::remote::Remote;
 use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
-use kvorum_wire::internal::v1;
 use kvorum_wire::limits::Limited;
 use kvorum_wire::plain;
+use kvorum_wire::v1;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::StreamExt as _;
@@ -39,7 +39,6 @@ use crate::peer::credentials::PeerCredentials;
 use crate::peer::lane::{MAX_DATA_MESSAGE, MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
 use crate::peer::protocols::Protocols;
 use crate::peer::rejection::Rejection;
-use crate::peer::seal::Seal;
 use crate::peer::task::Task;
 use crate::peer::traffic::{Traffic, claimed_sender};
 use crate::runtime::control_inbox::PeerInlet;
@@ -125,7 +124,6 @@ fn caller(metadata: &MetadataMap, protocols: &Protocols) -> Result<Caller, Statu
     let newest = number(NEWEST, 10).ok_or_else(|| {
         Status::invalid_argument("this port is for Kvorum nodes; clients use the client port")
     })?;
-    // Older versions support a single protocol and omit this header.
     let theirs = number(OLDEST, 10).unwrap_or(newest)..=newest;
     protocols.check(&theirs).map_err(Status::failed_precondition)?;
     let node = number("kvorum-node", 16)
@@ -211,7 +209,7 @@ async fn deliver_control(
     while let Some(v1::ControlFrames { frames }) = incoming.message().await? {
         for sealed in frames {
             let (bytes, unverified) = (prost::Message::encoded_len(&sealed), sealed.clone());
-            let frame = guard.check_frame(&sealed).and_then(|()| {
+            let frame = guard.check_frame().and_then(|()| {
                 v1::ControlFrame::decode_limited(sealed.frame).map_err(|_| Rejection::Malformed)
             });
             let frame = frame.map_err(|rejection| {
@@ -249,10 +247,7 @@ impl PeerService {
         what: &'static str,
     ) -> Result<(PeerShard, Option<Task<()>>), Status> {
         let Caller { from, cluster } = caller(metadata, &self.protocols())?;
-        let mac = metadata.get("kvorum-seal").and_then(|mac| mac.to_str().ok()).map(str::to_owned);
-        let check_mac =
-            move |seal: &Seal| seal.check_lane(cluster, from.node, from.shard, mac.as_deref());
-        let watcher = self.guard(remote).admit_lane(check_mac).map_err(|rejection| {
+        let watcher = self.guard(remote).admit_lane().map_err(|rejection| {
             let view = self.snapshot.borrow().view.clone();
             let address = view.members.get(&from.node).map_or("", |member| &*member.peer);
             self.traffic.reject(rejection, what, address, cluster.map(|cluster| cluster.0));

@@ -36,8 +36,6 @@ impl Acceptor for PeerAcceptor {
                 return tracing::debug!(?caller, "a peer's TLS handshake broke off: {error}");
             }
             Some(error) => format!("a TLS connection ({error})"),
-            // With a key but no TLS, this node speaks an older protocol. The caller falls back.
-            None if trust.own.is_configured() => return,
             None => "a TLS connection".to_owned(),
         };
         let address = caller.map(|caller| caller.to_string()).unwrap_or_default();

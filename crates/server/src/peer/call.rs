@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::sync::oneshot;
 use tonic::{Status, Streaming};
 
@@ -63,7 +63,7 @@ impl Opened {
             let distrusted = async {
                 match link.chain() {
                     Some(chain) => credentials.distrusted(chain).await,
-                    None => credentials.wait_until(|trust| trust.plaintext_seal().is_none()).await,
+                    None => credentials.wait_until(|trust| !trust.is_open()).await,
                 }
             };
             let next = tokio::select! {

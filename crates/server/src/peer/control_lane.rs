@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvorum_node::{ActorId, Address, ControlInput, ControlMessage, NodeId, ShardIndex};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -19,11 +19,9 @@ use crate::codec;
 use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
 use crate::peer::call::{self, Deferred, Opened};
-use crate::peer::compat;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::dial::{self, DialError, describe};
 use crate::peer::lane::{Backoff, Introduction, PROCESS};
-use crate::peer::seal::Seal;
 use crate::peer::seeds::{Contact, Seeds};
 use crate::peer::traffic::Traffic;
 
@@ -78,7 +76,7 @@ impl SeedWatch {
 }
 
 struct ControlConnection {
-    /// Encoded frames. Whether they need a MAC depends on the connection.
+    /// Encoded frames.
     outbox: Arc<Outbox<Bytes>>,
     task: JoinHandle<()>,
 }
@@ -114,12 +112,12 @@ impl ControlConnections {
             self.connections.insert(Arc::clone(to), ControlConnection { outbox, task });
         }
         let frame = codec::control::control_frame(message);
-        let unsealed = Seal::default().seal(frame.encode_to_vec().into());
-        let weight = unsealed.encoded_len();
+        let sealed = v1::SealedFrame { frame: frame.encode_to_vec().into() };
+        let weight = sealed.encoded_len();
         self.traffic.sent.count(&frame, weight);
         if let Some(lane) = self.connections.get(to) {
             // Drop the message if the queue is full or disconnected: gossip retransmits.
-            lane.outbox.push(weight, unsealed.frame);
+            lane.outbox.push(weight, sealed.frame);
         }
         self.connections.retain(|address, lane| address == to || !lane.task.is_finished());
     }
@@ -173,10 +171,9 @@ async fn keep_connected(dialer: Dialer, control: mpsc::Sender<ControlInput>) {
         {
             rejection_logged = Some(Instant::now());
             let why = status.message();
-            let advice = compat::advice_for_rejection(why);
             tracing::error!(
                 peer = %address,
-                "the peer rejects this node's messages: {why}{advice}"
+                "the peer rejects this node's messages: {why}"
             );
         }
         let _ = report(ControlInput::LaneDown).await;
@@ -203,15 +200,15 @@ impl Dialer {
         let (link, mut client) = dial::grpc(&self.address, self.credentials.trust()).await?;
         let (supply, frames) = Deferred::new();
         let mut request = Request::new(frames);
-        *request.metadata_mut() = self.introduction.metadata(&link.seal);
+        *request.metadata_mut() = self.introduction.metadata();
         let response = client.control(request).await.map_err(|status| link.explain(status))?;
         let contact = self.watch.identify(response.metadata());
-        let (outbox, seal) = (Arc::clone(&self.outbox), link.seal.clone());
+        let outbox = Arc::clone(&self.outbox);
         let send = async move {
             let _client = client;
             // Sending fails only if the call has ended, and then the response says why.
             let _ = supply.send(outbox.stream(move |frames| v1::ControlFrames {
-                frames: frames.map(|frame| seal.seal(frame)).collect(),
+                frames: frames.map(|frame| v1::SealedFrame { frame }).collect(),
             }));
             outbox.accept();
             call::ended(response.into_inner()).await

@@ -17,7 +17,6 @@ use tokio::sync::watch;
 
 use crate::net::certificate::expiry_warning;
 use crate::peer::cluster_key::ClusterKey;
-use crate::peer::seal::Seal;
 use crate::peer::trust::{Stage, Trust};
 
 /// How long a connection outlives the removal of its key or CA. Nodes notice a change of their
@@ -35,7 +34,6 @@ pub(crate) struct PeerCredentials {
 #[derive(Default)]
 pub(super) struct Loaded {
     keys: Vec<ClusterKey>,
-    pub(super) seal: Seal,
     pub(super) tls: Option<PeerTls>,
     /// Set if `tls` comes from the operator's CA, and not from the keys.
     certificate_file: Option<PathBuf>,
@@ -63,7 +61,7 @@ impl Loaded {
 
 /// The source of a node's certificate for its peers.
 pub(crate) enum TlsSource {
-    /// No TLS: the node has no credentials, or speaks an older protocol.
+    /// No TLS: the node has no credentials.
     None,
     ClusterKeys,
     /// The operator's CA, and the path of the certificate.
@@ -79,7 +77,7 @@ impl PeerCredentials {
             TlsSource::ClusterKeys => (Some(PeerTls::from_keys(&bytes_of(&keys))?), None),
             TlsSource::Files(tls, path) => (Some(tls), Some(path)),
         };
-        let own = Arc::new(Loaded { seal: Seal::new(&keys), keys, tls, certificate_file });
+        let own = Arc::new(Loaded { keys, tls, certificate_file });
         let trust = watch::Sender::new(Trust { own, ..Trust::default() });
         Ok(Self { trust, generation: Arc::default() })
     }

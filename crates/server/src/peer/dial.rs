@@ -11,15 +11,14 @@ use std::time::Duration;
 use hyper_util::rt::TokioIo;
 use kvorum_tls::rustls::pki_types::CertificateDer;
 use kvorum_tls::{ClientStream, HandshakeError, HandshakeErrorKind};
-use kvorum_wire::internal::v1::peer_client::PeerClient;
 use kvorum_wire::plain;
+use kvorum_wire::v1::peer_client::PeerClient;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::peer::lane::MAX_MESSAGE;
-use crate::peer::seal::Seal;
 use crate::peer::trust::Trust;
 
 /// A peer that does not accept a connection within this time counts as unreachable.
@@ -45,8 +44,6 @@ pub(super) struct Link {
     trust: Trust,
     /// The peer's certificates; `None` without TLS.
     chain: Option<Vec<CertificateDer<'static>>>,
-    /// Makes the MACs, if the connection needs any.
-    pub(super) seal: Seal,
     alert: Arc<OnceLock<HandshakeError>>,
 }
 
@@ -79,23 +76,28 @@ pub(super) async fn secure(
         match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(timed_out)? {
             Ok(stream) => {
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-                let (seal, alert) = (Seal::default(), Arc::default());
+                let alert = Arc::default();
                 let stream = Encrypted { stream, alert: Arc::clone(&alert) };
-                return Ok((Link { trust, chain: Some(chain), seal, alert }, Some(stream)));
+                return Ok((Link { trust, chain: Some(chain), alert }, Some(stream)));
             }
             Err(error) => match error.kind() {
-                HandshakeErrorKind::NotTls if trust.plaintext_seal().is_some() => {}
+                HandshakeErrorKind::NotTls if trust.is_open() => {}
                 // A peer that is stopping looks the same, so this is no rejection.
-                HandshakeErrorKind::NotTls | HandshakeErrorKind::Io => {
-                    return Err(DialError::Unreachable(error.to_string()));
+                HandshakeErrorKind::NotTls => {
+                    return Err(DialError::Unreachable(format!(
+                        "{error}; if it runs without credentials, start all members with the same \
+                         --cluster-key-file, or all with --peer-tls-cert"
+                    )));
                 }
+                HandshakeErrorKind::Io => return Err(DialError::Unreachable(error.to_string())),
                 _ => return Err(mismatch(&trust, &error)),
             },
         }
     }
-    let no_tls = || DialError::Unreachable("the cluster requires TLS between nodes".to_owned());
-    let seal = trust.plaintext_seal().ok_or_else(no_tls)?;
-    Ok((Link { trust, chain: None, seal, alert: Arc::default() }, None))
+    if !trust.is_open() {
+        return Err(DialError::Unreachable("the cluster requires TLS between nodes".to_owned()));
+    }
+    Ok((Link { trust, chain: None, alert: Arc::default() }, None))
 }
 
 pub(super) async fn tcp(address: &str) -> Result<TcpStream, DialError> {

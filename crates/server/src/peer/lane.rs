@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use kvorum_node::{ActorId, Address, ClusterId, Lane, NodeId, ShardIndex};
-use kvorum_wire::internal::v1;
 use kvorum_wire::plain::{self, Call};
+use kvorum_wire::v1;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tonic::Request;
@@ -22,7 +22,6 @@ use crate::net::outbox::Outbox;
 use crate::peer::call::{self, Deferred, Opened};
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::dial::{self, DialError, Link};
-use crate::peer::seal::Seal;
 use crate::peer::task::Task;
 
 /// Send queue limits per peer, in bytes: for reads and writes, and for bulk traffic.
@@ -55,7 +54,7 @@ pub(crate) struct Introduction {
 }
 
 impl Introduction {
-    pub(super) fn metadata(&self, seal: &Seal) -> MetadataMap {
+    pub(super) fn metadata(&self) -> MetadataMap {
         let Self { ref protocols, cluster, node, shard } = *self;
         let mut metadata = MetadataMap::new();
         metadata.insert(NEWEST, MetadataValue::from(*protocols.end()));
@@ -67,9 +66,6 @@ impl Introduction {
         hexadecimal("kvorum-node", node.to_string());
         if let Some(cluster) = cluster {
             hexadecimal("kvorum-cluster", cluster.to_string());
-        }
-        if let Some(seal) = seal.of_lane(cluster, node, shard) {
-            hexadecimal("kvorum-seal", seal);
         }
         metadata
     }
@@ -281,7 +277,7 @@ impl Dialer {
     ) -> Result<Option<Opened>, DialError> {
         self.outbox.open();
         let (outbox, clock, asked) = (Arc::clone(&self.outbox), self.clock, self.clock.elapsed());
-        let metadata = self.introduction.metadata(&link.seal);
+        let metadata = self.introduction.metadata();
         let call = Call::<v1::Nothing, _>::open_stream(socket, plain::LANE, &metadata, MAX_MESSAGE);
         let Some(call) = call.await.map_err(|status| link.explain(status))? else {
             return Ok(None);
@@ -300,7 +296,7 @@ impl Dialer {
         let (outbox, clock, asked) = (Arc::clone(&self.outbox), self.clock, self.clock.elapsed());
         let (supply, frames) = Deferred::new();
         let mut request = Request::new(frames);
-        *request.metadata_mut() = self.introduction.metadata(&link.seal);
+        *request.metadata_mut() = self.introduction.metadata();
         let response = client.lane(request).await.map_err(|status| link.explain(status))?;
         tracing::info!(peer = %self.address,
             "the peer does not support raw TCP streams; falling back to gRPC");

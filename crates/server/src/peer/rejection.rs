@@ -3,13 +3,13 @@
 /// Why a message or connection is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Rejection {
-    /// The sender has presented neither a certificate nor a MAC.
+    /// The sender does not use TLS, and this node has a cluster key.
     #[error(
         "this cluster has a key, and the sender has none: start it with the --cluster-key-file of \
          its members"
     )]
     Unsealed,
-    /// The certificate or MAC was made with another key, or the frame was modified.
+    /// The certificate was made with another key.
     #[error(
         "the sender has another cluster key: its --cluster-key-file must hold the same key as the \
          members use"
@@ -21,15 +21,9 @@ pub(crate) enum Rejection {
          --cluster-key-file, or all with --peer-tls-cert"
     )]
     NoKeyHere,
-    /// The frame or MAC cannot be decoded.
-    #[error("the frame or its MAC is malformed")]
+    /// The frame cannot be decoded.
+    #[error("the frame is malformed")]
     Malformed,
-    /// The sender has a MAC, which is no longer enough.
-    #[error(
-        "this cluster requires TLS between its nodes, and the sender does not use it: start a \
-         newer kvnode there, with the --cluster-key-file of the members"
-    )]
-    Plaintext,
     /// The sender does not use TLS, and this node has a certificate of the operator's CA.
     #[error(
         "this cluster requires TLS between its nodes, and the sender has no certificate: start it \
@@ -45,12 +39,11 @@ pub(crate) enum Rejection {
 }
 
 impl Rejection {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::Unsealed,
         Self::OtherKey,
         Self::NoKeyHere,
         Self::Malformed,
-        Self::Plaintext,
         Self::NoCertificate,
         Self::Untrusted,
     ];
@@ -62,7 +55,6 @@ impl Rejection {
             Self::OtherKey => "other_key",
             Self::NoKeyHere => "no_key_here",
             Self::Malformed => "malformed",
-            Self::Plaintext => "plaintext",
             Self::NoCertificate => "no_certificate",
             Self::Untrusted => "untrusted",
         }

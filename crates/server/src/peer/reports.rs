@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kvorum_node::Address;
-use kvorum_wire::internal::v1::peer_monitor_client::PeerMonitorClient;
+use kvorum_wire::v1::peer_monitor_client::PeerMonitorClient;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
 
@@ -48,7 +48,7 @@ impl ReportClient {
             let (connection, is_new) = self.connect(address, &slot).await.map_err(no_report)?;
             let (link, channel) = &*connection;
             let mut request = Request::new(encode_request(topic.clone()));
-            *request.metadata_mut() = me.metadata(&link.seal);
+            *request.metadata_mut() = me.metadata();
             let mut client =
                 PeerMonitorClient::new(channel.clone()).max_decoding_message_size(MAX_REPORT_BYTES);
             let status = match client.report(request).await {

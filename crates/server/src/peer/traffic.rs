@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kvorum_wire::internal::v1;
 use kvorum_wire::limits::Limited;
+use kvorum_wire::v1;
 
 use crate::peer::rejection::Rejection;
 
@@ -118,10 +118,9 @@ mod tests {
             reply_to: "p:1".to_owned(),
             ..v1::ControlFrame::default()
         };
-        let sealed =
-            v1::SealedFrame { frame: frame.encode_to_vec().into(), ..v1::SealedFrame::default() };
+        let sealed = v1::SealedFrame { frame: frame.encode_to_vec().into() };
         assert_eq!(claimed_sender(&sealed), ("p:1".to_owned(), Some(9)));
-        let garbage = v1::SealedFrame { frame: vec![0xff; 9].into(), ..v1::SealedFrame::default() };
+        let garbage = v1::SealedFrame { frame: vec![0xff; 9].into() };
         assert_eq!(claimed_sender(&garbage), (String::new(), None));
     }
 }

@@ -5,8 +5,7 @@
 //! | no credentials | any | are accepted |
 //! | credentials | open | are accepted, until every member has credentials |
 //! | credentials, and a protected port beyond loopback | open | are refused |
-//! | a cluster key | none yet, or before peer protocol 10 | need the MAC of `seal.rs` |
-//! | only a certificate | none yet, or before peer protocol 10 | are refused |
+//! | credentials | none yet, or outdated | are refused |
 //! | credentials | requires TLS | are refused |
 //!
 //! Only the agreed state can open a node that has credentials. What a peer says or fails to do
@@ -19,7 +18,6 @@ use kvorum_tls::rustls::pki_types::CertificateDer;
 
 use crate::peer::credentials::Loaded;
 use crate::peer::rejection::Rejection;
-use crate::peer::seal::Seal;
 
 /// What the cluster state says about peers without TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,27 +61,14 @@ impl Trust {
         self.stage == Stage::TlsRequired
     }
 
-    /// The MAC to add when talking to a peer without TLS; `None` if such a peer is refused.
-    pub(super) fn plaintext_seal(&self) -> Option<Seal> {
-        match self.stage {
-            _ if self.is_open() => Some(Seal::default()),
-            Stage::Unknown if self.own.has_cluster_key() => Some(self.own.seal.clone()),
-            _ => None,
-        }
-    }
-
-    /// Checks a peer without TLS. `check_mac` verifies the MAC that it has sent, if any.
-    pub(crate) fn check_plaintext(
-        &self,
-        check_mac: impl FnOnce(&Seal) -> Result<(), Rejection>,
-    ) -> Result<(), Rejection> {
-        let checked = check_mac(&self.own.seal);
-        match self.stage {
-            _ if self.is_open() && checked == Err(Rejection::Unsealed) => Ok(()),
-            _ if self.is_open() => checked,
-            Stage::Unknown if self.own.has_cluster_key() => checked,
-            _ if self.own.has_own_ca() => Err(Rejection::NoCertificate),
-            _ => checked.and(Err(Rejection::Plaintext)),
+    /// Checks a peer without TLS.
+    pub(crate) fn check_plaintext(&self) -> Result<(), Rejection> {
+        if self.is_open() {
+            Ok(())
+        } else if self.own.has_own_ca() {
+            Err(Rejection::NoCertificate)
+        } else {
+            Err(Rejection::Unsealed)
         }
     }
 

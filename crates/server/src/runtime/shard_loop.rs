@@ -296,8 +296,7 @@ impl ShardLoop {
                 }
                 ShardEffect::Send { to, lane, row, until, message, .. } => {
                     let (op, is_request) = (message.op(), message.is_request());
-                    let protocol = self.shard.view().protocol();
-                    let is_sent = self.peers.send(to, lane, row, until, message, protocol);
+                    let is_sent = self.peers.send(to, lane, row, until, message);
                     if is_request && !is_sent {
                         self.inputs.push_back(ShardInput::Unsent { to: to.node, op });
                     }

@@ -27,14 +27,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use kvorum_node::control::{SavedState, UpgradeHold};
-use kvorum_node::strong::STRONG_PROTOCOL;
-use kvorum_node::strong::history::HISTORY_PROTOCOL;
-use kvorum_node::{
-    BACKUP_PROTOCOL, CURSOR_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SAFE_DEFAULTS_PROTOCOL,
-    SECURITY_PROTOCOL,
-};
+use kvorum_node::{DirectoryId, NodeId, OLDEST_PROTOCOL, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_vclock::Timestamp;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -71,23 +66,9 @@ const FORMAT: u32 = 9;
 /// Format 8 marks a directory whose cluster uses peer protocol 15. Earlier builds would write to
 /// journals without their stamps, and take a copy that is half set aside for a whole one.
 const HISTORY_FORMAT: u32 = 8;
-/// Format 7 marks a directory whose cluster uses peer protocol 14. Earlier builds would record no
-/// openings of the store, so its peers' cursors could skip writes.
-const CURSOR_FORMAT: u32 = 7;
-/// Format 6 marks a directory whose cluster uses peer protocol 13. Earlier builds would ignore its
-/// version floors, and issue lower versions.
-const BACKUP_FORMAT: u32 = 6;
-/// Format 5 marks a directory whose cluster uses peer protocol 11. Earlier builds would take its
-/// strong records for corruption.
-const STRONG_FORMAT: u32 = 5;
-/// Format 4 marks a directory whose cluster uses peer protocol 10. Earlier builds would ignore its
-/// users, and serve everybody.
-const SECURITY_FORMAT: u32 = 4;
-/// Format 3 marks a directory whose cluster uses peer protocol 9. Earlier builds would ignore its
-/// storage ids, and serve truncated data.
-const GC_FORMAT: u32 = 3;
-/// The format until then, so that an upgrade can be rolled back. In format 2 the cluster state is
-/// agreed by vote. In format 1 the bootstrap node decided alone.
+/// The format of a directory without a cluster state. Formats up to 7 belong to outdated states, and
+/// stay until the switch, so that their release can open them again. In format 1 the bootstrap node
+/// decided alone, and from format 2 on the cluster state is agreed by vote.
 const ROLLBACK_FORMAT: u32 = 2;
 const OLDEST_FORMAT: u32 = 1;
 const CHECKSUM: usize = 16;
@@ -393,12 +374,7 @@ impl DataDir {
         let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
         match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
             SAFE_DEFAULTS_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
-            HISTORY_PROTOCOL => self.raise_format(HISTORY_FORMAT).map_err(io::Error::other)?,
-            CURSOR_PROTOCOL => self.raise_format(CURSOR_FORMAT).map_err(io::Error::other)?,
-            BACKUP_PROTOCOL => self.raise_format(BACKUP_FORMAT).map_err(io::Error::other)?,
-            STRONG_PROTOCOL.. => self.raise_format(STRONG_FORMAT).map_err(io::Error::other)?,
-            SECURITY_PROTOCOL => self.raise_format(SECURITY_FORMAT).map_err(io::Error::other)?,
-            GC_PROTOCOL => self.raise_format(GC_FORMAT).map_err(io::Error::other)?,
+            OLDEST_PROTOCOL => self.raise_format(HISTORY_FORMAT).map_err(io::Error::other)?,
             _ => {}
         }
         self.replace("cluster.state", &with_checksum(&saved_state_to_wire(state).encode_to_vec()))

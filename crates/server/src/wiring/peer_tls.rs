@@ -1,9 +1,9 @@
 //! Loads the credentials with which this node and its peers authenticate each other.
 
-use kvorum_node::{Cluster, SECURITY_PROTOCOL};
+use kvorum_node::Cluster;
 use kvorum_tls::{IdentityFiles, PeerTls};
 
-use crate::config::{Config, SecuritySettings, Tuning};
+use crate::config::{Config, SecuritySettings};
 use crate::host::reload::Reloads;
 use crate::peer::cluster_key::ClusterKey;
 use crate::peer::credentials::{PeerCredentials, TlsSource};
@@ -24,11 +24,7 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// A file cannot be used, or protected mode needs credentials and there are none.
-    pub(crate) fn load(
-        config: &Config,
-        tuning: &Tuning,
-        security: &SecuritySettings,
-    ) -> Result<Self, ServerError> {
+    pub(crate) fn load(config: &Config, security: &SecuritySettings) -> Result<Self, ServerError> {
         let keys = config.cluster_key_file.as_deref().map(ClusterKey::read_all).transpose()?;
         let (keys, key_warning) = keys.unwrap_or_default();
         let source = match &security.peer_tls {
@@ -38,7 +34,6 @@ impl PeerSecurity {
                 TlsSource::Files(tls, files.cert.clone())
             }
             None if keys.is_empty() => TlsSource::None,
-            None if *tuning.peer_protocols.end() < SECURITY_PROTOCOL => TlsSource::None,
             None => TlsSource::ClusterKeys,
         };
         let credentials = PeerCredentials::new(keys, source)?;

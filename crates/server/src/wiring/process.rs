@@ -1,13 +1,11 @@
 //! The identity, start time and addresses of the process that runs the node, and the control plane
 //! and shard configurations that derive from them.
 
-use std::time::Duration;
-
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::control::{Load, SavedState};
 use kvorum_node::{
-    ActorId, Address, ClusterVersion, ControlConfig, DirectoryId, Limits, MAX_DRIFT, MemberMeta,
-    ShardConfig, ShardIndex,
+    ActorId, Address, ClusterVersion, ControlConfig, DirectoryId, Limits, MemberMeta, ShardConfig,
+    ShardIndex,
 };
 use kvorum_vclock::Timestamp;
 
@@ -18,9 +16,6 @@ use crate::storage::data_dir::{DataDir, Identity};
 use crate::wiring::identity::{self, random};
 use crate::wiring::ports::{Port, Ports};
 use crate::wiring::server::ServerError;
-
-/// How long a read waits before it sends a hedged request to one more replica.
-const HEDGE_AFTER: Duration = Duration::from_millis(50);
 
 pub(crate) struct Process {
     pub(crate) identity: Identity,
@@ -119,15 +114,13 @@ impl Process {
         shards: usize,
         limits: Limits,
     ) -> Result<ShardConfig, ServerError> {
+        let clock_floor = ShardConfig::floor(self.clock_floor, self.identity.boot);
         Ok(ShardConfig {
             index,
             shards,
-            actor: self.actor,
-            clock_floor: ShardConfig::floor(self.clock_floor, self.identity.boot),
-            max_drift_ms: u64::try_from(MAX_DRIFT.as_millis()).unwrap_or(u64::MAX),
-            hedge_after: HEDGE_AFTER,
+            clock_floor,
             limits,
-            seed: random()?,
+            ..ShardConfig::new(self.actor, random()?)
         })
     }
 }

@@ -178,14 +178,14 @@ pub fn serve_with(
     let systemd = Systemd::connect()
         .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
     runtime.block_on(async {
-        let Validated { config, tuning, security, .. } = &settings;
+        let Validated { config, security, .. } = &settings;
         if config.cluster_key_file.is_some() || *security != SecuritySettings::default() {
             // A SIGHUP that announces new files must not kill a node that is still starting.
             drop(Reloads::subscribe());
         }
         let mut lasting = Lasting {
             certificate: client_tls::load(config, security)?,
-            peer_security: PeerSecurity::load(config, tuning, security)?,
+            peer_security: PeerSecurity::load(config, security)?,
             data_dir: Arc::new(DataDir::open(&config.data_dir)?),
             corrupt_tables: Arc::new(CorruptTables::default()),
             ports: protocols.iter().map(|protocol| protocol.ports()).collect(),

@@ -21,7 +21,7 @@ use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_node::strong::{
     Condition, Expiry, Interpreter, InterpreterId, Invocation, Procedure, ProcedureInput, Update,
 };
-use kvorum_node::{Attempt, ClientOperation, ClientResponse, Record, ShardOptions, StoredKey};
+use kvorum_node::{Attempt, ClientOperation, ClientResponse, Record, ShardConfig, StoredKey};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 /// Redis clients see the same keys.
@@ -54,8 +54,8 @@ impl Service for NotesService {
         Box::pin(async move { drop(converse(&*host, connection).await) })
     }
 
-    fn equip(&self, options: &mut ShardOptions, _: Arc<dyn ShardAccess>) {
-        options.set_interpreter(INTERPRETER, Arc::new(Appender));
+    fn equip(&self, options: &mut ShardConfig, _: Arc<dyn ShardAccess>) {
+        options.interpreters.insert(INTERPRETER, Arc::new(Appender));
     }
 }
 

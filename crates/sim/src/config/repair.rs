@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
-use crate::config::sabotage::IoSabotage;
+use crate::config::SimConfig;
+use crate::config::sabotage::Sabotage;
 use crate::random::Random;
-use crate::simulation::Simulation;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RepairConfig {
@@ -32,16 +32,15 @@ impl RepairConfig {
         save_interval: None,
     };
 
-    pub(crate) fn draw(simulation: &Simulation, random: &mut Random) -> Self {
-        if simulation.strong.is_some_and(|strong| strong.script.is_some())
-            || simulation.gc.and_then(|gc| gc.scenario).is_some_and(|scenario| !scenario.is_mixed())
+    pub(crate) fn draw(config: &SimConfig, random: &mut Random) -> Self {
+        if config.strong.is_some_and(|strong| strong.script.is_some())
+            || config.gc.and_then(|gc| gc.scenario).is_some_and(|scenario| !scenario.is_mixed())
         {
             return Self::DIRECTED;
         }
         // Verification would stand in for anti-entropy, and correct the trees of that sabotage.
-        let verifies =
-            simulation.config.repairs && simulation.io_sabotage != Some(IoSabotage::SnapshotsFaked);
-        let seed = simulation.config.seed;
+        let verifies = config.repairs && config.sabotage != Some(Sabotage::SnapshotsFaked);
+        let seed = config.seed;
         let interval = random.millis(5_000, 40_000);
         Self {
             verify_rate: [0, 4 << 10, 4 << 10, 8 << 10, 32 << 10, 4 << 20][random.index(6)],

@@ -76,12 +76,6 @@ pub enum Sabotage {
     LevelsLocal,
     /// A node that has lost its whole store reports only that it may have lost some writes.
     BlankHidden,
-}
-
-/// A bug in the simulated I/O layer that concerns batches, snapshots, scans or relays.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
-pub enum IoSabotage {
     /// A batch's response also acknowledges the requests that it lists as exceptions.
     ExceptionsAcknowledged,
     /// A read that is announced as a snapshot shows later appends.

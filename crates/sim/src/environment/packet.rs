@@ -4,15 +4,13 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_checkpoint as checkpoint;
-use kvorum_node::{HINTS_KEYSPACE, PeerMessage, PeerShard, Record, RowVersion, StoredKey, View};
+use kvorum_node::{PeerMessage, PeerShard, Record, RowVersion, View};
 use kvorum_register as register;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message as _;
 use v1::frame::Message as Wire;
-
-use crate::gc::marks::marks_key;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Packet {
@@ -35,7 +33,7 @@ pub(crate) struct Part {
     pub(crate) record: Option<Record>,
 }
 
-/// The kind of a message, which is the same in every peer protocol.
+/// The kind of a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Content {
     /// A write, a hint, a read repair, or a request about a strong key.
@@ -62,7 +60,7 @@ pub(crate) enum Content {
 }
 
 impl Packet {
-    /// Encodes a message in the peer protocol of its sender's view.
+    /// Encodes a message.
     pub(crate) fn encode(
         mut message: PeerMessage,
         to: PeerShard,
@@ -73,10 +71,10 @@ impl Packet {
         let mut parts = Vec::new();
         for inner in message.unbatched() {
             let partition = inner.partition(view);
-            parts.push(Part::of(&inner.into_frame(to, row, view.protocol()), partition, view));
+            parts.push(Part::of(&inner.into_frame(to, row), partition, view));
         }
         let partition = message.partition(view);
-        let frame = message.into_frame(to, row, view.protocol());
+        let frame = message.into_frame(to, row);
         if parts.is_empty() {
             parts.push(Part::of(&frame, partition, view));
         }
@@ -111,7 +109,7 @@ impl Part {
         }
         let record = record_in(body);
         Self {
-            content: content_of(body, record.as_ref()).expect("a shard's frame is well-formed"),
+            content: content_of(body).expect("a shard's frame is well-formed"),
             partition,
             row: partition.map(|partition| view.row_version(partition)),
             record,
@@ -160,13 +158,9 @@ fn record_in(body: &Wire) -> Option<Record> {
     Record::parse(bytes.clone()).ok()
 }
 
-fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
+fn content_of(body: &Wire) -> Option<Content> {
     Some(match body {
         Wire::Write(write) => {
-            let key = StoredKey::parse(write.stored_key.clone()).ok()?;
-            if key.keyspace() == HINTS_KEYSPACE {
-                return internal_content(&key, record?);
-            }
             let minted = write.minted.map(Timestamp::from_bits);
             Content::Write { minted, is_fallback: write.stand_in_for.is_some() }
         }
@@ -198,16 +192,4 @@ fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
         Wire::Refused(_) | Wire::RowChanged(_) => Content::Rejection,
         _ => Content::Other,
     })
-}
-
-/// Peer protocols below 14 send checkpoints and leadership as writes to the internal keyspace; see
-/// `compat/peer.rs` in `kvorum-node`.
-fn internal_content(key: &StoredKey, record: &Record) -> Option<Content> {
-    let value = record.versions().next()?.value?;
-    if *key == marks_key(key.partition()) {
-        return checkpoint::Message::from_bytes(&value).map(Content::Checkpoint);
-    }
-    let message =
-        value.strip_prefix(&[0]).and_then(|mut rest| register::Message::decode(&mut rest));
-    Some(Content::Leadership(message))
 }

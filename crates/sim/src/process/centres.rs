@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use kvorum_node::{NodeId, PeerShard, Row, RowVersion, ShardInput, View};
-use kvorum_wire::internal::v1::{self, frame::Message};
+use kvorum_wire::v1::{self, frame::Message};
 
 use crate::environment::packet::message_in;
 

@@ -11,13 +11,13 @@ use kvorum_node::{
     NodeId, Op, Page, PeerShard, Record, Report, Row, ShardEffect, ShardIndex, ShardInput,
     StoreError, StoredKey, View,
 };
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::broadcast::{PUBLISHER, SUBSCRIBER};
 use super::centres::{vouch, without_versions};
 use super::repair::{scan_changes, scan_since};
-use super::{BATCH_PROTOCOL, Process, Trigger};
-use crate::config::sabotage::{IoSabotage, Sabotage};
+use super::{Process, Trigger};
+use crate::config::sabotage::Sabotage;
 use crate::disk::{Disk, File};
 use crate::environment::Environment;
 use crate::environment::event::{Event, Local};
@@ -84,7 +84,7 @@ impl Process {
                     }
                     if matches!(packet.first().content, Content::Relayed) {
                         env.coverage.relayed += 1;
-                        if env.io_sabotage == Some(IoSabotage::RelayVouches) {
+                        if env.sabotage == Some(Sabotage::RelayVouches) {
                             inputs.extend(vouch(to, &packet.decode()));
                             continue;
                         }
@@ -122,7 +122,7 @@ impl Process {
                     inputs.push_back(ShardInput::Loaded { op, result: Ok(None) });
                 }
                 ShardEffect::Load { op, key, until, .. }
-                    if env.io_sabotage == Some(IoSabotage::SnapshotsFaked) =>
+                    if env.sabotage == Some(Sabotage::SnapshotsFaked) =>
                 {
                     inputs.push_back(ShardInput::LoadingSnapshot { op });
                     let delay = env.disk_random.millis(5, 20);
@@ -137,11 +137,7 @@ impl Process {
                     }
                     // The engine may read at any time between the request and the response.
                     Some(delay) if env.disk_random.permille(500) => {
-                        inputs.push_back(if self.view().protocol() >= BATCH_PROTOCOL {
-                            ShardInput::LoadingSnapshot { op }
-                        } else {
-                            ShardInput::Loading { op }
-                        });
+                        inputs.push_back(ShardInput::LoadingSnapshot { op });
                         let input = ShardInput::Loaded { op, result: self.load(&key, disk, env) };
                         env.local(self.host, delay, Local::Shard { shard, input });
                     }
@@ -308,7 +304,7 @@ impl Process {
                             without_recovering(&view, |id| id != view.me)
                         }
                         Some(Sabotage::NewcomersHidden) => without_pending_replicas(&view),
-                        _ if env.io_sabotage == Some(IoSabotage::OrderUnversioned) => {
+                        _ if env.sabotage == Some(Sabotage::OrderUnversioned) => {
                             without_versions(&view)
                         }
                         _ => view,

@@ -11,7 +11,7 @@ use kvorum_ring::PartitionId;
 
 use super::Process;
 use super::perform::unreadable;
-use crate::config::sabotage::IoSabotage;
+use crate::config::sabotage::Sabotage;
 use crate::disk::Disk;
 use crate::environment::Environment;
 use crate::environment::event::Local;
@@ -73,7 +73,7 @@ impl Process {
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        let overwrites = env.io_sabotage == Some(IoSabotage::BackfillOverwrites);
+        let overwrites = env.sabotage == Some(Sabotage::BackfillOverwrites);
         for (key, record) in rows {
             if disk.newest(key).is_none() {
                 self.observe_change(shard, key, Some(record), disk, env);
@@ -123,7 +123,7 @@ pub(super) fn scan_changes(
     if env.fails_load() {
         return Err(unreadable());
     }
-    if env.io_sabotage == Some(IoSabotage::ReplaySkipped) {
+    if env.sabotage == Some(Sabotage::ReplaySkipped) {
         return Ok(ChangePage::default());
     }
     let limit_bytes = limit_bytes.min(env.repair.page_bytes) as usize;
@@ -144,7 +144,7 @@ pub(super) fn scan_since(
     let mut page = disk.store.scan_since(&scan)?;
     env.coverage.scans_since += u64::from(scan.since > 0);
     env.coverage.bytes_examined += page.examined_bytes;
-    if scan.since > 0 && env.io_sabotage == Some(IoSabotage::ChangesHidden) {
+    if scan.since > 0 && env.sabotage == Some(Sabotage::ChangesHidden) {
         page.rows.clear();
     }
     Ok(page)

@@ -4,22 +4,14 @@
 use std::panic::catch_unwind;
 
 use crate::config::SimConfig;
-use crate::report::Report;
-use crate::simulation::{Outcome, Simulation};
+use crate::simulation::Outcome;
 
 /// The shortest fault phase to try.
 const SHORTEST_TICKS: u64 = 50;
 
-/// Shrinks a failing run to fewer ticks and fewer faults, using at most `tries` runs. Returns the
-/// report of the smallest failing run found, which may be `report` itself.
-#[must_use]
-pub fn shrink(report: Report, tries: u32) -> Report {
-    let simulation = Simulation::new(report.config.clone());
-    Outcome::new(simulation, report, Vec::new(), Vec::new()).shrink(tries).report
-}
-
 impl Outcome {
-    /// Like [`shrink`], for runs with or without garbage collection.
+    /// Shrinks a failing run to fewer ticks and fewer faults, using at most `tries` runs. Returns
+    /// the smallest failing run found, which may be this one.
     #[must_use]
     pub fn shrink(self, tries: u32) -> Self {
         let Some(kind) = self.violation_kinds().next() else { return self };
@@ -44,9 +36,7 @@ impl Search {
             return false;
         }
         self.tries -= 1;
-        // A panic is a failure too, but of a different kind.
-        let simulation = Simulation { config, ..self.smallest.simulation() };
-        let Ok(outcome) = catch_unwind(|| simulation.run(None)) else { return false };
+        let Ok(outcome) = catch_unwind(|| config.run(None)) else { return false };
         let reproduces = outcome.violation_kinds().any(|kind| kind == self.kind);
         if reproduces {
             self.smallest = outcome;

@@ -7,10 +7,10 @@ use kvorum_ring::PartitionId;
 
 use super::StrongScenario;
 use super::script::StrongScript;
+use crate::config::SimConfig;
 use crate::random::{Purpose, Random};
-use crate::simulation::Simulation;
 
-impl Simulation {
+impl SimConfig {
     /// Runs on a strong keyspace with placement `single` (even seeds and scripts) or `tag`, and
     /// adds transactions, watches, backups and messages. Call this after choosing a scenario or a
     /// script.
@@ -52,7 +52,7 @@ impl Simulation {
     }
 
     pub(crate) fn uses_redis(&self) -> bool {
-        self.strong.is_some_and(|strong| strong.habits(self.config.seed).uses_redis)
+        self.strong.is_some_and(|strong| strong.habits(self.seed).uses_redis)
     }
 
     /// The placement with which the strong keyspace is created.
@@ -60,23 +60,23 @@ impl Simulation {
         if let Some(ranges) = self.range_map() {
             return Placement::Range(PartitionId(ranges.owner(&[]) as u16));
         }
-        let seed = self.config.seed;
+        let seed = self.seed;
         match self.strong.filter(|strong| strong.has_journals).map(|strong| strong.script) {
             None | Some(Some(StrongScript::UnsettledProposal)) => Placement::Key,
             Some(Some(_)) => Placement::Single(PartitionId(0)),
             Some(None) if seed % 2 == 1 => Placement::Tag,
-            Some(None) => Placement::Single(PartitionId(
-                (seed / 2 % u64::from(self.config.partitions)) as u16,
-            )),
+            Some(None) => {
+                Placement::Single(PartitionId((seed / 2 % u64::from(self.partitions)) as u16))
+            }
         }
     }
 
     /// Settings so small that commits have parts, slots are reused and cursors expire.
     pub(crate) fn journal_config(&self) -> Option<Config> {
         let strong = self.strong.filter(|strong| strong.has_journals)?;
-        let mut random = Random::stream(self.config.seed, Purpose::JournalShape);
+        let mut random = Random::stream(self.seed, Purpose::JournalShape);
         let mut config = Config::default();
-        config.mutant = strong.journal_sabotage;
+        config.set_mutant(strong.journal_sabotage);
         config.retention = random.millis(500, 5000);
         config.flush_interval = random.millis(100, 1000);
         // Each part takes a round trip, for which the bounds on progress leave no time.
@@ -94,8 +94,8 @@ impl Simulation {
             config.slots = 16 << random.below(3);
             return Some(config);
         }
-        let row_bytes = self.config.max_entry_bytes();
-        let scale = if self.has_churn() || self.config.slow_disks { 4 } else { random.below(4) };
+        let row_bytes = self.max_entry_bytes();
+        let scale = if self.has_churn() || self.slow_disks { 4 } else { random.below(4) };
         config.entry_bytes = (row_bytes / 4).max(192) << scale;
         config.load_keys = 2 << scale;
         config.transaction_bytes = 2048 + 2 * row_bytes;

@@ -5,8 +5,8 @@ use kvorum_journal::{Range, RangeMap};
 
 use super::StrongScenario;
 use super::redis::{COUNT, LOG};
+use crate::config::SimConfig;
 use crate::random::{Purpose, Random};
-use crate::simulation::Simulation;
 
 /// The keys at which a range may begin, each with the per-mille share of the runs in which one
 /// does. They divide the keys that are used together: a cache's keys and their lists, Redis's
@@ -27,7 +27,7 @@ const BOUNDARIES: [(&str, u16); 13] = [
     ("{bank}lease", 500),
 ];
 
-impl Simulation {
+impl SimConfig {
     /// Like [`with_journal`](Self::with_journal), with placement `range` in two to four journals.
     ///
     /// # Panics
@@ -54,7 +54,7 @@ impl Simulation {
 
     /// The run that [`StrongScenario::Ranges`] chooses.
     pub(super) fn with_scenario_of_ranges(self) -> Self {
-        let mut random = Random::stream(self.config.seed, Purpose::RangeScenario);
+        let mut random = Random::stream(self.seed, Purpose::RangeScenario);
         let scenario = match random.below(8) {
             0..2 => StrongScenario::Redis,
             2 => StrongScenario::Cache,
@@ -71,8 +71,8 @@ impl Simulation {
         if !self.strong?.has_ranges {
             return None;
         }
-        let mut random = Random::stream(self.config.seed, Purpose::RangeShape);
-        let mut unused: Vec<u32> = (0..self.config.partitions).collect();
+        let mut random = Random::stream(self.seed, Purpose::RangeShape);
+        let mut unused: Vec<u32> = (0..self.partitions).collect();
         assert!(unused.len() > 1, "placement `range` needs at least two partitions");
         let mut journals = Vec::new();
         for _ in 0..unused.len().min(2 + random.index(3)) {

@@ -12,7 +12,6 @@ use kvorum_node::{Limits, Placement};
 
 use crate::config::{Clocks, SimConfig};
 use crate::faults::{FaultRates, LosableDisks};
-use crate::simulation::Simulation;
 use step::Action::{
     Add, Delete, DeleteAhead, Get, Publish, Put, PutIfAbsent, PutWithId, PutWithTtl, Touch,
 };
@@ -95,7 +94,7 @@ pub enum StrongScript {
     UnsentMessage,
 }
 
-impl Simulation {
+impl SimConfig {
     /// Replaces the configuration with that of a script. The seed still decides all latencies.
     #[must_use]
     pub fn with_strong_script(self, script: StrongScript) -> Self {
@@ -112,11 +111,13 @@ impl Simulation {
             syncs_late: false,
             faults: FaultRates::NONE,
             scenario: None,
-            ..self.config
+            gc: None,
+            strong: None,
+            ..self
         };
-        let mut simulation = Self { config, gc: None, strong: None, ..self }.with_strong();
-        simulation.config.keys = 2;
-        simulation.config.faults.losable_disks = LosableDisks { known: 1, unknown: 1 };
+        let mut simulation = config.with_strong();
+        simulation.keys = 2;
+        simulation.faults.losable_disks = LosableDisks { known: 1, unknown: 1 };
         simulation.strong.get_or_insert_default().script = Some(script);
         match script {
             StrongScript::InterruptedFlush

@@ -19,11 +19,11 @@ use kvorum_node::{
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::config::Levels;
+use crate::config::SimConfig;
 use crate::coverage::Coverage;
 use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
 use crate::gc::watch::{Change, PurgeWatch, has_seen};
-use crate::simulation::Simulation;
 use crate::verdict::repair::RepairViolation;
 use crate::workload::operation_of;
 
@@ -85,8 +85,8 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    pub(crate) fn new(simulation: &Simulation) -> Self {
-        let Simulation { config, strong, .. } = simulation;
+    pub(crate) fn new(config: &SimConfig) -> Self {
+        let strong = &config.strong;
         // A causal record is written with all of its siblings.
         let pairs = if config.mode == Mode::Causal { MAX_SIBLINGS } else { 1 };
         // A record stores up to 32 write ids of 24 bytes each, plus their count.
@@ -97,10 +97,10 @@ impl Watch {
         // One round of repair saves the cursors of each partition once for each peer.
         let replicas = usize::from(config.max_replicas());
         let round = config.partitions as usize * replicas * (64 + 33 * replicas);
-        let cursors = if simulation.has_cursors() { round } else { 0 };
+        let cursors = if config.has_cursors() { round } else { 0 };
         // Each journal has an entry and a step of a flush in flight, whatever the limits.
-        let journals = if simulation.has_journals() { config.partitions as usize } else { 0 };
-        let step = simulation.journal_config().map_or(0, |journal| journal.entry_bytes);
+        let journals = if config.has_journals() { config.partitions as usize } else { 0 };
+        let step = config.journal_config().map_or(0, |journal| journal.entry_bytes);
         let slack = slack + journals * 4 * (step + config.max_entry_bytes());
         let read = Levels::count(config.levels.read, &config.replicas(config.replication));
         Self {
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn only_pruned_versions_may_reappear() {
-        let mut watch = Watch::new(&Simulation::new(crate::SimConfig::from_seed(1)));
+        let mut watch = Watch::new(&crate::SimConfig::from_seed(1));
         let dot = |millis, actor| Dot { time: Timestamp::from_parts(millis, 0), actor };
         let writes = [dot(1, ActorId(1)), dot(3, ActorId(1)), dot(1, ActorId(2))];
         for (write, dot) in writes.into_iter().enumerate() {

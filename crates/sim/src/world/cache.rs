@@ -26,7 +26,7 @@ impl World {
             return;
         }
         // The log of the Redis clients has no expiry.
-        let min_bytes = if self.simulation.uses_redis() { 12_000 } else { 4000 };
+        let min_bytes = if self.config.uses_redis() { 12_000 } else { 4000 };
         let random = &mut self.strong_run().random;
         let max_bytes = if random.permille(150) { 0 } else { min_bytes + random.below(6000) };
         let eviction = if random.permille(200) { Eviction::None } else { Eviction::VolatileLru };

@@ -64,8 +64,10 @@ impl World {
     }
 
     fn read_replica(&mut self, host: HostIndex, partition: PartitionId) -> Option<Replica> {
-        let keyspace =
-            self.strong.as_ref().map_or(self.simulation.keyspace(), |run| run.clients.keyspace);
+        let keyspace = self
+            .strong
+            .as_ref()
+            .map_or(self.config.workload_keyspace(), |run| run.clients.keyspace);
         let process = self.hosts[host].process.as_ref().filter(|process| !process.has_failed())?;
         let storage_id = process.view().catalog.storage_id(keyspace)?;
         let range = KeyRange::of_partition(storage_id, partition, &[], None);

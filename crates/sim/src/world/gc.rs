@@ -41,7 +41,7 @@ impl World {
     /// By default in a third of the runs, truncates the keyspace before the workload starts, so
     /// that its keys are stored under another id than its own.
     pub(super) fn truncate_keyspace(&mut self) {
-        if self.gc_scenario().is_none() || !self.simulation.has_truncations(3) {
+        if self.gc_scenario().is_none() || !self.config.has_truncations(3) {
             return;
         }
         let keyspace = self.config.keyspace();

@@ -37,7 +37,7 @@ impl World {
                 .filter(|member| member.weight > 0)
                 .map(|member| member.name.to_string())
                 .collect();
-            let is_mistake = self.simulation.has_mistakes() && self.env.disk_random.permille(300);
+            let is_mistake = self.config.has_mistakes() && self.env.disk_random.permille(300);
             let change = match is_mistake {
                 true => Some(self.mistyped_change()),
                 false if self.starts_alone() => self.change_from_one_node(&willing),
@@ -53,7 +53,7 @@ impl World {
                 // The operator confirms intended changes that reduce the replicas or their spread.
                 let is_forced = match change {
                     _ if is_mistake => self.forces_mistakes,
-                    NodeChange::Replace { .. } => !self.simulation.has_mistakes(),
+                    NodeChange::Replace { .. } => !self.config.has_mistakes(),
                     _ => true,
                 };
                 let request = LayoutRequest::from(change).confirming_loss();
@@ -64,7 +64,7 @@ impl World {
                 process.propose(ticket, change, COMMAND_TIMEOUT, disk, &mut self.env);
             }
         }
-        if self.simulation.has_mistakes()
+        if self.config.has_mistakes()
             && !self.env.faults_ended
             && self.env.disk_random.permille(600)
         {
@@ -73,7 +73,7 @@ impl World {
         if !self.env.faults_ended {
             let pause = self.env.disk_random.millis(100, 2500);
             // A partition has no checkpoints while it moves.
-            let pause = if self.simulation.has_churn() { 8 * pause } else { pause };
+            let pause = if self.config.has_churn() { 8 * pause } else { pause };
             self.env.after(pause, Event::Operator);
         }
     }

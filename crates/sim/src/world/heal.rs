@@ -46,7 +46,7 @@ impl World {
         for host in 0..self.hosts.len() {
             self.hosts[host].disk.clear_faults();
             self.restart_if_failed(host);
-            if self.simulation.has_journals() {
+            if self.config.has_journals() {
                 self.set_disk_low(host, false);
             }
         }
@@ -59,13 +59,13 @@ impl World {
         if self.config.scenario == Some(Scenario::InterruptedHandoff) && self.strong.is_none() {
             self.interrupt_a_handoff();
         }
-        if self.simulation.has_mistakes() {
+        if self.config.has_mistakes() {
             self.correct_settings();
         }
         let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
         self.expect_ready(ready);
         // The garbage collection scenarios and some strong clients use long request timeouts.
-        let idle_timeout = if self.simulation.has_churn() || self.strong.is_some() {
+        let idle_timeout = if self.config.has_churn() || self.strong.is_some() {
             8 * IDLE_TIMEOUT
         } else {
             IDLE_TIMEOUT
@@ -82,14 +82,14 @@ impl World {
             self.await_rebalancing();
             self.check_rebalancing_steps();
         }
-        if self.simulation.has_mistakes() {
+        if self.config.has_mistakes() {
             self.check_mistakes();
             // The last reads and writes rely on the configured number of replicas.
             if self.violations.iter().any(|it| matches!(it, Violation::Thinned { .. })) {
                 return moment(self.env.now);
             }
         }
-        if self.simulation.may_convert() && !self.await_conversion() {
+        if self.config.may_convert() && !self.await_conversion() {
             return moment(self.env.now);
         }
         if self.strong.is_some() {
@@ -164,7 +164,7 @@ impl World {
                 }
             }
         }
-        if self.simulation.has_churn() {
+        if self.config.has_churn() {
             // These runs have hundreds of keys, so each is read through one node.
             reads.retain(|(host, key, _)| key % self.hosts.len() == *host);
         }

@@ -45,7 +45,7 @@ impl PlacementRun {
 impl World {
     /// Creates the keyspace, and waits until every node knows it.
     pub(super) fn create_placed_keyspace(&mut self, scenario: PlacementScenario) {
-        let keyspace = self.simulation.keyspace();
+        let keyspace = self.config.workload_keyspace();
         let placement = scenario.first_placement(&self.config, &mut self.placement.random);
         self.clients.use_placement(keyspace, placement);
         self.placement.log.push(format!("the keyspace starts with {placement:?}"));
@@ -164,8 +164,7 @@ impl World {
             }
             self.storage_id = running.storage_id;
         }
-        let is_random =
-            self.simulation.converts_at_random() || self.is_in(StrongScenario::Conversions);
+        let is_random = self.config.converts_at_random() || self.is_in(StrongScenario::Conversions);
         if is_random && !self.env.faults_ended {
             self.disturb_phase(FIRST_FAULT_ID + state.version.number as u32);
         }

@@ -191,7 +191,7 @@ impl World {
 
     pub(super) fn stored_key(&self, name: &str) -> Option<StoredKey> {
         let view = self.hosts.first()?.process.as_ref()?.view();
-        let partition = view.partition_in(self.simulation.keyspace(), name.as_bytes())?;
+        let partition = view.partition_in(self.config.workload_keyspace(), name.as_bytes())?;
         Some(StoredKey::new(self.storage_id, partition, name.as_bytes()))
     }
 

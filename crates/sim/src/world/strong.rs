@@ -69,9 +69,9 @@ impl World {
     pub(super) fn create_strong_keyspace(&mut self) {
         let id = |host: &Host| Some(host.process.as_ref()?.view().catalog.by_name(KEYSPACE)?.id);
         let all_know = |world: &mut Self| world.hosts.iter().all(|host| id(host).is_some());
-        let placement = self.simulation.strong_placement();
+        let placement = self.config.strong_placement();
         self.strong_run().clients.placement = placement;
-        let ranges = self.simulation.range_map().map(Arc::new);
+        let ranges = self.config.range_map().map(Arc::new);
         self.strong_run().clients.ranges.clone_from(&ranges);
         // Retry, because saving the cluster state may fail.
         for ticket in 1..=30 {
@@ -126,7 +126,7 @@ impl World {
         if self.is_in(StrongScenario::Conversions) {
             self.env.after(Duration::from_secs(2), Event::Convert);
         } else if self.is_in(StrongScenario::Truncations)
-            || self.simulation.has_truncations(5) && !has_own_workload
+            || self.config.has_truncations(5) && !has_own_workload
         {
             self.schedule_truncation();
         }
@@ -273,7 +273,7 @@ impl World {
             self.expect_cleared();
         }
         self.expect_success(reads);
-        if self.simulation.uses_redis() {
+        if self.config.uses_redis() {
             self.expect_success(vec![(0, Final::RedisLog)]);
         }
         if self.is_in(StrongScenario::Pairs) {

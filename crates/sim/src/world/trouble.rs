@@ -4,8 +4,6 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use kvorum_node::CURSOR_PROTOCOL;
-
 use super::{Host, World};
 use crate::config::scenario::Scenario;
 use crate::disk::DataLoss;
@@ -62,7 +60,7 @@ impl World {
                 self.env.clock(host).jump(id, by_ms);
             }
             Fault::SlowDisk(host) => self.hosts[host].disk.set_slow(true),
-            Fault::FullDisk(host) if self.simulation.has_journals() && id.is_multiple_of(2) => {
+            Fault::FullDisk(host) if self.config.has_journals() && id.is_multiple_of(2) => {
                 self.set_disk_low(host, true);
             }
             Fault::FullDisk(host) => self.hosts[host].disk.set_full(true),
@@ -104,7 +102,7 @@ impl World {
             Fault::Pause(hosts) => self.each_of(hosts, |world, host| world.env.resume(host)),
             Fault::ClockJump { host, .. } => self.env.clock(host).undo(id),
             Fault::SlowDisk(host) => self.hosts[host].disk.set_slow(false),
-            Fault::FullDisk(host) if self.simulation.has_journals() && id.is_multiple_of(2) => {
+            Fault::FullDisk(host) if self.config.has_journals() && id.is_multiple_of(2) => {
                 self.set_disk_low(host, false);
             }
             Fault::FullDisk(host) => {
@@ -265,8 +263,8 @@ impl World {
         if self.env.is_up(host) {
             return;
         }
-        let Host { settings, disk, .. } = &mut self.hosts[host];
-        let opened = if settings.protocol >= CURSOR_PROTOCOL {
+        let disk = &mut self.hosts[host].disk;
+        let opened = if self.config.has_sequence_numbers {
             disk.store.open_as(self.env.repair_random.next())
         } else {
             disk.store.open()
@@ -278,8 +276,7 @@ impl World {
         }
         self.env.next_generation(host);
         self.env.trace.record(self.env.now, format_args!("n{host} starts"));
-        if self.hosts[host].disk.store.take_lost_writes() && !self.simulation.ignores_lost_log_tails
-        {
+        if self.hosts[host].disk.store.take_lost_writes() && !self.config.ignores_lost_log_tails {
             self.hosts[host].disk.distrust_store();
         }
         let down: HostSet = self.env.down();

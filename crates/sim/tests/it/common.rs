@@ -3,15 +3,13 @@
 use core::ops::Range;
 
 use kvorum_node::Situation;
-use kvorum_sim::{
-    Coverage, IoSabotage, Outcome, Report, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
-};
+use kvorum_sim::{Coverage, Outcome, Report, Sabotage, Scenario, SimConfig, Stats, run};
 
 pub(crate) fn assert_clean(report: &Report) {
     assert!(report.violations.is_empty(), "{}", report.complaint());
 }
 
-pub(crate) fn clean_outcome(simulation: Simulation) -> Outcome {
+pub(crate) fn clean_outcome(simulation: SimConfig) -> Outcome {
     let outcome = simulation.run(None);
     assert!(outcome.is_clean(), "{}", outcome.complaint());
     outcome
@@ -19,12 +17,12 @@ pub(crate) fn clean_outcome(simulation: Simulation) -> Outcome {
 
 /// Asserts that the standard run of a configuration is clean.
 pub(crate) fn run_clean(config: SimConfig) -> Report {
-    clean_outcome(Simulation::standard(config)).report
+    clean_outcome(config.standard()).report
 }
 
 /// The command that repeats a run of [`run_clean`].
 pub(crate) fn replay(report: &Report) -> String {
-    Simulation::standard(report.config.clone()).replay()
+    report.config.clone().standard().replay()
 }
 
 /// A pinned run, and then the same cluster, workload and fault rates with other seeds. Any change
@@ -37,7 +35,7 @@ pub(crate) fn variations(config: SimConfig) -> impl Iterator<Item = SimConfig> {
 /// Asserts that the variations of a run are clean, up to the first that reaches the situation that
 /// `count` selects.
 pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
-    let mut outcomes = variations(config).map(Simulation::standard).map(clean_outcome);
+    let mut outcomes = variations(config).map(SimConfig::standard).map(clean_outcome);
     assert!(outcomes.any(|outcome| count(outcome.coverage) > 0), "no run reaches the situation");
 }
 
@@ -79,10 +77,10 @@ pub(crate) fn assert_detected_from(
 }
 
 /// Asserts that one of the checkers in `by` detects a sabotage, in a run that is clean without it.
-pub(crate) fn assert_io_detected(sabotage: IoSabotage, by: &[&str], config: fn(u64) -> SimConfig) {
-    let found = (0..100).map(config).map(Simulation::new).find(|simulation| {
+pub(crate) fn assert_io_detected(sabotage: Sabotage, by: &[&str], config: fn(u64) -> SimConfig) {
+    let found = (0..100).map(config).find(|simulation| {
         let mut sabotaged = simulation.clone();
-        sabotaged.io_sabotage = Some(sabotage);
+        sabotaged.sabotage = Some(sabotage);
         sabotaged.run(None).violation_kinds().any(|kind| by.contains(&kind))
     });
     clean_outcome(found.unwrap_or_else(|| panic!("no seed exposes {sabotage:?}")));
@@ -93,7 +91,7 @@ pub(crate) fn inject(sabotage: Sabotage) -> impl Fn(SimConfig) -> SimConfig {
 }
 
 /// Like [`assert_reaches`], for a situation within a shard. The later runs have later seeds.
-pub(crate) fn assert_situation(situation: Situation, seed: u64, run: impl Fn(u64) -> Simulation) {
+pub(crate) fn assert_situation(situation: Situation, seed: u64, run: impl Fn(u64) -> SimConfig) {
     let reaches = |seed: &u64| clean_outcome(run(*seed)).coverage.situations.contains(situation);
     let found = (seed..).step_by(4).take(200).find(reaches);
     println!("seed {found:?} reaches {situation:?}");

@@ -1,6 +1,6 @@
 //! The compaction filter removes expired values in a simulation, invisibly to clients.
 
-use kvorum_sim::{Mix, SimConfig, Simulation};
+use kvorum_sim::{Mix, SimConfig};
 
 use crate::common::clean_outcome;
 
@@ -18,5 +18,5 @@ fn compaction_removes_expired_values() {
         ..drawn
     };
     // Garbage collection would remove them first.
-    assert!(clean_outcome(Simulation::new(config)).coverage.expired_values_compacted > 0);
+    assert!(clean_outcome(config).coverage.expired_values_compacted > 0);
 }

@@ -1,9 +1,9 @@
 //! Garbage collection: no deleted value returns, all garbage is purged, and each rule is needed.
 
+use kvorum_node::GcMutant;
 use kvorum_node::Mode;
 use kvorum_sim::{
-    AnyViolation, Coverage, GcSabotage, GcScenario, GcViolationKind, Mix, Outcome, Scenario,
-    SimConfig, Simulation,
+    AnyViolation, Coverage, GcScenario, GcViolationKind, Mix, Outcome, Scenario, SimConfig,
 };
 
 use crate::common::{clean_outcome, variations};
@@ -12,8 +12,8 @@ use crate::common::{clean_outcome, variations};
 /// send that seed down another path.
 const SEEDS: u64 = 8;
 
-fn simulation(seed: u64, mode: Mode, scenario: GcScenario) -> Simulation {
-    Simulation::standard(SimConfig::from_seed(seed).with_mode(mode)).with_gc_scenario(scenario)
+fn simulation(seed: u64, mode: Mode, scenario: GcScenario) -> SimConfig {
+    SimConfig::from_seed(seed).with_mode(mode).standard().with_gc_scenario(scenario)
 }
 
 /// Asserts that runs are clean, up to the first that purges garbage and reaches the situation.
@@ -26,7 +26,7 @@ fn assert_reaches(seed: u64, mode: Mode, scenario: GcScenario, reaches: fn(Cover
 /// Asserts that one of the checkers in `by` detects a sabotage, and that the same run is clean
 /// without it. Returns the coverage of the clean run.
 fn assert_detected(
-    sabotage: GcSabotage,
+    sabotage: GcMutant,
     (seed, mode, scenario): (u64, Mode, GcScenario),
     by: &[&str],
 ) -> Coverage {
@@ -44,25 +44,25 @@ fn assert_detected(
 #[test]
 fn a_write_during_the_checkpoint_that_covers_it_must_be_refused() {
     let run = (0, Mode::Lww, GcScenario::LateWrites);
-    assert!(assert_detected(GcSabotage::NotClosed, run, &["floor"]).writes_in_closed_period > 0);
+    assert!(assert_detected(GcMutant::NotClosed, run, &["floor"]).writes_in_closed_period > 0);
 }
 
 #[test]
 fn a_write_below_the_floor_must_be_refused() {
     let run = (0, Mode::Lww, GcScenario::LateWrites);
-    assert!(assert_detected(GcSabotage::LateCopies, run, &["resurrection"]).writes_below_floor > 0);
+    assert!(assert_detected(GcMutant::LateCopies, run, &["resurrection"]).writes_below_floor > 0);
 }
 
 #[test]
 fn a_counted_hint_must_hold_the_horizon_back() {
     let run = (0, Mode::Lww, GcScenario::LateHints);
-    assert_detected(GcSabotage::OwedHintsIgnored, run, &["durability"]);
+    assert_detected(GcMutant::OwedHintsIgnored, run, &["durability"]);
 }
 
 #[test]
 fn a_fallback_must_refuse_writes_below_its_fence() {
     let run = (1, Mode::Causal, GcScenario::LateFallbacks);
-    assert_detected(GcSabotage::FallbackNotFenced, run, &["causality"]);
+    assert_detected(GcMutant::FallbackNotFenced, run, &["causality"]);
 }
 
 /// A fallback compared its fence with the newest sibling, and so acknowledged an older import that
@@ -77,25 +77,25 @@ fn an_import_beside_a_newer_sibling_is_not_lost() {
 #[test]
 fn a_checkpoint_must_gather_from_all_replicas() {
     let run = (0, Mode::Lww, GcScenario::MissedWrites);
-    assert_detected(GcSabotage::GatherMajority, run, &["floor"]);
+    assert_detected(GcMutant::GatherMajority, run, &["floor"]);
 }
 
 #[test]
 fn all_replicas_must_confirm_a_checkpoint() {
     let run = (0, Mode::Lww, GcScenario::MissedWrites);
-    assert_detected(GcSabotage::ConfirmMajority, run, &["floor"]);
+    assert_detected(GcMutant::ConfirmMajority, run, &["floor"]);
 }
 
 #[test]
 fn an_old_directory_must_mirror_the_complete_replicas() {
     let run = (0, Mode::Lww, GcScenario::OldDirectory);
-    assert!(assert_detected(GcSabotage::NoMirror, run, &["floor"]).values_mirrored_away > 0);
+    assert!(assert_detected(GcMutant::NoMirror, run, &["floor"]).values_mirrored_away > 0);
 }
 
 #[test]
 fn anti_entropy_must_not_trust_a_recovering_replica() {
     let run = (0, Mode::Lww, GcScenario::StaleSource);
-    assert_detected(GcSabotage::RepairFromRecovering, run, &["floor"]);
+    assert_detected(GcMutant::RepairFromRecovering, run, &["floor"]);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn garbage_with_retry_ids_stays_for_ten_minutes() {
         let config = SimConfig { ticks: 1000, ..SimConfig::from_seed(seed) };
         let config = config.with_nodes(3).with_scenario(Scenario::RetriedWrites);
         let mix = Mix { delete: 60, ..config.mix };
-        clean_outcome(Simulation::standard(SimConfig { mix, ..config })).coverage
+        clean_outcome(SimConfig { mix, ..config }.standard()).coverage
     };
     let (early, late) = (run(1), run(4));
     assert!(early.garbage_kept_for_retries > 0 && early.retry_ids_purged == 0, "{early:?}");
@@ -139,7 +139,7 @@ fn garbage_with_retry_ids_stays_for_ten_minutes() {
 fn a_single_node_collects_garbage_after_a_restart() {
     let config = SimConfig::from_seed(43);
     assert_eq!(config.nodes, 1);
-    let mut outcomes = variations(config).map(Simulation::standard).map(clean_outcome);
+    let mut outcomes = variations(config).map(SimConfig::standard).map(clean_outcome);
     assert!(outcomes.any(|run| run.report.stats.crashes > 0 && run.coverage.versions_purged > 0));
 }
 
@@ -147,7 +147,7 @@ fn a_single_node_collects_garbage_after_a_restart() {
 fn other_scenarios_run_with_garbage_collection() {
     let purged = [Scenario::HintedHandoff, Scenario::LostDisk].map(|scenario| {
         let config = SimConfig::from_seed(0).with_scenario(scenario);
-        clean_outcome(Simulation::standard(config)).coverage.versions_purged
+        clean_outcome(config.standard()).coverage.versions_purged
     });
     assert!(purged.iter().any(|purged| *purged > 0));
 }
@@ -155,8 +155,8 @@ fn other_scenarios_run_with_garbage_collection() {
 #[test]
 fn a_failure_shrinks_and_replays() {
     let mut simulation =
-        simulation(0, Mode::Lww, GcScenario::LateWrites).with_gc_sabotage(GcSabotage::LateCopies);
-    simulation.config.ticks = 80_000;
+        simulation(0, Mode::Lww, GcScenario::LateWrites).with_gc_sabotage(GcMutant::LateCopies);
+    simulation.ticks = 80_000;
     let smallest = simulation.run(None).shrink(1);
     let command = "--seed 0 --mode lww --ticks 40000 --gc-scenario late-writes --gc-sabotage \
                    late-copies --trace";

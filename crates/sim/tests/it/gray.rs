@@ -1,17 +1,17 @@
-//! Gray faults and older protocols: the nodes tolerate them, and the random search finds each rule
+//! Gray faults and older stores and protocols: the nodes tolerate them, and the random search finds each rule
 //! that this takes.
 
 use kvorum_node::Situation;
 use kvorum_node::strong::StrongMutant;
-use kvorum_sim::{Outcome, SimConfig, Simulation, StrongScenario};
+use kvorum_sim::{Outcome, SimConfig, StrongScenario};
 
 use crate::common::{assert_situation, clean_outcome};
 
 /// The number of seeds that a search tries, so that it survives a change of their paths.
 const SEEDS: u64 = 200;
 
-fn standard(seed: u64) -> Simulation {
-    Simulation::standard(SimConfig::from_seed(seed))
+fn standard(seed: u64) -> SimConfig {
+    SimConfig::from_seed(seed).standard()
 }
 
 /// Asserts that the checker `by` detects a sabotage, in a run that is clean without it. Returns the
@@ -20,9 +20,9 @@ fn assert_found(
     first_seed: u64,
     scenario: StrongScenario,
     by: &str,
-    sabotage: impl Fn(Simulation) -> Simulation,
+    sabotage: impl Fn(SimConfig) -> SimConfig,
 ) -> Outcome {
-    let is_detected = |simulation: &Simulation| {
+    let is_detected = |simulation: &SimConfig| {
         sabotage(simulation.clone()).run(None).violation_kinds().any(|kind| kind == by)
     };
     let seeds = first_seed..first_seed + SEEDS;
@@ -32,7 +32,7 @@ fn assert_found(
     clean_outcome(found)
 }
 
-fn mutate(mutant: StrongMutant) -> impl Fn(Simulation) -> Simulation {
+fn mutate(mutant: StrongMutant) -> impl Fn(SimConfig) -> SimConfig {
     move |simulation| simulation.with_strong_sabotage(mutant)
 }
 
@@ -72,7 +72,7 @@ fn updates_succeed_over_slow_links() {
 
 #[test]
 fn a_node_that_has_lost_its_log_tail_recovers_before_it_votes() {
-    let sabotage = |mut simulation: Simulation| {
+    let sabotage = |mut simulation: SimConfig| {
         simulation.ignores_lost_log_tails = true;
         simulation
     };
@@ -81,23 +81,24 @@ fn a_node_that_has_lost_its_log_tail_recovers_before_it_votes() {
 }
 
 #[test]
-fn the_oldest_protocol_survives_faults() {
+fn stores_without_sequence_numbers_survive_faults() {
     for seed in 0..10 {
-        let mut simulation = standard(seed);
-        simulation.gc = None;
-        simulation.protocol = 7;
+        let mut simulation = SimConfig { has_sequence_numbers: false, ..standard(seed) };
+        // Without checkpoints, only the comparison of Merkle trees repairs what the hints miss.
+        simulation.gc.take_if(|_| seed % 4 == 0);
+        assert!(simulation.replay().contains(" --no-sequence-numbers "));
         clean_outcome(simulation);
     }
 }
 
 #[test]
 fn a_cluster_switches_to_the_newest_protocol_under_faults() {
-    let switches = |protocol, mut simulation: Simulation| {
+    let switches = |protocol, mut simulation: SimConfig| {
         simulation.protocol = protocol;
         simulation.upgrades = true;
         assert!(simulation.replay().contains(&format!(" --protocol {protocol} --upgrade ")));
         clean_outcome(simulation).coverage.protocol_switches
     };
-    assert!((0..5).map(|seed| switches(7, standard(seed))).sum::<u64>() > 0);
-    assert!((0..5).map(|seed| switches(13, standard(seed).with_strong())).sum::<u64>() > 0);
+    assert!((0..5).map(|seed| switches(15, standard(seed))).sum::<u64>() > 0);
+    assert!((0..5).map(|seed| switches(15, standard(seed).with_strong())).sum::<u64>() > 0);
 }

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use kvorum_node::Consistency;
 use kvorum_quorum::Level;
-use kvorum_sim::{
-    FaultRates, IoSabotage, Levels, Mix, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
-};
+use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, Stats, run};
 
 use crate::common::{
     assert_clean, assert_detected, assert_detected_from, assert_io_detected, assert_reaches,
@@ -22,7 +20,7 @@ fn config(seed: u64) -> SimConfig {
 fn partitions_move_and_no_write_is_lost() {
     let mut total = Stats::default();
     let mut batches_across_layouts = 0;
-    for outcome in (0..18).map(config).map(Simulation::standard).map(clean_outcome) {
+    for outcome in (0..18).map(config).map(SimConfig::standard).map(clean_outcome) {
         total.add(&outcome.report.stats);
         batches_across_layouts += outcome.coverage.batches_across_layouts;
     }
@@ -33,7 +31,7 @@ fn partitions_move_and_no_write_is_lost() {
 #[test]
 fn a_backfill_that_replaces_a_concurrent_write_is_detected() {
     let checkers = ["trees", "cursor", "convergence"];
-    assert_io_detected(IoSabotage::BackfillOverwrites, &checkers, |seed| config(15 * seed));
+    assert_io_detected(Sabotage::BackfillOverwrites, &checkers, |seed| config(15 * seed));
 }
 
 /// In this run, all machines repeatedly lose power before nodes have raised their clock high-water

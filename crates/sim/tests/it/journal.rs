@@ -6,12 +6,12 @@ mod redis;
 use kvorum_journal::Mutant;
 use kvorum_node::broadcast::BroadcastMutant;
 use kvorum_node::{PlacementMutant, Situation};
-use kvorum_sim::{FaultRates, IoSabotage, SimConfig, Simulation, StrongScenario, StrongScript};
+use kvorum_sim::{FaultRates, Sabotage, SimConfig, StrongScenario, StrongScript};
 
 use crate::common::{assert_situation, clean_outcome};
 
-fn standard(seed: u64) -> Simulation {
-    Simulation::standard(SimConfig::from_seed(seed))
+fn standard(seed: u64) -> SimConfig {
+    SimConfig::from_seed(seed).standard()
 }
 
 #[test]
@@ -83,12 +83,12 @@ fn a_random_search_finds_a_relay_that_votes_for_others_and_an_order_without_a_ve
     let centres = |seed| {
         let faults = FaultRates { crash: 30, cut: 60, ..FaultRates::NONE };
         let config = SimConfig { faults, syncs_late: false, ..SimConfig::from_seed(seed) };
-        Simulation::standard(config).with_strong_scenario(StrongScenario::Centres).with_journal()
+        config.standard().with_strong_scenario(StrongScenario::Centres).with_journal()
     };
-    for sabotage in [IoSabotage::RelayVouches, IoSabotage::OrderUnversioned] {
+    for sabotage in [Sabotage::RelayVouches, Sabotage::OrderUnversioned] {
         let exposing = (1..30).map(centres).find(|run| {
             let mut run = run.clone();
-            run.io_sabotage = Some(sabotage);
+            run.sabotage = Some(sabotage);
             run.run(None).violation_kinds().any(|kind| ["transactions", "rows"].contains(&kind))
         });
         clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {sabotage:?}")));
@@ -142,7 +142,6 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         (Journal(Mutant::FreeOwnedPages), None, "rows"),
         (Journal(Mutant::NoTermCheck), Some(DeposedReader), "linearizability"),
         (Journal(Mutant::ForwardWrite), Some(InterruptedFlush), "linearizability"),
-        (Journal(Mutant::ReadBeforeCatchUp), Some(LaggingReplica), "linearizability"),
         (Journal(Mutant::NoReserve), Some(FullDisks), "progress"),
         (Journal(Mutant::NoElectionUnasked), Some(UnattendedExpiry), "rows"),
         (Journal(Mutant::FlushUnannounced), Some(UnsentMessage), "messages"),
@@ -158,14 +157,8 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         (Conversion(PlacementMutant::NoHandover), Some(VersionAhead), "linearizability"),
     ];
     unnoticed.retain(|&(bug, script, checker)| {
-        let mut runs = (0..30).map(standard).map(|mut run| match script {
-            Some(script) => {
-                if script == LaggingReplica {
-                    // With histories, the others refuse such a leader before it serves anything.
-                    run.protocol = 14;
-                }
-                run.with_strong_script(script).with_journal()
-            }
+        let mut runs = (0..30).map(standard).map(|run| match script {
+            Some(script) => run.with_strong_script(script).with_journal(),
             None => run.with_journal(),
         });
         let exposing = runs.find(|run| {

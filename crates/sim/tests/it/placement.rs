@@ -1,16 +1,16 @@
 //! Ranges show the acknowledged writes, conversions keep them, and each rule is needed.
 
 use kvorum_node::{Mode, PlacementMutant, Situation};
-use kvorum_sim::{Coverage, PlacementScenario, SimConfig, Simulation};
+use kvorum_sim::{Coverage, PlacementScenario, SimConfig};
 
 use crate::common::{assert_situation, clean_outcome};
 
 /// The most seeds that a search tries.
 const SEEDS: u64 = 40;
 
-fn simulation(seed: u64, mode: Mode, scenario: PlacementScenario) -> Simulation {
+fn simulation(seed: u64, mode: Mode, scenario: PlacementScenario) -> SimConfig {
     let config = SimConfig::from_seed(seed).with_mode(mode);
-    Simulation::standard(config).with_placement_scenario(scenario)
+    config.standard().with_placement_scenario(scenario)
 }
 
 /// Asserts that runs are clean, until this many in each mode have reached a situation.
@@ -103,7 +103,7 @@ fn a_merged_page_must_end_with_the_shortest() {
     assert_detected(PlacementMutant::RangeIgnoresReach, PlacementScenario::Ranges, "quorum");
 }
 
-fn causal_conversions(seed: u64) -> Simulation {
+fn causal_conversions(seed: u64) -> SimConfig {
     simulation(seed, Mode::Causal, PlacementScenario::Conversions)
 }
 

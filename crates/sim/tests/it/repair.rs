@@ -1,9 +1,7 @@
 //! Anti-entropy makes replicas converge after any faults. Without it, they stay divergent.
 
 use kvorum_node::Mode;
-use kvorum_sim::{
-    Coverage, FaultRates, IoSabotage, Mix, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
-};
+use kvorum_sim::{Coverage, FaultRates, Mix, Sabotage, Scenario, SimConfig, Stats, run};
 
 use crate::common::{
     assert_clean, assert_detected, assert_io_detected, clean_outcome, inject, run_clean,
@@ -31,7 +29,7 @@ fn runs_use_cursors_saved_state_and_verification() {
         ..config(seed)
     });
     let reached: Vec<Coverage> =
-        configs.map(|config| clean_outcome(Simulation::standard(config)).coverage).collect();
+        configs.map(|config| clean_outcome(config.standard()).coverage).collect();
     assert!(reached.iter().all(|coverage| coverage.cursors_checked > 0));
     assert!(reached.iter().any(|coverage| coverage.scans_since > 0));
     assert!(reached.iter().any(|coverage| coverage.bytes_examined > 0));
@@ -41,7 +39,7 @@ fn runs_use_cursors_saved_state_and_verification() {
 
 #[test]
 fn a_cursor_that_passes_a_missing_record_is_detected() {
-    assert_io_detected(IoSabotage::ChangesHidden, &["cursor"], |seed| SimConfig {
+    assert_io_detected(Sabotage::ChangesHidden, &["cursor"], |seed| SimConfig {
         faults: FaultRates::ORDINARY,
         keys: 200,
         ..config(seed)
@@ -50,7 +48,7 @@ fn a_cursor_that_passes_a_missing_record_is_detected() {
 
 #[test]
 fn saved_trees_that_lack_the_changes_before_a_crash_are_detected() {
-    assert_io_detected(IoSabotage::ReplaySkipped, &["trees"], |seed| SimConfig {
+    assert_io_detected(Sabotage::ReplaySkipped, &["trees"], |seed| SimConfig {
         faults: FaultRates::ORDINARY,
         ticks: 15_000,
         ..config(5 * seed)
@@ -70,7 +68,7 @@ fn verification_reports_records_that_were_dropped_below_the_floor() {
             sabotage: Some(Sabotage::ForgottenRecords),
             ..config(seed).with_mode(Mode::Lww)
         };
-        Simulation::standard(config).run(None)
+        config.standard().run(None)
     });
     assert!(outcomes.any(|outcome| outcome.violation_kinds().any(|kind| kind == "verification")));
 }
@@ -86,7 +84,7 @@ fn a_comparison_that_is_faked_is_detected() {
 /// has missed the write. A restart would rebuild the tree, and a second write would change it.
 #[test]
 fn a_snapshot_read_that_shows_a_later_write_is_detected() {
-    assert_io_detected(IoSabotage::SnapshotsFaked, &["handoff", "convergence"], |seed| SimConfig {
+    assert_io_detected(Sabotage::SnapshotsFaked, &["handoff", "convergence"], |seed| SimConfig {
         faults: FaultRates { mean_gap: FaultRates::ORDINARY.mean_gap, cut: 1, ..FaultRates::NONE },
         partitions: 64,
         keys: 400,

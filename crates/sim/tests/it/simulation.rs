@@ -9,8 +9,8 @@ use std::sync::Arc;
 use kvorum_history::{Operation, Outcome};
 use kvorum_node::Mode;
 use kvorum_sim::{
-    Clocks, Fault, FaultRates, IoSabotage, Levels, Mix, Report, Sabotage, Scenario, SimConfig,
-    Simulation, Stats, Trouble, Violation, run, shrink,
+    Clocks, Fault, FaultRates, Levels, Mix, Report, Sabotage, Scenario, SimConfig, Stats, Trouble,
+    Violation, run,
 };
 
 use crate::common::{
@@ -18,7 +18,7 @@ use crate::common::{
     run_clean,
 };
 
-fn all_are_clean(seeds: Range<u64>, simulation: fn(SimConfig) -> Simulation) {
+fn all_are_clean(seeds: Range<u64>, simulation: fn(SimConfig) -> SimConfig) {
     let mut total = Stats::default();
     let mut reached = Vec::new();
     for seed in seeds {
@@ -55,7 +55,7 @@ fn all_are_clean(seeds: Range<u64>, simulation: fn(SimConfig) -> Simulation) {
 
 #[test]
 fn seeds_0_to_150_have_no_violations() {
-    all_are_clean(0..150, Simulation::standard);
+    all_are_clean(0..150, SimConfig::standard);
 }
 
 /// A run without faults.
@@ -206,7 +206,7 @@ fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
     });
     let (before, faults, kind) =
         (found.config.ticks, found.schedule.len(), found.violations[0].kind());
-    let shrunk = shrink(found, 100);
+    let shrunk = found.config.clone().run(None).shrink(100).report;
     assert!(shrunk.violations.iter().any(|violation| violation.kind() == kind));
     assert!(
         shrunk.config.ticks < before / 2 && shrunk.schedule.len() < faults,
@@ -220,12 +220,9 @@ fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
 #[test]
 fn a_complaint_has_the_replay_command_and_the_faults() {
     let config = SimConfig { ticks: 77, ..SimConfig::from_seed(3) };
-    let replay = |config: &SimConfig| Simulation::standard(config.clone()).replay();
+    let replay = |config: &SimConfig| config.clone().standard().replay();
     assert_eq!(replay(&config), "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --trace");
     assert_eq!(replay(&SimConfig::from_seed(3)), "cargo run -p kvorum-sim -- --seed 3 --trace");
-    let mut old = Simulation::standard(config.clone());
-    old.protocol = 7;
-    assert!(old.replay().contains(" --gc "), "{}", old.replay());
     let some =
         SimConfig { only_faults: Some(vec![1, 5]), sabotage: Some(Sabotage::SameActor), ..config };
     let replay = "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --only-faults=1,5 --sabotage \
@@ -295,7 +292,7 @@ fn ignored_limits_are_detected() {
 /// Here no checkpoint makes up for a missed hint or read repair.
 #[test]
 fn seeds_250_to_400_have_no_violations_without_garbage_collection() {
-    all_are_clean(250..400, Simulation::new);
+    all_are_clean(250..400, SimConfig::new);
 }
 
 #[test]
@@ -353,7 +350,7 @@ fn a_double_counted_acknowledgement_is_detected() {
 
 #[test]
 fn a_batch_response_that_acknowledges_its_exceptions_is_detected() {
-    assert_io_detected(IoSabotage::ExceptionsAcknowledged, &["quorum"], SimConfig::from_seed);
+    assert_io_detected(Sabotage::ExceptionsAcknowledged, &["quorum"], SimConfig::from_seed);
 }
 
 #[test]

@@ -4,29 +4,29 @@ use core::ops::Range;
 
 use kvorum_node::Situation;
 use kvorum_sim::{
-    Clocks, FaultRates, GcScenario, Mix, Outcome, Retries, Sabotage, Scenario, SimConfig,
-    Simulation, Stats, StrongScenario,
+    Clocks, FaultRates, GcScenario, Mix, Outcome, Retries, Sabotage, Scenario, SimConfig, Stats,
+    StrongScenario,
 };
 
 use crate::common::assert_situation;
 
-fn simulation(seed: u64) -> Simulation {
-    Simulation::standard(SimConfig::from_seed(seed))
+fn simulation(seed: u64) -> SimConfig {
+    SimConfig::from_seed(seed).standard()
 }
 
-fn run_clean(simulation: Simulation) -> Outcome {
+fn run_clean(simulation: SimConfig) -> Outcome {
     crate::common::clean_outcome(simulation.with_strong())
 }
 
 /// Asserts that all runs are clean, and returns their summed counters.
-fn clean_runs(seeds: Range<u64>, simulation: impl Fn(u64) -> Simulation) -> Stats {
+fn clean_runs(seeds: Range<u64>, simulation: impl Fn(u64) -> SimConfig) -> Stats {
     let mut total = Stats::default();
     seeds.for_each(|seed| total.add(&run_clean(simulation(seed)).report.stats));
     assert!(total.acknowledged > 0 && total.reads > 0, "{total}");
     total
 }
 
-fn with(scenario: StrongScenario) -> impl Fn(u64) -> Simulation {
+fn with(scenario: StrongScenario) -> impl Fn(u64) -> SimConfig {
     move |seed| simulation(seed).with_strong_scenario(scenario)
 }
 
@@ -45,15 +45,14 @@ fn calm(seed: u64) -> SimConfig {
 
 /// Asserts that the checker `by` reports one of a few runs, and returns that run's outcome.
 fn assert_detected(by: &str, config: impl Fn(u64) -> SimConfig) -> Outcome {
-    let mut outcomes =
-        (1..10).map(|seed| Simulation::standard(config(seed)).with_strong().run(None));
+    let mut outcomes = (1..10).map(|seed| config(seed).standard().with_strong().run(None));
     let found = outcomes.find(|outcome| outcome.violation_kinds().any(|kind| kind == by));
     found.unwrap_or_else(|| panic!("no run has a violation of {by}"))
 }
 
 #[test]
 fn a_run_has_every_operation_purges_its_garbage_and_replays() {
-    let run = || run_clean(Simulation::standard(SimConfig { traced: true, ..calm(1) }));
+    let run = || run_clean(SimConfig { traced: true, ..calm(1) }.standard());
     let Outcome { report, coverage, .. } = run();
     let counts = [
         coverage.increments,
@@ -71,7 +70,7 @@ fn a_run_has_every_operation_purges_its_garbage_and_replays() {
 fn keys_are_linearizable_with_1_2_3_and_5_replicas() {
     for (replication, nodes) in [(1, 1), (2, 2), (3, 4), (5, 5)] {
         let config = |seed| SimConfig::from_seed(seed).with_replication(replication, nodes);
-        assert!(clean_runs(1..5, |seed| Simulation::standard(config(seed))).crashes > 0);
+        assert!(clean_runs(1..5, |seed| config(seed).standard()).crashes > 0);
     }
 }
 
@@ -102,8 +101,7 @@ fn keys_are_linearizable_while_a_cluster_grows_from_one_node() {
 
 #[test]
 fn keys_are_linearizable_while_partitions_move() {
-    let growth =
-        |seed| Simulation::standard(SimConfig::from_seed(seed).with_scenario(Scenario::Growth));
+    let growth = |seed| SimConfig::from_seed(seed).with_scenario(Scenario::Growth).standard();
     assert!(clean_runs(1..4, growth).layouts > 0);
 }
 
@@ -168,7 +166,7 @@ fn a_scan_keeps_to_the_limit_on_operations() {
         let mut config = SimConfig::from_seed(seed).with_replication(3, 3);
         config.limits.operations = 2;
         config.mix = Mix { scan: 30, expiring_put: 30, ..Mix::ORDINARY };
-        Simulation::standard(config).with_strong()
+        config.standard().with_strong()
     });
 }
 
@@ -197,7 +195,7 @@ fn seeds_0_to_20_are_linearizable_in_the_scenarios_that_they_choose() {
 fn keys_are_linearizable_across_purges() {
     let mut simulation = simulation(1).with_gc_scenario(GcScenario::Mixed).with_strong();
     // Receipts would keep the tombstones for ten minutes.
-    simulation.config.retries = None;
+    simulation.retries = None;
     let outcome = run_clean(simulation);
     assert!(outcome.coverage.versions_purged > 0, "{:?}", outcome.coverage);
 }

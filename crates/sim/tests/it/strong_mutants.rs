@@ -1,7 +1,7 @@
 //! Each rule of strong keyspaces is needed, and a checker notices its absence.
 
 use kvorum_node::strong::StrongMutant::{self, *};
-use kvorum_sim::{SimConfig, Simulation, StrongScript};
+use kvorum_sim::{SimConfig, StrongScript};
 
 /// Seeds vary the latencies and the order of repair, so a few miss a situation.
 const SEEDS: u64 = 8;
@@ -11,8 +11,7 @@ const SEEDS: u64 = 8;
 fn check(script: StrongScript, mutants: &[StrongMutant]) {
     let mut unnoticed = mutants.to_vec();
     for seed in 0..SEEDS {
-        let simulation =
-            Simulation::standard(SimConfig::from_seed(seed)).with_strong_script(script);
+        let simulation = SimConfig::from_seed(seed).standard().with_strong_script(script);
         let outcome = simulation.clone().run(None);
         assert!(outcome.is_clean(), "{}", outcome.complaint());
         unnoticed.retain(|mutant| {

@@ -1,7 +1,7 @@
 use tonic::Code;
 
 use super::*;
-use crate::internal::v1;
+use crate::v1;
 
 fn decode<M: Limited>(message: &M) -> Result<M, Status> {
     M::decode_limited(message.encode_to_vec().into())

@@ -4,8 +4,8 @@ use bytes::{Bytes, BytesMut};
 use prost::Message;
 
 use super::frame;
-use crate::internal::v1;
 use crate::limits::Limited;
+use crate::v1;
 
 const LIMIT: usize = 1 << 10;
 

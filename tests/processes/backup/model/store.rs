@@ -99,7 +99,7 @@ impl Store {
         let listed =
             block_on(async { client_of(&self.cluster, "default").admin().keyspaces().await });
         let listed = listed.unwrap().keyspaces.into_iter();
-        let listed = Vec::from_iter(listed.map(|described| described.keyspace));
+        let listed = Vec::from_iter(listed);
         let existing = || KEYSPACES.iter().filter(|keyspace| self.state.has(keyspace.name));
         assert_eq!(
             BTreeSet::from_iter(listed.iter().map(|it| (&*it.name, &*it.mode, it.ttl))),

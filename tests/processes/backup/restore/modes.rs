@@ -19,7 +19,7 @@ fn existing_data_is_overwritten_only_on_request() {
     on_both(|place| {
         let name = place.kind();
         let flags = |more: &[&'static str]| [&["-k", name], more].concat();
-        let ttl = || describe(&cluster, name).unwrap().keyspace.ttl;
+        let ttl = || describe(&cluster, name).unwrap().ttl;
         run(&cluster, &format!("keyspace create {name}"));
         fill(&cluster, name, 0..20, 10, 0);
         let first = place.create(&cluster, &[]);
@@ -98,7 +98,7 @@ fn a_dropped_keyspace_is_created_again_and_no_other_is_touched() {
         assert_eq!(restored["keyspaces"], planned["keyspaces"]);
         assert_same(&content(&cluster, "carts"), &saved, place);
         let found = describe(&cluster, "carts").unwrap();
-        settings.keyspace.id = found.keyspace.id;
+        settings.id = found.id;
         assert_eq!(found, settings);
         assert_eq!((content(&cluster, "default"), describe(&cluster, "default")), other);
     }
@@ -150,7 +150,7 @@ fn a_prefix_is_rewound_while_other_keys_are_written() {
         assert_same(&found, &expected, place);
         assert_eq!(load.len(), written);
         assert_eq!(values(&cluster, name, &key(100))[..2], ["milk", "milk"]);
-        assert!(describe(&cluster, name).unwrap().keyspace.ttl.is_some(), "settings stay");
+        assert!(describe(&cluster, name).unwrap().ttl.is_some(), "settings stay");
     });
 }
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message as _;
 use serde_json::json;
 

@@ -62,7 +62,7 @@ fn wait_until_caught_up(cluster: &Cluster) {
     block_on(async {
         let client = client(cluster, &["n1"]);
         for key in (0..MISSED).map(key) {
-            assert_equal_replicas(&key, &client.admin().why(key.clone()).await.unwrap().why, 3);
+            assert_equal_replicas(&key, &client.admin().why(key.clone()).await.unwrap(), 3);
         }
     });
 }

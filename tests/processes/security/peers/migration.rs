@@ -1,5 +1,4 @@
-//! Rolling restarts that end with TLS required: from no key at all, and from the MAC of older
-//! versions.
+//! Rolling restarts that give an open cluster a key, and end with TLS required.
 
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -19,8 +18,6 @@ use crate::harness::{Cluster, Node, Secrets, block_on, config, wait_for};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const KEY_FILE: &str = "KVORUM_CLUSTER_KEY_FILE";
-/// Without protocol 10 a node has no TLS for peers, like the versions that end with protocol 8.
-const OLD_VERSION: (&str, &str) = ("KVORUM_TEST_PEER_PROTOCOLS", "7-8");
 
 fn stop(node: &mut Node) {
     assert_eq!(node.process.take().unwrap().interrupt(), Some(0));
@@ -100,42 +97,6 @@ fn an_open_cluster_gets_a_key_node_by_node_and_then_refuses_plaintext() {
     });
     assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
     assert!(refused.message().contains("--cluster-key-file"), "{refused}");
-}
-
-#[test]
-#[ignore = "cargo xtask ci runs it"]
-fn an_older_cluster_with_a_key_is_upgraded_to_tls_and_never_admits_a_keyless_node() {
-    let (secrets, directory) = (Secrets::new(), tempfile::tempdir().unwrap());
-    let key = (KEY_FILE, secrets.cluster_key.as_str());
-    let start = |node: &mut Node| {
-        node.variables = [key, OLD_VERSION].map(|(key, value)| (key, value.to_owned())).into();
-        node.restart();
-    };
-    let mut nodes = vec![Node::configured(
-        directory.path(),
-        "n1",
-        &["--initial-nodes", "3", "--partitions", "16"],
-    )];
-    start(&mut nodes[0]);
-    for name in &NODES[1..] {
-        let mut node = Node::configured(directory.path(), name, &["--seeds", &nodes[0].peer]);
-        start(&mut node);
-        nodes.push(node);
-    }
-    let mut cluster = Cluster::of_nodes(nodes, directory);
-    wait_until_connected(&cluster, &NODES);
-
-    let keyless = outsider(&cluster, "keyless", &[]);
-    restart_with(&mut cluster, "n1", &[key]);
-    wait_for("the upgraded node refuses the keyless one", || {
-        let refusals = cluster.node("n1").metric_with("kvorum_peer_refusals_total", "unsealed");
-        (refusals? > 0.0).then_some(())
-    });
-    restart_with(&mut cluster, "n2", &[key]);
-    restart_with(&mut cluster, "n3", &[key]);
-    under_traffic(&mut cluster, &NODES, Level::All, |cluster| wait_until_tls_is_required(cluster));
-    assert!(!keyless.log().contains("joined the cluster"), "{}", keyless.log());
-    assert_eq!(cluster.states("n1").unwrap().len(), 3);
 }
 
 /// Returns just after a node has failed to connect to `address`, with its longest backoff ahead.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use bytes::{Buf, BufMut, Bytes};
 use hyper_util::rt::TokioIo;
 use kvorum_tls::{ClientTls, Protocol};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use kvorum_wire::{OUTCOME_HEADER, plain};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -1,7 +1,7 @@
 //! Changes of users and rights reach streams that are already open, also on other nodes.
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message;
 use tonic::Code::{PermissionDenied, Unauthenticated};
 use tonic::{Status, Streaming};

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use kvorum_auth::Token;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use tonic::Code::{PermissionDenied, Unauthenticated, Unimplemented};

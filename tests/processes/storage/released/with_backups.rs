@@ -11,12 +11,12 @@ use crate::harness::{Cluster, REDIS, block_on, client, config, for_each, wait_un
 use crate::redis::harness::stock;
 
 /// The stored clusters have the same fixed ports. A poisoned lock excludes too.
-static PORTS: Mutex<()> = Mutex::new(());
+pub(super) static PORTS: Mutex<()> = Mutex::new(());
 
 const FLAGS: &[&str] = &["--memory", "64MiB", "--gc-grace", "10s", REDIS[0], REDIS[1]];
 
-struct Sample {
-    release: Release,
+pub(super) struct Sample {
+    pub(super) release: Release,
     /// The name, mode and placement of each keyspace.
     keyspaces: &'static [[&'static str; 3]],
     token_id: &'static str,
@@ -43,7 +43,7 @@ const OF_B6C8FEF: Sample = Sample {
 };
 
 #[cfg(feature = "slow")]
-const OF_9BFA14D: Sample = Sample {
+pub(super) const OF_9BFA14D: Sample = Sample {
     release: Release { commit: "9bfa14d", nodes: 3, first_port: 19_900, flags: FLAGS },
     keyspaces: &[
         ["default", "lww", "key"],
@@ -221,7 +221,7 @@ impl Sample {
 
 /// Asserts that none of the three replicas has a value.
 async fn assert_deleted(client: Client, key: String) {
-    let why = client.admin().why(key.clone()).await.unwrap().why;
+    let why = client.admin().why(key.clone()).await.unwrap();
     let deleted = why.replicas.iter().filter(|replica| {
         replica.error.is_none() && replica.versions.iter().all(|version| version.tombstone)
     });

@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 
 use super::redis::Increments;
 use super::{
-    Entries, Load, RANGE_PROTOCOL, check_data, check_protocol, cluster_state, import,
+    Entries, Load, OLDEST_PROTOCOL, check_data, check_protocol, cluster_state, import,
     wait_for_progress,
 };
 use crate::archives::read_tree;
@@ -109,7 +109,7 @@ impl<'a> Upgrade<'a> {
         }
         self.wait_for_progress()?;
         let in_use = &cluster_state(&self.cluster, self.new)?["protocol"];
-        ensure!(*in_use == RANGE_PROTOCOL, "the cluster has switched to {in_use} under a hold");
+        ensure!(*in_use == OLDEST_PROTOCOL, "the cluster has switched to {in_use} under a hold");
         Ok(())
     }
 

@@ -1,5 +1,5 @@
-//! Placed keyspaces wait for the upgrade. Afterwards an old `kvctl` gets right results or a clear
-//! error from them, and damages nothing.
+//! A `kvctl` from before placements gets right results or a clear error from placed keyspaces, and
+//! damages nothing.
 
 use std::path::Path;
 
@@ -8,19 +8,6 @@ use anyhow::{Result, bail, ensure};
 use super::{Entries, compare};
 use crate::cluster::Cluster;
 use crate::process::Programs;
-
-/// Requires that no placement is accepted while only the first node is upgraded.
-pub(super) fn check_refused(cluster: &Cluster, new: &Programs) -> Result<()> {
-    for node in [0, 1] {
-        let create = ["keyspace", "create", "early", "--placement", "tag"];
-        ensure_refused(cluster.kvctl(new, node, &create))?;
-        let convert = ["keyspace", "convert", "lww", "--placement", "tag", "--yes"];
-        ensure_refused(cluster.kvctl(new, node, &convert))?;
-    }
-    let keyspaces = cluster.kvctl(new, 0, &["keyspace", "list"])?;
-    ensure!(!keyspaces.contains("early"), "a refused keyspace exists:\n{keyspaces}");
-    Ok(())
-}
 
 /// Converts the keyspace `lww`, which holds `expected`, and uses it with the old `kvctl`.
 pub(super) fn check_old_client(
@@ -57,7 +44,7 @@ pub(super) fn check_old_client(
     if has_backups {
         cluster.kvctl(old, 0, &backup)?;
         kvctl(old, &["put", "added", "value"])?;
-        kvctl(old, &["del", "missed0"])?;
+        kvctl(old, &["del", "key1"])?;
         kvctl(old, &restore)?;
     }
     compare(&kvctl(new, &export)?, expected)?;

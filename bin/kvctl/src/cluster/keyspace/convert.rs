@@ -6,12 +6,12 @@ use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
 use kvorum_cli::{Failure, ProgressLine, one_line};
-use kvorum_client::{Conversion, ConversionStatus, Error, KeyspaceDescription};
+use kvorum_client::{Conversion, ConversionStatus, Error, Keyspace};
 
 use super::args::ConvertArgs;
 use super::print_one;
 use crate::KVCTL;
-use crate::output::{advice, age, ask, number_of_keys, quoted, size};
+use crate::output::{age, ask, number_of_keys, quoted, size};
 use crate::target::Target;
 
 /// Time between the progress lines of one phase in a log.
@@ -57,10 +57,10 @@ pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failur
     }
     let converted = watch(target, &conversion).await;
     let action = format!("wait for keyspace {name}");
-    print_one(target, converted.map_err(|error| advice::without_context(&action, &error))?)
+    print_one(target, converted.map_err(|error| Failure::of(&action, &error))?)
 }
 
-async fn watch(target: &Target, conversion: &Conversion) -> Result<KeyspaceDescription, Error> {
+async fn watch(target: &Target, conversion: &Conversion) -> Result<Keyspace, Error> {
     if conversion.status.is_some() {
         KVCTL.complain("note: the conversion continues if kvctl stops; --abort ends it");
     }

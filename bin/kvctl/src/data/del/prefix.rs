@@ -7,7 +7,7 @@ use kvorum_client::{Bytes, DeleteOptions, Level, ScanOptions};
 
 use crate::data::count;
 use crate::output::ask;
-use crate::output::{advice, amended, number_of_keys, print, print_json, quoted};
+use crate::output::{amended, number_of_keys, print, print_json, quoted};
 use crate::target::{Target, key_action};
 
 /// The scan uses the write consistency level: a user who lowers it because nodes are down needs it
@@ -46,7 +46,7 @@ fn failure(error: &DeleteError) -> Failure {
         Some(key) => key_action("delete", key),
         None => "find the keys to delete".to_owned(),
     };
-    let failure = advice::without_context(&what, &error.source).offering("-w");
+    let failure = Failure::offering("-w", &what, &error.source);
     let deleted = number_of_keys(error.deleted);
     let tally = match (error.deleted, error.indeterminate) {
         (0, 0) => return failure,

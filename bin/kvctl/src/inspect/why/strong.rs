@@ -1,12 +1,12 @@
 //! `kvctl why` for a key of a strong keyspace, whose records are ordered by ballot.
 
 use kvorum_cli::one_line;
-use kvorum_client::{WhyVersion, WhyWithGc};
+use kvorum_client::{Why, WhyVersion};
 
 use super::{agreement, clock, heading, holds};
 use crate::output::{Align, Cell, Table};
 
-pub(super) fn text(report: &WhyWithGc, unix_ms: u64) -> String {
+pub(super) fn text(report: &Why, unix_ms: u64) -> String {
     let mut table = Table::new([
         ("REPLICA", Align::Left),
         ("CONTENT", Align::Left),
@@ -15,7 +15,7 @@ pub(super) fn text(report: &WhyWithGc, unix_ms: u64) -> String {
         ("AT (UTC)", Align::Left),
         ("BALLOT", Align::Left),
     ]);
-    for replica in &report.why.replicas {
+    for replica in &report.replicas {
         let version = replica.versions.first();
         let mut content = match (&replica.error, version) {
             (Some(error), _) => format!("no response: {error}"),
@@ -41,16 +41,16 @@ pub(super) fn text(report: &WhyWithGc, unix_ms: u64) -> String {
             Cell::from(ballot.map(ToString::to_string).unwrap_or_default()),
         ]);
     }
-    let agreements: String = report.why.agreements.iter().map(agreement).collect();
-    format!("{}\n{}{}{agreements}", heading(&report.why), table.render(false), verdict(report))
+    let agreements: String = report.agreements.iter().map(agreement).collect();
+    format!("{}\n{}{}{agreements}", heading(&report), table.render(false), verdict(report))
 }
 
 /// Says which replicas have the record with the highest ballot.
-fn verdict(report: &WhyWithGc) -> String {
+fn verdict(report: &Why) -> String {
     let Some(newest) = report.ballots.values().max() else { return String::new() };
     let holders = report.ballots.iter().filter(|(_, ballot)| *ballot == newest);
     let holders: Vec<&str> = holders.map(|(name, _)| name.as_str()).collect();
-    let standing = if holders.len() * 2 > report.why.replicas.len() {
+    let standing = if holders.len() * 2 > report.replicas.len() {
         "a majority"
     } else {
         "no majority; the leader settles the key before a read returns it"

@@ -46,18 +46,17 @@ fn why() -> Why {
         in_step_for: in_step.map(Duration::from_secs),
         compared_ago: compared.map(Duration::from_secs),
     };
-    Why {
-        place: None,
-        mode: "causal".into(),
-        replicas: vec![held, replica("n2"), silent],
-        silent: vec!["n3".into(), "n4".into()],
-        unasked: 2,
-        agreements: vec![
-            agreement("n2", Some(5), Some(1)),
-            agreement("n3", None, Some(1)),
-            agreement("n4", None, None),
-        ],
-    }
+    let mut why = Why::default();
+    why.mode = "causal".into();
+    why.replicas = vec![held, replica("n2"), silent];
+    why.silent = vec!["n3".into(), "n4".into()];
+    why.unasked = 2;
+    why.agreements = vec![
+        agreement("n2", Some(5), Some(1)),
+        agreement("n3", None, Some(1)),
+        agreement("n4", None, None),
+    ];
+    why
 }
 
 #[test]
@@ -117,7 +116,7 @@ fn text_shows_pending_hints_and_unresponsive_members() {
         "{notes:?}"
     );
     let none: Vec<String> = Vec::new();
-    assert_eq!(missing(&Why { silent: Vec::new(), unasked: 0, ..report }), none);
+    assert_eq!(missing(&Why::default()), none);
 }
 
 #[test]

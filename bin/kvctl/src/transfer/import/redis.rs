@@ -9,11 +9,10 @@ use kvorum_bulk::{
     import_redis, is_database,
 };
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{ClientTls, IdentityFiles, KeyspaceDescription, Placement};
+use kvorum_client::{ClientTls, IdentityFiles, Keyspace, Placement};
 use kvorum_dump::Encoding;
 
 use crate::args::{self, ImportArgs};
-use crate::compat;
 use crate::output::{amended, quoted};
 use crate::target::Target;
 use crate::transfer::interrupt;
@@ -37,7 +36,7 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Re
     let source = source.map_err(|error| unreadable(&url, &error))?;
     check_completeness(&url, source.info(), args)?;
     let keyspace = keyspace(target, &url).await?;
-    if args.write.is_some() && keyspace.keyspace.is_strong() {
+    if args.write.is_some() && keyspace.is_strong() {
         let message = format!("`{}` is strong, and always uses a quorum; omit -w", target.keyspace);
         return Err(Failure::new(Exit::Usage, message));
     }
@@ -47,7 +46,7 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Re
         import_redis(&target.client, &keyspace, source, &options, stop, |it| report.event(it))
             .await;
     report.progress.clear();
-    if keyspace.keyspace.is_strong() && keyspace.placement == Placement::Key {
+    if keyspace.is_strong() && keyspace.placement == Placement::Key {
         report.suggest_conversion();
     }
     report.finish(&result.map_err(|error| failure(target, &url, error))?, target.wants_json())
@@ -98,12 +97,12 @@ fn tls(url: &RedisUrl, args: &ImportArgs) -> Result<Option<ClientTls>, Failure> 
     tls.map(Some).map_err(|error| Failure::new(Exit::Usage, error.to_string()))
 }
 
-async fn keyspace(target: &Target, url: &RedisUrl) -> Result<KeyspaceDescription, Failure> {
+async fn keyspace(target: &Target, url: &RedisUrl) -> Result<Keyspace, Failure> {
     let name = &target.keyspace;
     let what = format!("import {url} into `{name}`");
     let found = find_or_create_database(&target.client).await;
     let why = match found.map_err(|error| Failure::of(&what, &error))? {
-        Some(found) if found.keyspace.is_strong() || !is_database(name) => return Ok(found),
+        Some(found) if found.is_strong() || !is_database(name) => return Ok(found),
         Some(_) => {
             "it is not a strong keyspace, so the Redis port cannot serve it; drop it, or \
                     choose another with --keyspace"
@@ -128,9 +127,7 @@ fn unreadable(url: &RedisUrl, error: &RedisError) -> Failure {
             (Exit::Unavailable, "check the address, and that Redis is running".into())
         }
         RedisError::Tls(error) => {
-            // The message's own advice is about nodes.
-            let message = error.to_string();
-            let why = compat::without_tls_advice(&message);
+            let why = error.reason();
             let advice = format!("give a private CA with --source-tls-ca; {scheme}");
             return Failure::new(Exit::Unavailable, format!("cannot read {url}: {why}; {advice}"));
         }
@@ -170,7 +167,7 @@ fn failure(target: &Target, url: &RedisUrl, error: RedisImportError) -> Failure 
         }
         RedisImportError::Source(error) => unreadable(url, &error),
         RedisImportError::Write { key, source } => {
-            Failure::of(&format!("import {} from {url}", quoted(&key)), &source).offering("-w")
+            Failure::offering("-w", &format!("import {} from {url}", quoted(&key)), &source)
         }
         other => Failure::other(format!("the import of {url} {other}")),
     };

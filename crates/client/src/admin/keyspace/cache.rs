@@ -1,10 +1,10 @@
 //! The settings that make a keyspace a cache.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 /// The size limit of a strong keyspace whose placement is not `key`, and what goes with it.
 ///
-/// A field that is `None` is left as it is. In a [description](super::KeyspaceDescription), all are
+/// A field that is `None` is left as it is. In a [description](super::Keyspace), all are
 /// `None` if the keyspace cannot have them, or the node is too old.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]

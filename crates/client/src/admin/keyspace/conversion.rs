@@ -3,17 +3,15 @@
 use core::convert::identity;
 use core::time::Duration;
 
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::admin_client::AdminClient;
-use kvorum_wire::internal::v1::keyspaces_client::KeyspacesClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::admin_client::AdminClient;
+use kvorum_wire::v1::keyspaces_client::KeyspacesClient;
 use tokio::time::{Instant, sleep};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::admin::{calls, change};
-use crate::compat::error_text::recognise_older_node;
 use crate::transport::channel::Channel;
-use crate::transport::session::wrong_port;
-use crate::{Admin, Error, KeyspaceDescription};
+use crate::{Admin, Error, Keyspace};
 
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long a wait continues without an answer: enough for a node to restart.
@@ -24,7 +22,7 @@ const MAX_OUTAGE: Duration = Duration::from_secs(60);
 #[non_exhaustive]
 pub struct Conversion {
     /// The keyspace, with its current placement.
-    pub keyspace: KeyspaceDescription,
+    pub keyspace: Keyspace,
     /// `None` unless the keyspace is being converted.
     pub status: Option<ConversionStatus>,
     /// The estimated size of one copy of the keyspace.
@@ -61,7 +59,7 @@ impl Admin<'_> {
     /// `single` can also change to `range`, at once. The call is idempotent.
     ///
     /// # Errors
-    /// As [`Admin::alter_keyspace`]; [`Error::Unsupported`] from older nodes.
+    /// As [`Admin::alter_keyspace`].
     pub async fn convert_keyspace(self, name: &str, placement: &str) -> Result<Conversion, Error> {
         self.submit_conversion(request(name, placement)).await
     }
@@ -72,7 +70,7 @@ impl Admin<'_> {
     /// As [`Admin::convert_keyspace`].
     pub async fn plan_conversion(self, name: &str, placement: &str) -> Result<Conversion, Error> {
         let answer = self.read_conversion(dry_run(name, placement), 0).await;
-        answer.map(|(_, conversion)| conversion).map_err(recognise_older_node)
+        answer.map(|(_, conversion)| conversion)
     }
 
     /// Ends a keyspace's conversion, if it has one, and keeps the old placement.
@@ -94,7 +92,7 @@ impl Admin<'_> {
         self,
         started: &Conversion,
         mut progress: impl FnMut(&ConversionStatus),
-    ) -> Result<KeyspaceDescription, Error> {
+    ) -> Result<Keyspace, Error> {
         let Some(wanted) = &started.status else { return Ok(started.keyspace.clone()) };
         progress(wanted);
         let mut min_version = started.catalog_version;
@@ -114,7 +112,13 @@ impl Admin<'_> {
                         return Ok(now.keyspace);
                     }
                     _ => match now.failure {
-                        Some(message) => return Err(Error::Precondition { endpoint, message }),
+                        Some(message) => {
+                            return Err(Error::Precondition {
+                                endpoint,
+                                message,
+                                needs_context: false,
+                            });
+                        }
                         None => break endpoint,
                     },
                 },
@@ -128,7 +132,7 @@ impl Admin<'_> {
             }
         };
         let message = format!("the conversion of `{}` was aborted", wanted.keyspace);
-        Err(Error::Precondition { endpoint, message })
+        Err(Error::Precondition { endpoint, message, needs_context: false })
     }
 
     async fn submit_conversion(
@@ -141,7 +145,7 @@ impl Admin<'_> {
         };
         let core = self.client.core();
         let answer = change::change(&core.routes, core.config.timeout, KeyspacesClient::new, call);
-        answer.await.map(Conversion::from_wire).map_err(recognise_older_node)
+        answer.await.map(Conversion::from_wire)
     }
 
     /// Asks a node whose catalog has at least `min_version`, and also returns its address.
@@ -189,21 +193,6 @@ impl ConversionStatus {
             waiting_for: status.waiting_for,
             obstacle: status.obstacle,
         }
-    }
-}
-
-/// Fails if the node predates placements, in which case it lacks conversions too.
-pub(super) async fn require_placements(channel: Channel, new: &v1::Keyspace) -> Result<(), Status> {
-    let probe = dry_run(&new.name, &new.placement);
-    let answer = KeyspacesClient::new(channel).convert_keyspace(probe).await;
-    match answer {
-        Err(status) if status.code() == Code::Unimplemented && wrong_port(&status).is_none() => {
-            Err(Status::failed_precondition(
-                "a placement needs peer protocol 14: upgrade all nodes first; `kvctl status` names \
-                 the old ones",
-            ))
-        }
-        _ => Ok(()),
     }
 }
 

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::keyspaces_client::KeyspacesClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::keyspaces_client::KeyspacesClient;
 
 use crate::admin::calls;
-use crate::compat::error_text::recognise_older_node;
 use crate::convert::timeout_ms;
 use crate::transport::channel::Channel;
 use crate::{Admin, Error};
@@ -86,7 +85,7 @@ impl Admin<'_> {
         let call =
             async move |mut node: KeyspacesClient<Channel>| node.list_ranges(request.clone()).await;
         let answer = calls::ask_on(&core.routes, timeout, KeyspacesClient::new, call).await;
-        let (_, response) = answer.map_err(recognise_older_node)?;
+        let (_, response) = answer?;
         Ok(RangeListing {
             ranges: response.ranges.into_iter().map(RangeStatus::from_wire).collect(),
             moves: response.moves.into_iter().map(RangeMove::from_wire).collect(),
@@ -149,7 +148,7 @@ impl Admin<'_> {
                 node.move_range(request.clone()).await
             };
             let answer = calls::ask_on(&core.routes, timeout, KeyspacesClient::new, call).await;
-            let (_, response) = answer.map_err(recognise_older_node)?;
+            let (_, response) = answer?;
             if response.done {
                 return Ok(());
             }

@@ -36,6 +36,7 @@ fn a_keyspace_is_decoded() {
         min_write: 2,
         ttl: Some(Duration::from_millis(1)),
         consistency: None,
+        ..Keyspace::default()
     };
     assert_eq!(keyspace, expected);
     let strict = NewKeyspace::new("carts").consistency(Consistency::Strict);

@@ -1,11 +1,8 @@
 //! Truncating keyspaces.
 
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::admin_client::AdminClient;
-use kvorum_wire::internal::v1::keyspaces_client::KeyspacesClient;
-use tonic::Code;
+use kvorum_wire::v1;
+use kvorum_wire::v1::keyspaces_client::KeyspacesClient;
 
-use super::require_protocol_9;
 use crate::Client;
 use crate::admin::change;
 use crate::error::Error;
@@ -27,8 +24,7 @@ impl Client {
     ///
     /// # Errors
     /// As [`Admin::alter_keyspace`](crate::Admin::alter_keyspace); if one keyspace does not exist,
-    /// none is truncated. [`Error::Invalid`] until a rolling upgrade to peer protocol 9 is
-    /// complete.
+    /// none is truncated.
     pub async fn truncate_keyspaces(
         &self,
         names: impl IntoIterator<Item = impl Into<String>>,
@@ -36,11 +32,7 @@ impl Client {
         let names: Vec<String> = names.into_iter().map(Into::into).collect();
         let call = async |channel: Channel, timeout_ms| {
             let request = v1::TruncateKeyspacesRequest { names: names.clone(), timeout_ms };
-            let answer = KeyspacesClient::new(channel.clone()).truncate_keyspaces(request).await;
-            if answer.as_ref().is_err_and(|status| status.code() == Code::Unimplemented) {
-                require_protocol_9(&mut AdminClient::new(channel), "truncation").await?;
-            }
-            answer
+            KeyspacesClient::new(channel).truncate_keyspaces(request).await
         };
         let core = self.core();
         let answer = change::change(&core.routes, core.config.timeout, |it| it, call).await?;

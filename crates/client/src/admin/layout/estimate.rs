@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::{Client, Layout, NodeRepair, RepairOptions};
 

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::time::Instant;
 
 use crate::admin::calls;
@@ -126,9 +126,9 @@ impl Client {
         if is_settled(layout) {
             return false;
         }
-        match self.reported_health().await {
-            Ok(Some(health)) => health.problems.iter().any(Problem::blocks_rebalancing),
-            Ok(None) | Err(_) => needs_a_down_node(layout),
+        match self.admin().health().await {
+            Ok(health) => health.problems.iter().any(Problem::blocks_rebalancing),
+            Err(_) => needs_a_down_node(layout),
         }
     }
 }

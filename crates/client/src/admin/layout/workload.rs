@@ -1,6 +1,6 @@
 //! What the nodes of a layout lead and serve.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 /// How a layout spreads the requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -4,9 +4,9 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::choose_history_request::Choice;
-use kvorum_wire::internal::v1::maintenance_client::MaintenanceClient;
+use kvorum_wire::v1;
+use kvorum_wire::v1::choose_history_request::Choice;
+use kvorum_wire::v1::maintenance_client::MaintenanceClient;
 use tokio::time::{Instant, timeout};
 use tonic::{Response, Status};
 

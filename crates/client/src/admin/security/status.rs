@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 

@@ -4,7 +4,7 @@ use core::fmt;
 use core::num::NonZeroU64;
 use core::time::Duration;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::{nonzero, ttl_ms};
 use crate::{AuthToken, Error, SecurityPolicy};

@@ -4,7 +4,7 @@ use core::fmt;
 use core::str::FromStr;
 use std::collections::BTreeMap;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::Error;
 

@@ -3,15 +3,15 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_wire::internal::v1::strong_client::StrongClient;
-use kvorum_wire::internal::v1::watch_request::Keys;
-use kvorum_wire::internal::v1::{WatchRequest, WatchResponse};
+use kvorum_wire::v1::strong_client::StrongClient;
+use kvorum_wire::v1::watch_request::Keys;
+use kvorum_wire::v1::{WatchRequest, WatchResponse};
 use tokio::sync::mpsc::Sender;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::{Code, Status, Streaming};
 
 use crate::admin::calls::{self, MAX_RESPONSE_BYTES};
-use crate::compat::error_text::{plain, recognise_older_node};
+use crate::error::without_outcome;
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::Failures;
 use crate::routing::node::Node;
@@ -133,12 +133,13 @@ impl Feed {
 }
 
 fn refused(node: &Node, status: Status) -> WatchError {
-    let message = plain(status.message().to_owned());
+    let message = without_outcome(status.message().to_owned());
     match status.code() {
         Code::OutOfRange => WatchError::Expired { message },
         Code::FailedPrecondition if !is_wrong_cluster(&status) => {
-            Error::Precondition { endpoint: node.address().into(), message }.into()
+            Error::Precondition { endpoint: node.address().into(), message, needs_context: false }
+                .into()
         }
-        _ => recognise_older_node(calls::refused(node.address(), status)).into(),
+        _ => calls::refused(node.address(), status).into(),
     }
 }

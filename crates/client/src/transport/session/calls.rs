@@ -3,7 +3,7 @@
 
 use core::task::{Context, Poll, Waker};
 
-use kvorum_wire::internal::v1::response::Result as Answer;
+use kvorum_wire::v1::response::Result as Answer;
 
 use super::{Failure, Lost};
 
@@ -131,7 +131,7 @@ impl Calls {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_wire::internal::v1::PutResponse;
+    use kvorum_wire::v1::PutResponse;
 
     use super::*;
 

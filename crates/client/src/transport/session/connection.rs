@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use kvorum_tls_client::Protocol;
-use kvorum_wire::internal::v1::admin_client::AdminClient;
-use kvorum_wire::internal::v1::kv_client::KvClient;
-use kvorum_wire::internal::v1::{Anchor, SessionResponse, StatusRequest};
 use kvorum_wire::plain::{self, Call};
+use kvorum_wire::v1::kv_client::KvClient;
+use kvorum_wire::v1::{Anchor, SessionResponse};
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tonic::{Response, Status, Streaming};
@@ -105,13 +104,8 @@ impl Connection {
         dialer: &Dialer,
     ) -> Result<Response<Self>, Failure> {
         let channel = Channel::connect(endpoint, dialer).await?;
-        let mut node = KvClient::new(channel.clone()).max_decoding_message_size(RECEIVE_BYTES);
+        let mut node = KvClient::new(channel).max_decoding_message_size(RECEIVE_BYTES);
         let accepted = node.session(session.ask()).await?;
-        // Older nodes report their cluster only in their status.
-        if reported(accepted.metadata()).is_none() && dialer.cluster.header().is_some() {
-            let mut admin = AdminClient::new(channel).max_decoding_message_size(RECEIVE_BYTES);
-            dialer.cluster.check(&admin.status(StatusRequest {}).await?.get_ref().cluster)?;
-        }
         Ok(accepted.map(Self::Grpc))
     }
 }

@@ -6,8 +6,8 @@ use tonic::codegen::StdError;
 use tonic::{Code, Status};
 
 use crate::Cause;
-use crate::compat::error_text::plain;
 use crate::error::Root;
+use crate::error::without_outcome;
 use crate::transport::socket::TlsFailure;
 
 /// The reason why a session ended, or could not take a request.
@@ -94,7 +94,7 @@ fn describe(status: &Status) -> String {
         (Code::Unimplemented, None) => wrong_port(status)
             .unwrap_or_else(|| "the endpoint is not a Kvorum node, or not its client port".into()),
         (code, None) if status.message().is_empty() => code.description().to_lowercase(),
-        (_, None) => plain(status.message().into()),
+        (_, None) => without_outcome(status.message().into()),
     }
 }
 

@@ -5,8 +5,8 @@ use core::ops::Range;
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use kvorum_wire::internal::v1::Request;
-use kvorum_wire::internal::v1::request::Operation;
+use kvorum_wire::v1::Request;
+use kvorum_wire::v1::request::Operation;
 use tokio::time::Instant;
 
 use super::calls::Calls;
@@ -133,7 +133,7 @@ pub(super) fn weight(operation: &Operation) -> usize {
             range.keyspace.len() + range.prefix.len() + range.start.len() + optional
         }
         Operation::CompareAndSet(update) => {
-            use kvorum_wire::internal::v1::compare_and_set_request::{Change, Condition};
+            use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
             let old =
                 if let Some(Condition::IfValue(it)) = &update.condition { it.len() } else { 0 };
             let new = match &update.change {
@@ -150,8 +150,8 @@ pub(super) fn weight(operation: &Operation) -> usize {
         }
         Operation::Increment(update) => update.keyspace.len() + update.key.len(),
         Operation::Transact(update) => {
-            use kvorum_wire::internal::v1::transact_condition::Test;
-            use kvorum_wire::internal::v1::transact_operation::Write;
+            use kvorum_wire::v1::transact_condition::Test;
+            use kvorum_wire::v1::transact_operation::Write;
             let conditions = update.conditions.iter().map(|condition| match &condition.test {
                 Some(Test::Value(value)) => condition.key.len() + value.len(),
                 _ => condition.key.len(),

@@ -4,7 +4,7 @@
 
 use core::time::Duration;
 
-use kvorum_wire::internal::v1::Request;
+use kvorum_wire::v1::Request;
 use tokio::time::Instant;
 
 /// How often a waiting call checks the node, and the minimum time between probes.

@@ -1,6 +1,6 @@
 //! Tests of the outbox, without a connection. `tests/it/sessions.rs` tests real sessions.
 
-use kvorum_wire::internal::v1::PutRequest;
+use kvorum_wire::v1::PutRequest;
 
 use super::outbox::{FRAME_BYTES, MESSAGE_BYTES, OUTBOX_BYTES};
 use super::*;

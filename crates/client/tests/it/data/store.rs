@@ -46,6 +46,9 @@ impl Store {
         let now = self.clock;
         let new = |value| v1::Version { value, actor: 1, timestamp: now, ..Default::default() };
         Reply::Answer(match operation {
+            Operation::Range(_) | Operation::Transact(_) => {
+                unreachable!("no test sends {operation:?}")
+            }
             Operation::Get(get) => Answer::Get(v1::GetResponse {
                 versions: self.versions(&get.keyspace, &get.key).clone(),
                 context: now.to_be_bytes().to_vec().into(),
@@ -110,10 +113,16 @@ impl Store {
             .map(|(key, versions)| v1::Row { key: key.clone(), versions: versions.clone() })
             .collect();
         let next = match rows.get(most - 1) {
-            Some(last) => v1::Cursor { partition: from.partition, after: Some(last.key.clone()) },
-            None => v1::Cursor { partition: from.partition + 1, after: None },
+            Some(last) => v1::Cursor {
+                partition: from.partition,
+                after: Some(last.key.clone()),
+                placement: 0,
+            },
+            None => v1::Cursor { partition: from.partition + 1, after: None, placement: 0 },
         };
         v1::ScanResponse {
+            placement: Default::default(),
+            snapshot: Default::default(),
             rows,
             next: (next.partition < PARTITIONS).then_some(next),
             replicas: None,

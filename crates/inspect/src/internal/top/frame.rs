@@ -1,7 +1,7 @@
 //! Lays out one screen of `top`: a summary, then as much of each table as fits.
 
 use kvorum_cli::internal::{Colour, Table};
-use kvorum_client::{HealthReport, Respondent, Stats, Traffic};
+use kvorum_client::{Health, Respondent, Stats, Traffic};
 
 use super::tables;
 use crate::Snapshot;
@@ -103,21 +103,21 @@ fn summary(snapshot: &Snapshot, notice: Option<&str>, window: Window) -> Vec<Str
 }
 
 /// The verdict of `kvctl health`, in at most `limit` lines.
-fn verdict(health: Option<&HealthReport>, limit: usize) -> (Colour, Vec<String>) {
+fn verdict(health: Option<&Health>, limit: usize) -> (Colour, Vec<String>) {
     let Some(health) = health else {
         return (Colour::Yellow, vec!["health unknown: see kvctl health".to_owned()]);
     };
     if health.is_healthy() {
-        let line = health::summary(health.nodes, health.partitions, health.is_rebalancing);
+        let line = health::summary(health.nodes_up as usize, health.partitions, health.moves > 0);
         return (Colour::Green, vec![line.trim_end().to_owned()]);
     }
     let label = match health.problems.len() {
         count if count > limit => format!("not healthy ({count} problems)"),
         _ => "not healthy".to_owned(),
     };
-    let line = |(index, problem): (usize, &String)| match index {
-        0 => format!("{label}: {problem}"),
-        _ => format!("  {problem}"),
+    let line = |(index, problem): (usize, &kvorum_client::Problem)| match index {
+        0 => format!("{label}: {}", problem.message),
+        _ => format!("  {}", problem.message),
     };
     (Colour::Red, health.problems.iter().take(limit).enumerate().map(line).collect())
 }

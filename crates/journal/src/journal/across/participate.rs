@@ -228,7 +228,9 @@ pub(in crate::journal) fn prepare_lock(
     for key in &wanted.keys {
         claim.add_key(key.clone());
     }
-    if wanted.is_whole && !access.site.mutant.is_some_and(|rule| rule == Mutant::CutWithoutLocks) {
+    if wanted.is_whole
+        && !(cfg!(feature = "mutants") && access.site.mutant == Some(Mutant::CutWithoutLocks))
+    {
         claim.add_span(Span::default());
     }
     if let Some(range) = &wanted.handover {

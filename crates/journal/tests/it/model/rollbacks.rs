@@ -252,7 +252,7 @@ impl World {
         self.disks[peer].replica.promise(term);
         let mut config = Config::default();
         config.adds_link = true;
-        config.mutant = self.mutant();
+        config.set_mutant(self.mutant());
         config.flush_interval = Duration::from_millis(self.random.pick(&[8, 1000]));
         let mut journal = Journal::new(config);
         journal.submit(self.request());

@@ -101,7 +101,7 @@ impl World {
         config.flush_interval = Duration::from_millis(random.pick(&[5, 40, 200]));
         config.retention = Duration::from_millis(random.pick(&[0, 60, 500]));
         if let Some(Bug::Journal(mutant)) = bug {
-            config.mutant = Some(mutant);
+            config.set_mutant(Some(mutant));
         }
         let mut limits = Usage::default();
         limits.unflushed_bytes = random.pick(&[0, 4000, 1 << 20, 1 << 20]);
@@ -293,7 +293,7 @@ impl World {
             journal: Some(Journal::new(self.config)),
             place,
             skew: self.random.pick(&[0, MAX_SKEW]),
-            reads_locally: self.config.mutant == Some(Mutant::ReadBeforeCatchUp),
+            reads_locally: self.config.mutant() == Some(Mutant::ReadBeforeCatchUp),
             stored_at: 0,
             last_slot: 0,
         });
@@ -393,7 +393,7 @@ impl World {
             }
             // Some records of a refused write still arrive, as late copies.
             Io::Write { records, .. } => {
-                let forwards = self.config.mutant == Some(Mutant::ForwardWrite);
+                let forwards = self.config.mutant() == Some(Mutant::ForwardWrite);
                 let ballot =
                     if forwards { (self.term(), self.operations.len()) } else { (term, operation) };
                 for (key, value) in records.iter().filter(|_| self.random.percent(25)) {

@@ -22,7 +22,7 @@ fn set(key: u32, bytes: usize, expires_at_ms: Option<u64>) -> Call {
 
 fn sabotaged(mutant: Option<Mutant>) -> Config {
     let mut config = Config::default();
-    config.mutant = mutant;
+    config.set_mutant(mutant);
     config
 }
 

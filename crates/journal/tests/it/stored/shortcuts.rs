@@ -95,7 +95,7 @@ fn a_splice_survives_the_return_of_an_earlier_leaders_head() {
         stored.flush();
         let head = stored.registers.remove_entry(&[3][..]).unwrap();
         let mut config = Config::default();
-        config.mutant = mutant;
+        config.set_mutant(mutant);
         stored.journal = Journal::new(config);
         edit(&mut stored, 2);
         stored.registers.extend([head]);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use kvorum_client::{Bytes, Client, WhyWithGc};
+use kvorum_client::{Bytes, Client, Why};
 
 use super::plan::Action;
 use crate::{Error, Observer};
@@ -24,7 +24,7 @@ impl Leader {
     /// Fails unless the client's keyspace has leaders, and its user may look them up.
     pub(super) async fn new(client: &Client, key: Bytes) -> Result<Leader, Error> {
         let report = client.admin().why(key.clone()).await;
-        let mode = report.map_err(|error| Error::client("find the leader", &error))?.why.mode;
+        let mode = report.map_err(|error| Error::client("find the leader", &error))?.mode;
         if mode != "strong" {
             return Err(Error::Invalid(format!(
                 "--chaos: a keyspace of mode {mode} has no leader; name a node, or select a strong \
@@ -88,9 +88,8 @@ impl Leader {
 
 /// The node that wrote the newest record, if it still responds. Otherwise the first replica that
 /// does, which elections prefer.
-fn leader_in(report: &WhyWithGc) -> Option<String> {
-    let live: Vec<_> =
-        report.why.replicas.iter().filter(|replica| replica.error.is_none()).collect();
+fn leader_in(report: &Why) -> Option<String> {
+    let live: Vec<_> = report.replicas.iter().filter(|replica| replica.error.is_none()).collect();
     let newest = live.iter().max_by_key(|replica| report.ballots.get(&replica.name))?;
     let writer = newest.versions.first().and_then(|version| version.node.as_ref());
     let leader = live.iter().find(|replica| Some(&replica.name) == writer).unwrap_or(&live[0]);

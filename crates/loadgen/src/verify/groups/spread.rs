@@ -26,7 +26,7 @@ impl Spread {
         // Without the ranges, a clean verdict would say nothing about transactions across them.
         let listed = client.admin().keyspaces().await;
         let listed = listed.map_err(|error| Error::client("list the keyspaces", &error))?;
-        let found = listed.keyspaces.into_iter().find(|found| found.keyspace.name == keyspace);
+        let found = listed.keyspaces.into_iter().find(|found| found.name == keyspace);
         let ranges = found.map(|found| found.ranges).unwrap_or_default();
         let leads: Vec<_> = ranges
             .iter()

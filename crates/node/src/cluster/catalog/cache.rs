@@ -26,8 +26,6 @@ pub struct CacheSettings {
 }
 
 impl CacheSettings {
-    /// The first peer protocol with these settings.
-    pub const PROTOCOL: u32 = 15;
     /// The highest `max_value_bytes`.
     pub const MAX_VALUE_BYTES: u32 = 64 << 20;
 

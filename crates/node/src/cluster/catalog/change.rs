@@ -7,10 +7,8 @@ use bytes::Bytes;
 use kvorum_journal::RangeMap;
 use kvorum_ring::Placement;
 
-use super::ranges::RANGES_PROTOCOL;
-use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace, PLACEMENT_PROTOCOL};
-use crate::strong::{INTERPRETER_PROTOCOL, STRONG_PROTOCOL};
-use crate::{BACKUP_PROTOCOL, GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
+use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace};
+use crate::{KeyspaceId, PAIR_BYTES_RANGE};
 
 /// A change of the catalog that is decided as a whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,36 +127,6 @@ impl From<CatalogChange> for KeyspaceChange {
 }
 
 impl KeyspaceChange {
-    /// The name of the feature and its peer protocol, if not all protocols support the change.
-    pub(crate) fn new_feature(&self) -> Option<(&'static str, u32)> {
-        match self {
-            Self::Define { pair_bytes, .. } => {
-                pair_bytes.flatten().map(|_| ("a size limit", GC_PROTOCOL))
-            }
-            Self::CreateStrong { .. } => Some(("a strong keyspace", STRONG_PROTOCOL)),
-            Self::Truncate { .. } => Some(("truncation", GC_PROTOCOL)),
-            Self::RaiseVersionFloor { .. } => Some(("a version floor", BACKUP_PROTOCOL)),
-            Self::Place { create, placement: Placement::Key } => create.new_feature(),
-            Self::WithNotifications { change, .. } => change.new_feature(),
-            Self::WithCache { .. } => {
-                Some(("max-size, eviction or max-value", CacheSettings::PROTOCOL))
-            }
-            // The journals that it needs imply the protocol.
-            Self::SetNotifications { .. } => None,
-            Self::SetDefaultNotifications { .. } => {
-                Some(("a default for notifications", INTERPRETER_PROTOCOL))
-            }
-            Self::Place { placement: Placement::Range(_), .. }
-            | Self::Convert { placement: Placement::Range(_), .. }
-            | Self::PlaceInRanges { .. }
-            | Self::RecordMoves { .. }
-            | Self::WithSplitSize { .. } => Some(("placement `range`", RANGES_PROTOCOL)),
-            Self::Place { .. } | Self::Convert { .. } | Self::AbortConversion { .. } => {
-                Some(("a placement", PLACEMENT_PROTOCOL))
-            }
-        }
-    }
-
     /// Whether its decision gives all replica sets a new version. That ends all terms, and a
     /// replica that has the change accepts nothing from a node that lacks it.
     pub(crate) fn renews_replica_sets(&self) -> bool {

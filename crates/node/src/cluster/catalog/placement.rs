@@ -1,13 +1,10 @@
 //! The placements of keyspaces, and the decisions of a conversion from one to another.
 //! `docs/internals/placement.md` has the rules.
 
-use kvorum_ring::{PartitionId, Placement};
+use kvorum_ring::Placement;
 
 use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
 use crate::{KeyspaceId, Layout, RowVersion};
-
-/// The first peer protocol with placements and range reads.
-pub const PLACEMENT_PROTOCOL: u32 = 14;
 
 /// A change of a keyspace's placement in progress. The keyspace rejects writes meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,30 +196,6 @@ impl Catalog {
                  convert {name} --placement tag`"
             )
         })
-    }
-
-    /// The default placement of Redis databases while the cluster speaks `protocol`: `single`,
-    /// unless members without placements may remain.
-    #[must_use]
-    pub fn default_redis_placement(&self, protocol: u32) -> Placement {
-        if protocol >= crate::PLACEMENT_PROTOCOL {
-            Placement::Single(PartitionId(0))
-        } else {
-            self.redis_placement
-        }
-    }
-
-    /// `single`, or `key` if the cluster was bootstrapped by a version without placements. Nodes up
-    /// to 0.3.0 give it to every new Redis database.
-    #[must_use]
-    pub fn redis_placement(&self) -> Placement {
-        self.redis_placement
-    }
-
-    /// Sets [`Self::redis_placement`], within this version.
-    #[must_use]
-    pub fn with_redis_placement(self, redis_placement: Placement) -> Self {
-        Self { redis_placement, ..self }
     }
 
     /// Sets [`Self::failed_conversion`], within this version.

@@ -9,8 +9,6 @@ use kvorum_ring::{PartitionId, Placement};
 use super::{Catalog, CatalogError, Keyspace, KeyspaceChange};
 use crate::{KeyspaceId, Layout};
 
-/// The first peer protocol with placement `range`.
-pub const RANGES_PROTOCOL: u32 = 15;
 /// The most ranges of one keyspace.
 pub const MAX_RANGES: usize = 1024;
 /// The most journals that own the ranges of one keyspace.

@@ -9,10 +9,6 @@ use super::Layout;
 use super::draft::placement_members;
 use crate::{NodeId, RowVersion};
 
-/// The first peer protocol with even leaders, a leading centre, fixed partners for reads, relays
-/// for strong writes, and filters for broadcasts.
-pub(crate) const SCALE_PROTOCOL: u32 = 15;
-
 impl Layout {
     /// The data centre whose replicas should lead, if an operator has named one.
     #[must_use]

@@ -86,10 +86,10 @@ fn every_kind_of_request_and_form_of_response_round_trips() {
         } else {
             continue;
         };
-        assert_eq!(received(&message, 14), message);
+        assert_eq!(received(&message), message);
     }
     assert_eq!((kinds, forms), ([true; 6], [true; 5]));
-    assert_eq!(received(&confirm(1), 14), confirm(1));
+    assert_eq!(received(&confirm(1)), confirm(1));
 }
 
 #[test]

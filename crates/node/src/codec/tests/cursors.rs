@@ -42,7 +42,7 @@ fn frames_round_trip_and_keep_zero_apart_from_absent() {
                 limit_bytes: 100,
             },
         ] {
-            assert_eq!(received(&body, 14), body);
+            assert_eq!(received(&body), body);
         }
     }
 }

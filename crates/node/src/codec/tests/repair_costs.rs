@@ -9,7 +9,6 @@ use kvorum_ring::{PartitionId, Partitions, Replication};
 use kvorum_vclock::{Dot, Timestamp};
 use prost::Message as _;
 
-use crate::codec::TYPED_FRAMES_PROTOCOL;
 use crate::*;
 
 const WALL: u64 = 1_700_000_000_000;
@@ -75,19 +74,18 @@ impl Pair {
             let config = ShardConfig {
                 index: ShardIndex(0),
                 shards: 1,
-                actor: ActorId(me as u64 + 1),
                 clock_floor: Timestamp::MIN,
                 max_drift_ms: 500,
                 hedge_after: Duration::from_secs(1),
                 limits: Limits::default(),
-                seed: me as u64,
+                ..ShardConfig::new(ActorId(me as u64 + 1), me as u64)
             };
             let is_older =
                 |n: usize| me == 1 && n.is_multiple_of((keys / differences.max(1)).max(1));
             let older = (0..keys).filter(|n| is_older(*n)).take(differences);
             let mut store: BTreeMap<_, _> = (0..keys).map(|n| (key(n), record(10))).collect();
             store.extend(older.map(|n| (key(n), record(20))));
-            (Shard::with_options(ShardOptions::new(config), view(me, me == 1)), store)
+            (Shard::new(config, view(me, me == 1)), store)
         };
         let nodes = vec![node(0), node(1)];
         let inputs = [(0, ShardInput::Started)].into();
@@ -127,9 +125,9 @@ impl Pair {
         for effect in effects.drain(..) {
             match effect {
                 ShardEffect::Send { to, row, until, message, .. } => {
-                    let mut framed = message.clone().into_frame(to, row, TYPED_FRAMES_PROTOCOL);
+                    let mut framed = message.clone().into_frame(to, row);
                     framed.timeout_ms = message.is_request().then_some(10_000);
-                    let frames = kvorum_wire::internal::v1::Frames { frames: vec![framed] };
+                    let frames = kvorum_wire::v1::Frames { frames: vec![framed] };
                     self.sent += frames.encoded_len();
                     let from = PeerShard { node: id(at), shard: ShardIndex(0) };
                     let input = ShardInput::Peer { from, row, until, message };

@@ -373,14 +373,10 @@ fn commands(draws: &mut Draws, proposal: Ballot) -> Vec<Command> {
     let expiry = draws.pick(&expiries);
     let storage_id = KeyspaceId(draws.number() as u32);
     let version = Timestamp::from_bits(draws.number());
-    let anchor = |is_legacy| Anchor { storage_id, version, is_legacy };
+    let anchor = Anchor { storage_id, version };
     let call = Update::Call { call: draws.bytes(), needs_space: draws.pick(&[false, true]) };
-    let mut all = vec![
-        Command::Read,
-        Command::ReadAtLeader,
-        Command::Resolve { storage_id, proposal },
-        Command::Anchored(call.clone(), anchor(true)),
-    ];
+    let mut all =
+        vec![Command::Read, Command::ReadAtLeader, Command::Resolve { storage_id, proposal }];
     for update in [
         Update::Set { condition: draws.pick(&conditions), value: draws.bytes(), expiry },
         Update::SetTyped {
@@ -393,7 +389,7 @@ fn commands(draws: &mut Draws, proposal: Ballot) -> Vec<Command> {
         Update::Increment { amount: draws.number() as i64, expiry },
         call,
     ] {
-        all.extend([Command::Update(update.clone()), Command::Anchored(update, anchor(false))]);
+        all.extend([Command::Update(update.clone()), Command::Anchored(update, anchor)]);
     }
     all
 }

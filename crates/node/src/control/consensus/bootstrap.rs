@@ -13,7 +13,7 @@
 //! So it can be told to wait until as many new nodes are in contact as there are replicas.
 
 use core::time::Duration;
-use kvorum_ring::{PartitionId, Placement, Replication};
+use kvorum_ring::Replication;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::proposer::Elector;
@@ -22,10 +22,7 @@ use crate::control::Note;
 use crate::control::context::{Context, due};
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
-use crate::{
-    Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, PLACEMENT_PROTOCOL, Plan,
-    SECURITY_PROTOCOL, Secret,
-};
+use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
 
 /// How long a node listens before it bootstraps. Peers retry a broken connection within a second.
 const LISTEN_PERIOD: Duration = Duration::from_millis(1200);
@@ -419,18 +416,11 @@ impl Bootstrap {
             *own.start()
         };
         let mut found = Cluster::found(cluster, secret, protocol, plan, &initial_members);
-        if self.is_closed && topo.state.supports(SECURITY_PROTOCOL) {
+        if self.is_closed {
             found = found.map(Cluster::closed);
         }
         match found {
-            Ok(cluster) if *topo.state.protocols().end() < PLACEMENT_PROTOCOL => Some(cluster),
-            Ok(cluster) => {
-                // An older founder drops this, and the cluster then counts as upgraded.
-                let catalog = (*cluster.catalog)
-                    .clone()
-                    .with_redis_placement(Placement::Single(PartitionId(0)));
-                Some(Cluster { catalog: catalog.into(), ..cluster })
-            }
+            Ok(cluster) => Some(cluster),
             Err(error) => {
                 // A retry would fail in the same way.
                 self.founding = None;

@@ -18,8 +18,8 @@ use crate::control::{
     ChangeError, ChangeOutcome, Changed, ControlEffect, LayoutRequest, conversion,
 };
 use crate::{
-    BACKUP_PROTOCOL, BackupRecord, Catalog, ChangeId, Cluster, Consistency, Keyspace,
-    KeyspaceChange, SAFE_DEFAULTS_PROTOCOL,
+    BackupRecord, Catalog, ChangeId, Cluster, Consistency, Keyspace, KeyspaceChange,
+    SAFE_DEFAULTS_PROTOCOL,
 };
 
 /// Maximum number of pending changes on this node.
@@ -111,10 +111,6 @@ impl Changes {
             precedes_prepare: false,
             proposed: None,
         });
-    }
-
-    pub(in crate::control) fn pending(&mut self, ticket: u64) -> Option<&mut Proposal> {
-        Some(&mut self.queue.iter_mut().find(|change| change.ticket == ticket)?.request)
     }
 
     /// Records that a prepare phase begins.
@@ -228,21 +224,19 @@ impl Changes {
     }
 }
 
-/// Checks that the members are ready for a change that yields `next`, and returns the protocol.
+/// Checks that the members are ready for a change that yields `next`.
 pub(in crate::control) fn check_members(
     topo: Topology<'_>,
     current: &Cluster,
     change: &KeyspaceChange,
     next: &Catalog,
-) -> Result<u32, ChangeError> {
-    let Some((feature, needed)) = change.new_feature() else { return Ok(current.protocol) };
-    let protocol = protocol_for(topo, current, feature, needed)?;
+) -> Result<(), ChangeError> {
     if let KeyspaceChange::Convert { name, .. } = change
         && *next != *current.catalog
     {
         conversion::check_start(topo, current, name)?;
     }
-    Ok(protocol)
+    Ok(())
 }
 
 /// Refuses to confirm the sloppy quorums of a keyspace while an older node could forget that. It
@@ -275,45 +269,29 @@ fn changed(
     kind: &ClusterChange,
     now_ms: u64,
 ) -> Result<(Cluster, Option<Keyspace>), ChangeError> {
+    // Only a removal can help the switch. Another change might use what the older release cannot
+    // read, and so prevent a rollback.
+    let is_removal = matches!(kind, ClusterChange::Layout(request) if request.is_removal());
+    if current.is_outdated() && !is_removal {
+        let message = "the cluster has not finished its upgrade; see `kvctl health`";
+        return Err(ChangeError::rejected(message.to_owned()));
+    }
     match kind {
         ClusterChange::Keyspace(change) => {
             if let KeyspaceChange::RaiseVersionFloor { version, .. } = change {
                 check_version_floor(*version, now_ms)?;
             }
-            let (mut next, keyspace) = current.apply(id, change)?;
-            next.protocol = check_members(topo, current, change, &next.catalog)?;
+            let (next, keyspace) = current.apply(id, change)?;
+            check_members(topo, current, change, &next.catalog)?;
             check_sloppy_choice(topo, current, &keyspace)?;
             Ok((next, Some(keyspace)))
         }
-        ClusterChange::Backup(backup) => {
-            let protocol = protocol_for(topo, current, "recording a backup", BACKUP_PROTOCOL)?;
-            Ok((Cluster { protocol, ..current.with_backup(id, backup, now_ms) }, None))
-        }
+        ClusterChange::Backup(backup) => Ok((current.with_backup(id, backup, now_ms), None)),
         ClusterChange::Layout(request) => Ok((with_request(topo, current, id, request)?, None)),
         ClusterChange::Security(request) => {
             Ok((with_security_request(topo, current, id, request, now_ms)?, None))
         }
     }
-}
-
-/// The peer protocol of a state that uses a feature. Older nodes would ignore its fields, so the
-/// same decision must exclude them.
-pub(super) fn protocol_for(
-    topo: Topology<'_>,
-    current: &Cluster,
-    feature: &str,
-    needed: u32,
-) -> Result<u32, ChangeError> {
-    let protocol =
-        if current.protocol < needed { topo.common_protocol(current) } else { current.protocol };
-    if protocol >= needed {
-        return Ok(protocol);
-    }
-    let message = format!(
-        "{feature} needs peer protocol {needed}: upgrade all nodes first; `kvctl status` names the \
-         old ones, or a hold"
-    );
-    Err(ChangeError::refused(message))
 }
 
 fn unresponsive_voters(topo: Topology<'_>, proposer: &Proposer) -> Vec<String> {

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use kvorum_ring::Replication;
 
-use super::changes::protocol_for;
-use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
 use crate::control::{ChangeError, ChangeErrorKind};
@@ -15,10 +13,6 @@ use crate::{
     ChangeId, Cluster, ExclusionReason, Layout, LayoutChange, LayoutError, LayoutMember, NodeId,
     TransferRate,
 };
-
-/// The first peer protocol whose layouts carry exclusions and the transfer rate. Older nodes would
-/// drop both when they propose the next state.
-const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
 
 /// An operator's change to the nodes that hold data.
 #[derive(Clone, Debug, PartialEq)]
@@ -133,6 +127,10 @@ impl LayoutRequest {
     pub fn confirming_loss(self) -> Self {
         Self { is_loss_confirmed: true, ..self }
     }
+
+    pub(super) fn is_removal(&self) -> bool {
+        matches!(self.action, Action::Nodes(NodeChange::Remove { .. }))
+    }
 }
 
 impl fmt::Display for LayoutRequest {
@@ -190,21 +188,10 @@ pub(in crate::control) fn with_request(
     id: ChangeId,
     request: &LayoutRequest,
 ) -> Result<Cluster, ChangeError> {
-    let is_extended =
-        current.protocol.max(topo.common_protocol(current)) >= EXTENDED_LAYOUT_PROTOCOL;
-    let needs_upgrade = |feature: &str| {
-        ChangeError::refused(format!(
-            "{feature} needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all nodes \
-             first; `kvctl status` names the old ones, or a hold"
-        ))
-    };
     let change = match &request.action {
-        Action::LeadingCentre(dc) => return with_leading_centre(topo, current, id, dc.clone()),
+        Action::LeadingCentre(dc) => return with_leading_centre(current, id, dc.clone()),
         Action::AcceptDataLoss => {
             return Ok(current.with_layout(id, |layout, now| Ok(layout.with_loss_accepted(now)))?);
-        }
-        Action::TransferRate(_) if !is_extended => {
-            return Err(needs_upgrade("a transfer rate for the whole cluster"));
         }
         Action::TransferRate(rate) => {
             return Ok(current.with_layout(id, |layout, version| {
@@ -212,18 +199,13 @@ pub(in crate::control) fn with_request(
                 Ok(layout.clone().with_transfer_rate(Some(rate)))
             })?);
         }
-        Action::Nodes(_) if request.keep_out && !is_extended => {
-            return Err(needs_upgrade("--keep-out"));
-        }
         Action::Nodes(change) => resolve(topo, current, change)?,
     };
     check_for_loss(topo, current, request, &change)?;
     let (excluded, reason) = match &change {
         LayoutChange::Leave(nodes) if request.keep_out => (&nodes[..], ExclusionReason::KeptOut),
         LayoutChange::Remove { node, .. }
-        | LayoutChange::Replace { old: node, is_lost: true, .. }
-            if is_extended =>
-        {
+        | LayoutChange::Replace { old: node, is_lost: true, .. } => {
             (core::slice::from_ref(node), ExclusionReason::Lost)
         }
         _ => (&[][..], ExclusionReason::Lost),
@@ -275,13 +257,11 @@ fn check_for_loss(
 }
 
 fn with_leading_centre(
-    topo: Topology<'_>,
     current: &Cluster,
     id: ChangeId,
     dc: Option<Arc<str>>,
 ) -> Result<Cluster, ChangeError> {
     let layout = current.layout.as_ref().ok_or_else(no_layout)?;
-    let protocol = protocol_for(topo, current, "a leading data centre", SCALE_PROTOCOL)?;
     let mut centres = Vec::from_iter(layout.centres());
     centres.retain(|centre| layout.replication().factor(centre) > 0);
     if let Some(dc) = dc.as_deref().filter(|dc| !centres.contains(dc)) {
@@ -290,8 +270,7 @@ fn with_leading_centre(
             centres.join(", ")
         )));
     }
-    let next = current.with_layout(id, |layout, _| Ok(layout.clone().with_leading_centre(dc)))?;
-    Ok(Cluster { protocol, ..next })
+    Ok(current.with_layout(id, |layout, _| Ok(layout.clone().with_leading_centre(dc)))?)
 }
 
 fn no_layout() -> ChangeError {

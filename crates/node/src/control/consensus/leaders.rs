@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::control::topology::Topology;
 use crate::{Cluster, Layout, NodeId, RowVersion};
 
@@ -51,7 +50,7 @@ pub(super) fn keep_even(topo: Topology<'_>, next: Cluster) -> Cluster {
 }
 
 fn may_reorder(state: &Cluster) -> bool {
-    state.protocol >= SCALE_PROTOCOL && state.catalog.conversion().is_none()
+    !state.is_outdated() && state.catalog.conversion().is_none()
 }
 
 fn evened(topo: Topology<'_>, next: &Cluster) -> Option<Cluster> {

@@ -68,6 +68,7 @@ impl Maintenance {
                 self.layout_error.is_none()
                     && topo.initial_members().len() >= current.plan.nodes as usize
             }
+            Some(_) if current.is_outdated() => topo.common_protocol(current) > current.protocol,
             Some(_) => {
                 topo.common_protocol(current) > current.protocol
                     || peer_tls::is_due(topo, current)

@@ -6,11 +6,10 @@ use std::collections::BTreeSet;
 use kvorum_auth::{Change, Circumstances, SecurityError};
 use kvorum_gossip::State;
 
-use super::changes::protocol_for;
 use crate::control::membership::client_tls::InsecureClients;
 use crate::control::topology::Topology;
 use crate::control::{ChangeError, ChangeErrorKind};
-use crate::{ChangeId, Cluster, NodeId, SECURITY_PROTOCOL};
+use crate::{ChangeId, Cluster, NodeId};
 
 /// The most members that one error names for one reason.
 const MAX_NAMED: usize = 4;
@@ -41,8 +40,6 @@ pub(super) fn with_security_request(
     request: &SecurityRequest,
     now_ms: u64,
 ) -> Result<Cluster, ChangeError> {
-    let protocol =
-        protocol_for(topo, current, "a change of users or the security policy", SECURITY_PROTOCOL)?;
     let given = Circumstances::new(now_ms, request.has_cluster_key);
     let next = current.secured(id, &request.change, given);
     let is_no_op = next.as_ref().is_ok_and(|next| next.version == current.version);
@@ -65,7 +62,7 @@ pub(super) fn with_security_request(
             "the users come from a cluster that requires TLS, but {obstacle}"
         )));
     }
-    Ok(Cluster { protocol, ..next? })
+    Ok(next?)
 }
 
 /// The members that could serve no client once TLS is required, including those that are down.

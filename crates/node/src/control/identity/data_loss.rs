@@ -19,7 +19,6 @@ use kvorum_gossip::State;
 use kvorum_ring::PartitionId;
 
 use super::incarnation::IncarnationGuard;
-use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::control::agreed::AgreedState;
 use crate::control::context::Context;
 use crate::control::membership::Membership;
@@ -196,10 +195,10 @@ impl DataLoss {
         // Recovering replicas affect reads, so they are urgent. Moves are not.
         let is_urgent = layout.silent(topo.me).next().is_some();
         // The next moves wait for this commit, so the bytes to stream set the pace.
-        if is_all && topo.current().is_some_and(|current| current.protocol >= SCALE_PROTOCOL) {
+        if is_all {
             return true;
         }
-        (is_all || now >= waiting + BATCH_WINDOW) && (is_urgent || self.may_commit_moves(topo))
+        now >= waiting + BATCH_WINDOW && (is_urgent || self.may_commit_moves(topo))
     }
 
     /// Records that a proposal of this node was chosen.

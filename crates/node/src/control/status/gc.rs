@@ -3,12 +3,10 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use kvorum_gossip::State;
-
 use super::Inspector;
 use crate::control::horizon::{announcements, patience};
 use crate::gc::millis;
-use crate::{GC_PROTOCOL, GcHoldup, GcStatus, HoldupReason, Layout, NodeId};
+use crate::{GcHoldup, GcStatus, HoldupReason, Layout, NodeId};
 
 /// How far a member may fall behind before it is reported without a known cause: three steps of a
 /// member with any grace period.
@@ -18,9 +16,8 @@ impl Inspector<'_> {
     pub(in crate::control) fn gc_status(&self) -> Option<GcStatus> {
         let (grace, times) = (self.horizon.grace()?, self.horizon.times());
         let mut holdups = match self.topo.layout() {
-            None => Vec::new(),
-            Some(layout) if times.is_none() => self.upgrade_holdups(layout),
-            Some(layout) => self.gc_holdups(layout, grace),
+            Some(layout) if times.is_some() => self.gc_holdups(layout, grace),
+            _ => Vec::new(),
         };
         holdups.sort_by(|a, b| a.node.cmp(&b.node));
         Some(GcStatus {
@@ -30,20 +27,6 @@ impl Inspector<'_> {
             holdups,
             counts: self.horizon.counts(),
         })
-    }
-
-    /// The members that keep the cluster from switching to a protocol with garbage collection.
-    fn upgrade_holdups(&self, layout: &Layout) -> Vec<GcHoldup> {
-        let members = self.topo.members;
-        let older = self.topo.remaining().filter(|(member, meta)| {
-            member.state() != State::Left && (1..GC_PROTOCOL).contains(&meta.protocol)
-        });
-        let older = older.map(|(member, _)| (*member.id(), HoldupReason::OlderVersion));
-        let unheard = layout.members().iter().filter(|member| {
-            members.get(&member.id).is_none() && !members.is_in_grace(self.topo.now)
-        });
-        let unheard = unheard.map(|member| (member.id, HoldupReason::Down));
-        older.chain(unheard).map(|(id, reason)| self.holdup(id, reason, 0, true)).collect()
     }
 
     fn gc_holdups(&self, layout: &Layout, grace: Duration) -> Vec<GcHoldup> {

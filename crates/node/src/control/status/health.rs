@@ -125,6 +125,8 @@ impl Inspector<'_> {
     pub(in crate::control) fn health(&self) -> Health {
         let status = self.status(self.topo.now);
         let mut problems = Vec::from_iter(self.topo.layout().and_then(lost_partitions));
+        let upgrade = self.unfinished_upgrade();
+        problems.extend(upgrade.map(|why| Problem::new(ProblemKind::NotReady, None, why)));
         problems.extend(self.impact(&status.members));
         if let Some(layout) = self.topo.layout() {
             problems.extend(status.members.iter().filter_map(|it| member_problem(layout, it)));
@@ -149,9 +151,6 @@ impl Inspector<'_> {
             let name = &*self.topo.own().name;
             let message = format!("{name} serves no data: {why}");
             problems.push(Problem::new(ProblemKind::NotReady, Some(name), message));
-        }
-        if problems.is_empty() {
-            problems.extend(self.unfinished_bootstrap());
         }
         problems.extend(self.divergences());
         problems.extend(self.blocked_journals());

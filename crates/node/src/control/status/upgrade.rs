@@ -1,8 +1,7 @@
 //! What keeps the cluster from its newest peer protocol.
 
 use super::Inspector;
-use crate::control::{Problem, ProblemKind};
-use crate::{ClusterVersion, SAFE_DEFAULTS_PROTOCOL, SECURITY_PROTOCOL};
+use crate::{OLDEST_PROTOCOL, SAFE_DEFAULTS_PROTOCOL};
 
 impl Inspector<'_> {
     pub(super) fn upgrade_warnings(&self) -> Vec<String> {
@@ -69,19 +68,30 @@ impl Inspector<'_> {
         warnings
     }
 
-    /// A cluster with an older seed begins with the oldest protocol. A node that is restarted with
-    /// a cluster key before the switch would be cut off.
-    pub(super) fn unfinished_bootstrap(&self) -> Option<Problem> {
-        let current = self.topo.current().filter(|_| !self.topo.members.hold().is_held())?;
-        let is_switching = match self.topo.supported_protocol(current) {
-            0 => current.version == ClusterVersion::FIRST,
-            supported => supported > current.protocol,
-        };
-        (is_switching && current.protocol < SECURITY_PROTOCOL.min(self.topo.own().protocol)).then(
-            || {
-                let message = "the nodes are still agreeing on their peer protocol".to_owned();
-                Problem::new(ProblemKind::NotReady, None, message)
-            },
-        )
+    /// Why no data is served under an outdated state, and the remedies.
+    pub(super) fn unfinished_upgrade(&self) -> Option<String> {
+        let current = self.topo.current().filter(|current| current.is_outdated())?;
+        let members = self.topo.members;
+        let unheard = self.topo.unheard_members(current).map(|member| &*member.name);
+        let down = self.topo.staying().filter(|(member, _)| !member.state().is_live());
+        let absent: Vec<&str> = unheard.chain(down.map(|(_, meta)| &*meta.name)).collect();
+        let mut obstacles = Vec::new();
+        if !absent.is_empty() {
+            obstacles.push(format!(
+                "start {} with this version, or run `kvctl node remove --lost` for one that is lost",
+                absent.join(" and ")
+            ));
+        }
+        if members.hold().is_held() {
+            obstacles.push("end the hold with `kvctl cluster upgrade finish`".to_owned());
+        }
+        if obstacles.is_empty() {
+            obstacles.push("they are agreeing on that now".to_owned());
+        }
+        Some(format!(
+            "the data is from a release before 0.3.0, and is served once all members have switched \
+             to peer protocol {OLDEST_PROTOCOL}: {}",
+            obstacles.join("; and ")
+        ))
     }
 }

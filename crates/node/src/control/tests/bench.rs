@@ -65,7 +65,7 @@ pub(super) fn new_node(n: u64) -> ControlConfig {
         is_blank: false,
         clock_floor: Timestamp::MIN,
         directory: DirectoryId(0xd0 + n),
-        protocols: 7..=7,
+        protocols: crate::OLDEST_PROTOCOL..=crate::SAFE_DEFAULTS_PROTOCOL,
         founding: Some(founding(n, 1)),
         gossip: gossip::Config::default(),
         seed: n,
@@ -150,9 +150,7 @@ pub(super) struct Bench {
     pub(super) wire: Vec<(Address, Address, ControlMessage)>,
     /// The skew of each wall clock, in milliseconds.
     pub(super) skews: BTreeMap<Address, i64>,
-    /// Whether all processes speak peer protocol 8 besides 7.
-    pub(super) is_upgraded: bool,
-    /// If set, processes start with garbage collection and its peer protocol.
+    /// If set, processes start with garbage collection.
     pub(super) gc_grace: Option<Duration>,
     /// Whether processes that start now offer TLS to their peers.
     pub(super) offers_tls: bool,
@@ -184,13 +182,7 @@ impl Bench {
     }
 
     /// Starts a process, optionally holding its saves.
-    pub(super) fn start_with(&mut self, mut config: ControlConfig, hold_saves: bool) {
-        if self.is_upgraded {
-            config.protocols = 7..=8;
-        }
-        if self.gc_grace.is_some() {
-            config.protocols = 7..=crate::GC_PROTOCOL;
-        }
+    pub(super) fn start_with(&mut self, config: ControlConfig, hold_saves: bool) {
         let mut effects = Vec::new();
         let (peer, disk, disk_ceiling) =
             (Address::clone(&config.peer), config.saved.clone(), config.clock_floor);
@@ -431,9 +423,20 @@ pub(super) fn bootstrapped() -> Bench {
     bootstrap_on(Bench::default())
 }
 
-/// The same, with peer protocol 8.
-pub(super) fn upgraded() -> Bench {
-    bootstrap_on(Bench { is_upgraded: true, ..Bench::default() })
+/// Three stopped nodes with a journal, whose saved state has the peer protocol of release 0.2.0.
+pub(super) fn stopped_with_outdated_state() -> (Bench, [Process; 3]) {
+    let mut bench = bootstrapped();
+    let create =
+        KeyspaceChange::CreateStrong { name: "db0".into(), ttl_ms: None, pair_bytes: None };
+    let placement = crate::Placement::Single(kvorum_ring::PartitionId(0));
+    bench.change_keyspaces(1, 0, KeyspaceChange::Place { create: Box::new(create), placement });
+    bench.run(seconds(2));
+    let stopped = [1, 2, 3].map(|n| {
+        let mut process = bench.kill(n);
+        Arc::make_mut(process.disk.cluster.as_mut().expect("it has joined")).protocol = 14;
+        process
+    });
+    (bench, stopped)
 }
 
 pub(super) fn bootstrap_on(mut bench: Bench) -> Bench {

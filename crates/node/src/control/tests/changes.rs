@@ -466,7 +466,7 @@ fn a_recent_copy_of_the_only_voter_catches_up_before_it_votes() {
 fn a_truncation_is_confirmed_without_waiting_for_gossip_rounds() {
     let mut bench = Bench::default();
     for config in [founder(1, 4), new_node(2), new_node(3), new_node(4)] {
-        bench.start(ControlConfig { protocols: 7..=9, ..config });
+        bench.start(config);
     }
     bench.run(seconds(10));
     for n in 1..=4 {
@@ -474,18 +474,4 @@ fn a_truncation_is_confirmed_without_waiting_for_gossip_rounds() {
         let version = outcome(&mut bench, n, 1).expect("no time needs to pass").unwrap().version;
         assert!(bench.at(n).view().members.values().all(|member| member.catalog == version));
     }
-}
-
-#[test]
-fn a_truncation_is_refused_while_a_member_has_an_older_protocol() {
-    let mut bench = upgraded();
-    let left = bench.kill(1);
-    bench.is_upgraded = false;
-    bench.start(ControlConfig { protocols: 7..=9, ..again(1, &left) });
-    bench.run(seconds(5));
-    bench.change_keyspaces(1, 1, KeyspaceChange::Truncate { names: vec!["default".into()] });
-    bench.run(seconds(1));
-    let error = error(&mut bench, 1, 1);
-    assert_eq!(error.kind, ChangeErrorKind::Refused);
-    assert!(error.message.contains("needs peer protocol 9"), "{error:?}");
 }

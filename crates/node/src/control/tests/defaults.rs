@@ -10,7 +10,7 @@ const NEW: u32 = SAFE_DEFAULTS_PROTOCOL;
 const OLD: u32 = NEW - 1;
 
 fn supporting(protocol: u32, config: ControlConfig) -> ControlConfig {
-    ControlConfig { protocols: 7..=protocol, ..config }
+    ControlConfig { protocols: crate::OLDEST_PROTOCOL..=protocol, ..config }
 }
 
 /// Nodes in these data centres. With `all_are_seeds`, they bootstrap the cluster together.

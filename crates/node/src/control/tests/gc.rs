@@ -50,23 +50,9 @@ fn holdups(bench: &mut Bench, n: u64) -> Vec<(u64, HoldupReason)> {
 
 #[test]
 fn collection_is_off_without_a_grace_period() {
-    let mut bench = upgraded();
+    let mut bench = bootstrapped();
     assert!(bench.at(1).views.iter().all(|view| view.gc().is_none()));
     assert_eq!(bench.at(1).control.gc_status(), None);
-}
-
-#[test]
-fn an_older_member_is_named_and_collection_starts_after_its_upgrade() {
-    let mut bench = upgraded();
-    bench.gc_grace = Some(seconds(10));
-    for n in ALL {
-        let left = bench.kill(n);
-        bench.start(again(n, &left));
-        bench.run(seconds(10));
-        assert_eq!(bench.at(1).view().gc().is_some(), n == 3);
-        let older: Vec<_> = (n + 1..=3).map(|n| (n, HoldupReason::OlderVersion)).collect();
-        assert_eq!(holdups(&mut bench, 1), older);
-    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ fn rebalance(bench: &mut Bench, nodes: &[u64]) {
 }
 
 fn four_nodes() -> Bench {
-    let mut bench = upgraded();
+    let mut bench = bootstrapped();
     bench.start(joiner(4, "dc"));
     bench.run(seconds(5));
     rebalance(&mut bench, &[4]);
@@ -52,7 +52,7 @@ fn add(name: &str) -> NodeChange {
 
 #[test]
 fn a_node_in_an_unknown_data_centre_waits_until_the_replication_names_it() {
-    let mut bench = upgraded();
+    let mut bench = bootstrapped();
     bench.start(joiner(4, "rome"));
     bench.start(joiner(5, "dc"));
     bench.run(seconds(10));
@@ -159,7 +159,7 @@ fn a_removed_node_does_not_take_over_from_a_successor_with_its_name() {
 
 #[test]
 fn the_transfer_rate_is_part_of_the_cluster_state_and_outlasts_other_changes() {
-    let mut bench = upgraded();
+    let mut bench = bootstrapped();
     assert!(request(&mut bench, 1, LayoutRequest::transfer_rate(4096)).is_ok());
     bench.start(joiner(4, "dc"));
     bench.run(seconds(5));

@@ -2,11 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{Cluster, SECURITY_PROTOCOL};
-
-fn newest(config: ControlConfig) -> ControlConfig {
-    ControlConfig { protocols: 7..=SECURITY_PROTOCOL, ..config }
-}
+use crate::Cluster;
 
 fn state(bench: &mut Bench, n: u64) -> Arc<Cluster> {
     bench.at(n).disk.cluster.clone().expect("the node has saved a state")
@@ -19,14 +15,14 @@ fn is_required(bench: &mut Bench, n: u64) -> bool {
 fn restart(bench: &mut Bench, n: u64, offers_tls: bool) {
     let left = bench.kill(n);
     bench.offers_tls = offers_tls;
-    bench.start(newest(again(n, &left)));
+    bench.start(again(n, &left));
     bench.run(seconds(6));
 }
 
 fn started(offers_tls: bool, nodes: impl IntoIterator<Item = ControlConfig>) -> Bench {
     let mut bench = Bench::default();
     bench.offers_tls = offers_tls;
-    nodes.into_iter().for_each(|config| bench.start(newest(config)));
+    nodes.into_iter().for_each(|config| bench.start(config));
     bench.run(seconds(10));
     bench
 }
@@ -78,10 +74,10 @@ fn a_member_that_is_down_or_unknown_blocks_the_requirement() {
     // After a restart of both at once, gossip knows nothing of node 3.
     let left = [1, 2].map(|n| (n, bench.kill(n)));
     bench.offers_tls = true;
-    left.iter().for_each(|(n, left)| bench.start(newest(again(*n, left))));
+    left.iter().for_each(|(n, left)| bench.start(again(*n, left)));
     bench.run(seconds(30));
     assert!(!is_required(&mut bench, 1));
-    bench.start(newest(again(3, &down)));
+    bench.start(again(3, &down));
     bench.run(seconds(10));
     assert!(is_required(&mut bench, 1));
 }
@@ -89,7 +85,7 @@ fn a_member_that_is_down_or_unknown_blocks_the_requirement() {
 #[test]
 fn a_node_outside_the_layout_blocks_the_requirement_while_it_runs() {
     let mut bench = open_cluster();
-    bench.start(newest(new_node(4)));
+    bench.start(new_node(4));
     (1..=3).for_each(|n| restart(&mut bench, n, true));
     assert!(!is_required(&mut bench, 1));
     bench.kill(4);
@@ -117,12 +113,15 @@ fn a_cluster_that_is_bootstrapped_with_credentials_is_never_open() {
 }
 
 #[test]
-fn an_upgraded_cluster_with_a_key_is_never_open() {
-    let mut bench = bootstrapped();
-    for n in 1..=3 {
-        let state = state(&mut bench, 1);
+fn an_outdated_cluster_with_a_key_is_never_open() {
+    let (mut bench, stopped) = stopped_with_outdated_state();
+    bench.wire.clear();
+    bench.offers_tls = true;
+    for (n, left) in (1..).zip(&stopped) {
+        let state = left.disk.cluster.as_ref().unwrap();
         assert!(!state.is_open_to_peers() && !state.requires_peer_tls());
-        restart(&mut bench, n, true);
+        bench.start(again(n, left));
+        bench.run(seconds(6));
     }
     assert_never_open(&mut bench, 3);
 }

@@ -7,16 +7,11 @@ use kvorum_auth::{ANONYMOUS, Access, Change, RateLimits, Rights, Security, Token
 use super::super::*;
 use super::bench::*;
 use super::layout_requests::{ask, layout};
-use crate::SECURITY_PROTOCOL;
-
-fn secured(config: ControlConfig) -> ControlConfig {
-    ControlConfig { protocols: 7..=SECURITY_PROTOCOL, ..config }
-}
 
 pub(super) fn three_nodes() -> Bench {
     let mut bench = Bench::default();
     for config in [founder(1, 3), new_node(2), new_node(3)] {
-        bench.start(secured(config));
+        bench.start(config);
     }
     bench.run(seconds(10));
     bench
@@ -88,21 +83,6 @@ fn users_survive_a_forced_recovery() {
     bench.recover(3, true).unwrap();
     bench.run(seconds(1));
     assert!(bench.at(3).view().catalog.version() > before && accepts(&mut bench, 3, 1));
-}
-
-#[test]
-fn users_are_refused_while_a_member_has_an_older_protocol() {
-    let mut bench = upgraded();
-    bench.is_upgraded = false;
-    for n in 1..=3 {
-        let error = change(&mut bench, 1, create_root(1)).unwrap_err();
-        assert!(error.message.contains("needs peer protocol 10"), "{error:?}");
-        let left = bench.kill(n);
-        bench.start(secured(again(n, &left)));
-        bench.run(seconds(3));
-    }
-    change(&mut bench, 1, create_root(1)).unwrap();
-    assert_eq!(bench.at(2).disk.cluster.as_ref().unwrap().protocol, SECURITY_PROTOCOL);
 }
 
 #[test]
@@ -183,7 +163,7 @@ fn a_cluster_that_is_bootstrapped_closed_is_closed_in_its_first_state() {
     bench.offers_tls = true;
     for n in 1..=3 {
         let seeds = (1..=3).map(address).collect();
-        bench.start(secured(ControlConfig { seeds, ..new_node(n) }));
+        bench.start(ControlConfig { seeds, ..new_node(n) });
         bench.at(n).control.bootstrap_closed();
     }
     bench.run(seconds(10));
@@ -207,7 +187,7 @@ fn with_tokens_only() -> Bench {
 fn start_joiner(bench: &mut Bench, n: u64, name: &str) {
     let config = new_node(n);
     let meta = MemberMeta { joins: true, name: name.into(), ..config.meta.clone() };
-    bench.start(secured(ControlConfig { meta, ..config }));
+    bench.start(ControlConfig { meta, ..config });
     bench.run(seconds(15));
 }
 

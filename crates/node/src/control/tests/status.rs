@@ -87,25 +87,6 @@ fn too_few_replicas_and_members_without_a_share_are_warned_of() {
 }
 
 #[test]
-fn members_with_an_older_protocol_are_named() {
-    let mut bench = bootstrapped();
-    let behind = |bench: &mut Bench| {
-        let now = bench.elapsed;
-        let warnings = bench.at(1).control.status(now).warnings;
-        warnings.into_iter().filter(|it| it.contains("peer protocol 8")).collect::<Vec<_>>()
-    };
-    for n in 1..=3 {
-        assert_eq!(bench.at(1).control.protocol(), Some(7));
-        let left = bench.kill(n);
-        bench.start(ControlConfig { protocols: 7..=8, ..again(n, &left) });
-        bench.run(seconds(5));
-        assert_eq!(behind(&mut bench).len(), 3 - n as usize);
-    }
-    bench.run(seconds(2));
-    assert_eq!(bench.at(1).control.protocol(), Some(8));
-}
-
-#[test]
 fn a_node_whose_store_failed_reports_that_it_is_not_ready() {
     let mut bench = bootstrapped();
     let error = StoreError::Io("no space left".to_owned());

@@ -9,7 +9,7 @@ const MS: fn(u64) -> Duration = Duration::from_millis;
 fn cluster(nodes: u32) -> Bench {
     let mut bench = Bench::default();
     for config in [founder(1, nodes)].into_iter().chain((2..=nodes.into()).map(new_node)) {
-        bench.start(ControlConfig { protocols: 7..=9, ..config });
+        bench.start(config);
     }
     bench.run(seconds(10));
     bench

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! nothing, or: evicted (8, BE) | lost (8, BE) | receipts, oldest first
-//! receipt: id (8, BE) | version (8, BE) | status, + 0x80 if pinned | length (4, BE) | output
+//! receipt: id (8, BE) | version (8, BE) | status | length (4, BE) | output
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};
@@ -14,15 +14,15 @@ use crate::strong::update::Status;
 
 /// Whatever the grace period, a purge removes only receipts that are this far below the floor.
 pub(crate) const UNPURGED_RECEIPTS_MS: u64 = ATTEMPTS_KEPT_MS / 2;
-const MAX_PINNED: usize = 128;
 /// A hot key keeps the receipts of this many proposals, which covers those whose responses
 /// a failed leader may not have sent.
 const PROPOSALS_KEPT: usize = 6;
-const MAX_UNPINNED: usize = 1024;
+const MAX_RECEIPTS: usize = 1024;
 /// Larger outputs are kept only in records, the newest first, up to `LARGE_OUTPUTS_BYTES`.
 const SMALL_OUTPUT_BYTES: usize = 128;
 const LARGE_OUTPUTS_BYTES: usize = 16 << 10;
-const PINNED: u8 = 0x80;
+/// A bit of the status that releases up to 0.3.0 may have stored. It has no meaning any more.
+const UNUSED_BIT: u8 = 0x80;
 const PREFIX: usize = 8 + 8;
 const RECEIPT_BYTES: usize = 8 + 8 + 1 + 4;
 
@@ -35,9 +35,6 @@ pub(crate) struct Receipt {
     pub(crate) status: Status,
     /// Empty if it was too large to keep.
     pub(crate) output: Bytes,
-    /// Whether it is never evicted early. That holds for a retry with a legacy anchor, whose first
-    /// attempt may still be on its way, and would not be checked.
-    pub(crate) is_pinned: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -66,10 +63,6 @@ impl Receipts {
         self.kept.push(receipt);
     }
 
-    pub(crate) fn has_room_to_pin(&self) -> bool {
-        self.kept.iter().filter(|receipt| receipt.is_pinned).count() < MAX_PINNED
-    }
-
     /// Drops the receipts that are too old for any retry at the time `now`.
     pub(crate) fn expire(&mut self, now: Timestamp) {
         let is_old = |at: Timestamp| at.millis().saturating_add(ATTEMPTS_KEPT_MS) < now.millis();
@@ -79,19 +72,18 @@ impl Receipts {
         self.evicted = self.evicted.max(self.lost);
     }
 
-    /// The number of unpinned receipts.
-    pub(crate) fn unpinned(&self) -> usize {
-        self.kept.iter().filter(|receipt| !receipt.is_pinned).count()
+    /// The number of receipts.
+    pub(crate) fn count(&self) -> usize {
+        self.kept.len()
     }
 
-    /// Removes and returns the oldest unpinned receipts beyond the limit, for a proposal with this
+    /// Removes and returns the oldest receipts beyond the limit, for a proposal with this
     /// many `updates` on a record that had `before` of them. The limit rises with the size of
     /// proposals, and falls slowly, because large and small ones alternate.
     pub(crate) fn evict(&mut self, before: usize, updates: usize) -> Vec<Receipt> {
         let limit = (PROPOSALS_KEPT * updates).max(before - before.div_ceil(16));
-        let excess = self.unpinned().saturating_sub(limit.clamp(MAX_ATTEMPTS, MAX_UNPINNED));
-        let evicted: Vec<_> =
-            self.kept.extract_if(.., |kept| !kept.is_pinned).take(excess).collect();
+        let excess = self.count().saturating_sub(limit.clamp(MAX_ATTEMPTS, MAX_RECEIPTS));
+        let evicted: Vec<_> = self.kept.drain(..excess).collect();
         self.evicted = evicted.iter().map(|it| it.version).fold(self.evicted, Timestamp::max);
         evicted
     }
@@ -119,10 +111,10 @@ impl Receipts {
         }
         out.put_u64(self.evicted.to_bits());
         out.put_u64(self.lost.to_bits());
-        for Receipt { id, version, status, output, is_pinned } in &self.kept {
+        for Receipt { id, version, status, output } in &self.kept {
             out.put_u64(*id);
             out.put_u64(version.to_bits());
-            out.put_u8(status.number() | if *is_pinned { PINNED } else { 0 });
+            out.put_u8(status.number());
             out.put_u32(u32::try_from(output.len()).expect("an output fits in a message"));
             out.put_slice(output);
         }
@@ -167,9 +159,7 @@ impl Receipts {
 fn take<'a>(bytes: &mut &'a [u8]) -> Option<(Receipt, &'a [u8])> {
     let mut fixed = bytes.split_off(..RECEIPT_BYTES)?;
     let (id, version) = (fixed.get_u64(), Timestamp::from_bits(fixed.get_u64()));
-    let flags = fixed.get_u8();
-    let status = Status::from_number(flags & !PINNED)?;
-    let is_pinned = flags & PINNED != 0;
+    let status = Status::from_number(fixed.get_u8() & !UNUSED_BIT)?;
     let output = bytes.split_off(..fixed.get_u32() as usize)?;
-    Some((Receipt { id, version, status, output: Bytes::new(), is_pinned }, output))
+    Some((Receipt { id, version, status, output: Bytes::new() }, output))
 }

@@ -43,7 +43,7 @@ impl<'a> PackedCall<'a> {
             return None;
         };
         let keyspace = request.keyspace;
-        (!anchor.is_legacy).then(|| Self { keyspace, key, id, anchor, hops, needs_space, input })
+        Some(Self { keyspace, key, id, anchor, hops, needs_space, input })
     }
 
     /// Encodes the key under the keyspace's id, and then the call. Returns the length of the key.
@@ -69,7 +69,6 @@ pub(super) fn take_request(
     let anchor = Anchor {
         storage_id: KeyspaceId(content.try_get_u32()?),
         version: Timestamp::from_bits(content.try_get_u64()?),
-        is_legacy: false,
     };
     let hops = content.try_get_u8()?;
     let needs_space = content.try_get_u8()? != 0;

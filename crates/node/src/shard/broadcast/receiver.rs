@@ -14,7 +14,6 @@ use super::positions::Positions;
 use super::stream::RESEND_AFTER;
 use super::{actor_of, has_majority};
 use crate::broadcast::{Audience, BroadcastMutant, Topic};
-use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::shard::context::{Context, Origin};
 use crate::{ActorId, Body, ClientResponse, Op, PeerShard, ShardIndex};
 
@@ -56,7 +55,7 @@ impl Receiver {
         self.senders
             .retain(|from, source| actor_of(cx, from.node) == Some(ActorId(source.last.sender)));
         self.journals.forget_retired(&cx.view().catalog);
-        if let Some(audience) = &cx.options().audience
+        if let Some(audience) = &cx.config().audience
             && cx.me().shard == ShardIndex(0)
             && !has_majority(cx.view())
         {
@@ -115,13 +114,13 @@ impl Receiver {
 
     pub(crate) fn receive(&mut self, cx: &mut Context, from: PeerShard, packed: Bytes) {
         let mutant = cx.mutants().broadcast;
-        let Some(audience) = cx.options().audience.as_ref().map(Arc::clone) else { return };
+        let Some(audience) = cx.config().audience.as_ref().map(Arc::clone) else { return };
         let Ok(frame) = Frame::decode(packed) else { return };
         let Frame { sender, receiver, .. } = frame;
         // A response also tells the sender that it gets this node's messages from now on.
         let is_known =
             actor_of(cx, from.node) == Some(ActorId(sender)) && cx.view().is_up(from.node);
-        if !is_known || receiver != cx.options().config.actor.0 {
+        if !is_known || receiver != cx.config().actor.0 {
             return;
         }
         let source = self.senders.entry(from).or_insert_with(|| Source {
@@ -139,7 +138,6 @@ impl Receiver {
 
         if source.wasted >= FILTER_COST + TOPIC_COST * self.topic_count
             && !source.is_awaited()
-            && cx.view().protocol() >= SCALE_PROTOCOL
             && let Some(interest) = audience.interest()
         {
             source.wasted = 0;

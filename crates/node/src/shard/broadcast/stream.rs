@@ -184,7 +184,7 @@ impl Stream {
             core::mem::replace(&mut room, left) > 0
         });
         let frame = Frame {
-            sender: cx.options().config.actor.0,
+            sender: cx.config().actor.0,
             receiver: self.actor.0,
             first: self.first,
             items: fitting.map(|queued| queued.item.clone()).collect(),

@@ -5,7 +5,6 @@ use kvorum_ring::{PartitionId, Placement};
 
 use super::Context;
 use crate::KeyspaceId;
-use crate::strong::history::HISTORY_PROTOCOL;
 
 /// A `tag` keyspace has many journals, whose tombstones add up while a replica is down.
 const SINGLE_SLOTS: u32 = 1 << 18;
@@ -25,24 +24,18 @@ pub(crate) fn config(cx: &Context, name @ (_, storage_id): Name) -> Config {
     // A conversion also opens the empty journals in the other partitions of a `single` keyspace.
     // No pull takes their chains, so a floor would pass their links.
     config.adds_link = is_stamped(cx, name);
-    config.paged_bytes = cx.options().paged_bytes;
+    config.paged_bytes = cx.config().paged_bytes;
     config
 }
 
 pub(crate) fn mutant(cx: &Context) -> Option<Mutant> {
-    cx.journal_override()?.mutant
-}
-
-pub(crate) fn has_histories(cx: &Context) -> bool {
-    cx.options().histories && cx.view().protocol() >= HISTORY_PROTOCOL
+    cx.journal_override()?.mutant()
 }
 
 /// Whether this is a journal whose registers travel with a stamp.
 pub(crate) fn is_stamped(cx: &Context, (partition, storage_id): Name) -> bool {
     let catalog = &cx.view().catalog;
-    has_histories(cx)
-        && catalog.has_journals(storage_id)
-        && catalog.uses_partition(storage_id, partition)
+    catalog.has_journals(storage_id) && catalog.uses_partition(storage_id, partition)
 }
 
 /// All such journals of a partition.

@@ -232,7 +232,7 @@ impl Copier {
         let Self { op: parent, conversion, .. } = *self;
         let copiers = match view.catalog.placement(conversion.keyspace) {
             Placement::Single(_) => 1,
-            _ => layout.members().len() * env.cx.options().config.shards,
+            _ => layout.members().len() * env.cx.config().shards,
         };
         while let Some((old, record)) = self.rows.last() {
             let row = record.is_strong().then(|| record.entry()).flatten().map(row_of);

@@ -37,8 +37,8 @@ use crate::shard::store::overlay::Waiter;
 use crate::shard::store::versions::CachedVersion;
 use crate::shard::store::write::Before;
 use crate::{
-    ActorId, Attempt, Body, ClientResponse, Consistency, FailureKind, KeyspaceId, Mode, NodeId, Op,
-    Record, RequestError, RequestPhase, StoreError, TraceEvent,
+    ActorId, Attempt, Body, Cause, ClientResponse, Consistency, FailureKind, KeyspaceId, Mode,
+    NodeId, Op, Record, RequestError, RequestPhase, StoreError, TraceEvent,
 };
 use intent::Intent;
 
@@ -221,7 +221,7 @@ impl Put {
             return self.abort(env.cx, failure);
         }
         let since_left = env.state.left.get(&partition).copied();
-        let actor = since_left.unwrap_or(env.cx.options().config.actor);
+        let actor = since_left.unwrap_or(env.cx.config().actor);
         let actor = self.preference.contains_me().then_some(actor);
         let name = self.intent.name;
         let dot = name.unwrap_or_else(|| env.cx.clock().name(time, stored, actor));
@@ -233,7 +233,8 @@ impl Put {
             }
             Err(error) => {
                 env.state.started_writes.undo(self.intent.attempt);
-                let failure = RequestError::new(FailureKind::Precondition, error.to_string());
+                let failure = RequestError::new(FailureKind::Precondition, error.to_string())
+                    .with_cause(Cause::NeedsContext);
                 return self.abort(env.cx, failure);
             }
         };

@@ -17,7 +17,6 @@ use bytes::Bytes;
 use kvorum_ring::PartitionId;
 
 use super::operations::{Parts, Pending};
-use crate::compat::peer::decode_request;
 use crate::message::strong::Leadership;
 use crate::message::{batch, response};
 use crate::shard::context::errors::shorten_timeout;
@@ -31,7 +30,9 @@ use crate::shard::replica::acceptor::{Needs, can_serve, on_key_request};
 use crate::shard::replica::{ReplicaRead, ReplicaScan, Serving};
 use crate::shard::{hints, repair, replica};
 use crate::strong::StrongMutant;
-use crate::{Body, FailureKind, NodeId, Op, PeerShard, RequestError, RowVersion, Shard};
+use crate::{
+    Body, FailureKind, HINTS_KEYSPACE, NodeId, Op, PeerShard, RequestError, RowVersion, Shard,
+};
 
 /// Limits on parked requests: their number, total size and waiting time.
 const MAX_PARKED: usize = 1024;
@@ -93,14 +94,18 @@ impl Shard {
         self.receive(cx.me(), until, message);
     }
 
-    fn receive(&mut self, from: PeerShard, until: Duration, mut message: Body) {
+    fn receive(&mut self, from: PeerShard, until: Duration, message: Body) {
         let env = &mut self.parts.replica();
         let view = env.cx.view();
         let row = message.partition(view).map(|id| view.row_version(id)).unwrap_or_default();
         let shard =
             if let Body::Relayed { coordinator, .. } = message { coordinator } else { from };
         let requester = Requester { shard, op: message.op(), row };
-        if !decode_request(&mut message, &view.catalog) {
+        // A node of 0.3.0 that has missed the switch to peer protocol 14 sends elections and
+        // checkpoints as plain writes. Merging one would corrupt a register.
+        if let Body::Write { key, .. } | Body::Relayed { key, .. } = &message
+            && (key.keyspace() == HINTS_KEYSPACE || view.catalog.is_strong(key.keyspace()))
+        {
             return env.cx.reject_request(requester, FailureKind::Invalid, replica::OTHER_MODE);
         }
         match message {

@@ -6,10 +6,7 @@ use crate::shard::context::Context;
 use crate::strong::command::Command;
 use crate::strong::journal::{Action, PageRequest, range_after};
 use crate::strong::paged::take_extent;
-use crate::strong::{
-    CacheSettings, INTERPRETER_PROTOCOL, InterpreterId, MAX_TRANSACTION_BYTES,
-    MAX_TRANSACTION_KEYS, ROOT_TAG, Transaction, Update,
-};
+use crate::strong::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, ROOT_TAG, Transaction, Update};
 use crate::{Cause, ClientOperation, ClientRequest, FailureKind, KeyspaceId, RequestError};
 
 pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {
@@ -51,32 +48,6 @@ pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), Request
         Some(transaction) => check(cx, request.keyspace, transaction),
         None => Ok(()),
     }
-}
-
-/// Keeps other interpreters' input from older leaders, which would run it as Redis commands.
-pub(super) fn admit_interpreter(cx: &Context, command: &Command) -> Result<(), RequestError> {
-    // They would also return the root of a string as its value.
-    if matches!(command.update(), Some(Update::SetTyped { tag: ROOT_TAG, .. }))
-        && cx.view().protocol() < CacheSettings::PROTOCOL
-    {
-        let why = "a large string, or one with flags, needs peer protocol 15: upgrade all nodes";
-        return Err(RequestError::new(FailureKind::Precondition, why));
-    }
-    let invocation = match command.update() {
-        Some(Update::InterpreterCall(invocation)) => Some(invocation),
-        _ => command.procedure(),
-    };
-    if let Some(invocation) = invocation
-        && invocation.interpreter() != InterpreterId::REDIS
-        && cx.view().protocol() < INTERPRETER_PROTOCOL
-    {
-        let why = format!(
-            "interpreter {} needs peer protocol {INTERPRETER_PROTOCOL}: upgrade all nodes first",
-            invocation.interpreter().number()
-        );
-        return Err(RequestError::new(FailureKind::Precondition, why));
-    }
-    Ok(())
 }
 
 fn check(

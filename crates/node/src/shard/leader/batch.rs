@@ -40,7 +40,7 @@ pub(super) struct Batch {
     /// Whether a quorum confirms the time in `given`. If not, no expiry is set or acted on.
     is_clock_confirmed: bool,
     expired_ms: Option<u64>,
-    /// The number of unpinned receipts in the base.
+    /// The number of receipts in the base.
     receipts_before: usize,
     receipts_added: usize,
     calls: usize,
@@ -93,7 +93,7 @@ impl Batch {
             entry: base.and_then(Record::entry),
             version,
             next_version,
-            receipts_before: history.receipts.unpinned(),
+            receipts_before: history.receipts.count(),
             receipts_added: 0,
             calls: 0,
             call_bytes: 0,
@@ -246,7 +246,6 @@ impl Batch {
                 version,
                 status: outcome.status,
                 output: outcome.output.clone(),
-                is_pinned: is_retry && anchor.is_some_and(|anchor| anchor.is_legacy),
             });
             self.must_write = true;
         }
@@ -321,7 +320,7 @@ pub(super) fn require_interpreter(
     cx: &Context,
     id: InterpreterId,
 ) -> Result<&dyn Interpreter, RequestError> {
-    if let Some(interpreter) = cx.options().interpreter_by_id(id) {
+    if let Some(interpreter) = cx.config().interpreter_by_id(id) {
         return Ok(&**interpreter);
     }
     let why = format!(
@@ -357,7 +356,7 @@ pub(super) fn decide(
         max_value_bytes: pair_bytes.saturating_sub(key.len()),
     };
     let evaluation = match update {
-        Update::Call { call, .. } => cx.options().evaluator.map(|evaluate| evaluate(call, input)),
+        Update::Call { call, .. } => cx.config().evaluator.map(|evaluate| evaluate(call, input)),
         Update::InterpreterCall(invocation) => {
             require_interpreter(cx, invocation.interpreter())?.evaluate(&invocation.input, input)
         }

@@ -16,10 +16,8 @@ use super::partitions::{call_register, on_leader_changed, request_strong_checkpo
 use super::probe::{Probe, responds};
 use crate::message::strong::{Leadership, Reply};
 use crate::shard::context::Requester;
-use crate::shard::context::journals::has_histories;
 use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::shard::store::registers::{group, places};
-use crate::strong::INTERPRETER_PROTOCOL;
 use crate::{FailureKind, NodeId, Op, Replica, RequestError};
 
 /// The least interval between the campaign requests of a replica. A random part of the same length
@@ -235,7 +233,6 @@ pub(super) fn hand_over_if_lagging(env: &mut Env<'_>, partition: PartitionId) {
     let Some(register) = env.store.register(partition) else { return };
     if register.term().is_some()
         && !register.is_up_to_date(None)
-        && has_histories(env.cx)
         && let Some(source) = env.store.cursors().far_behind(env.cx, partition)
         && env.cx.view().is_up(source)
     {
@@ -302,10 +299,7 @@ pub(crate) fn on_leadership(
         Leadership::Probe => {
             let is_working_leader = is_working_leader(env, partition);
             let busy = env.state.journals.busy_until.saturating_sub(env.cx.now().elapsed);
-            let reply = if is_working_leader
-                && !busy.is_zero()
-                && env.cx.view().protocol() >= INTERPRETER_PROTOCOL
-            {
+            let reply = if is_working_leader && !busy.is_zero() {
                 Reply::Busy { for_ms: busy.as_millis() as u32 }
             } else {
                 Reply::Standing { is_working_leader }

@@ -32,7 +32,7 @@ use crate::shard::context::Context;
 use crate::shard::context::journals::{Name, config, mutant};
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
-use crate::strong::journal::{Action, SPLICE_PROTOCOL};
+use crate::strong::journal::Action;
 use crate::strong::update::Status;
 use crate::strong::{CacheStats, JournalStats};
 use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey};
@@ -153,7 +153,7 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Leade
     }
     let now = env.cx.now().elapsed;
     let interpreter = match job.command.procedure() {
-        Some(invocation) => env.cx.options().interpreter_by_id(invocation.interpreter()).cloned(),
+        Some(invocation) => env.cx.config().interpreter_by_id(invocation.interpreter()).cloned(),
         None => None,
     };
     let led = open(env, name, term);
@@ -175,7 +175,7 @@ fn schedule(env: &mut Env<'_>, name: Name) {
         led.sleep = None;
     }
     env.state.journals.scheduled.insert(name);
-    if !env.cx.options().batches {
+    if !env.cx.config().batches {
         run_scheduled(env);
     }
 }
@@ -319,9 +319,8 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.min_version =
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
     conditions.limits = limits(env, usage, spare_bytes, evaluator.has_space);
-    // An older leader would take a splice for the page, and keep all unflushed commits in memory.
-    conditions.logs_splices = env.cx.view().protocol() >= SPLICE_PROTOCOL;
-    conditions.flushes_lazily = conditions.logs_splices;
+    conditions.logs_splices = true;
+    conditions.flushes_lazily = true;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
     conditions.capacity = capacity::capacity(env.cx, storage_id);
@@ -334,7 +333,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     // Transactions read this replica's engine directly only once it has caught up. Before that, it
     // may lack committed rows.
     if has_caught_up != led.journal.cache().is_some() {
-        let interpreter = env.cx.options().first_interpreter().filter(|_| has_caught_up).cloned();
+        let interpreter = env.cx.config().first_interpreter().filter(|_| has_caught_up).cloned();
         *led.journal.cache() =
             interpreter.map(|interpreter| Box::new(cache::LocalRows { name, interpreter }) as _);
     }

@@ -17,7 +17,6 @@ use kvorum_ring::PartitionId;
 use super::conditions::allowance_for;
 use super::election::decide_campaign;
 use super::{Env, Leader};
-use crate::compat::peer::strong_reply;
 use crate::message::strong::{Leadership, Reply};
 use crate::shard::context::NoResponse;
 use crate::shard::operation::InFlight;
@@ -157,7 +156,7 @@ impl Probe {
     }
 
     fn deadline_with(&self, env: &Env<'_>, mut patience: Duration) -> Duration {
-        if !env.cx.options().adapts_probes || env.cx.omits(StrongMutant::FixedTimeouts) {
+        if env.cx.omits(StrongMutant::FixedTimeouts) {
             patience = Duration::ZERO;
         }
         self.sent_at.saturating_add(patience.max(PROBE_TIMEOUT + allowance_for(env.cx, self.node)))
@@ -222,7 +221,7 @@ impl InFlight<Leader> for Probe {
     }
 
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
-        let is_working_leader = match strong_reply(response) {
+        let is_working_leader = match response.into_strong_reply() {
             Some(Reply::Standing { is_working_leader }) => is_working_leader,
             Some(Reply::Busy { for_ms }) => {
                 let stall = MAX_STALL.min(Duration::from_millis(for_ms.into()));

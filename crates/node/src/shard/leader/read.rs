@@ -14,7 +14,6 @@ use super::partitions::call_register;
 use super::probe::{probe, responds};
 use super::route::Route;
 use super::{Env, Leader, StrongRequest};
-use crate::compat::peer::strong_reply;
 use crate::message::strong::{KeyRequest, Reply, Vote};
 use crate::shard::context::NoResponse;
 use crate::shard::operation::InFlight;
@@ -238,7 +237,7 @@ impl InFlight<Leader> for Read {
         env.cx.trace(Some(self.request.origin), TraceEvent::Answered, from);
         match (poll.term, response) {
             (Some(_), Body::ReadSame { .. }) => self.agree(env, place),
-            (_, response) => match strong_reply(response) {
+            (_, response) => match response.into_strong_reply() {
                 Some(Reply::Vote(vote)) => self.count(env, place, vote),
                 Some(Reply::Refused(term)) => {
                     call_register(env, self.request.partition, |register, out| {

@@ -9,7 +9,6 @@ use kvorum_ring::PartitionId;
 
 use super::Env;
 use super::probe::responds;
-use crate::cluster::layout::SCALE_PROTOCOL;
 use crate::shard::context::Context;
 use crate::{Body, NodeId, PeerShard, RowVersion};
 
@@ -21,7 +20,7 @@ const MIN_BYTES: usize = 512;
 pub(super) fn send(env: &mut Env<'_>, partition: PartitionId, proposal: &Body) -> Places {
     let view = env.cx.view();
     let mut reached = Places::EMPTY;
-    if proposal.weight() < MIN_BYTES || !env.cx.is_batching() || view.protocol() < SCALE_PROTOCOL {
+    if proposal.weight() < MIN_BYTES || !env.cx.is_batching() {
         return reached;
     }
     let mut centres: BTreeMap<u8, Vec<_>> = BTreeMap::new();

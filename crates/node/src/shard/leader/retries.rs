@@ -14,8 +14,8 @@ use super::round::{LeaderJob, highest_version};
 use crate::data::record::{Receipt, Receipts, UNPURGED_RECEIPTS_MS};
 use crate::gc::millis;
 use crate::shard::context::Context;
+use crate::strong::StrongMutant;
 use crate::strong::anchor::{Anchor, version_before};
-use crate::strong::{ANCHOR_PROTOCOL, StrongMutant, Update};
 use crate::{KeyspaceId, MAX_DRIFT, StoredKey};
 
 /// How many evicted receipts a shard remembers, and for how long.
@@ -86,10 +86,6 @@ pub(super) fn seen_before(
         return Seen::Never;
     }
     let lost = kept.lost.max(kept.evicted.min(state.forgotten_receipt));
-    if anchor.is_legacy {
-        let may_run = !is_retry || lost <= anchor.version && kept.has_room_to_pin();
-        return if may_run { Seen::Never } else { Seen::Unknown(TOO_OLD) };
-    }
     let purged_ms =
         env.store.closed_ms(env.cx, key.partition()).saturating_sub(UNPURGED_RECEIPTS_MS);
     let lost = lost.max(Timestamp::from_parts(purged_ms, u16::MAX));
@@ -139,20 +135,15 @@ pub(super) fn remember_receipts(
     }
 }
 
-/// The anchor for an update that has not been sent yet, if the peer protocol has one for it.
-pub(super) fn anchor(env: &Env<'_>, key: &StoredKey, update: &Update) -> Option<Anchor> {
+/// The anchor for an update that has not been sent yet.
+pub(super) fn anchor(env: &Env<'_>, key: &StoredKey) -> Anchor {
     let storage_id = key.keyspace();
-    let version = env.state.retries.last_version(key);
-    if env.cx.view().protocol() < ANCHOR_PROTOCOL {
-        let is_call = matches!(update, Update::Call { .. });
-        return is_call.then_some(Anchor { storage_id, version, is_legacy: true });
-    }
-    let mut version = version.max(version_before(env.cx.unix_ms()));
+    let mut version = env.state.retries.last_version(key).max(version_before(env.cx.unix_ms()));
     if env.cx.view().catalog.has_journals(storage_id) {
         // A journal's receipts cover all of its keys, whose versions may be ahead of the clock.
         version = version.max(highest_version(env, (storage_id, key.partition())));
     }
-    Some(Anchor { storage_id, version, is_legacy: false })
+    Anchor { storage_id, version }
 }
 
 impl Retries {

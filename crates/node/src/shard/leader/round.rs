@@ -21,7 +21,6 @@ use super::partitions::call_register;
 use super::probe::{PROBE_AFTER, probe};
 use super::read::counted;
 use super::{ChildResult, Env, Leader, journals, relay};
-use crate::compat::peer::strong_reply;
 use crate::message::strong::{KeyRequest, Reply, Vote};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
@@ -473,7 +472,7 @@ impl InFlight<Leader> for Round {
         let Some(place) = env.cx.place_of(partition, from) else { return };
         let Some(poll) = &mut self.poll else { return };
         let is_accepted = matches!(response, Body::WriteReply { .. });
-        let agrees = match (strong_reply(response), &mut poll.stage) {
+        let agrees = match (response.into_strong_reply(), &mut poll.stage) {
             (Some(Reply::Refused(term)), _) => {
                 call_register(env, partition, |register, out| register.promise(term, out));
                 return;

@@ -19,7 +19,6 @@ use super::probe::{PROBE_AFTER, is_suspected, probe, probe_suspects};
 use super::retries::anchor;
 use super::round::{JobResult, LeaderJob, Unresolved, enqueue, withdraw};
 use super::{ChildResult, Env, Leader, StrongRequest};
-use crate::compat::command::decode_outcome;
 use crate::shard::context::errors::{READ_FIRST, facts, shorten_timeout};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
@@ -183,9 +182,8 @@ impl Route {
                 .anchor()
                 .is_none_or(|anchor| anchor.storage_id != key.keyspace())
             && let Some(update) = self.request.command.update()
-            && let Some(anchor) = anchor(env, key, update)
         {
-            self.request.command = Command::Anchored(update.clone(), anchor);
+            self.request.command = Command::Anchored(update.clone(), anchor(env, key));
         }
     }
 
@@ -548,12 +546,12 @@ impl InFlight<Leader> for Route {
     fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
         let Body::ForwardReply { response, .. } = response else { return };
         if matches!(self.stage, Stage::Redirected) {
-            return self.on_redirected(env.cx, decode_outcome(response).into_outcome());
+            return self.on_redirected(env.cx, response.into_outcome());
         }
         if !self.waits_for(from) {
             return;
         }
-        match decode_outcome(response).into_outcome() {
+        match response.into_outcome() {
             Err(failure) if failure.kind == FailureKind::Rejected => {
                 self.decline(env.cx, from, failure);
             }

@@ -2,9 +2,7 @@
 //! has agreed on the new replicas and they are all up and fully synced, because after recovery from
 //! an older cluster state this node may have the last copy.
 //!
-//! It uses one range delete per keyspace if the I/O layer supports them .
-//! Otherwise it erases page by page; if the node becomes a replica again, new writes are appended
-//! after the erasures.
+//! It uses one range delete per keyspace that has leftover data.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,15 +13,12 @@ use super::{Env, Outcome, Pace, Turn};
 use crate::shard::context::Context;
 use crate::shard::operation::InFlight;
 use crate::shard::store::histories::stamps;
-use crate::shard::store::log::AfterDurable;
-use crate::{
-    KeyRange, KeyspaceId, Op, Page, Replica, RowVersion, ShardEffect, StoreError, row_weight,
-};
+use crate::{KeyRange, KeyspaceId, Op, Page, Replica, RowVersion, ShardEffect, StoreError};
 
 /// How long a replica set must be unchanged before cleanup. By then it is known which replicas may
 /// be missing data.
 const SETTLED: Duration = Duration::from_secs(5);
-/// Delay before retrying keys that were in use.
+/// The pause after a round.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The cleanup that remains to be done.
@@ -46,26 +41,17 @@ struct Round {
     partitions: BTreeSet<PartitionId>,
     /// The remaining keyspaces. The last one is being scanned.
     keyspaces: Vec<KeyspaceId>,
-    /// The resume position in the current keyspace.
-    next: Cursor,
-    /// Whether a key was skipped because it was in use.
-    is_left: bool,
+    /// The current keyspace has no leftover data below this partition.
+    next: PartitionId,
 }
 
-/// A partition and the last key scanned in it. Each page resumes after the previous one, because
-/// the engine would otherwise have to skip all erased keys again.
-type Cursor = (PartitionId, Option<Vec<u8>>);
-
-const START: Cursor = (PartitionId(0), None);
+const START: PartitionId = PartitionId(0);
 
 /// The result of a cleanup step.
 #[derive(Debug)]
 pub(crate) struct Cleared {
-    /// Number of bytes erased.
-    pub(super) bytes: u64,
     /// The resume position; `None` if the keyspace is finished.
-    next: Option<Cursor>,
-    is_left: bool,
+    next: Option<PartitionId>,
 }
 
 impl Cleanup {
@@ -121,37 +107,29 @@ impl Cleanup {
             }
             let keyspaces = env.cx.view().catalog.storage_ids();
             let keyspaces = keyspaces.collect();
-            self.round = Some(Round { partitions, keyspaces, next: START, is_left: false });
+            self.round = Some(Round { partitions, keyspaces, next: START });
         }
         while let Some(round) = &mut self.round
             && let Some(keyspace) = round.keyspaces.last().copied()
         {
-            let (from, after) = &mut round.next;
-            if let Some(partition) = round.partitions.range(*from..).next().copied() {
-                let after = after.take().filter(|_| partition == *from);
-                let step = if after.is_none() { Step::Searching } else { Step::Erasing };
-                let count = if env.cx.options().range_deletes { usize::MAX } else { 1 };
-                let rows = round.partitions.range(partition..).take(count);
-                let rows = rows.map(|id| (*id, env.cx.view().row_version(*id))).collect();
-                let (op, cursor) = (Op::UNNAMED, (partition, after));
-                let clear = Clear { op, keyspace, cursor, rows, is_first: is_new, step };
+            let remaining = round.partitions.range(round.next..);
+            let rows: Vec<_> = remaining.map(|id| (*id, env.cx.view().row_version(*id))).collect();
+            if let Some(&(first, _)) = rows.first() {
+                let clear = Clear { op: Op::UNNAMED, keyspace, first, rows, is_first: is_new };
                 env.spawn(clear);
                 return Turn::Started;
             }
             (_, round.next) = (round.keyspaces.pop(), START);
         }
         let Some(round) = self.round.take() else { return Turn::Wait(Duration::MAX) };
-        if !round.is_left {
-            self.partitions.retain(|partition, _| !round.partitions.contains(partition));
-            stamps::forget(env.cx, env.store, |_, name| round.partitions.contains(&name.0));
-        }
+        self.partitions.retain(|partition, _| !round.partitions.contains(partition));
+        stamps::forget(env.cx, env.store, |_, name| round.partitions.contains(&name.0));
         Turn::Wait(env.cx.now().elapsed.saturating_add(POLL_INTERVAL))
     }
 
     /// Handles the result of a step.
     pub(super) fn done(&mut self, cleared: Cleared) {
         let Some(round) = &mut self.round else { return };
-        round.is_left |= cleared.is_left;
         round.next = cleared.next.unwrap_or_else(|| {
             round.keyspaces.pop();
             START
@@ -165,42 +143,25 @@ fn others_have(cx: &Context, partition: PartitionId) -> bool {
     cx.view().replicas(partition).all(has_it)
 }
 
-/// Removes the next page of leftover data, or all of it in one keyspace.
+/// Removes the leftover data of one keyspace, or finds the next partition that has data.
 #[derive(Debug)]
 pub(crate) struct Clear {
     op: Op,
     keyspace: KeyspaceId,
-    cursor: Cursor,
-    /// The partitions that the step may remove, from the cursor's on, with their replica set
+    /// The first of `rows`.
+    first: PartitionId,
+    /// The partitions that the step may remove, with their replica set
     /// versions when it started.
     rows: Vec<(PartitionId, RowVersion)>,
     /// Whether to wait for the WAL first, because the scan would miss appends that are not yet
     /// durable.
     is_first: bool,
-    step: Step,
-}
-
-/// The result that a [`Clear`] is waiting for.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Step {
-    /// The next non-empty partition.
-    Searching,
-    /// A page to erase.
-    Erasing,
 }
 
 impl Clear {
     fn read(&self, env: &mut Env<'_>) {
-        let (partition, after) = &self.cursor;
-        let (range, limit_bytes) = match self.step == Step::Searching {
-            true => (KeyRange::from_partition(self.keyspace, *partition), 1),
-            false => {
-                let after = after.as_deref();
-                let range = KeyRange::of_partition(self.keyspace, *partition, &[], after);
-                (range, env.state.page_bytes())
-            }
-        };
-        env.cx.emit(ShardEffect::Scan { op: self.op, range, limit_bytes, until: Duration::MAX });
+        let range = KeyRange::from_partition(self.keyspace, self.first);
+        env.cx.emit(ShardEffect::Scan { op: self.op, range, limit_bytes: 1, until: Duration::MAX });
     }
 
     /// Whether the data can still be removed. This node may have become a replica since the step
@@ -246,40 +207,15 @@ impl InFlight<Pace> for Clear {
 
     fn on_ranges_deleted(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         env.store.range_deletes().finish();
-        self.end(env, result.ok().map(|()| Cleared { bytes: 0, next: None, is_left: false }));
+        self.end(env, result.ok().map(|()| Cleared { next: None }));
     }
 
     fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
-        let Ok(Page { rows, more }) = page else { return self.end(env, None) };
-        let partition = self.cursor.0;
-        if self.step == Step::Searching {
-            let found = rows.first().map(|(key, _)| key.partition());
-            if found == Some(partition) {
-                if env.cx.options().range_deletes {
-                    return self.drop_partitions(env);
-                }
-                self.step = Step::Erasing;
-                return self.read(env);
-            }
-            let next = found.map(|found| (found, None));
-            return self.end(env, Some(Cleared { bytes: 0, next, is_left: false }));
+        let Ok(page) = page else { return self.end(env, None) };
+        let found = page.rows.first().map(|(key, _)| key.partition());
+        if found == Some(self.first) {
+            return self.drop_partitions(env);
         }
-        if !self.may_remove(env) {
-            return self.end(env, None);
-        }
-        let next = match rows.last().filter(|_| more) {
-            Some((key, _)) => Some((partition, Some(key.key().to_vec()))),
-            None => partition.0.checked_add(1).map(|next| (PartitionId(next), None)),
-        };
-        let (mut bytes, mut is_left) = (0, false);
-        for (key, record) in rows {
-            bytes += row_weight(&key, &record) as u64;
-            if env.store.overlay().can_erase(&key) {
-                env.store.erase(env.cx, &key.detached(), AfterDurable::Nothing);
-            } else {
-                is_left = true; // The key is in use.
-            }
-        }
-        self.end(env, Some(Cleared { bytes, next, is_left }));
+        self.end(env, Some(Cleared { next: found }));
     }
 }

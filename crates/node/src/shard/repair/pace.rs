@@ -55,7 +55,7 @@ impl Pace {
 
     /// Adapts a stream's next window to its last step, during which requests were late for `delay`.
     fn fit_window(&mut self, cx: &Context, rate: u64, took: Duration, delay: Duration) {
-        let largest = cx.options().window_bytes;
+        let largest = cx.config().window_bytes;
         let by_rate = u32::try_from(rate / 2).unwrap_or(u32::MAX);
         let by_time = if took > LONG_STEP {
             self.window_bytes / 2

@@ -400,7 +400,7 @@ impl Pull {
         self.gaps
             .insert(keyspace, Gap { after: Some(last.clone()), is_dense: fetched.rows > 0, ..gap });
         if self.reason.is_stream()
-            && self.unsaved_bytes >= env.cx.options().resume_bytes
+            && self.unsaved_bytes >= env.cx.config().resume_bytes
             && let Some(target) = self.since.target
         {
             self.save_stream(env, Stream::At { last, target, moves_cursor: self.moves_cursor });

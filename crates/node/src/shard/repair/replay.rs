@@ -32,7 +32,7 @@ impl InFlight<Pace> for Replay {
         let is_own = |key: &StoredKey| (key.keyspace(), key.partition()) == self.0;
         let after = env.state.replayed.take().filter(is_own).map(|key| key.key());
         let range = KeyRange::of_partition(keyspace, partition, &[], after.as_deref());
-        let between = env.cx.options().unsaved.clone().expect("only then are trees behind");
+        let between = env.cx.config().unsaved.clone().expect("only then are trees behind");
         env.cx.emit(ShardEffect::ScanChanges { op, range, between, limit_bytes: PAGE_BYTES });
     }
 

@@ -167,7 +167,7 @@ impl InFlight<Serving> for ReplicaFetch {
             }
         }
         // The window is queued here, and the receiver may have far more memory than this node.
-        let own_limit = env.cx.options().window_bytes.clamp(1, MAX_WINDOW_BYTES);
+        let own_limit = env.cx.config().window_bytes.clamp(1, MAX_WINDOW_BYTES);
         let window_bytes = self.since.window_bytes.min(own_limit).into();
         if let Some(last) = &last
             && self.sent_bytes + self.found_bytes < self.limit_bytes.max(window_bytes)

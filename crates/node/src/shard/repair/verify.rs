@@ -57,7 +57,7 @@ struct Pass {
 
 /// When verification may go on after it has read `bytes`.
 pub(super) fn paced(cx: &Context, bytes: u64) -> Duration {
-    let micros = bytes.saturating_mul(1_000_000) / cx.options().verify_rate.max(1);
+    let micros = bytes.saturating_mul(1_000_000) / cx.config().verify_rate.max(1);
     cx.now().elapsed.saturating_add(Duration::from_micros(micros))
 }
 
@@ -68,7 +68,7 @@ fn is_shared(env: &Env<'_>, partition: PartitionId) -> bool {
 /// A time far in the future counts too, since a wrong clock has set it.
 fn is_due(env: &Env<'_>, partition: PartitionId, verified_ms: u64) -> bool {
     env.store.trees().deferred().contains(&partition)
-        || env.cx.unix_ms().abs_diff(verified_ms) >= millis(env.cx.options().verify_interval)
+        || env.cx.unix_ms().abs_diff(verified_ms) >= millis(env.cx.config().verify_interval)
 }
 
 /// The partitions of this shard, each with the time of its verification.
@@ -109,7 +109,7 @@ impl Verification {
         if let Some((index, _)) = env.store.index_mut(partition) {
             index.end_refill(is_complete);
         }
-        let interval = env.cx.options().verify_interval;
+        let interval = env.cx.config().verify_interval;
         let delay = if is_complete { interval } else { interval.min(MAX_RETRY_DELAY) };
         self.retry_at.insert(partition, env.cx.now().elapsed.saturating_add(delay));
     }
@@ -142,7 +142,7 @@ impl Verification {
     /// Starts the next step.
     pub(super) fn advance(&mut self, env: &mut Env<'_>, refresh: &mut Refresh) -> Turn {
         let now = env.cx.now().elapsed;
-        if env.cx.options().verify_rate == 0 || env.cx.omits_repair(RepairMutant::NeverRebuild) {
+        if env.cx.config().verify_rate == 0 || env.cx.omits_repair(RepairMutant::NeverRebuild) {
             return Turn::Wait(Duration::MAX);
         }
         self.end_if_released(env);

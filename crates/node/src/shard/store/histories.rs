@@ -86,7 +86,7 @@ impl Histories {
 
     /// Why this node cannot lead a journal.
     pub(crate) fn obstacle(&self, cx: &Context, name: Name) -> Option<RequestError> {
-        let why = if !self.is_loaded && cx.options().histories {
+        let why = if !self.is_loaded {
             "has not loaded the state of its journals yet; retry"
         } else if self.is_foreign(name) {
             "is setting aside a copy from another history of that keyspace; retry"

@@ -163,9 +163,11 @@ impl Store {
             _ if is_complete && stored_flag == Some(false) => Index::default(),
             _ => Index::unknown(),
         };
+        #[cfg(feature = "mutants")]
+        let register = register.mutated(cx.mutants().strong);
         let state = State {
             replica: checkpoint::Replica::new(marks),
-            register: register.mutated(cx.mutants().strong),
+            register,
             row,
             is_complete,
             is_resynced,

@@ -52,7 +52,7 @@ pub(crate) fn adopt_trees(cx: &mut Context, store: &mut Store) {
     }
     let mut old_ids: Vec<_> = cx.view().catalog.storage_ids().collect();
     let mut new_ids = Vec::new();
-    if let Some(mut saved) = cx.options_mut().saved.take()
+    if let Some(mut saved) = cx.config_mut().saved.take()
         && store.log.appended() == LogSeq(0)
         && let Ok(saved_grace_ms) = saved.try_get_u64()
         && let Some(saved_ids) = store.trees.restore_keyspaces(&mut saved)
@@ -61,14 +61,14 @@ pub(crate) fn adopt_trees(cx: &mut Context, store: &mut Store) {
         let has_indexes = saved_grace_ms == grace_ms(cx) && cx.view().gc().is_some();
         restore(cx, store, saved, &saved_ids, has_indexes);
         // These were created or truncated since the savepoint, so they are quickly read.
-        let is_new = |id: &mut _| cx.options().unsaved.is_some() && !saved_ids.contains(id);
+        let is_new = |id: &mut _| cx.config().unsaved.is_some() && !saved_ids.contains(id);
         new_ids.extend(old_ids.extract_if(.., is_new));
     }
     let may_have_data = cx.openings().is_some_and(|openings| openings.start().sequence > 0);
-    if may_have_data && cx.options().verify_rate > 0 {
+    if may_have_data && cx.config().verify_rate > 0 {
         store.trees.defer_missing(&old_ids);
     }
-    if cx.options().unsaved.is_some() {
+    if cx.config().unsaved.is_some() {
         // An index gets the changes that its partition's trees get.
         store.partitions.restored.retain(|partition, _| store.trees.has_all(&old_ids, *partition));
         for (_, index) in store.partitions.restored.values_mut() {

@@ -219,6 +219,7 @@ fn id_of(key: &[u8]) -> KeyId {
 
 impl Store {
     /// Starts with an empty cache of this size.
+    #[cfg(test)]
     pub(crate) fn cache_versions(&mut self, bytes: usize) {
         self.versions = Versions::new(bytes, self.overlay.hasher());
     }

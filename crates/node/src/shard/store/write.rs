@@ -49,7 +49,7 @@ impl Store {
         }
         let seq = self.log.append(key.as_bytes().len() + record.as_bytes().len(), then);
         self.trees.appended(key, before.tree, Some(record), seq);
-        if cx.options().openings.is_some() {
+        if cx.config().openings.is_some() {
             self.changes.appended(key, seq);
         }
         self.versions.appended(key, Some(record));

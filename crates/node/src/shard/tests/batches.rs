@@ -6,11 +6,11 @@ use bytes::Bytes;
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
-use crate::message::batch::{BATCH_PROTOCOL, Kind, Requests};
+use crate::message::batch::{Kind, Requests};
 use crate::shard::tests::bench::*;
 use crate::{
     Body, ClientResponse, DEFAULT_KEYSPACE, FailureKind, NodeId, PeerMessage, PeerShard,
-    RowVersion, ShardIndex, ShardInput, StoreError, StoredKey, View,
+    RowVersion, ShardIndex, ShardInput, StoreError, StoredKey,
 };
 
 fn batching(setup: Setup) -> Bench {
@@ -223,18 +223,6 @@ fn only_abandoned_batches_are_forgotten() {
     }
     deliver(replica, coordinator);
     assert_eq!(acknowledged(coordinator), [1]);
-}
-
-#[test]
-fn nothing_is_batched_for_older_peers() {
-    let [coordinator, replica] = &mut pair();
-    let view = View::clone(coordinator.shard.view()).with_protocol(BATCH_PROTOCOL - 1);
-    coordinator.handle(ShardInput::View(view.into()));
-    start_puts(coordinator, 1);
-    coordinator.ask(get("k", Level::All));
-    assert!(matches!(deliver(coordinator, replica)[..], [Body::Write { .. }, Body::Read { .. }]));
-    let responses = deliver(replica, coordinator);
-    assert!(matches!(responses[..], [Body::ReadReply { .. }, Body::WriteReply { .. }]));
 }
 
 #[test]

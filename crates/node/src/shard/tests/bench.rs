@@ -59,12 +59,11 @@ impl Bench {
         let config = ShardConfig {
             index: ShardIndex(shard.0),
             shards: shard.1,
-            actor: ActorId(me),
             clock_floor: setup.clock_floor,
             max_drift_ms: 500,
             hedge_after: setup.hedge_after,
             limits: Limits { repair_every, ..setup.limits },
-            seed: (1000 + me) << 32,
+            ..ShardConfig::new(ActorId(me), (1000 + me) << 32)
         };
         let (layout, catalog) = (Some(layout), setup.catalog);
         let view_spec = ViewSpec {
@@ -77,7 +76,7 @@ impl Bench {
             row: ROW,
         };
         Self {
-            shard: Shard::with_options(options(config), view_spec.view()),
+            shard: Shard::new(options(config), view_spec.view()),
             now: Now { elapsed: Duration::from_secs(1), unix_ms: WALL },
             view_spec,
             store: BTreeMap::new(),

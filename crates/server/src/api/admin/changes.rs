@@ -99,7 +99,6 @@ impl Admin {
                 &**change
             && Database::all().any(|database| database.keyspace() == &**name)
             && !view.catalog.default_notifications().contains_key(name)
-            && view.protocol() >= kvorum_redis_leader::call::PROTOCOL
         {
             let defaults = vec![Arc::clone(name)];
             return Some(KeyspaceChange::SetDefaultNotifications {

@@ -14,7 +14,7 @@ use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
-    PLACEMENT_PROTOCOL, Placement, RANGES_PROTOCOL, View,
+    Placement, View,
 };
 use kvorum_redis_leader::Database;
 use kvorum_ring::PartitionId;
@@ -63,7 +63,7 @@ impl Databases {
         let (keyspace, version) = if let Some(keyspace) = view.catalog.by_name(name) {
             (Some(keyspace.clone()), view.catalog.version())
         } else {
-            let change = self.creation(&admin, name, cache, deadline).await?;
+            let change = creation_of(&admin, name, cache);
             let proposal = proposal(change, admin.requester(&[action]));
             let decided = admin
                 .administer(action, async |node| node.decide(proposal, left(deadline)).await)
@@ -97,35 +97,6 @@ impl Databases {
         Ok(id)
     }
 
-    async fn creation(
-        &self,
-        admin: &Admin,
-        name: &str,
-        cache: Option<CacheSettings>,
-        deadline: Instant,
-    ) -> Result<KeyspaceChange, AdminError> {
-        // Whether a Redis database evicts must not depend on which protocol writes to it first.
-        let mut cache = cache.filter(|_| Database::all().all(|other| other.keyspace() != name));
-        let placement = match cache {
-            Some(_) => Placement::Single(admin.view().least_used_partition(name)),
-            None => admin.default_strong_placement(name, left(deadline)).await?,
-        };
-        if placement != Placement::Key && admin.view().protocol() >= CacheSettings::PROTOCOL {
-            cache.get_or_insert_default().max_value_bytes = Some(CacheSettings::MAX_VALUE_BYTES);
-        }
-        let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
-        let create = KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
-        let change = KeyspaceChange::Place { create: Box::new(create), placement };
-        Ok(match cache {
-            Some(settings) => KeyspaceChange::WithCache {
-                change: Box::new(change),
-                settings,
-                defaults: Vec::new(),
-            },
-            None => change,
-        })
-    }
-
     /// A catalog version that has every database to which a write has completed.
     pub(crate) async fn current_version(&self, deadline: Instant) -> Result<u64, AdminError> {
         let called_at = Instant::now();
@@ -156,14 +127,10 @@ impl Databases {
         let action = alter(database);
         let mut actions = vec![action];
         let name = database.storage().into();
-        let change = if self.node.view().protocol() >= kvorum_redis_leader::call::PROTOCOL {
-            let allowed = others.iter().copied().filter(|other| principal.may(alter(*other)));
-            actions.extend(allowed.clone().map(alter));
-            let defaults = allowed.map(|other| other.storage().into()).collect();
-            KeyspaceChange::SetDefaultNotifications { name, bits, defaults }
-        } else {
-            KeyspaceChange::SetNotifications { name, bits }
-        };
+        let allowed = others.iter().copied().filter(|other| principal.may(alter(*other)));
+        actions.extend(allowed.clone().map(alter));
+        let defaults = allowed.map(|other| other.storage().into()).collect();
+        let change = KeyspaceChange::SetDefaultNotifications { name, bits, defaults };
         let admin = Admin::new(Arc::clone(&self.node), principal);
         let proposal = proposal(change, admin.requester(&actions));
         admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
@@ -223,13 +190,8 @@ impl Databases {
 
 impl NodeHandle {
     /// The placement for a database that does not exist yet.
-    pub(crate) fn new_database_placement(&self, view: &View) -> Placement {
-        // Commands wait for a bootstrap, and must not be refused for lack of a journal meanwhile.
-        let default = match view.layout {
-            Some(_) => view.catalog.default_redis_placement(view.protocol()),
-            None => Placement::Single(PartitionId(0)),
-        };
-        self.database_placement.unwrap_or(default)
+    pub(crate) fn new_database_placement(&self) -> Placement {
+        self.database_placement.unwrap_or(Placement::Single(PartitionId(0)))
     }
 }
 
@@ -238,36 +200,42 @@ impl Admin {
     ///
     /// Redis databases follow the setting, and the memcached port's keyspace needs a journal. One
     /// that exists keeps its placement, so that its creation can be repeated through any node.
-    pub(crate) async fn default_strong_placement(
-        &self,
-        name: &str,
-        timeout: Duration,
-    ) -> Result<Placement, AdminError> {
-        let mut view = self.view();
+    pub(crate) fn default_strong_placement(&self, name: &str) -> Placement {
+        let view = self.view();
         let setting = if Database::all().any(|database| database.keyspace() == name) {
-            self.node.new_database_placement(&view)
+            self.node.new_database_placement()
         } else if name == kvorum_memcached::DEFAULT_KEYSPACE {
             Placement::Single(PartitionId(0))
         } else {
-            return Ok(Placement::Key);
+            return Placement::Key;
         };
-        let needed_protocol = match setting {
-            Placement::Key => 0,
-            Placement::Range(_) => RANGES_PROTOCOL,
-            _ => PLACEMENT_PROTOCOL,
-        };
-        if view.protocol() < needed_protocol {
-            // A new cluster starts at an old protocol, and any proposal makes it switch at once.
-            view = current_view(&self.node, Instant::now() + timeout).await?;
-        }
-        Ok(match (view.catalog.by_name(name), setting) {
+        match (view.catalog.by_name(name), setting) {
             (Some(existing), _) => view.catalog.placement(existing.id),
-            // During an upgrade this is refused. Another placement could not be converted to it.
             (None, Placement::Range(_)) => Placement::Range(view.least_used_partition(name)),
-            _ if view.protocol() < PLACEMENT_PROTOCOL => Placement::Key,
             (None, Placement::Single(_)) => Placement::Single(view.least_used_partition(name)),
             (None, placement) => placement,
-        })
+        }
+    }
+}
+
+fn creation_of(admin: &Admin, name: &str, cache: Option<CacheSettings>) -> KeyspaceChange {
+    // Whether a Redis database evicts must not depend on which protocol writes to it first.
+    let mut cache = cache.filter(|_| Database::all().all(|other| other.keyspace() != name));
+    let placement = match cache {
+        Some(_) => Placement::Single(admin.view().least_used_partition(name)),
+        None => admin.default_strong_placement(name),
+    };
+    if placement != Placement::Key {
+        cache.get_or_insert_default().max_value_bytes = Some(CacheSettings::MAX_VALUE_BYTES);
+    }
+    let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
+    let create = KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
+    let change = KeyspaceChange::Place { create: Box::new(create), placement };
+    match cache {
+        Some(settings) => {
+            KeyspaceChange::WithCache { change: Box::new(change), settings, defaults: Vec::new() }
+        }
+        None => change,
     }
 }
 

@@ -6,7 +6,7 @@ use std::iter;
 use bytes::Bytes;
 use kvorum_journal::RangeMap;
 use kvorum_node::{CatalogError, MAX_RANGES};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::BadCatalog;
 

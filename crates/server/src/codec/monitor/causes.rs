@@ -1,7 +1,7 @@
 //! Big keys, clients and disk usage in protobuf, for operators and between members.
 
 use kvorum_frontend::SlowCommand;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::{each, respondent};
 use crate::report::{

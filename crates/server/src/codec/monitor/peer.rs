@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvorum_node::{KeyspaceId, NodeId};
 use kvorum_stats::{Distribution, Entry};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use v1::node_report::Topic as Reported;
 use v1::node_report_request::Topic as Requested;
 

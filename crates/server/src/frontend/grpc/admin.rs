@@ -18,7 +18,7 @@ use std::sync::Arc;
 use kvorum_node::{CatalogChange, Layout};
 use kvorum_ring::Placement;
 use kvorum_wire::AFTER_EPOCH_HEADER;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use kvorum_frontend::Outcome;
 use kvorum_node::DEFAULT_PAIR_BYTES;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message as _;
 use tokio::sync::Mutex;
 use tonic::Status;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvorum_frontend::coverage::Coverage;
 use kvorum_node::{FailureKind, RequestError};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio::sync::oneshot;
 
 use super::call_time::CallTime;

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvorum_wire::internal::v1::request::Operation;
+use kvorum_wire::v1::request::Operation;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 

@@ -1,7 +1,7 @@
 //! Keeps clients of other clusters out of the client port: a call that names another cluster is
 //! rejected before it is executed, and every response reports this node's cluster.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use kvorum_wire::{CLUSTER_HEADER, WRONG_CLUSTER_HEADER};
 use tokio::sync::watch;
 use tonic::codegen::http;

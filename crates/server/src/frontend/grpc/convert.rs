@@ -10,7 +10,7 @@ use kvorum_node::{
     ClientOperation, ClientResponse, FailureKind, RangeRead, Record, RequestError, request,
 };
 use kvorum_ring::{PartitionId, Placement};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::{journal, update};
 use crate::api::data::Turn;

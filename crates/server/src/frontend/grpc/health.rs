@@ -45,7 +45,7 @@ pub(crate) async fn follow(
 
 async fn set_status(health: &HealthReporter, ready: bool) {
     let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
-    for service in [OVERALL, kvorum_wire::internal::v1::kv_server::KvServer::<KvService>::NAME] {
+    for service in [OVERALL, kvorum_wire::v1::kv_server::KvServer::<KvService>::NAME] {
         health.set_service_status(service, status).await;
     }
 }

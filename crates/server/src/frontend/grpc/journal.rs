@@ -11,7 +11,7 @@ use kvorum_journal::{Event, Row};
 use kvorum_node::strong::{FeedPosition, MAX_TRANSACTION_BYTES, ROOT_TAG, Step, Test, Transaction};
 use kvorum_node::{ClientResponse, RequestError};
 use kvorum_ring::PartitionId;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use prost::Message;
 use v1::response::Result as Answer;
 use v1::transact_condition::Test as WireTest;

@@ -16,7 +16,7 @@ use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{ActorId, FailureKind, RequestError};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::{Code, Response, Status};
 
 use super::status::of_refusal;

@@ -8,7 +8,7 @@ use kvorum_frontend::watch::WatchError;
 use kvorum_node::RequestError;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};
 use kvorum_wire::RETRY_AFTER_HEADER;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 

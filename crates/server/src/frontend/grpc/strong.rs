@@ -1,6 +1,6 @@
 //! The `Strong` service. Like those of `Kv`, its unary calls run as sessions of one request.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};

@@ -7,7 +7,7 @@ use kvorum_node::strong::{Condition, Expiry, MAX_TRANSACTION_BYTES, ROOT_TAG, St
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, PAIR_BYTES_RANGE, RequestError};
 use kvorum_redis::paged::StringRoot;
 use kvorum_redis::{Kind, collections};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use v1::compare_and_set_request::{Change, Condition as WireCondition};
 use v1::response::Result as Answer;
 

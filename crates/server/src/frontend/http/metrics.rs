@@ -334,13 +334,9 @@ impl Sources {
             ),
             Figure::counter("kvorum_gossip_messages", "Gossip messages sent and received", 0)
                 .with_label("way", ways(sent.messages(), received.messages())),
-            Figure::counter(
-                "kvorum_gossip",
-                "Bytes of gossip sent and received, including MACs",
-                0,
-            )
-            .with_unit(FigureUnit::Bytes)
-            .with_label("way", ways(sent.bytes(), received.bytes())),
+            Figure::counter("kvorum_gossip", "Bytes of gossip sent and received", 0)
+                .with_unit(FigureUnit::Bytes)
+                .with_label("way", ways(sent.bytes(), received.bytes())),
             Figure::counter(
                 "kvorum_peer_refusals",
                 "Messages and connections rejected on the peer port",

@@ -2,12 +2,10 @@
 //! whenever the trust changes while it lasts.
 
 use kvorum_frontend::remote::Remote;
-use kvorum_wire::internal::v1;
 use tokio::sync::Semaphore;
 
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::rejection::Rejection;
-use crate::peer::seal::Seal;
 use crate::peer::task::Task;
 use crate::peer::trust::Trust;
 
@@ -43,7 +41,7 @@ impl Guard {
             return self.admit_certificate();
         }
         if self.credentials.trust().requires_tls() {
-            let permit = DOOMED_STREAMS.try_acquire().map_err(|_| Rejection::Plaintext)?;
+            let permit = DOOMED_STREAMS.try_acquire().map_err(|_| Rejection::Unsealed)?;
             return Ok(Some(Task::spawn(async move {
                 let _lives_with_the_stream = permit;
                 std::future::pending::<()>().await;
@@ -53,27 +51,24 @@ impl Guard {
         Ok(self.close_after(async move { credentials.wait_until(Trust::requires_tls).await }))
     }
 
-    pub(super) fn check_frame(&self, sealed: &v1::SealedFrame) -> Result<(), Rejection> {
+    pub(super) fn check_frame(&self) -> Result<(), Rejection> {
         if !self.remote.is_encrypted() {
-            self.credentials.trust().check_plaintext(|seal| seal.check_frame(sealed))?;
+            self.credentials.trust().check_plaintext()?;
             self.remote.mark_authenticated();
         }
         Ok(())
     }
 
-    /// Admits a data stream. `check_mac` verifies the MAC in its metadata.
-    pub(super) fn admit_lane(
-        &self,
-        check_mac: impl Fn(&Seal) -> Result<(), Rejection> + Send + Sync + 'static,
-    ) -> Result<Watcher, Rejection> {
+    /// Admits a data stream.
+    pub(super) fn admit_lane(&self) -> Result<Watcher, Rejection> {
         if self.remote.is_encrypted() {
             return self.admit_certificate();
         }
-        self.credentials.trust().check_plaintext(&check_mac)?;
+        self.credentials.trust().check_plaintext()?;
         self.remote.mark_authenticated();
         let credentials = self.credentials.clone();
         Ok(self.close_after(async move {
-            credentials.wait_until(|trust| trust.check_plaintext(&check_mac).is_err()).await;
+            credentials.wait_until(|trust| !trust.is_open()).await;
         }))
     }
 
@@ -110,7 +105,7 @@ mod tests {
             Guard::new(Remote::detached(None, false, None), PeerCredentials::requiring_tls());
         let mut streams: Vec<_> =
             (0..MAX_DOOMED_STREAMS).map(|_| guard.admit_control().unwrap()).collect();
-        assert_eq!(guard.admit_control().err(), Some(Rejection::Plaintext));
+        assert_eq!(guard.admit_control().err(), Some(Rejection::Unsealed));
         streams.pop();
         tokio::task::yield_now().await;
         assert!(guard.admit_control().is_ok(), "a stream that has ended makes room");

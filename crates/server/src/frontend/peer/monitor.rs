@@ -1,6 +1,6 @@
 //! The `PeerMonitor` service, with which another member asks for this node's statistics.
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::PeerService;
@@ -8,9 +8,6 @@ use crate::codec::monitor::peer::{decode_request, encode_report};
 use crate::net::accept::ConnectionInfo;
 
 pub(super) const MAX_REQUEST_BYTES: usize = 1 << 10;
-/// No version with an older newest protocol has this service, so neither has a node that is tuned
-/// to act like one.
-const FIRST_PROTOCOL: u32 = 12;
 
 #[tonic::async_trait]
 impl v1::peer_monitor_server::PeerMonitor for PeerService {
@@ -18,9 +15,6 @@ impl v1::peer_monitor_server::PeerMonitor for PeerService {
         &self,
         request: Request<v1::NodeReportRequest>,
     ) -> Result<Response<v1::NodeReport>, Status> {
-        if *self.protocols.end() < FIRST_PROTOCOL {
-            return Err(Status::unimplemented("this node acts like an older version"));
-        }
         let remote = ConnectionInfo::of(&request).remote.clone();
         let _admitted =
             self.admit_member(remote, request.metadata(), "a request for statistics")?;

@@ -12,7 +12,6 @@ use kvorum_tls::{PeerTls, Reload};
 use super::{Loaded, PeerCredentials, bytes_of};
 use crate::host::reload::Reloads;
 use crate::peer::cluster_key::ClusterKey;
-use crate::peer::seal::Seal;
 
 /// How often a lasting warning is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -84,7 +83,7 @@ impl PeerCredentials {
         self.trust.send_modify(|trust| {
             let (tls, certificate_file) =
                 (trust.own.tls.clone(), trust.own.certificate_file.clone());
-            trust.own = Arc::new(Loaded { seal: Seal::new(&keys), keys, tls, certificate_file });
+            trust.own = Arc::new(Loaded { keys, tls, certificate_file });
         });
         self.generation.fetch_add(1, Ordering::Release);
     }

@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use bytes::Bytes;
 use kvorum_tls::{CertificateDir, PeerTls};
 
 use super::*;
@@ -13,29 +12,18 @@ fn trust(keys: &[ClusterKey], source: TlsSource, stage: Stage) -> Trust {
     Trust { stage, ..PeerCredentials::new(keys.to_vec(), source).unwrap().trust() }
 }
 
-/// The verdicts on a frame without a MAC, with that of [`KEY`], and with that of another key.
-fn verdicts(trust: &Trust) -> [Result<(), Rejection>; 3] {
-    [&[][..], &[KEY], &[ClusterKey([2; 32])]].map(|keys| {
-        let sealed = Seal::new(keys).seal(Bytes::from_static(b"a frame"));
-        trust.check_plaintext(|seal| seal.check_frame(&sealed))
-    })
-}
-
-/// Whether this node sends a MAC to a peer without TLS; `None` if it sends nothing.
-fn sends_mac(trust: &Trust) -> Option<bool> {
-    trust.plaintext_seal().map(|seal| !seal.seal(Bytes::new()).seal.is_empty())
-}
-
 #[test]
 fn a_node_with_a_key_accepts_keyless_peers_only_while_the_cluster_is_open() {
-    use Rejection::{OtherKey, Plaintext, Unsealed};
-    for (stage, expected, mac) in [
-        (Stage::Unknown, [Err(Unsealed), Ok(()), Err(OtherKey)], Some(true)),
-        (Stage::Open, [Ok(()), Ok(()), Err(OtherKey)], Some(false)),
-        (Stage::TlsRequired, [Err(Unsealed), Err(Plaintext), Err(OtherKey)], None),
+    for (stage, expected) in [
+        (Stage::Unknown, Err(Rejection::Unsealed)),
+        (Stage::Open, Ok(())),
+        (Stage::TlsRequired, Err(Rejection::Unsealed)),
     ] {
-        let trust = trust(&[KEY], TlsSource::ClusterKeys, stage);
-        assert_eq!((verdicts(&trust), sends_mac(&trust)), (expected, mac), "{stage:?}");
+        assert_eq!(
+            trust(&[KEY], TlsSource::ClusterKeys, stage).check_plaintext(),
+            expected,
+            "{stage:?}"
+        );
     }
 }
 
@@ -47,11 +35,10 @@ fn a_node_with_only_a_certificate_accepts_plaintext_only_while_the_cluster_is_op
     let tls = PeerTls::from_files(issued.files().clone(), ca.ca_file()).unwrap();
     let at = |stage| trust(&[], TlsSource::Files(tls.clone(), "tls.crt".into()), stage);
     for closed in [at(Stage::Unknown), at(Stage::TlsRequired)] {
-        assert_eq!(verdicts(&closed), [Err(Rejection::NoCertificate); 3]);
-        assert_eq!(sends_mac(&closed), None);
+        assert_eq!(closed.check_plaintext(), Err(Rejection::NoCertificate));
     }
     let open = at(Stage::Open);
-    assert_eq!((verdicts(&open)[0], sends_mac(&open)), (Ok(()), Some(false)));
+    assert_eq!(open.check_plaintext(), Ok(()));
 }
 
 #[test]
@@ -72,11 +59,8 @@ fn a_users_certificate_from_the_same_ca_is_not_a_nodes() {
 fn a_node_without_credentials_accepts_only_its_like() {
     for stage in [Stage::Unknown, Stage::Open] {
         let trust = trust(&[], TlsSource::None, stage);
-        let with_mac = Err(Rejection::NoKeyHere);
-        assert_eq!(
-            (verdicts(&trust), sends_mac(&trust)),
-            ([Ok(()), with_mac, with_mac], Some(false))
-        );
+        assert_eq!(trust.check_plaintext(), Ok(()));
+        assert_eq!(trust.check_chain(&[]), Err(Rejection::NoKeyHere));
     }
 }
 
@@ -89,6 +73,5 @@ fn the_requirement_is_never_lifted() {
 #[test]
 fn a_protected_peer_port_refuses_keyless_peers_even_while_the_cluster_is_open() {
     let trust = Trust { is_protected: true, ..trust(&[KEY], TlsSource::ClusterKeys, Stage::Open) };
-    assert_eq!(verdicts(&trust)[0], Err(Rejection::Unsealed));
-    assert_eq!(sends_mac(&trust), None);
+    assert_eq!(trust.check_plaintext(), Err(Rejection::Unsealed));
 }

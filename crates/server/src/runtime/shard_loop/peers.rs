@@ -76,12 +76,11 @@ impl Peers {
         row: RowVersion,
         until: Duration,
         message: PeerMessage,
-        protocol: u32,
     ) -> bool {
         let Some(connections) = self.members.get(&to.node) else { return false };
         let push = |message: PeerMessage| {
             let weight = message.weight();
-            let frame = message.into_frame(to, row, protocol);
+            let frame = message.into_frame(to, row);
             connections.outbox(lane).push(weight, Outgoing { until, frame })
         };
         let op = message.op();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvorum_frontend::{Protocol, ShardAccess};
 use kvorum_node::{
-    HintsConfig, Limits, Record, Shard, ShardIndex, ShardInput, ShardOptions, StoredKey,
+    HintsConfig, Limits, Record, Shard, ShardConfig, ShardIndex, ShardInput, StoredKey,
 };
 
 use super::Parts;
@@ -63,8 +63,8 @@ pub(crate) fn start(
         for protocol in &services.protocols {
             protocol.service.equip(&mut options, Arc::clone(&access));
         }
-        let index = options.config.index;
-        let shard = Shard::with_options(options, Arc::clone(&first_view));
+        let index = options.index;
+        let shard = Shard::new(options, Arc::clone(&first_view));
         threads.push(ShardThread::start(index, shard, shared.clone(), services.clone())?);
     }
     Ok(threads)
@@ -138,13 +138,11 @@ fn shard_options(
     limits: Limits,
     verify: VerifySettings,
     store: &mut Store,
-) -> Result<Vec<ShardOptions>, ServerError> {
+) -> Result<Vec<ShardConfig>, ServerError> {
     let version_bytes = Shares::of(config.memory).version_bytes() as usize;
     let mut saved = std::mem::take(&mut store.saved).into_iter();
     let options = |index: ShardIndex| {
-        let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
-        options.batches = true;
-        options.histories = true;
+        let mut options = process.shard_config(index, config.shards, limits)?;
         options.sketch_bytes = config.memory / SKETCH_DIVISOR;
         options.version_cache_bytes = version_bytes / config.shards;
         options.openings.clone_from(&store.openings);

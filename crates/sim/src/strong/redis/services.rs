@@ -33,12 +33,9 @@ pub(crate) fn interpreter(
     mutant: Option<Mutant>,
 ) -> RedisInterpreter {
     let random = Mutex::new(Random::stream(seed, Purpose::Redis));
-    RedisInterpreter(Arc::new(Leader {
-        services: Arc::new(Services { probe, random }),
-        scripts: Arc::new(ScriptCache::new(1 << 20)),
-        command_bytes: 8 << 20,
-        mutant,
-    }))
+    let services = Arc::new(Services { probe, random });
+    let leader = Leader::new(services, Arc::new(ScriptCache::new(1 << 20)), 8 << 20);
+    RedisInterpreter(Arc::new(leader.mutated(mutant)))
 }
 
 impl UnitServices for Services {

@@ -45,7 +45,7 @@ pub(super) struct Node {
     pub(super) disk: Disk,
     pub(super) openings: Option<Openings>,
     pub(super) catalog: Arc<Catalog>,
-    pub(super) configure: Option<fn(&mut ShardOptions)>,
+    pub(super) configure: Option<fn(&mut ShardConfig)>,
     pub(super) log_stalls_until: Duration,
     pub(super) verification: VerifyReport,
     pub(super) trees: u64,
@@ -139,7 +139,7 @@ impl Cluster {
         let view = View::new(id(me), None, Some(self.layout.clone()), catalog, members, "dc", None);
         let horizon_ms = self.now().unix_ms - GRACE.as_millis() as u64;
         let gc = GcTimes::new(GRACE, horizon_ms, horizon_ms);
-        Arc::new(view.with_protocol(CURSOR_PROTOCOL).with_gc(Some(gc)))
+        Arc::new(view.with_gc(Some(gc)))
     }
 
     pub(super) fn publish(&mut self) {
@@ -150,16 +150,11 @@ impl Cluster {
     pub(super) fn start(&mut self, me: usize) {
         let seed = self.draw(u64::MAX);
         let hints = HintsConfig { bytes: 0, ..HintsConfig::default() };
-        let mut options = ShardOptions::new(ShardConfig {
-            index: ShardIndex(0),
-            shards: 1,
-            actor: ActorId(seed),
-            clock_floor: Timestamp::MIN,
+        let mut options = ShardConfig {
             max_drift_ms: 500,
-            hedge_after: Duration::from_millis(50),
             limits: Limits { hints, tree_bytes: 1 << 16, ..Limits::default() },
-            seed,
-        });
+            ..ShardConfig::new(ActorId(seed), seed)
+        };
         let node = &mut self.nodes[me];
         let openings = Openings::new(node.disk.newest(&Openings::key()), seed, node.disk.appended);
         if self.bug == Some(Bug::OpeningLoggedLate) {
@@ -179,7 +174,7 @@ impl Cluster {
         node.actor = seed;
         node.trees = 0;
         node.verification = VerifyReport::default();
-        let mut shard = Shard::with_options(options, self.view(me));
+        let mut shard = Shard::new(options, self.view(me));
         if let Some(Bug::Shard(mutant)) = self.bug {
             shard.mutate_repair(mutant);
         }

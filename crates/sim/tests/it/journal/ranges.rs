@@ -3,16 +3,16 @@
 use kvorum_journal::Mutant;
 use kvorum_node::PlacementMutant;
 use kvorum_node::broadcast::BroadcastMutant;
-use kvorum_sim::{SimConfig, Simulation, StrongScenario};
+use kvorum_sim::{SimConfig, StrongScenario};
 
 use crate::common::clean_outcome;
 
-fn with_ranges(scenario: StrongScenario, seed: u64) -> Simulation {
-    Simulation::standard(SimConfig::from_seed(seed)).with_strong_scenario(scenario).with_ranges()
+fn with_ranges(scenario: StrongScenario, seed: u64) -> SimConfig {
+    SimConfig::from_seed(seed).standard().with_strong_scenario(scenario).with_ranges()
 }
 
 /// Asserts that each mutant fails in a run that passes without it.
-fn assert_detected(run: Simulation, mutants: &[Mutant]) {
+fn assert_detected(run: SimConfig, mutants: &[Mutant]) {
     for mutant in mutants {
         let outcome = run.clone().with_journal_sabotage(*mutant).run(None);
         assert!(outcome.violation_kinds().next().is_some(), "{mutant:?} passes {}", run.replay());
@@ -84,7 +84,7 @@ fn a_run_with_ranges_is_determined_by_its_seed() {
 fn broken_rules_of_transactions_across_journals_are_detected() {
     use Mutant::*;
     let pairs = |seed| with_ranges(StrongScenario::Pairs, seed);
-    let runs: [(Simulation, &[Mutant]); 8] = [
+    let runs: [(SimConfig, &[Mutant]); 8] = [
         (
             pairs(0),
             &[

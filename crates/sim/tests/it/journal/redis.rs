@@ -1,18 +1,18 @@
 //! The Redis leader that real nodes run: transactions, watches, scripts, trees and slow units.
 
 use kvorum_redis_leader::Mutant;
-use kvorum_sim::{SimConfig, Simulation, StrongScenario};
+use kvorum_sim::{SimConfig, StrongScenario};
 
 use crate::common::clean_outcome;
 
-fn redis(seed: u64) -> Simulation {
-    Simulation::standard(SimConfig::from_seed(seed)).with_strong_scenario(StrongScenario::Redis)
+fn redis(seed: u64) -> SimConfig {
+    SimConfig::from_seed(seed).standard().with_strong_scenario(StrongScenario::Redis)
 }
 
 /// The runs of scenario `cache` that have Redis clients.
-fn evicting_redis(index: u64) -> Simulation {
+fn evicting_redis(index: u64) -> SimConfig {
     let config = SimConfig::from_seed(5 * index + 4);
-    Simulation::standard(config).with_strong_scenario(StrongScenario::Cache)
+    config.standard().with_strong_scenario(StrongScenario::Cache)
 }
 
 #[test]

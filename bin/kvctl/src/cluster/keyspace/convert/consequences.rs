@@ -1,9 +1,9 @@
 //! The features that a keyspace loses by a conversion.
 
-use kvorum_client::{KeyspaceDescription, Placement};
+use kvorum_client::{Keyspace, Placement};
 
 /// Says what stops working when the keyspace gets the placement `to`, which differs from its own.
-pub(super) fn of(description: &KeyspaceDescription, to: &str) -> Vec<&'static str> {
+pub(super) fn of(description: &Keyspace, to: &str) -> Vec<&'static str> {
     if to == "range" {
         return vec![
             "a watch will be in order only within each range, and will expire when its keys move",
@@ -19,7 +19,7 @@ pub(super) fn of(description: &KeyspaceDescription, to: &str) -> Vec<&'static st
     if to == "single" {
         notes.push("one replica set and one thread will then hold and serve all keys");
     }
-    if !description.keyspace.is_strong() {
+    if !description.is_strong() {
         return notes;
     }
 
@@ -32,7 +32,7 @@ pub(super) fn of(description: &KeyspaceDescription, to: &str) -> Vec<&'static st
     if is_spread_by_tag {
         notes.push("transactions will be refused afterwards, unless their keys share a {tag}");
     }
-    if !is_redis_database(&description.keyspace.name) {
+    if !is_redis_database(&description.name) {
         return notes;
     }
 

@@ -108,7 +108,7 @@ impl Cluster {
     pub(super) fn new(seed: u64, mutant: Option<Mutant>) -> Self {
         let mut random = Random(seed);
         let mut config = Config::default();
-        config.mutant = mutant;
+        config.set_mutant(mutant);
         config.entry_bytes = random.pick(&[96, 4096]);
         config.flush_interval = Duration::from_millis(random.pick(&[30, 1000]));
         let start = |range| if range == 0 { Bytes::new() } else { counter(range) };

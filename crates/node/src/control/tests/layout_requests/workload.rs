@@ -3,18 +3,18 @@
 use super::*;
 use crate::DEFAULT_KEYSPACE;
 
-fn start(bench: &mut Bench, config: ControlConfig, protocol: u32) {
+fn start(bench: &mut Bench, config: ControlConfig) {
     let node = config.me.0;
-    bench.start(ControlConfig { protocols: 7..=protocol, ..config });
+    bench.start(config);
     bench.at(node).control.announce_shards(2);
 }
 
 /// Node 1 has bootstrapped alone, and two have joined it.
-fn grown(protocol: u32) -> Bench {
+fn grown() -> Bench {
     let mut bench = Bench::default();
-    start(&mut bench, founder(1, 1), protocol);
+    start(&mut bench, founder(1, 1));
     for node in [2, 3] {
-        start(&mut bench, auto_joining(node), protocol);
+        start(&mut bench, auto_joining(node));
         bench.run(seconds(10));
         fill(&mut bench, node);
     }
@@ -29,7 +29,7 @@ fn most_leads(layout: &Layout) -> usize {
 fn six_nodes() -> (Bench, u64) {
     let mut bench = Bench::default();
     for node in 1..=6 {
-        start(&mut bench, if node == 1 { founder(1, 6) } else { new_node(node) }, 15);
+        start(&mut bench, if node == 1 { founder(1, 6) } else { new_node(node) });
     }
     bench.run(seconds(10));
     let first = bench.at(1).view().replicas(PartitionId(0)).next().unwrap();
@@ -45,20 +45,27 @@ fn receive_requests(bench: &mut Bench, node: u64, for_partition_0: u64) {
 
 #[test]
 fn a_rebalancing_ends_with_even_leaders() {
-    let mut bench = grown(15);
+    let mut bench = grown();
     let layouts = bench.at(1).views.iter().filter_map(|view| view.layout.as_deref());
     let mut finished = layouts.filter(|layout| layout.share(NodeId(3)) == 8).peekable();
     assert!(finished.peek().is_some() && finished.all(|layout| most_leads(layout) == 3));
 }
 
 #[test]
-fn leaders_are_evened_out_once_all_nodes_are_upgraded() {
-    let mut bench = grown(14);
+fn uneven_leaders_of_a_stored_layout_are_evened_out() {
+    // Nodes that announce no shards do not reorder their replicas, like those of older releases.
+    let mut bench = Bench::default();
+    bench.start(founder(1, 1));
+    for node in [2, 3] {
+        bench.start(auto_joining(node));
+        bench.run(seconds(10));
+        fill(&mut bench, node);
+    }
     let before = layout(&mut bench, 1);
+    assert_eq!(most_leads(&before), 8);
     for node in 1..=3 {
-        assert_eq!(most_leads(&layout(&mut bench, 1)), 8);
         let stopped = bench.kill(node);
-        start(&mut bench, again(node, &stopped), 15);
+        start(&mut bench, again(node, &stopped));
         bench.run(seconds(15));
     }
     let after = layout(&mut bench, 1);

@@ -12,8 +12,8 @@ fn at(ms: u64) -> Timestamp {
 }
 
 /// A receipt whose id is its time.
-fn receipt(id: u64, is_pinned: bool) -> Receipt {
-    Receipt { id, version: at(id), status: Status::Applied, output: "out".into(), is_pinned }
+fn receipt(id: u64) -> Receipt {
+    Receipt { id, version: at(id), status: Status::Applied, output: "out".into() }
 }
 
 fn receipts(all: impl IntoIterator<Item = Receipt>) -> Receipts {
@@ -32,11 +32,11 @@ fn parts() -> impl Strategy<Value = (Ballot, History, Timestamp, Option<Entry>)>
     let value = prop::collection::vec(any::<u8>(), 0..3);
     let entry = (value, any::<u8>(), prop::option::of(0u64..9))
         .prop_map(|(value, tag, expires_at_ms)| Entry { value: value.into(), tag, expires_at_ms });
-    let kept = prop::collection::vec((0u64..99, any::<bool>(), 0u8..4), 0..3);
+    let kept = prop::collection::vec((0u64..99, 0u8..4), 0..3);
     let history = (ballot(), ballot(), kept, 0u64..2).prop_map(|(floor, base, kept, evicted)| {
-        let mut receipts = receipts(kept.into_iter().map(|(id, is_pinned, status)| Receipt {
+        let mut receipts = receipts(kept.into_iter().map(|(id, status)| Receipt {
             status: Status::from_number(status).unwrap(),
-            ..receipt(id, is_pinned)
+            ..receipt(id)
         }));
         receipts.evicted = at(evicted);
         History { lineage: Lineage::first(floor).extended(base, Term::default()), receipts }
@@ -101,7 +101,7 @@ proptest! {
 
 #[test]
 fn the_encoding_is_pinned() {
-    let history = History { receipts: receipts([receipt(1, true)]), ..History::default() };
+    let history = History { receipts: receipts([receipt(1)]), ..History::default() };
     let entry = Entry { value: "v".into(), tag: 6, expires_at_ms: None };
     let ballot = Ballot::new(Term::new(1, 2, 3), 300);
     let record = Record::strong(ballot, &history, Timestamp::from_bits(9), Some(&entry));
@@ -111,11 +111,16 @@ fn the_encoding_is_pinned() {
         &[0; 5 + 16],
         &1u64.to_be_bytes(),
         &at(1).to_bits().to_be_bytes(),
-        b"\x80\0\0\0\x03out",
+        b"\0\0\0\0\x03out",
         &[1, 0, 0, 0, 0, 0, 0, 0, 0, 9],
         b"\0\0\0\0\0\0\0\0v",
     ];
     assert_eq!(record.as_bytes()[..], parts.concat());
+
+    // Releases up to 0.3.0 set the highest bit of some statuses.
+    let mut older = parts;
+    older[5] = b"\x80\0\0\0\x03out";
+    assert_eq!(Record::parse(older.concat().into()).unwrap().history(), Some(history));
 }
 
 #[test]
@@ -128,17 +133,17 @@ fn a_rewrite_differs_for_repair() {
 }
 
 #[test]
-fn only_the_oldest_first_attempts_are_evicted() {
-    let mut all = receipts((1..=MAX_ATTEMPTS as u64 + 3).map(|id| receipt(id, id == 2)));
-    assert_eq!(all.evict(0, 0), [receipt(1, false), receipt(3, false)]);
-    assert_eq!([1, 2, 3, 4].map(|id| all.get(id).is_some()), [false, true, false, true]);
+fn only_the_oldest_receipts_are_evicted() {
+    let mut all = receipts((1..=MAX_ATTEMPTS as u64 + 3).map(|id| receipt(id)));
+    assert_eq!(all.evict(0, 0), [1, 2, 3].map(receipt));
+    assert_eq!([1, 2, 3, 4].map(|id| all.get(id).is_some()), [false, false, false, true]);
     assert_eq!((all.evicted, all.lost), (at(3), Timestamp::MIN));
     assert_eq!(all.evict(0, 0), []);
 }
 
 #[test]
 fn receipts_expire_after_ten_minutes_and_count_as_lost() {
-    let mut all = receipts([receipt(1, false), receipt(2, true), receipt(3, false)]);
+    let mut all = receipts([receipt(1), receipt(2), receipt(3)]);
     all.expire(at(3 + ATTEMPTS_KEPT_MS));
     assert_eq!([1, 2, 3].map(|id| all.get(id).is_some()), [false, false, true]);
     assert_eq!((all.evicted, all.lost), (at(2), at(2)));

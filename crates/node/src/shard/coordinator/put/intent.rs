@@ -10,7 +10,7 @@ use crate::data::record::{Attempted, Pruned};
 use crate::shard::context::Context;
 use crate::shard::coordinator::preference::RequestedLevel;
 use crate::{
-    ActorId, Attempt, Consistency, Copied, FailureKind, Keyspace, KeyspaceId, Mode, Record,
+    ActorId, Attempt, Cause, Consistency, Copied, FailureKind, Keyspace, KeyspaceId, Mode, Record,
     RequestError, StoredKey, Unwritable,
 };
 
@@ -130,7 +130,8 @@ impl Intent {
         let mode = keyspace.mode;
         let NewValue { key, value, expiry, attempt, copy, .. } = wanted;
         if mode == Mode::Causal && value.is_none() && context.is_none() {
-            return Err(RequestError::new(FailureKind::Precondition, BLIND_DELETE));
+            let error = RequestError::new(FailureKind::Precondition, BLIND_DELETE);
+            return Err(error.with_cause(Cause::NeedsContext));
         }
         let expires_at_ms = expiry.expires_at_ms(keyspace, now.unix_ms);
         let copy = copy.filter(|_| mode == Mode::Causal).zip(value.as_deref());

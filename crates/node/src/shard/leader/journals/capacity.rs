@@ -48,7 +48,7 @@ pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
 /// divide it, so that a lone keyspace with placement `single` gets all of it.
 pub(super) fn sketch_bytes(cx: &Context) -> u64 {
     let catalog = &cx.view().catalog;
-    let shards = cx.options().config.shards as u64;
+    let shards = cx.config().shards as u64;
     let mut journals = 0;
     for keyspace in catalog.keyspaces() {
         if catalog.cache(keyspace.id).limit_bytes().is_some() {
@@ -58,7 +58,7 @@ pub(super) fn sketch_bytes(cx: &Context) -> u64 {
             };
         }
     }
-    cx.options().sketch_bytes / journals.min(shards).max(1)
+    cx.config().sketch_bytes / journals.min(shards).max(1)
 }
 
 pub(super) fn add_activity(total: &mut Activity, more: Activity) {

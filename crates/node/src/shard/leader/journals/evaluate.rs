@@ -219,7 +219,7 @@ impl<'a> Evaluator<'a> {
         if row.extent.is_none() {
             return Ok(true);
         }
-        let interpreter = self.cx.options().interpreter_by_tag(row.tag);
+        let interpreter = self.cx.config().interpreter_by_tag(row.tag);
         let flat = interpreter
             .map_or(Ok(None), |interpreter| interpreter.flatten(row, rows, MAX_FLAT_BYTES))?;
         row.extent = None;
@@ -233,7 +233,7 @@ impl<'a> Evaluator<'a> {
         PageRow { key, row, .. }: &mut PageRow,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<bool, Miss> {
-        let interpreter = self.cx.options().interpreter_by_tag(row.tag);
+        let interpreter = self.cx.config().interpreter_by_tag(row.tag);
         if interpreter.is_some_and(|interpreter| interpreter.needs_journal(row)) {
             return Ok(false);
         }

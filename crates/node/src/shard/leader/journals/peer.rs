@@ -8,7 +8,6 @@ use kvorum_journal::{PeerRequest, Ticket};
 use kvorum_ring::PartitionId;
 
 use super::{ChildResult, Env, Handle, JobResult, Leader, schedule};
-use crate::compat::command::decode_outcome;
 use crate::shard::context::NoResponse;
 use crate::shard::context::errors::facts;
 use crate::shard::leader::conditions::allowance;
@@ -115,7 +114,7 @@ impl InFlight<Leader> for AskJournal {
 
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
         if let Body::ForwardReply { response, .. } = response {
-            self.finish(env, decode_outcome(response).into_outcome().map(|done| done.output));
+            self.finish(env, response.into_outcome().map(|done| done.output));
         }
     }
 

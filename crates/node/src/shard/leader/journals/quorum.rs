@@ -105,9 +105,7 @@ impl Quorum {
         let register = env.store.register(self.handle.name.0);
         // A leader that has pulled from a quorum has every committed register. Until then, it reads
         // each one from a quorum.
-        self.is_read()
-            && (register.is_some_and(|register| register.is_up_to_date(None))
-                || omits(env.cx, Mutant::ReadBeforeCatchUp))
+        self.is_read() && register.is_some_and(|register| register.is_up_to_date(None))
     }
 
     /// Returns false if the operation has ended with its journal, or starts again.

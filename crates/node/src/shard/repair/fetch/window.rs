@@ -53,7 +53,7 @@ impl Fetch {
             return self.end(env, None);
         };
         let new = core::mem::take(&mut window.new);
-        let min_bytes = (env.cx.options().window_bytes / MIN_TABLE_DIVISOR) as usize;
+        let min_bytes = (env.cx.config().window_bytes / MIN_TABLE_DIVISOR) as usize;
         if core::mem::take(&mut window.new_bytes) > min_bytes
             && env.store.log().appended() == appended
             && !env.cx.is_complete(self.partition, env.cx.me().node)

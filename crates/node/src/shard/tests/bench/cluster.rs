@@ -153,7 +153,7 @@ impl ViewSpec {
         let (layout, catalog) = (layout.map(Arc::new), self.catalog.clone());
         let view =
             View::new(NodeId(self.me), None, layout, catalog, members, &dc_of(self.me), None);
-        view.with_protocol(crate::strong::ANCHOR_PROTOCOL).into()
+        view.into()
     }
 }
 

@@ -48,9 +48,9 @@ impl Default for Setup {
     }
 }
 
-/// Options without a version cache or range deletes, so that a test sees each load and erasure.
-pub(in super::super) fn options(config: ShardConfig) -> ShardOptions {
-    ShardOptions { version_cache_bytes: 0, range_deletes: false, ..ShardOptions::new(config) }
+/// Options without a version cache, so that a test sees each load.
+pub(in super::super) fn options(config: ShardConfig) -> ShardConfig {
+    ShardConfig { version_cache_bytes: 0, ..config }
 }
 
 /// Reads one page from the mock engine.

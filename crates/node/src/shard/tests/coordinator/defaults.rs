@@ -2,16 +2,8 @@
 
 use kvorum_quorum::Level;
 
-use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::{Body, ClientOperation, FailureKind, NodeId, Op, Record, SAFE_DEFAULTS_PROTOCOL, View};
-
-fn current(setup: Setup) -> Bench {
-    let mut bench = Bench::new(setup);
-    let view = View::clone(bench.shard.view()).with_protocol(SAFE_DEFAULTS_PROTOCOL);
-    bench.handle(ShardInput::View(view.into()));
-    bench
-}
+use crate::{Body, ClientOperation, FailureKind, NodeId, Op, Record};
 
 fn holds(op: Op, record: &Record) -> Body {
     Body::ReadReply { op, record: Some(record.clone()) }
@@ -27,14 +19,14 @@ fn assert_rejected(bench: &mut Bench, operation: ClientOperation, words: &str) {
 
 #[test]
 fn fallbacks_do_not_count() {
-    let mut bench = current(Setup { fallbacks: true, down: vec![2, 3], ..Setup::default() });
+    let mut bench = Bench::new(Setup { fallbacks: true, down: vec![2, 3], ..Setup::default() });
     assert_rejected(&mut bench, get("k", Level::Quorum), "needs 2 of 3 replicas");
     assert_rejected(&mut bench, put("k", "v", Level::Quorum), "needs 2 of 3 replicas");
 }
 
 #[test]
 fn a_last_survivor_serves_reads_at_level_one() {
-    let mut bench = current(Setup { down: vec![2, 3], ..Setup::default() });
+    let mut bench = Bench::new(Setup { down: vec![2, 3], ..Setup::default() });
     bench.store.insert(key("k"), record(0, "v"));
     bench.ask(get("k", Level::One));
     assert_eq!(value(&bench.reply()).0.unwrap(), "v");
@@ -42,7 +34,7 @@ fn a_last_survivor_serves_reads_at_level_one() {
 
 #[test]
 fn a_read_of_a_majority_waits_until_a_majority_has_its_result() {
-    let mut bench = current(Setup::default());
+    let mut bench = Bench::new(Setup::default());
     bench.store.insert(key("k"), record(-50, "old"));
     bench.ask(get("k", Level::Quorum));
     let (asked, op) = bench.asked();
@@ -54,7 +46,7 @@ fn a_read_of_a_majority_waits_until_a_majority_has_its_result() {
 
 #[test]
 fn a_read_below_a_majority_waits_for_no_write_back() {
-    let mut bench = current(Setup { replicas: 5, ..Setup::default() });
+    let mut bench = Bench::new(Setup { replicas: 5, ..Setup::default() });
     bench.store.insert(key("k"), record(-50, "old"));
     bench.ask(get("k", Level::Two));
     let (asked, op) = bench.asked();
@@ -65,7 +57,7 @@ fn a_read_below_a_majority_waits_for_no_write_back() {
 #[test]
 fn an_unnamed_level_needs_both_of_two_centres_and_its_error_names_the_remedies() {
     let layout = Some(two_centres(true));
-    let mut bench = current(Setup { layout, down: vec![4, 5, 6], ..Setup::default() });
+    let mut bench = Bench::new(Setup { layout, down: vec![4, 5, 6], ..Setup::default() });
     let get = ClientOperation::Get { key: "k".into(), level: None, consistency: None };
     for words in ["needs 4 of 6", "data centre far is down", "a third", "-w local_quorum"] {
         assert_rejected(&mut bench, get.clone(), words);
@@ -76,7 +68,7 @@ fn an_unnamed_level_needs_both_of_two_centres_and_its_error_names_the_remedies()
 fn a_partition_without_any_copy_rejects_even_a_write_at_level_one() {
     let blank = [1, 2, 3].into_iter().map(NodeId);
     let lost = blank.fold((*layout(3, true)).clone(), |layout, id| layout.with_blank(id, ROW));
-    let mut bench = current(Setup { layout: Some(lost.into()), ..Setup::default() });
+    let mut bench = Bench::new(Setup { layout: Some(lost.into()), ..Setup::default() });
     for operation in [get("k", Level::One), put("k", "v", Level::One)] {
         assert_rejected(&mut bench, operation, "kvctl cluster accept-data-loss");
     }

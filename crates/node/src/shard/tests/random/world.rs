@@ -108,14 +108,13 @@ impl World {
         let config = ShardConfig {
             index: ShardIndex(0),
             shards: 1,
-            actor: ActorId(self.processes),
             clock_floor,
             max_drift_ms: if self.faults.crashes { 5000 } else { 500 },
             hedge_after: ms(50),
             limits: Limits { repair_every: None, ..Limits::default() },
-            seed: self.random.next(),
+            ..ShardConfig::new(ActorId(self.processes), self.random.next())
         };
-        Shard::with_options(options(config), view_spec.view())
+        Shard::new(options(config), view_spec.view())
     }
 
     pub(super) fn now(&self, node: usize) -> Now {

@@ -9,7 +9,6 @@ use crate::{Body, RowVersion};
 /// Node 1 after it has lost its partition, with one write in the log.
 fn moved_away() -> Bench {
     let mut bench = Bench::node(1);
-    bench.shard.reconfigure(|options| options.range_deletes = true);
     bench.shard.reconfigure(|options| options.version_cache_bytes = 1 << 10);
     bench.handle(ShardInput::Started);
     bench.peer(2, their_write(1, key("a"), record(1, "v")));

@@ -1,7 +1,5 @@
 //! Streams with windows of pages, and their backfills.
 
-use std::sync::Arc;
-
 use super::streaming::with_default;
 use crate::shard::tests::bench::*;
 use crate::{Body, Openings, Record, Rows, ShardInput, StoredKey};
@@ -15,15 +13,13 @@ fn name(number: usize) -> StoredKey {
 /// Node 1 is recovering. The others have values, and a tombstone for the first key.
 fn node(me: u64) -> Bench {
     let mut bench = Bench::new(Setup { me, repairs: true, recovering: vec![1], ..with_default(1) });
-    let options = bench.shard.parts.cx.options_mut();
+    let options = bench.shard.parts.cx.config_mut();
     options.openings = Some(Openings::new(None, me, 0));
     options.window_bytes = 1 << 20;
     if me != 1 {
         bench.store.extend((0..KEYS).map(|number| (name(number), record(0, &"v".repeat(2000)))));
         bench.store.insert(name(0), Record::lww(dot(0), None, None));
     }
-    let view = bench.shard.view().as_ref().clone().with_protocol(15);
-    bench.handle(ShardInput::View(Arc::new(view)));
     bench.handle(ShardInput::Started);
     bench
 }

@@ -1,11 +1,8 @@
 //! Calls, typed values, and the anchors that make retries of calls certain.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 
 use super::cluster::*;
-use crate::shard::ShardInput;
 use crate::strong::{CallInput, Condition, Entry, Evaluation, Expiry, Update};
 use crate::{ClientOperation, ClientResponse, FailureKind};
 
@@ -53,14 +50,6 @@ fn a_call_returns_its_output_and_writes_only_a_change() {
 }
 
 #[test]
-fn calls_wait_for_their_protocol() {
-    let mut cluster = Cluster::led();
-    let view = cluster.node(B).shard.view().as_ref().clone().with_protocol(11);
-    cluster.handle(B, ShardInput::View(Arc::new(view)));
-    assert!(failure(&cluster.call(B, call("add", 1))).message.contains("upgrade all nodes"));
-}
-
-#[test]
 fn a_type_tag_is_stored_and_survives_without_the_value() {
     let mut cluster = Cluster::led();
     let (condition, expiry) = (Condition::Absent, Expiry::At(u64::MAX));
@@ -88,12 +77,8 @@ fn all_calls_on_a_hot_key_survive_the_death_of_the_leader() {
 
 #[test]
 fn a_call_that_never_arrived_runs_if_no_receipt_since_its_anchor_is_lost() {
-    for (protocol, others, expected) in
-        [(13, 10, Some(111)), (13, 40, None), (14, 10, Some(111)), (14, 40, None)]
-    {
+    for (others, expected) in [(10, Some(111)), (40, None)] {
         let mut cluster = Cluster::led();
-        cluster.protocol = protocol;
-        cluster.publish();
         (0..100).for_each(|id| drop(cluster.call(D, call("add", id))));
         cluster.drop_if(|it| it.from == D);
         let ticket = cluster.ask(D, call("add", 100));
@@ -109,19 +94,15 @@ fn a_call_that_never_arrived_runs_if_no_receipt_since_its_anchor_is_lost() {
 
 #[test]
 fn a_call_that_its_retry_has_overtaken_does_not_run_again() {
-    for protocol in [13, 14] {
-        let mut cluster = Cluster::led();
-        cluster.protocol = protocol;
-        cluster.publish();
-        cluster.hold_if(|packet| packet.from == D && packet.to == A);
-        assert_eq!(sum(cluster.call(D, call("add", 0))), 1);
-        (1..=40).for_each(|id| drop(cluster.call(A, call("add", id))));
-        cluster.restart(A);
-        cluster.wait(ms(1500));
-        cluster.release(|packet| packet.kind == Kind::Forward);
-        cluster.wait(ms(1000));
-        assert_eq!(cluster.get(B, "k").unwrap(), "41");
-    }
+    let mut cluster = Cluster::led();
+    cluster.hold_if(|packet| packet.from == D && packet.to == A);
+    assert_eq!(sum(cluster.call(D, call("add", 0))), 1);
+    (1..=40).for_each(|id| drop(cluster.call(A, call("add", id))));
+    cluster.restart(A);
+    cluster.wait(ms(1500));
+    cluster.release(|packet| packet.kind == Kind::Forward);
+    cluster.wait(ms(1000));
+    assert_eq!(cluster.get(B, "k").unwrap(), "41");
 }
 
 #[test]

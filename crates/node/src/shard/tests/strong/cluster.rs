@@ -9,8 +9,6 @@ use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kvorum_vclock::Timestamp;
-
 use crate::cluster::conditions::Conditions;
 pub(super) use crate::shard::tests::bench::{PARTITION, failure, ms};
 use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, options, page};
@@ -18,7 +16,7 @@ use crate::shard::{Limits, LogSeq, Report, Shard, ShardConfig, ShardEffect, Shar
 use crate::strong::ClientAnchor;
 use crate::{
     ActorId, ClientResponse, Fitness, KeyspaceChange, KeyspaceId, Now, Record, RowVersion,
-    ScanPage, ShardIndex, ShardOptions, StoredKey,
+    ScanPage, StoredKey,
 };
 
 pub(super) use client::*;
@@ -42,7 +40,6 @@ pub(super) struct Cluster {
     /// What the control plane has decided. Nodes learn it from [`Self::publish`].
     pub(super) spec: ViewSpec,
     pub(super) conditions: Conditions,
-    pub(super) protocol: u32,
     pub(super) network: Network,
     /// The anchor of the next request.
     pub(super) anchor: Option<ClientAnchor>,
@@ -118,7 +115,6 @@ impl Cluster {
             elapsed: Duration::from_secs(1),
             spec,
             conditions: Conditions::default(),
-            protocol: crate::strong::ANCHOR_PROTOCOL,
             network: Network::default(),
             anchor: None,
             replies: Vec::new(),
@@ -147,24 +143,21 @@ impl Cluster {
         self.processes += 1;
         let repair_every = Some(Duration::from_secs(1_000_000));
         let config = ShardConfig {
-            index: ShardIndex(0),
-            shards: 1,
-            actor: ActorId(self.processes),
-            clock_floor: Timestamp::MIN,
-            max_drift_ms: 30_000,
-            hedge_after: ms(50),
             limits: Limits {
                 repair_every,
                 tree_bytes: 1 << 16,
                 undurable_bytes: self.undurable_bytes,
                 ..Limits::default()
             },
-            seed: (1000 * self.processes) << 32 | self.processes,
+            ..ShardConfig::new(
+                ActorId(self.processes),
+                (1000 * self.processes) << 32 | self.processes,
+            )
         };
         let mut options =
-            ShardOptions { evaluator: Some(super::calls::evaluate), ..options(config) };
+            ShardConfig { evaluator: Some(super::calls::evaluate), ..options(config) };
         super::interpreters::register(&mut options);
-        Shard::with_options(options, ViewSpec { me, ..self.spec.clone() }.view())
+        Shard::new(options, ViewSpec { me, ..self.spec.clone() }.view())
     }
 
     pub(super) fn node(&mut self, node: u64) -> &mut Node {

@@ -95,7 +95,6 @@ impl FullLog {
         let place = KeyspaceChange::Place { create: Box::new(create), placement };
         let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
         cluster.spec.catalog = Arc::new(catalog);
-        cluster.protocol = crate::strong::INTERPRETER_PROTOCOL;
         cluster.publish();
         cluster.undurable_bytes = 3000;
         cluster.restart(node);
@@ -235,7 +234,6 @@ fn no_expired_value_is_read_before_a_conversion_switches() {
             cluster.finish(ticket)
         };
         cluster.spec.catalog = Arc::new(catalog);
-        cluster.protocol = crate::strong::INTERPRETER_PROTOCOL;
         cluster.publish();
         run(&mut cluster, expiring("k", 5000));
 

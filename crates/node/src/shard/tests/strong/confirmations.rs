@@ -10,7 +10,7 @@ fn batching(mutant: Option<StrongMutant>) -> Cluster {
     for node in NODES {
         let shard = &mut cluster.node(node).shard;
         shard.reconfigure(|options| options.batches = true);
-        shard.parts.cx.mutants().strong = mutant;
+        shard.parts.cx.mutants_mut().strong = mutant;
     }
     cluster.put(A, "k", "old");
     cluster.network.log.clear();
@@ -37,15 +37,6 @@ fn a_read_does_not_use_a_confirmation_that_left_before_it() {
     let late = cluster.ask(A, get("k"));
     cluster.release(|_| true);
     assert_eq!([early, late].map(|read| cluster.reply(read).is_some()), [true, false]);
-}
-
-#[test]
-fn older_peers_are_asked_for_votes() {
-    let mut cluster = batching(None);
-    cluster.protocol = 13;
-    cluster.publish();
-    assert_eq!(cluster.get(A, "k").unwrap(), "old");
-    assert!(cluster.network.log.iter().all(|packet| packet.kind != Kind::Confirm));
 }
 
 #[test]

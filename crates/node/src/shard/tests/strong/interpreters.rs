@@ -10,12 +10,12 @@ use super::cluster::*;
 use crate::strong::journal::{Action, PageRequest};
 use crate::strong::update::{Status, Unapplied};
 use crate::strong::{
-    CallInput, Entry, Evaluation, INTERPRETER_PROTOCOL, Interpreter, InterpreterId, Invocation,
-    KeyCommand, Procedure, ProcedureInput,
+    CallInput, Entry, Evaluation, Interpreter, InterpreterId, Invocation, KeyCommand, Procedure,
+    ProcedureInput,
 };
 use crate::{
     Attempt, ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, Placement,
-    Record, ShardOptions, StoredKey,
+    Record, ShardConfig, StoredKey,
 };
 
 const OTHER: InterpreterId = InterpreterId::new(7);
@@ -37,9 +37,9 @@ struct StoreRoot {
     started_ms: Option<u64>,
 }
 
-pub(super) fn register(options: &mut ShardOptions) {
-    options.set_interpreter(InterpreterId::REDIS, Arc::new(Named { name: "redis", tag: 1 }));
-    options.set_interpreter(OTHER, Arc::new(Named { name: "other", tag: OTHER_TAG }));
+pub(super) fn register(options: &mut ShardConfig) {
+    options.interpreters.insert(InterpreterId::REDIS, Arc::new(Named { name: "redis", tag: 1 }));
+    options.interpreters.insert(OTHER, Arc::new(Named { name: "other", tag: OTHER_TAG }));
 }
 
 impl Interpreter for Named {
@@ -95,7 +95,7 @@ impl Procedure for StoreRoot {
 }
 
 /// A cluster, and a keyspace with a journal.
-fn with_journal(protocol: u32) -> (Cluster, KeyspaceId) {
+fn with_journal() -> (Cluster, KeyspaceId) {
     let mut cluster = Cluster::led();
     let create =
         KeyspaceChange::CreateStrong { name: "journal".into(), ttl_ms: None, pair_bytes: None };
@@ -103,7 +103,6 @@ fn with_journal(protocol: u32) -> (Cluster, KeyspaceId) {
         KeyspaceChange::Place { create: Box::new(create), placement: Placement::Single(PARTITION) };
     let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
     cluster.spec.catalog = Arc::new(catalog);
-    cluster.protocol = protocol;
     cluster.publish();
     (cluster, keyspace.id)
 }
@@ -130,7 +129,7 @@ fn procedure(interpreter: InterpreterId, input: &str) -> ClientOperation {
 
 #[test]
 fn a_call_goes_to_its_interpreter_with_any_placement() {
-    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    let (mut cluster, journal) = with_journal();
     for keyspace in [LOCKS, journal] {
         assert_eq!(sum(run(&mut cluster, keyspace, call(InterpreterId::REDIS))), 1);
         let updated = run(&mut cluster, keyspace, call(OTHER)).into_updated().unwrap();
@@ -141,7 +140,7 @@ fn a_call_goes_to_its_interpreter_with_any_placement() {
 
 #[test]
 fn a_procedure_and_its_rows_go_to_their_interpreter() {
-    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    let (mut cluster, journal) = with_journal();
     let storage_id = cluster.spec.catalog.storage_id(journal).unwrap();
     let page = PageRequest { for_key_placement: true, ..PageRequest::default() };
     let conversion = KeyCommand::on_partition(storage_id, PARTITION, Action::Page(page));
@@ -159,27 +158,15 @@ fn a_procedure_and_its_rows_go_to_their_interpreter() {
 
 #[test]
 fn a_procedure_beyond_its_limit_is_too_large() {
-    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    let (mut cluster, journal) = with_journal();
     let large = procedure(OTHER, &"x".repeat(LIMIT_BYTES));
     let updated = run(&mut cluster, journal, large).into_updated().unwrap();
     assert!(updated.is_too_large && !updated.is_applied, "{updated:?}");
 }
 
 #[test]
-fn only_redis_runs_under_an_earlier_protocol() {
-    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL - 1);
-    for operation in [call(OTHER), procedure(OTHER, "root")] {
-        let error = run(&mut cluster, journal, operation).into_updated().unwrap_err();
-        assert_eq!(error.kind, FailureKind::Precondition);
-        assert!(error.message.contains("upgrade all nodes"), "{error}");
-    }
-    let response = run(&mut cluster, journal, procedure(InterpreterId::REDIS, "root"));
-    assert!(response.into_updated().unwrap().is_applied);
-}
-
-#[test]
 fn an_unknown_interpreter_fails_without_effect() {
-    let (mut cluster, journal) = with_journal(INTERPRETER_PROTOCOL);
+    let (mut cluster, journal) = with_journal();
     let unknown = InterpreterId::new(8);
     for (keyspace, operation) in
         [(LOCKS, call(unknown)), (journal, call(unknown)), (journal, procedure(unknown, "root"))]
@@ -194,15 +181,13 @@ fn an_unknown_interpreter_fails_without_effect() {
 
 #[test]
 fn a_leader_that_has_announced_the_stall_after_a_slow_procedure_stays() {
-    for (protocol, announces) in [(INTERPRETER_PROTOCOL, true), (INTERPRETER_PROTOCOL - 1, false)] {
-        let (mut cluster, journal) = with_journal(protocol);
-        let term = cluster.register(B).promised();
-        let ticket = cluster.ask_in(B, journal, procedure(InterpreterId::REDIS, "slow"));
-        cluster.wait(Duration::from_millis(900));
-        cluster.node(A).is_paused = true;
-        cluster.wait(Duration::from_millis(1500));
-        cluster.node(A).is_paused = false;
-        assert!(cluster.finish(ticket).into_updated().unwrap().is_applied);
-        assert_eq!(cluster.register(B).promised() == term, announces);
-    }
+    let (mut cluster, journal) = with_journal();
+    let term = cluster.register(B).promised();
+    let ticket = cluster.ask_in(B, journal, procedure(InterpreterId::REDIS, "slow"));
+    cluster.wait(Duration::from_millis(900));
+    cluster.node(A).is_paused = true;
+    cluster.wait(Duration::from_millis(1500));
+    cluster.node(A).is_paused = false;
+    assert!(cluster.finish(ticket).into_updated().unwrap().is_applied);
+    assert_eq!(cluster.register(B).promised(), term);
 }

@@ -12,19 +12,6 @@ fn every_node_serves_every_operation() {
     serve_every_operation(&mut Cluster::new());
 }
 
-#[test]
-fn any_node_may_send_the_old_encodings() {
-    for node in [A, B, D] {
-        let mut cluster = Cluster::new();
-        cluster.network.old_sender = Some(node);
-        serve_every_operation(&mut cluster);
-        cluster.collect_for(3 * GRACE);
-        assert_eq!([A, B, C].map(|node| cluster.stored(node, "k1")), [None, None, None]);
-        cluster.kill(A);
-        assert_eq!(sum(cluster.call(D, increment("count"))), 6);
-    }
-}
-
 fn serve_every_operation(cluster: &mut Cluster) {
     for (count, node) in (1..).zip([D, B, A, C, E]) {
         let key = &format!("k{node}");

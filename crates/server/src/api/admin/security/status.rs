@@ -8,7 +8,6 @@ use std::time::{Duration, SystemTime};
 
 use kvorum_auth::Security;
 use kvorum_frontend::Right;
-use kvorum_node::SECURITY_PROTOCOL;
 
 use crate::api::admin::{Admin, AdminError, NodeHandle};
 use crate::api::{Action, OpenClient};
@@ -24,8 +23,6 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct SecurityStatus {
     pub(crate) security: Arc<Security>,
-    /// The cluster's peer protocol carries users.
-    pub(crate) is_supported: bool,
     pub(crate) has_cluster_key: bool,
     pub(crate) offers_peer_tls: bool,
     /// `None` without a certificate.
@@ -38,10 +35,9 @@ pub(crate) struct SecurityStatus {
 impl Admin {
     pub(crate) fn security_status(&self) -> Result<SecurityStatus, AdminError> {
         let node = self.authorize(Action::new("security.status", Right::Monitor))?;
-        let (protocol, unix_ms) = (node.snapshot.borrow().protocol, self.unix_ms());
+        let unix_ms = self.unix_ms();
         Ok(SecurityStatus {
             security: node.security()?,
-            is_supported: protocol >= Some(SECURITY_PROTOCOL),
             has_cluster_key: node.has_cluster_key(),
             offers_peer_tls: node.gate.peer_credentials.offers_tls(),
             certificate_expires: node.certificate.as_ref().map(ServerCertificate::expires),

@@ -1,13 +1,11 @@
 //! The `Backup` service.
 
-use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{BACKUP_PROTOCOL, BackupRecord, SECURITY_PROTOCOL};
-use kvorum_wire::NEEDS_PROTOCOL_HEADER;
-use kvorum_wire::internal::v1;
+use kvorum_node::BackupRecord;
+use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::{AdminService, timeout};
-use crate::api::admin::{Admin, AdminError, Imported};
+use crate::api::admin::{AdminError, Imported};
 use crate::codec::backup::{backup_to_wire, decode_users, encode_users};
 
 type Reply<T> = Result<Response<T>, Status>;
@@ -23,7 +21,7 @@ impl v1::backup_server::Backup for AdminService {
             request.into_inner();
         let backup = BackupRecord::new(&id, started_ms, ended_ms);
         let recorded = admin.record_backup(backup, now_ms, timeout(timeout_ms)).await;
-        recorded.map_err(|error| status_of(error, &admin, BACKUP_PROTOCOL))?;
+        recorded?;
         Ok(Response::new(v1::RecordBackupResponse {}))
     }
 
@@ -55,8 +53,7 @@ impl v1::backup_server::Backup for AdminService {
             true => admin.plan_import(exported, replace),
             false => admin.import_users(exported, replace, timeout(timeout_ms)).await,
         };
-        let Imported { import, lacks_tls, unconfirmed } =
-            imported.map_err(|error| status_of(error, &admin, SECURITY_PROTOCOL))?;
+        let Imported { import, lacks_tls, unconfirmed } = imported?;
         Ok(Response::new(v1::ImportUsersResponse {
             added: texts(import.added()),
             replaced: texts(import.replaced()),
@@ -76,24 +73,13 @@ impl v1::backup_server::Backup for AdminService {
         let admin = self.admin(&request);
         let v1::RaiseVersionFloorRequest { keyspace, version, timeout_ms } = request.into_inner();
         let raised = admin.raise_version_floor(keyspace.into(), version, timeout(timeout_ms)).await;
-        let version_floor = raised.map_err(|error| status_of(error, &admin, BACKUP_PROTOCOL))?;
+        let version_floor = raised?;
         Ok(Response::new(v1::RaiseVersionFloorResponse { version_floor }))
     }
 }
 
 pub(super) fn with_age(backup: &BackupRecord, now_ms: u64) -> v1::LastBackup {
     v1::LastBackup { age_ms: backup.age_ms(now_ms), ..backup_to_wire(backup) }
-}
-
-/// Marks the refusal of a change for which the cluster's peer protocol is too old.
-fn status_of(error: AdminError, admin: &Admin, protocol: u32) -> Status {
-    let is_refused =
-        matches!(&error, AdminError::Change(it) if it.kind == ChangeErrorKind::Refused);
-    let mut status = Status::from(error);
-    if is_refused && admin.view().protocol() < protocol {
-        status.metadata_mut().insert(NEEDS_PROTOCOL_HEADER, protocol.into());
-    }
-    status
 }
 
 fn texts(items: &[impl ToString]) -> Vec<String> {

@@ -2,7 +2,7 @@
 //! voters.
 
 use kvorum_node::control::{ClusterMember, ClusterStatus, Health, Hotspot, Problem, UsageUnit};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::{AdminService, layout, timeout};

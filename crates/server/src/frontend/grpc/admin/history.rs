@@ -2,8 +2,8 @@
 
 use kvorum_journal::Range;
 use kvorum_node::strong::history::JournalCopy;
-use kvorum_wire::internal::v1;
-use kvorum_wire::internal::v1::choose_history_request::Choice;
+use kvorum_wire::v1;
+use kvorum_wire::v1::choose_history_request::Choice;
 use prost::Message;
 use tonic::Status;
 

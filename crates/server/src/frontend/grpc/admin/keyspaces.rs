@@ -1,11 +1,10 @@
 //! Keyspace requests and responses in protobuf.
 
 use kvorum_journal::Range;
-use kvorum_node::strong::CacheSettings;
 use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout};
 use kvorum_redis::Notifications;
 use kvorum_ring::{Placement, Replication};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::status::conversion_to_wire;
@@ -126,16 +125,12 @@ pub(super) async fn create(
         admin.check_replication(&replication.map_err(|it| AdminError::invalid(it.to_string()))?)?;
     }
     let placement = if keyspace.placement.is_empty() && keyspace.mode == "strong" {
-        admin.default_strong_placement(&keyspace.name, timeout(request.timeout_ms)).await?
+        admin.default_strong_placement(&keyspace.name)
     } else {
         new_placement(admin, &keyspace.name, &keyspace.placement)?
     };
     let notifications = keyspace.notify_keyspace_events.clone();
-    let mut cache = cache_from_wire(&keyspace)?;
-    // A listed keyspace states that it has no limits. Creating one like it needs no new protocol.
-    if !cache.is_active() && admin.view().protocol() < CacheSettings::PROTOCOL {
-        cache = CacheSettings::default();
-    }
+    let cache = cache_from_wire(&keyspace)?;
     let boundaries = boundaries_from_wire(keyspace.ranges.as_ref())?;
     let ranges = match placement {
         // Like the placement of a database that exists, its ranges need not be repeated.

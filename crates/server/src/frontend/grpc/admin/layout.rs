@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kvorum_gossip::State;
 use kvorum_node::NodeId;
 use kvorum_node::control::{LayoutRequest, MemberState, MemberStatus, NodeChange};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::api::admin::{Admin, AdminError, LayoutReport};
 use crate::config::is_name;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::AdminService;

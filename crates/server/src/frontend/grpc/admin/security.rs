@@ -3,7 +3,7 @@
 mod convert;
 
 use kvorum_auth::{Change, RateLimits};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::{AdminService, timeout};

@@ -4,7 +4,7 @@ use kvorum_frontend::PortStatus;
 use kvorum_node::control::{ConversionStatus, MemberChange, MemberEvent, MemberStatus};
 use kvorum_node::{GcHoldup, GcStatus};
 use kvorum_ring::PartitionId;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use v1::watch_status_response::Update;
 
 use super::backup::with_age;

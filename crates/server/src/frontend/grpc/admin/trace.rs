@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_frontend::ApiRequest;
 use kvorum_node::{ClientOperation, ClientResponse, TraceEvent, TraceStep};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::timeout;
 use crate::api::admin::{Admin, AdminError};

@@ -6,7 +6,7 @@ use kvorum_node::strong::{Ballot, ROOT_TAG};
 use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
 use kvorum_redis::{Entry, paged};
 use kvorum_ring::PartitionId;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use super::maintenance::agreements_to_wire;
 use super::{place, timeout};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_node::{ClientResponse, FailureKind, Record, TraceEvent};
 use kvorum_vclock::Timestamp;
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 use serde_json::{Value, json};
 
 use super::encode::{self, non_empty};

@@ -21,8 +21,7 @@ impl Cluster {
 
     fn publish_with(&mut self, me: u64, gc: Option<GcTimes>) {
         let view = View::clone(&ViewSpec { me, ..self.spec.clone() }.view());
-        let mut view =
-            view.with_fitness(self.at(me).fitness).with_gc(gc).with_protocol(self.protocol);
+        let mut view = view.with_fitness(self.at(me).fitness).with_gc(gc);
         view.conditions = self.conditions.clone();
         self.handle(me, ShardInput::View(Arc::new(view)));
     }

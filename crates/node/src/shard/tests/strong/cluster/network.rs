@@ -8,7 +8,7 @@ use kvorum_register::Message::Prepare;
 use super::{Cluster, NODES};
 use crate::message::strong::{KeyRequest, Leadership};
 use crate::shard::ShardInput;
-use crate::{Body, NodeId, PeerMessage, PeerShard, RowVersion, ShardIndex, compat};
+use crate::{Body, NodeId, PeerMessage, PeerShard, RowVersion, ShardIndex};
 
 /// The purpose of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,8 +50,6 @@ pub(in super::super) struct Network {
     pub(in super::super) log: Vec<Packet>,
     /// The messages that a rule has held.
     pub(in super::super) held: Vec<Packet>,
-    /// The node that sends the encodings of peer protocol 13.
-    pub(in super::super) old_sender: Option<u64>,
     in_flight: VecDeque<Packet>,
     drops: Vec<Rule>,
     holds: Vec<Rule>,
@@ -152,9 +150,7 @@ impl Cluster {
         };
         let Packet { from, to, message, row, until, .. } = packet;
         if !self.at(to).is_dead {
-            let is_old = self.network.old_sender == Some(from);
-            let body = if is_old { compat::peer::encode(message) } else { message };
-            let message = PeerMessage::new(body);
+            let message = PeerMessage::new(message);
             let from = PeerShard { node: NodeId(from), shard: ShardIndex(0) };
             self.handle(to, ShardInput::Peer { from, row, until, message });
         } else if message.is_request() {

@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use kvorum_auth::{Access, CLUSTER_KEY_USER, Policy, RateLimits, Rights, TokenRecord, User};
-use kvorum_wire::internal::v1;
+use kvorum_wire::v1;
 
 use crate::api::OpenClient;
 use crate::api::admin::{AdminError, IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
@@ -85,7 +85,7 @@ pub(super) fn status(node: String, status: &SecurityStatus) -> v1::SecurityStatu
         certificate_expires_ms: expires.map_or(0, |since_epoch| since_epoch.as_millis() as u64),
         clients: clients.iter().take(MAX_CLIENTS).map(client).collect(),
         clients_omitted: clients.len().saturating_sub(MAX_CLIENTS) as u64,
-        supported: status.is_supported,
+        supported: true,
     }
 }
 

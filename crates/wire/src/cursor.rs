@@ -3,7 +3,7 @@
 
 use core::fmt;
 
-use super::v1::{WatchCursor, WatchPosition};
+use crate::v1::{WatchCursor, WatchPosition};
 
 impl WatchCursor {
     pub fn parse(text: &str) -> Option<WatchCursor> {
