@@ -23,16 +23,16 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     // On loopback the node would stay cut off. After an exit, a service manager tries again.
     detected?;
     if let Some(range) = std::env::var_os(PROTOCOLS) {
-        validated.tuning.peer_protocols = protocols(&range).map_err(Failure::usage)?;
+        validated.peer_protocols = protocols(&range).map_err(Failure::usage)?;
     }
     start_log(&validated.log_filter, validated.log_json)?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-    crate::allocator::fit_into(validated.config.memory);
+    crate::allocator::fit_into(validated.memory);
     stop_on_panic();
     raise_file_limit();
-    validated.config.warn_about_seeds();
+    validated.warn_about_seeds();
     let stop_with_stdin = args.stop_with_stdin;
     let stop = async move {
         tokio::select! {

@@ -12,7 +12,6 @@ const DOMINANT_PERMILLE: u32 = 800;
 
 /// The limits within which a cluster is scaled.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Policy {
     /// The minimum number of nodes.
     pub min: usize,
@@ -32,7 +31,6 @@ pub struct Policy {
 
 /// The next step, with a human-readable reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Decision {
     /// Change nothing.
     Wait(String),

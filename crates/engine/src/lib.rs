@@ -80,7 +80,6 @@ pub trait Completions: Send + Sync {
 
 /// The reason for a failure of the write-ahead log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FailureCause {
     /// A system call failed with this `errno`.
     Os(i32),
@@ -343,7 +342,6 @@ pub struct Opening<'a> {
 
 /// Further options for opening the `lsm` engine.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct LsmOptions {
     /// The number of tables that keep a file descriptor, at least 4; by default, all do.
     pub open_tables: Option<usize>,

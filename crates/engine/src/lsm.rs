@@ -181,9 +181,7 @@ impl LsmEngine {
         })?;
         let recovered = db.metrics();
         if recovered.torn_bytes > 0 {
-            // The target is the released one, so that existing log filters still match.
             tracing::info!(
-                target: "kvorum_server::engine::lsm",
                 bytes = recovered.torn_bytes,
                 "dropped the incomplete end of the write-ahead log: writes that were in flight \
                  when the node stopped"

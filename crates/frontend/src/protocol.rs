@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, Response, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use kvorum_engine::Figure;
-use kvorum_node::{Control, Record, ShardConfig, StoredKey};
+use kvorum_node::{Record, ShardConfig, StoredKey};
 
 use crate::Host;
 use crate::arrival::{Backlog, SharedBacklog};
@@ -32,9 +32,6 @@ pub trait Protocol: Send + Sync {
     fn uses_journals(&self) -> bool {
         false
     }
-
-    /// Tells the control plane about settings that concern the cluster, before the node joins it.
-    fn announce(&self, _control: &mut Control) {}
 
     /// Begins a run of the node. `bound` has the address of each of [`PortSettings::listens`].
     fn start(&self, host: Arc<dyn Host>, bound: &[SocketAddr]) -> Arc<dyn Service>;

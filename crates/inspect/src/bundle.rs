@@ -36,7 +36,6 @@ pub struct Bundle {
 
 /// A part of a bundle that could not be collected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Missing {
     /// The part, such as `layout`, `hints` or `diagnostics`.
     pub what: &'static str,

@@ -16,7 +16,6 @@ const HEDGE_DELAY: Duration = Duration::from_millis(2500);
 /// The state of a cluster at one moment, as one node sees it. It serialises as `kvctl top -o json`
 /// prints it.
 #[derive(Debug, Clone, Default, Serialize)]
-#[non_exhaustive]
 pub struct Snapshot {
     /// `None` if only this call failed.
     pub health: Option<Health>,

@@ -43,7 +43,6 @@ pub trait Audience: Debug + Send + Sync + RefUnwindSafe {
 /// node that does not respond. If it fails, nothing was sent. It and each answer travel whole, so
 /// keep them to a few MiB.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Broadcast {
     /// Delivers messages. Without any, it only waits until the live nodes know this process.
     Publish(Vec<Bytes>),
@@ -57,7 +56,6 @@ pub enum Broadcast {
 /// A rule of broadcasts that a simulation switches off.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum BroadcastMutant {
     /// A frame is sent only once.
     NoResend,

@@ -21,8 +21,8 @@ use kvorum_ring::{PartitionId, Partitions, Replication};
 pub use voters::{Candidate, Voter};
 
 use crate::{
-    Catalog, CatalogChange, CatalogError, ClusterId, DirectoryId, Keyspace, KeyspaceChange, Layout,
-    LayoutChange, LayoutError, LayoutMember, NodeId, RowVersion, Secret,
+    Catalog, CatalogError, ClusterId, DirectoryId, Keyspace, KeyspaceChange, Layout, LayoutChange,
+    LayoutError, LayoutMember, NodeId, RowVersion, Secret,
 };
 
 /// The oldest peer protocol that this version speaks, which is the newest of release 0.3.0.
@@ -233,18 +233,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the change is invalid, or if the layout cannot satisfy the keyspace's settings.
-    pub fn changed(
-        &self,
-        id: ChangeId,
-        change: &CatalogChange,
-    ) -> Result<(Self, Keyspace), CatalogError> {
-        self.apply(id, &change.clone().into())
-    }
-
-    /// Like [`Self::changed`], for any keyspace change. The caller checks the peer protocol.
-    ///
-    /// # Errors
-    /// Fails if the change is invalid, or if the layout cannot satisfy the keyspace's settings.
     pub fn apply(
         &self,
         id: ChangeId,
@@ -267,8 +255,7 @@ impl Cluster {
             return Err(CatalogError::Unfit { what: "a placement names no partition" });
         }
         if let Some(layout) = &self.layout
-            && matches!(change, KeyspaceChange::Define { .. } | KeyspaceChange::Place { .. })
-            && catalog.by_id(keyspace.id).is_some()
+            && matches!(change, KeyspaceChange::Create { .. } | KeyspaceChange::Alter { .. })
         {
             keyspace.settings.check(layout)?;
         }

@@ -36,16 +36,15 @@ mod topology;
 mod truncation;
 mod upgrade;
 
-use core::net::IpAddr;
 use core::time::Duration;
 
 use kvorum_gossip::{Evidence, Input, Setup};
-use kvorum_ring::Placement;
 
 use crate::strong::history::{HistoryReport, JournalCopy};
+use crate::strong::journal::MEMORY_LABEL;
 use crate::{
-    Address, ControlBody, ControlMessage, ConversionReport, Divergence, GcReport, KeyspaceChange,
-    NodeId, Now, Secret, VerifyReport,
+    Address, ControlBody, ControlMessage, ConversionReport, Divergence, KeyspaceChange, NodeId,
+    Now, Secret, VerifyReport,
 };
 use consensus::Consensus;
 use consensus::acceptor::Ask;
@@ -116,31 +115,10 @@ impl Control {
     /// If the gossip settings are out of range, or this node's address is longer than
     /// [`MAX_ADDRESS_BYTES`](kvorum_gossip::MAX_ADDRESS_BYTES). The I/O layer must check both.
     pub fn new(config: ControlConfig, now: Now, out: &mut impl Extend<ControlEffect>) -> Self {
-        Self::start(config, None, now, out)
-    }
-
-    /// As [`Control::new`], but with garbage collection: `grace` is the minimum age of a tombstone
-    /// before it is purged. This is a constructor because the first view must already carry the
-    /// fence. The caller must pass the shards' reports to [`Control::handle_gc_report`].
-    ///
-    /// # Panics
-    /// As [`Control::new`].
-    pub fn with_gc_grace(
-        config: ControlConfig,
-        grace: Duration,
-        now: Now,
-        out: &mut impl Extend<ControlEffect>,
-    ) -> Self {
-        Self::start(config, Some(grace), now, out)
-    }
-
-    fn start(
-        config: ControlConfig,
-        gc_grace: Option<Duration>,
-        now: Now,
-        out: &mut impl Extend<ControlEffect>,
-    ) -> Self {
-        let identity = Identity::new(&config, now.elapsed);
+        let mut identity = Identity::new(&config, now.elapsed);
+        if let Some(member) = config.duplicate_of {
+            identity.duplicate_name_mut().restore_duplicate_of(member);
+        }
         let consensus = Consensus::new(&config);
         let ControlConfig { me, peer, mut meta, saved, .. } = config;
         meta.ceiling = config.clock_floor;
@@ -164,6 +142,20 @@ impl Control {
         if let Some(layout) = consensus.state().layout() {
             members.keep(layout);
         }
+        members.merge_hold(config.upgrade_hold);
+        members.announce_shards(config.shards);
+        if config.offers_peer_tls {
+            members.offer_tls();
+        }
+        if let Some(placement) = config.redis_placement {
+            members.announce_redis_placement(placement);
+        }
+        if let Some(bytes) = config.journal_bytes {
+            members.announce_label(MEMORY_LABEL, &bytes.to_string());
+        }
+        for (name, text) in &config.labels {
+            members.announce_label(name, text);
+        }
         let mut control = Self {
             cx,
             members,
@@ -173,15 +165,14 @@ impl Control {
             verification: Verification::default(),
             identity,
             consensus,
-            horizon: Horizon::new(gc_grace, config.shards, config.clock_floor),
+            horizon: Horizon::new(config.gc_grace, config.shards, config.clock_floor),
             imbalance: Imbalance::default(),
             move_start: None,
             reports: ShardReports::new(config.shards),
             publisher: Publisher::default(),
         };
         control.query_peers();
-        // Consent waits for the first input, because a hold may still be restored.
-        control.settle_components(out);
+        control.settle(out);
         control
     }
 
@@ -214,58 +205,33 @@ impl Control {
                     return self.save_failed(error, out);
                 }
             }
-            ControlInput::Reported(report) => return self.handle_reports(now, report.into(), out),
+            ControlInput::Reported(reports) => self.record_reports(*reports),
+            ControlInput::GcReport(report) => self.horizon.record(report),
             ControlInput::StoreSize(bytes) => members.set_store_size(bytes, cx),
             ControlInput::Load(load) => members.set_load(load, cx),
             ControlInput::DiskLow(is_low) => members.set_disk_low(is_low, cx),
             ControlInput::LaneUp(address) => self.connection_changed(&address, true),
             ControlInput::LaneDown(address) => self.connection_changed(&address, false),
-            ControlInput::ChangeCatalog { ticket, change, timeout } => {
-                let proposal = Proposal::new(ClusterChange::Keyspace(change.into()), None);
-                consensus.changes_mut().push(ticket, proposal, timeout, cx);
+            ControlInput::Propose { ticket, proposal, timeout } => {
+                consensus.changes_mut().push(ticket, *proposal, timeout, cx);
             }
-            ControlInput::ChangeNodes { ticket, change, timeout } => {
-                let proposal = Proposal::new(ClusterChange::Layout(change.into()), None);
-                consensus.changes_mut().push(ticket, proposal, timeout, cx);
+            ControlInput::SeedResolved { seed, addresses } => self.seed_resolved(seed, addresses),
+            ControlInput::Leave => {
+                self.gossip(Input::Leave);
+                return self.cx.flush(out);
+            }
+            // These only change what the node gossips, which the next timeout publishes.
+            ControlInput::ConversionReport(report) => return self.record_conversion(report),
+            ControlInput::Usage(unit, usage) => return members.announce_usage(unit, usage),
+            ControlInput::InsecureClients(clients) => return members.offer_client_tls(&clients),
+            ControlInput::DiskWait(since) => return self.observe_disk(since),
+            ControlInput::Label(name, text) => {
+                if members.announce_label(name, &text) {
+                    cx.invalidate_view();
+                }
+                return;
             }
         }
-        self.settle(out);
-    }
-
-    /// Applies many reports in one step; see
-    /// [`ControlInput::Reported`] for a single one.
-    pub fn handle_reports(
-        &mut self,
-        now: Now,
-        reports: MergedReports,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.cx.set_now(now);
-        let Self { cx, members, identity, consensus, .. } = self;
-        let FollowUp { pulls, newer_peers, failed_peers } =
-            self.reports.record(reports, members, cx);
-        for (shard, (progress, filled)) in pulls {
-            self.transfer.record(now.elapsed, shard, progress);
-            identity.data_loss_mut().pulled(shard, progress, filled, members, cx);
-        }
-        for id in newer_peers {
-            consensus.state().fetch_from(id, members, cx);
-        }
-        for id in failed_peers {
-            self.gossip(Input::Evidence { id, evidence: Evidence::Failed });
-        }
-        self.settle(out);
-    }
-
-    /// Takes the result of [`Shard::take_gc_report`](crate::Shard::take_gc_report).
-    pub fn handle_gc_report(
-        &mut self,
-        now: Now,
-        report: GcReport,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.cx.set_now(now);
-        self.horizon.record(report);
         self.settle(out);
     }
 
@@ -275,17 +241,6 @@ impl Control {
         self.verification.record(report)
     }
 
-    /// Takes a [`ShardEffect::ConversionReport`](crate::ShardEffect::ConversionReport).
-    pub fn handle_conversion_report(&mut self, report: ConversionReport) {
-        self.reports.set_conversion(report);
-        if let Some(running) = &report.of {
-            self.members.announce_conversion(running, self.reports.converted(running));
-        }
-        if let Some(highest) = self.reports.highest_version() {
-            self.members.announce_highest_version(highest);
-        }
-    }
-
     /// Takes a [`ShardEffect::HistoryReport`](crate::ShardEffect::HistoryReport). Returns the
     /// copies of all shards, for the caller to show.
     pub fn handle_history_report(&mut self, report: HistoryReport) -> Vec<JournalCopy> {
@@ -293,12 +248,6 @@ impl Control {
         let copies = self.reports.set_copies(report.shard, report.copies);
         self.members.announce_histories(&copies);
         copies
-    }
-
-    /// Gossips this node's usage, from which every node's status names a partition that is far
-    /// larger or busier than the others. Call it every few seconds.
-    pub fn announce_usage(&mut self, unit: UsageUnit, usage: PartitionUsage) {
-        self.members.announce_usage(unit, usage);
     }
 
     /// A dry run of a change, against the state that this node knows.
@@ -317,16 +266,6 @@ impl Control {
     pub fn conversion_status(&self) -> Option<ConversionStatus> {
         let topo = self.topology();
         ConversionStatus::of(topo, topo.current()?)
-    }
-
-    /// Takes the time, as in [`Now::elapsed`], since which the log or the store's reads have waited
-    /// for the disk without any progress; `None` if nothing waits. Call it before each
-    /// [`Control::handle_timeout`], which publishes the verdict.
-    pub fn observe_disk(&mut self, now: Now, waiting_since: Option<Duration>) {
-        // A failed store completes nothing either, and is reported as such.
-        let waiting_since = waiting_since.filter(|_| self.reports.store_failure().is_none());
-        let stall = self.disk.observe(now.elapsed, waiting_since);
-        self.members.announce_disk_stall(stall, &mut self.cx);
     }
 
     /// When [`Control::handle_timeout`] must be called next.
@@ -359,21 +298,6 @@ impl Control {
         self.settle(out);
     }
 
-    /// Requests a change of the cluster state. The outcome is a [`ControlEffect::Changed`] with
-    /// this ticket. `ticket` and `timeout` are as in [`ControlInput::ChangeCatalog`].
-    pub fn propose(
-        &mut self,
-        now: Now,
-        ticket: u64,
-        proposal: Proposal,
-        timeout: Duration,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.cx.set_now(now);
-        self.consensus.changes_mut().push(ticket, proposal, timeout, &mut self.cx);
-        self.settle(out);
-    }
-
     /// Recovers from the loss of a majority of voters: this node becomes the only voter and
     /// continues from the state it knows. `secret` is used if the cluster's secret is unknown.
     ///
@@ -399,95 +323,45 @@ impl Control {
         Ok(())
     }
 
-    /// Announces that [`Control::seed_resolved`] will be called for this seed. The node does not
-    /// bootstrap a cluster before that.
-    pub fn expect_seed_addresses(&mut self, seed: Address) {
-        self.consensus.bootstrap_mut().expect_addresses(seed);
+    fn record_reports(&mut self, reports: MergedReports) {
+        let Self { cx, members, identity, consensus, .. } = self;
+        let FollowUp { pulls, newer_peers, failed_peers } =
+            self.reports.record(reports, members, cx);
+        for (shard, (progress, filled)) in pulls {
+            self.transfer.record(cx.elapsed(), shard, progress);
+            identity.data_loss_mut().pulled(shard, progress, filled, members, cx);
+        }
+        for id in newer_peers {
+            consensus.state().fetch_from(id, members, cx);
+        }
+        for id in failed_peers {
+            self.gossip(Input::Evidence { id, evidence: Evidence::Failed });
+        }
     }
 
-    /// Takes the current addresses of a seed's host name, each as `IP:PORT`.
-    pub fn seed_resolved(
-        &mut self,
-        now: Now,
-        seed: Address,
-        addresses: Vec<Address>,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.cx.set_now(now);
+    fn record_conversion(&mut self, report: ConversionReport) {
+        self.reports.set_conversion(report);
+        if let Some(running) = &report.of {
+            self.members.announce_conversion(running, self.reports.converted(running));
+        }
+        if let Some(highest) = self.reports.highest_version() {
+            self.members.announce_highest_version(highest);
+        }
+    }
+
+    fn observe_disk(&mut self, waiting_since: Option<Duration>) {
+        // A failed store completes nothing either, and is reported as such.
+        let waiting_since = waiting_since.filter(|_| self.reports.store_failure().is_none());
+        let stall = self.disk.observe(self.cx.elapsed(), waiting_since);
+        self.members.announce_disk_stall(stall, &mut self.cx);
+    }
+
+    fn seed_resolved(&mut self, seed: Address, addresses: Vec<Address>) {
         for address in self.consensus.bootstrap_mut().seed_resolved(seed, addresses, &self.cx) {
             if !self.members.gossip().members().any(|member| *member.address() == address) {
                 self.gossip(Input::Contact(address));
             }
         }
-        self.settle(out);
-    }
-
-    /// Restores an earlier process's [`Control::duplicate_of`]. Call it before any input.
-    pub fn restore_duplicate_of(&mut self, member: NodeId) {
-        self.identity.duplicate_name_mut().restore_duplicate_of(member);
-    }
-
-    /// Announces that this node has credentials for mutual TLS with its peers. Once all members
-    /// do, the cluster agrees to require it. Call it before any input.
-    ///
-    /// From then on the caller may pass in messages from unauthenticated peers only while
-    /// [`Cluster::is_open_to_peers`](crate::Cluster::is_open_to_peers) holds.
-    pub fn offer_peer_tls(&mut self) {
-        self.members.offer_tls();
-    }
-
-    /// Announces that this node has a certificate for clients. `insecure_clients` are the addresses
-    /// of its active anonymous or unencrypted clients; call again when they change.
-    ///
-    /// TLS can be required only once all members have announced this, and without force only while
-    /// they name no client.
-    pub fn offer_client_tls(&mut self, insecure_clients: &[IpAddr]) {
-        self.members.offer_client_tls(insecure_clients);
-    }
-
-    /// If this node proposes the first cluster state, that state requires TLS of clients and peers,
-    /// and gives `anonymous` no rights. The caller must have another admin, such as a cluster key.
-    /// Call it before any input.
-    pub fn bootstrap_closed(&mut self) {
-        self.consensus.bootstrap_mut().close();
-    }
-
-    /// If its seeds name no other node, this node bootstraps a cluster only once there is a node in
-    /// contact for each replica. Call it before any input.
-    pub fn forbid_lone_bootstrap(&mut self) {
-        self.consensus.bootstrap_mut().forbid_lone();
-    }
-
-    /// Announces this node's placement for new Redis databases. Status warns if members disagree.
-    pub fn announce_redis_placement(&mut self, placement: Placement) {
-        self.members.announce_redis_placement(placement);
-    }
-
-    /// Announces this node's number of shards. Once all members have, they keep the first replicas
-    /// even over nodes and shards. Call it before any input.
-    pub fn announce_shards(&mut self, shards: usize) {
-        self.members.announce_shards(shards);
-    }
-
-    /// Announces what each shard may use for the changed rows of journals, on top of its limits.
-    /// A journal uses the least that any of its replicas has announced.
-    pub fn announce_journal_memory(&mut self, bytes_per_shard: u32) {
-        self.announce_label(crate::strong::journal::MEMORY_LABEL, &bytes_per_shard.to_string());
-    }
-
-    /// Gives this node a label in every member's view, until it restarts. A text above 512 bytes is
-    /// ignored.
-    pub fn announce_label(&mut self, name: &str, text: &str) {
-        if self.members.announce_label(name, text) {
-            self.cx.invalidate_view();
-        }
-    }
-
-    /// Announces that this node is leaving permanently, so that peers do not treat it as failed.
-    pub fn leave(&mut self, now: Now, out: &mut impl Extend<ControlEffect>) {
-        self.cx.set_now(now);
-        self.gossip(Input::Leave);
-        self.cx.flush(out);
     }
 
     /// Whether to process a message. A node without a cluster may join the sender's here.
@@ -602,10 +476,6 @@ impl Control {
     /// view and returns the effects.
     fn settle(&mut self, out: &mut impl Extend<ControlEffect>) {
         self.settle_consent();
-        self.settle_components(out);
-    }
-
-    fn settle_components(&mut self, out: &mut impl Extend<ControlEffect>) {
         let Self { cx, members, identity, consensus, clock, reports, .. } = self;
         consensus.catch_up(members, identity, cx);
         identity.settle_data_loss(members, consensus.state(), cx);

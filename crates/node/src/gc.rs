@@ -16,7 +16,6 @@ pub use why::{PurgeWait, purge_waits};
 
 /// The times that govern garbage collection on a node, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GcTimes {
     /// The minimum age of a tombstone before it is purged.
     pub grace: Duration,
@@ -36,7 +35,6 @@ impl GcTimes {
 
 /// A shard's garbage collection state. Each report supersedes the shard's earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GcReport {
     /// The reporting shard.
     pub shard: ShardIndex,
@@ -68,7 +66,6 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 /// A rule of garbage collection that a simulation switches off, to prove that it notices.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum GcMutant {
     /// Writes, hints and read repair add versions between the floor and the closed time.
     NotClosed,

@@ -35,10 +35,9 @@ use std::sync::Arc;
 
 pub use cluster::backup::{BackupRecord, BadBackupRecord};
 pub use cluster::catalog::{
-    Alteration, Catalog, CatalogChange, CatalogError, Conversion, ConversionPhase,
-    DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME, KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange,
-    KeyspaceMode, MAX_KEYSPACES, MAX_RANGE_JOURNALS, MAX_RANGES, Mode, Secret, Settings,
-    UNSPLIT_LABEL,
+    Catalog, CatalogError, Conversion, ConversionPhase, DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME,
+    KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, KeyspaceOptions, MAX_KEYSPACES,
+    MAX_RANGE_JOURNALS, MAX_RANGES, Mode, Secret, Settings, UNSPLIT_LABEL,
 };
 pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use cluster::layout::{

@@ -17,7 +17,6 @@ use crate::{ActorId, KeyspaceId, NodeId, Outline, Record, View};
 
 /// A decoded request with its keyspace resolved. Its limits have not been checked yet.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct ClientRequest {
     /// The keyspace.
     pub keyspace: KeyspaceId,
@@ -115,7 +114,6 @@ pub struct Copied {
 
 /// An operation that a client can request.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum ClientOperation {
     /// Read a key.
     Get {
@@ -178,7 +176,6 @@ pub enum ClientOperation {
 
 /// A page of the keys that start with `prefix`, and for which `start <= key < end`.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct RangeRead {
     /// Under [`Placement::Tag`] it needs a complete tag, unless both bounds start with one.
     pub prefix: Bytes,
@@ -349,10 +346,8 @@ impl ClientOperation {
 
 /// The response to a request.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum ClientResponse {
     /// The result of a get. An absent key is not an error.
-    #[non_exhaustive]
     Value {
         /// The record, if any of its versions is live. The caller must filter out tombstones and
         /// expired versions.
@@ -365,7 +360,6 @@ pub enum ClientResponse {
         replicas: Replicas,
     },
     /// The result of a put or delete: the write is durable on the required number of replicas.
-    #[non_exhaustive]
     Written {
         /// The version that was written.
         dot: Dot<ActorId>,
@@ -375,7 +369,6 @@ pub enum ClientResponse {
         replicas: Replicas,
     },
     /// The result of a scan.
-    #[non_exhaustive]
     Page {
         /// The partition whose keys are read.
         partition: PartitionId,
@@ -395,7 +388,6 @@ pub enum ClientResponse {
     /// The result of a command; see [`ClientResponse::into_updated`].
     Outcome(Outcome),
     /// The result of a broadcast, from the nodes that have responded.
-    #[non_exhaustive]
     Broadcast {
         /// The number of receivers of each message.
         counts: Vec<u64>,
@@ -475,7 +467,6 @@ pub struct Replicas {
 /// Why a request failed, and whether it may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-#[non_exhaustive]
 pub struct RequestError {
     /// The category, which determines whether a retry is safe.
     pub kind: FailureKind,
@@ -487,7 +478,6 @@ pub struct RequestError {
 
 /// A reason for a [`RequestError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Cause {
     /// A node has too little disk space for the write.
     DiskFull,

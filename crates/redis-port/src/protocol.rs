@@ -15,8 +15,8 @@ use kvorum_frontend::{
     Accepted, Activity, Figure, Host, Listen, PortSettings, PortStatus, Protocol, Service,
     ShardAccess, Shortfall, memory,
 };
+use kvorum_node::ShardConfig;
 use kvorum_node::strong::InterpreterId;
-use kvorum_node::{Control, ShardConfig};
 
 use crate::server::{MAX_CONNECTIONS, Server};
 use crate::settings::{RedisPort, SCRIPT_TIMEOUT, Settings};
@@ -60,12 +60,6 @@ impl Protocol for Redis {
 
     fn uses_journals(&self) -> bool {
         !self.listens.is_empty() && self.settings.placement != Some(kvorum_ring::Placement::Key)
-    }
-
-    fn announce(&self, control: &mut Control) {
-        if let Some(placement) = self.settings.placement {
-            control.announce_redis_placement(placement);
-        }
     }
 
     fn start(&self, host: Arc<dyn Host>, bound: &[SocketAddr]) -> Arc<dyn Service> {

@@ -1,6 +1,6 @@
 //! A node's configuration, and how it is made from flags, environment variables and a file.
 //!
-//! [`Config`] and [`Tuning`] hold valid values only. [`Settings`] holds text, with the origin of
+//! [`Config`] holds valid values only. [`Settings`] holds text, with the origin of
 //! each value, and [`Settings::validate`] parses it. [`Setting::all`] is the table from which
 //! flags, help, errors and `kvnode config` are generated.
 //!
@@ -10,7 +10,7 @@
 //! let mut settings = Settings::default();
 //! settings.set("name", "n1");
 //! settings.set("memory", "128MiB");
-//! assert_eq!(settings.validate()?.config.memory, 128 << 20);
+//! assert_eq!(settings.validate()?.memory, 128 << 20);
 //! # Ok::<(), kvorum_server::config::SettingsError>(())
 //! ```
 
@@ -29,13 +29,16 @@ mod unknown_variables;
 mod validate;
 mod warnings;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
+pub use kvorum_engine::MIN_MEMORY;
+use kvorum_engine::{Durability, EngineKind};
 pub use kvorum_node::{DEFAULT_PAIR_BYTES, PAIR_BYTES_RANGE, Plan};
+use kvorum_redis_port::RedisPort;
 pub use kvorum_wire::PEER_PROTOCOLS;
 
 pub use self::console::{ConsoleMode, ConsoleSettings};
@@ -46,9 +49,8 @@ pub use self::redis::RedisSettings;
 pub use self::security::{CertificateSource, PeerTlsFiles, Protection, SecuritySettings};
 pub use self::table::{Setting, format_size};
 pub use self::unknown_variables::check_variables;
-pub use self::validate::Validated;
 
-/// The configuration of one node.
+/// The configuration of one node, from [`Settings::validate`].
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The node's name, unique in the cluster.
@@ -92,13 +94,42 @@ pub struct Config {
     pub hint_age: Duration,
     /// Number of data shards. Each runs on its own thread.
     pub shards: usize,
+    /// The limit on bytes read and fetched per second for anti-entropy repair, across all shards.
+    /// `None` uses the capacity that client requests leave free.
+    pub repair_rate: Option<u64>,
+    /// The limit on bytes per second streamed to this node during rebalancing. `None` is as for
+    /// `repair_rate`.
+    pub transfer_rate: Option<u64>,
+    /// Whether a new node joins the layout automatically.
+    pub joins: bool,
+    /// The peer protocol versions that the node supports.
+    pub peer_protocols: RangeInclusive<u32>,
+    /// The minimum age of a tombstone before it is purged.
+    pub gc_grace: Duration,
+    /// The settings for protected mode, TLS and the audit log.
+    pub security: SecuritySettings,
+    /// The settings of the Redis protocol.
+    pub redis: RedisSettings,
+    /// The settings of the memcached port.
+    pub memcached: MemcachedSettings,
+    /// The settings of the web console.
+    pub console: ConsoleSettings,
+    /// Client requests that take at least this long are logged; `None` logs none.
+    pub slow_request: Option<Duration>,
+    /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
+    pub log_filter: String,
+    /// Whether to log JSON instead of text.
+    pub log_json: bool,
+    pub(crate) verify: VerifySettings,
+    pub(crate) redis_advertise: BTreeMap<RedisPort, String>,
+    pub(crate) redis_master_names: BTreeMap<String, u8>,
+    /// All settings as TOML, without secrets, for diagnostics.
+    pub(crate) redacted: String,
+    /// Whether the client port's address comes from the route to the seeds.
+    pub(crate) is_listen_detected: bool,
+    /// Whether this node may bootstrap a cluster although no other node is in contact.
+    pub(crate) may_bootstrap_alone: bool,
 }
-
-/// The default minimum age of a tombstone before it is purged.
-pub const DEFAULT_GC_GRACE: Duration = Duration::from_secs(10 * 60);
-
-/// The default threshold of the slow-request log.
-pub(crate) const DEFAULT_SLOW_REQUEST: Duration = Duration::from_millis(500);
 
 /// The pace of background verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,30 +150,6 @@ impl Default for VerifySettings {
     /// A terabyte takes three days of each week.
     fn default() -> Self {
         Self { bytes_per_second: 4 << 20, interval: Duration::from_secs(7 * 24 * 60 * 60) }
-    }
-}
-
-/// The original name of [`Plan`].
-pub type FoundingConfig = Plan;
-
-/// Optional settings, whose defaults suit most nodes.
-#[derive(Clone, Debug)]
-pub struct Tuning {
-    /// The limit on bytes read and fetched per second for anti-entropy repair, across all shards.
-    /// `None` uses the capacity that client requests leave free.
-    pub repair_rate: Option<u64>,
-    /// The limit on bytes per second streamed to this node during rebalancing. `None` is as for
-    /// `repair_rate`.
-    pub transfer_rate: Option<u64>,
-    /// Whether a new node joins the layout automatically.
-    pub joins: bool,
-    /// The peer protocol versions that the node supports.
-    pub peer_protocols: RangeInclusive<u32>,
-}
-
-impl Default for Tuning {
-    fn default() -> Self {
-        Self { repair_rate: None, transfer_rate: None, joins: true, peer_protocols: PEER_PROTOCOLS }
     }
 }
 

@@ -2,8 +2,8 @@
 
 pub(crate) mod clock;
 pub(crate) mod cpu;
-pub mod descriptors;
-pub mod memory_limit;
+pub(crate) mod descriptors;
+pub(crate) mod memory_limit;
 pub(crate) mod random;
 pub(crate) mod reload;
 pub(crate) mod resident;

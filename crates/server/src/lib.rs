@@ -18,9 +18,7 @@ mod host;
 mod net;
 mod report;
 
-pub use config::{Config, Tuning};
-pub use host::descriptors;
-pub use kvorum_engine as engine;
+pub use config::Config;
 pub use peer::cluster_key;
 pub use storage::data_dir;
 pub use wiring::bootstrap_settings::BootstrapSetting;
@@ -28,10 +26,3 @@ pub use wiring::built_in::Serving;
 #[doc(hidden)]
 pub use wiring::server::serve_with;
 pub use wiring::server::{Ready, ServerError, serve};
-
-/// A node's memory: the limit of the machine or container, and how the budget is divided.
-pub mod memory {
-    pub use kvorum_engine::{MIN_MEMORY, Shares};
-
-    pub use crate::host::memory_limit as limit;
-}

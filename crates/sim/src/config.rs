@@ -397,6 +397,7 @@ impl SimConfig {
         match self.mode {
             Mode::Lww => DEFAULT_KEYSPACE,
             Mode::Causal => KeyspaceId(DEFAULT_KEYSPACE.0 + 1),
+            Mode::Strong => unreachable!("strong keyspaces have clients of their own"),
         }
     }
 

@@ -19,7 +19,6 @@ use crate::environment::packet::Packet;
 ///
 /// [`World::run_with_coverage`]: crate::World::run_with_coverage
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Coverage {
     /// Processes that stored hints after starting from the same clock high-water mark as an earlier
     /// process of their node that also stored hints.

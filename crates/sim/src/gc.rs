@@ -27,7 +27,6 @@ pub(crate) const SLOW_REPAIR: Duration = Duration::from_secs(3600);
 
 /// The garbage collection settings of a run. The default only switches it on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GcConfig {
     /// The scenario, which replaces the workload and adds faults.
     pub scenario: Option<GcScenario>,
@@ -37,7 +36,6 @@ pub struct GcConfig {
 
 /// A run of several grace periods, in which keys are written, deleted and then mostly left alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum GcScenario {
     /// The faults of the directed scenarios, long absences, lost disks, wrong clocks and crashes
     /// during checkpoints, in random order.

@@ -68,7 +68,7 @@ struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     replication: Option<u8>,
     /// Conflict resolution mode: lww or causal [default: derived from the seed]
-    #[arg(long, value_name = "MODE")]
+    #[arg(long, value_name = "MODE", value_parser = parse_mode)]
     mode: Option<Mode>,
     /// Quorum type: strict or sloppy [default: derived from the seed]
     #[arg(long, value_name = "KIND", value_parser = parse_consistency)]
@@ -356,6 +356,13 @@ fn parse_mutant<M: Copy + Debug>(text: &str, all: &[M]) -> Result<M, String> {
     let is_named = |mutant: &M| format!("{mutant:?}").eq_ignore_ascii_case(&text.replace('-', ""));
     let found = all.iter().copied().find(is_named);
     found.ok_or_else(|| format!("expected one of {all:?}"))
+}
+
+fn parse_mode(name: &str) -> Result<Mode, &'static str> {
+    match name.parse() {
+        Ok(mode @ (Mode::Lww | Mode::Causal)) => Ok(mode),
+        Ok(Mode::Strong) | Err(_) => Err("use lww or causal; `--strong` adds a strong keyspace"),
+    }
 }
 
 fn main() -> ExitCode {

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 
 use kvorum_gossip as gossip;
-use kvorum_node::control::{ClusterChange, Founding, Load, Proposal};
+use kvorum_node::control::{ClusterChange, Founding, Load, UpgradeHold};
 use kvorum_node::strong::history::JournalCopy;
 use kvorum_node::strong::{Interpreter, InterpreterId};
 use kvorum_node::{
@@ -37,7 +37,6 @@ use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
 use crate::environment::packet::{Content, Packet, message_in};
 use crate::gc::GRACE;
-use crate::strong::StrongScenario;
 use crate::strong::procedure::Probe;
 use crate::strong::redis::services;
 use crate::verdict::watch::Place;
@@ -179,17 +178,20 @@ impl Process {
             founding: Some(settings.founding.clone()),
             gossip: gossip::Config::default(),
             seed: env.identities.next(),
+            gc_grace: env.gc.as_ref().map(|_| GRACE),
+            upgrade_hold: UpgradeHold::default(),
+            duplicate_of: None,
+            seed_names: Vec::new(),
+            offers_peer_tls: false,
+            bootstraps_closed: false,
+            may_bootstrap_alone: true,
+            redis_placement: None,
+            journal_bytes: None,
+            labels: Vec::new(),
         };
         let mut effects = Vec::new();
         let now = Now { elapsed: Duration::ZERO, unix_ms: env.unix_ms(settings.host) };
-        let mut control = match env.gc {
-            Some(_) => Control::with_gc_grace(config, GRACE, now, &mut effects),
-            None => Control::new(config, now, &mut effects),
-        };
-        let scenario = env.strong.and_then(|strong| strong.scenario);
-        if matches!(scenario, Some(StrongScenario::Centres | StrongScenario::FromOneNode)) {
-            control.announce_shards(settings.shards.into());
-        }
+        let control = Control::new(config, now, &mut effects);
         let first = effects.iter().find_map(|effect| {
             if let ControlEffect::Publish(view) = effect { Some(Arc::clone(view)) } else { None }
         });
@@ -572,7 +574,7 @@ impl Process {
         } else {
             let now = self.now(env);
             let mut effects = Vec::new();
-            self.control.observe_disk(now, self.flushing_since);
+            self.control.handle(now, ControlInput::DiskWait(self.flushing_since), &mut effects);
             self.control.handle_timeout(now, &mut effects);
             self.perform_control(effects, disk, env);
             self.set_timer(0, env);
@@ -642,8 +644,11 @@ impl Process {
     ) {
         env.trace.record(env.now, format_args!("n{} <- {change:?}, ticket {ticket}", self.host));
         let mut effects = Vec::new();
-        let proposal = Proposal::new(change, None);
-        self.control.propose(self.now(env), ticket, proposal, timeout, &mut effects);
+        self.control.handle(
+            self.now(env),
+            ControlInput::propose(ticket, change, timeout),
+            &mut effects,
+        );
         self.perform_control(effects, disk, env);
         self.set_timer(0, env);
     }

@@ -30,7 +30,6 @@ pub const PEER_PROTOCOLS: RangeInclusive<u32> = kvorum_wire::PEER_PROTOCOLS;
 
 /// The result of a [`SimConfig`].
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The statistics, the history, and the violations of the general checkers.
     pub report: Report,
@@ -49,7 +48,6 @@ pub struct Outcome {
 
 /// A violation that any of the checkers has found.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum AnyViolation<'a> {
     /// From the checkers of every run.
     General(&'a Violation),

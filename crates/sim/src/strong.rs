@@ -40,7 +40,6 @@ const COLD_KEYS: usize = 10;
 
 /// The settings of a run on a strong keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StrongConfig {
     /// The scenario.
     pub scenario: Option<StrongScenario>,
@@ -61,7 +60,6 @@ pub struct StrongConfig {
 /// A situation that matters to strong keyspaces. They also run with every [`GcScenario`], and every
 /// [`Scenario`] that [suits them](Scenario::suits_strong_keyspaces).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum StrongScenario {
     /// Crashes, pauses and network faults are so frequent that leaders change all the time.
     Elections,

@@ -27,12 +27,12 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kvorum_node::control::Founding;
+use kvorum_node::control::{ClusterChange, Founding};
 use kvorum_node::{
-    CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, KeyspaceId, Limits,
+    ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, KeyspaceChange, KeyspaceId, Limits,
     NodeId, Plan, Secret,
 };
-use kvorum_ring::Partitions;
+use kvorum_ring::{Partitions, Placement};
 
 use crate::SimConfig;
 use crate::client::Clients;
@@ -294,9 +294,9 @@ impl World {
         let all_know = |world: &mut Self| world.hosts.iter().all(known);
         // Retry, because saving the cluster state may fail.
         for ticket in 1..=30 {
-            let (name, settings) = (Arc::from("siblings"), Default::default());
-            let change = CatalogChange::Create { name, mode: self.config.mode, settings };
-            let input = ControlInput::ChangeCatalog { ticket, change, timeout: READY_TIMEOUT };
+            let change = KeyspaceChange::create("siblings", self.config.mode, Placement::Key);
+            let input =
+                ControlInput::propose(ticket, ClusterChange::Keyspace(change), READY_TIMEOUT);
             let (process, disk) = self.hosts[0].running();
             process.control_turn(input, disk, &mut self.env);
             if self.run_until(Duration::from_secs(1), all_know) {

@@ -4,7 +4,6 @@ use std::io;
 
 /// The reason why a file cannot be read as text. The caller adds the file's name.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The operating system reported an error.
     #[error("{0}")]

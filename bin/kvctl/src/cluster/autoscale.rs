@@ -142,9 +142,6 @@ impl Scaler<'_> {
                     self.decommission(status, &name).await?;
                 }
             }
-            other => {
-                return self.log.event(Action::Error, None, &format!("cannot carry out {other:?}"));
-            }
         }
         self.autoscaler.start_cooldown(self.started.elapsed());
         Ok(())

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, bail};
 use kvorum_devcluster::{Directory, Node, Secrets};
+use kvorum_server::config::MIN_MEMORY;
 use kvorum_server::config::{Setting, Settings, default_memory, format_size};
 use kvorum_server::data_dir::{DataDir, DataDirError};
-use kvorum_server::memory::MIN_MEMORY;
 
 use crate::KVNODE;
 use crate::args::DevArgs;
@@ -199,7 +199,7 @@ mod tests {
             plan(&dev_args(&["--dir", dir, "--engine", "memory", "--base-port", "8400"])).unwrap();
         let read = |node: &Node| {
             let file = directory.path().join(node.name()).with_extension("toml");
-            Settings::from_file(&file, "flag --config").unwrap().validate().unwrap().config
+            Settings::from_file(&file, "flag --config").unwrap().validate().unwrap()
         };
         let configs: Vec<_> = nodes.iter().map(read).collect();
         assert_eq!(

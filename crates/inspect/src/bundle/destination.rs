@@ -17,7 +17,6 @@ pub struct Destination {
 
 /// Why a bundle cannot be written. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum WriteError {
     /// The file exists, and may not be replaced.
     #[error("the file exists")]

@@ -21,7 +21,6 @@ pub struct BackupRecord {
 
 /// Why a backup cannot be recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum BadBackupRecord {
     /// The id is invalid.
     #[error("invalid backup id: use 1 to {MAX_ID_BYTES} letters, digits, `-`, `_` or `.`")]

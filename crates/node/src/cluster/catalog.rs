@@ -4,11 +4,11 @@
 mod cache;
 mod change;
 mod notifications;
+mod options;
 mod placement;
 mod ranges;
 mod settings;
 mod storage_ids;
-mod strong;
 #[cfg(test)]
 mod tests;
 mod version_floors;
@@ -27,10 +27,10 @@ use storage_ids::StorageIds;
 
 pub use cache::CacheSettings;
 pub use change::KeyspaceChange;
+pub use options::KeyspaceOptions;
 pub use placement::{Conversion, ConversionPhase};
 pub(crate) use ranges::range_remedy;
 pub use ranges::{MAX_RANGE_JOURNALS, MAX_RANGES, UNSPLIT_LABEL};
-pub use strong::KeyspaceMode;
 pub(crate) use version_floors::check_version_floor;
 
 /// The keyspace that exists from the start.
@@ -44,7 +44,7 @@ const MAX_KEYSPACE_ID: u32 = 1 << 20;
 /// Maximum number of keyspaces at any one time.
 pub const MAX_KEYSPACES: usize = 1000;
 
-/// How concurrent versions of a key are resolved. A keyspace's mode cannot be changed.
+/// How the writes of a key are ordered. A keyspace's mode cannot be changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Mode {
     /// The last writer wins, by (hybrid timestamp, actor).
@@ -52,6 +52,8 @@ pub enum Mode {
     Lww,
     /// Concurrent versions are kept as siblings until a write that has seen them replaces them.
     Causal,
+    /// Every key is a linearizable register.
+    Strong,
 }
 
 impl fmt::Display for Mode {
@@ -59,6 +61,7 @@ impl fmt::Display for Mode {
         f.write_str(match self {
             Self::Lww => "lww",
             Self::Causal => "causal",
+            Self::Strong => "strong",
         })
     }
 }
@@ -70,6 +73,7 @@ impl FromStr for Mode {
         match name {
             "lww" => Ok(Self::Lww),
             "causal" => Ok(Self::Causal),
+            "strong" => Ok(Self::Strong),
             _ => Err(CatalogError::UnknownMode { name: name.to_owned() }),
         }
     }
@@ -83,13 +87,50 @@ pub struct Keyspace {
     pub id: KeyspaceId,
     /// The name that clients use.
     pub name: Arc<str>,
-    /// How concurrent versions are resolved.
+    /// How writes are ordered.
     pub mode: Mode,
-    /// The settings, which can be altered.
+    /// The defaults and minimums of its requests.
     pub settings: Settings,
+    // The catalog has the accessors of the other fields, because it also resolves storage ids and
+    // the defaults for a name.
+    pair_bytes: Option<u32>,
+    version_floor: u64,
+    placement: Placement,
+    ranges: Option<Arc<kvorum_journal::RangeMap>>,
+    /// `None` is the default, and 0 is off.
+    split_bytes: Option<u64>,
+    pending_truncation: Option<u64>,
+    context_id: Option<KeyspaceId>,
+    expired_ms: u64,
+    /// `None` if the default for its name applies.
+    notifications: Option<u32>,
+    cache: CacheSettings,
 }
 
-/// The part of a keyspace that may be altered.
+impl Keyspace {
+    /// A keyspace with placement `key`, and without limits of its own.
+    #[must_use]
+    pub fn new(id: KeyspaceId, name: Arc<str>, mode: Mode, settings: Settings) -> Self {
+        Self {
+            id,
+            name,
+            mode,
+            settings,
+            pair_bytes: None,
+            version_floor: 0,
+            placement: Placement::Key,
+            ranges: None,
+            split_bytes: None,
+            pending_truncation: None,
+            context_id: None,
+            expired_ms: 0,
+            notifications: None,
+            cache: CacheSettings::default(),
+        }
+    }
+}
+
+/// The defaults and minimums of a keyspace's requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
     /// Default consistency level of reads (R); a quorum if `None`.
@@ -125,9 +166,7 @@ pub struct Catalog {
     next_id: u32,
     /// In ascending order of their ids.
     keyspaces: Vec<Keyspace>,
-    /// In the order of `keyspaces`, which [`Self::keyspaces`] must return as a slice.
-    entries: Vec<Entry>,
-    /// Whether any entry is strong, because every request asks.
+    /// Whether any keyspace is strong, because every request asks.
     has_strong: bool,
     /// Indices into `keyspaces`, sorted by name, because every request looks up a name.
     by_name: Vec<u16>,
@@ -140,70 +179,8 @@ pub struct Catalog {
     last_backup: Option<BackupRecord>,
 }
 
-/// The properties of a keyspace for which the closed [`Keyspace`] has no field.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Entry {
-    pair_bytes: Option<u32>,
-    is_strong: bool,
-    version_floor: u64,
-    placement: Placement,
-    ranges: Option<Arc<kvorum_journal::RangeMap>>,
-    /// `None` is the default, and 0 is off.
-    split_bytes: Option<u64>,
-    pending_truncation: Option<u64>,
-    context_id: Option<KeyspaceId>,
-    expired_ms: u64,
-    /// `None` if the default for its name applies.
-    notifications: Option<u32>,
-    cache: CacheSettings,
-}
-
-/// A keyspace change requested by an operator.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CatalogChange {
-    /// Creates a keyspace. A no-op if one with the same name, mode and settings exists.
-    Create {
-        /// The keyspace's name.
-        name: Arc<str>,
-        /// How it resolves concurrent versions.
-        mode: Mode,
-        /// Its initial settings.
-        settings: Settings,
-    },
-    /// Changes some of a keyspace's settings.
-    Alter {
-        /// The keyspace's name.
-        name: Arc<str>,
-        /// The settings to replace.
-        alteration: Alteration,
-    },
-    /// Removes a keyspace with its data.
-    Drop {
-        /// The keyspace's name, which can be reused later.
-        name: Arc<str>,
-    },
-}
-
-/// The settings to replace; `None` leaves a setting unchanged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Alteration {
-    /// The new default consistency level of reads.
-    pub read: Option<Option<Level>>,
-    /// The new default consistency level of writes.
-    pub write: Option<Option<Level>>,
-    /// The new minimum R.
-    pub min_read: Option<u8>,
-    /// The new minimum W.
-    pub min_write: Option<u8>,
-    /// The new default TTL, in milliseconds.
-    pub ttl_ms: Option<Option<u64>>,
-    /// The new kind of quorum.
-    pub consistency: Option<Option<Consistency>>,
-}
-
 /// A rejected change, or received parts that do not form a valid catalog. Nothing has changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum CatalogError {
     /// There is no such mode.
     #[error("there is no mode `{name}`; use lww, causal or strong")]
@@ -315,7 +292,6 @@ pub enum CatalogError {
     },
     /// The keyspace's placement cannot be set as requested, or does not allow the change.
     #[error("{why}")]
-    #[non_exhaustive]
     Placement {
         /// The name.
         name: String,
@@ -330,14 +306,12 @@ pub enum CatalogError {
     },
     /// The limit on a keyspace's size is too low.
     #[error("max-size must be at least 1 KiB, not {bytes} bytes; give it a unit, as in 500MB")]
-    #[non_exhaustive]
     MaxSize {
         /// The requested limit.
         bytes: u64,
     },
     /// The limit on a string is out of range.
     #[error("max-value must be 1 KiB to 64 MiB, not {bytes} bytes")]
-    #[non_exhaustive]
     MaxValue {
         /// The requested limit.
         bytes: u32,
@@ -346,18 +320,13 @@ pub enum CatalogError {
 
 impl Default for Catalog {
     fn default() -> Self {
-        let default = Keyspace {
-            id: DEFAULT_KEYSPACE,
-            name: DEFAULT_KEYSPACE_NAME.into(),
-            mode: Mode::Lww,
-            settings: Settings::default(),
-        };
+        let name = DEFAULT_KEYSPACE_NAME.into();
+        let default = Keyspace::new(DEFAULT_KEYSPACE, name, Mode::Lww, Settings::default());
         Self {
             version: 0,
             secret: None,
             next_id: DEFAULT_KEYSPACE.0 + 1,
             keyspaces: vec![default],
-            entries: vec![Entry::default()],
             has_strong: false,
             by_name: vec![0],
             storage: StorageIds::default(),
@@ -428,8 +397,8 @@ impl Catalog {
             return invalid("the default keyspace is missing");
         }
         keyspaces.iter().try_for_each(|keyspace| check_name(&keyspace.name))?;
-        let entries = vec![Entry::default(); keyspaces.len()];
-        Ok(Self { version, secret, next_id, keyspaces, entries, by_name, ..Self::default() })
+        let has_strong = keyspaces.iter().any(|keyspace| keyspace.mode == Mode::Strong);
+        Ok(Self { version, secret, next_id, keyspaces, has_strong, by_name, ..Self::default() })
     }
 
     /// The cluster version that this catalog belongs to; 0 until that is known.
@@ -494,83 +463,26 @@ impl Catalog {
         Some(&self.keyspaces[self.index_of_id(id)?])
     }
 
-    /// Applies a change. Returns the catalog at the next version, or the current one if the change
-    /// is a no-op, and the affected keyspace.
-    ///
-    /// # Errors
-    /// Fails if the change is invalid.
-    pub fn changed(&self, change: &CatalogChange) -> Result<(Self, Keyspace), CatalogError> {
-        let mut next = self.at(self.version + 1);
-        match change {
-            CatalogChange::Create { name, mode, settings } => {
-                check_name(name)?;
-                check_ttl(settings.ttl_ms)?;
-                if let Some(existing) = self.by_name(name) {
-                    let is_same = (existing.mode, &existing.settings) == (*mode, settings)
-                        && self.placement(existing.id) == Placement::Key;
-                    return if is_same && !self.is_strong(existing.id) {
-                        Ok((self.clone(), existing.clone()))
-                    } else {
-                        Err(CatalogError::Exists { name: name.to_string() })
-                    };
-                }
-                if self.keyspaces.len() >= MAX_KEYSPACES {
-                    return Err(CatalogError::TooMany);
-                }
-                let id = KeyspaceId(self.next_id);
-                next.next_id = self.next_id + 1;
-                if next.next_id > MAX_KEYSPACE_ID {
-                    return Err(CatalogError::IdsExhausted);
-                }
-                let keyspace =
-                    Keyspace { id, name: Arc::clone(name), mode: *mode, settings: *settings };
-                next.keyspaces.push(keyspace.clone());
-                next.entries.push(Entry::default());
-                next.by_name = name_order(&next.keyspaces);
-                Ok((next, keyspace))
-            }
-            CatalogChange::Alter { name, alteration } => {
-                check_ttl(alteration.ttl_ms.flatten())?;
-                let keyspace = &mut next.keyspaces[self.index_of(name)?];
-                let Alteration { read, write, min_read, min_write, ttl_ms, consistency } =
-                    *alteration;
-                let before = keyspace.settings;
-                keyspace.settings = Settings {
-                    read: read.unwrap_or(before.read),
-                    write: write.unwrap_or(before.write),
-                    min_read: min_read.unwrap_or(before.min_read),
-                    min_write: min_write.unwrap_or(before.min_write),
-                    ttl_ms: ttl_ms.unwrap_or(before.ttl_ms),
-                    consistency: consistency.unwrap_or(before.consistency),
-                };
-                let keyspace = keyspace.clone();
-                self.check_strong(&keyspace)?;
-                Ok(if keyspace.settings == before {
-                    (self.clone(), keyspace)
-                } else {
-                    (next, keyspace)
-                })
-            }
-            CatalogChange::Drop { name } => {
-                let index = self.index_of(name)?;
-                if self.keyspaces[index].id == DEFAULT_KEYSPACE {
-                    return Err(CatalogError::Permanent);
-                }
-                let keyspace = next.keyspaces.remove(index);
-                next.end_copy(keyspace.id);
-                next.conversion.take_if(|conversion| conversion.keyspace == keyspace.id);
-                next.storage.retire(keyspace.id);
-                next.entries.remove(index);
-                next.has_strong = next.entries.iter().any(|entry| entry.is_strong);
-                next.by_name = name_order(&next.keyspaces);
-                Ok((next, keyspace))
-            }
-        }
+    /// Whether `id` is the id or the current storage id of a strong keyspace.
+    #[must_use]
+    pub fn is_strong(&self, id: KeyspaceId) -> bool {
+        self.has_strong && self.owner(id).is_some_and(|keyspace| keyspace.mode == Mode::Strong)
     }
 
-    /// The entry of the keyspace with this id or current storage id.
-    fn entry(&self, id: KeyspaceId) -> Option<&Entry> {
-        Some(&self.entries[self.index_of_id(self.storage.owner(id).unwrap_or(id))?])
+    /// Whether any keyspace is strong.
+    pub(crate) fn has_strong(&self) -> bool {
+        self.has_strong
+    }
+
+    /// Updates what is derived from `keyspaces`, after one was added or removed.
+    fn reindex(&mut self) {
+        self.has_strong = self.keyspaces.iter().any(|keyspace| keyspace.mode == Mode::Strong);
+        self.by_name = name_order(&self.keyspaces);
+    }
+
+    /// The keyspace with this id or current storage id.
+    fn owner(&self, id: KeyspaceId) -> Option<&Keyspace> {
+        self.by_id(self.storage.owner(id).unwrap_or(id))
     }
 
     fn index_of_id(&self, id: KeyspaceId) -> Option<usize> {
@@ -604,8 +516,4 @@ fn check_name(name: &str) -> Result<(), CatalogError> {
 fn truncate_name(name: &str) -> String {
     let cut: String = name.chars().take(KEYSPACE_NAME_BYTES + 1).collect();
     if cut.len() < name.len() { format!("{cut}...") } else { cut }
-}
-
-fn check_ttl(ttl_ms: Option<u64>) -> Result<(), CatalogError> {
-    if ttl_ms == Some(0) { Err(CatalogError::NoLifetime) } else { Ok(()) }
 }

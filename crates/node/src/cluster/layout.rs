@@ -48,7 +48,6 @@ pub struct Layout {
 
 /// The limit on rebalancing traffic that an operator has set for the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TransferRate {
     /// Bytes per second that each node may fetch; `None` uses the capacity left over by requests.
     pub bytes_per_second: Option<NonZeroU64>,
@@ -106,7 +105,6 @@ pub struct LayoutMember {
 
 /// Why a layout is invalid or a change was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum LayoutError {
     /// The partition table is inconsistent or cannot be computed.
     #[error(transparent)]

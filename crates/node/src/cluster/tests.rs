@@ -3,6 +3,7 @@
 use kvorum_ring::{Partitions, Replication};
 
 use super::*;
+use crate::{Mode, Placement};
 
 const ID: ClusterId = ClusterId(7);
 const SECRET: Secret = Secret([1; 32]);
@@ -31,9 +32,8 @@ fn found(nodes: u32, founders: &[Candidate]) -> Cluster {
     Cluster::found(ID, SECRET, 7, plan(nodes), founders).unwrap()
 }
 
-fn create(name: &str) -> CatalogChange {
-    let (mode, settings) = Default::default();
-    CatalogChange::Create { name: name.into(), mode, settings }
+fn create(name: &str) -> KeyspaceChange {
+    KeyspaceChange::create(name, Mode::Lww, Placement::Key)
 }
 
 fn change(ticket: u64) -> ChangeId {
@@ -59,13 +59,13 @@ fn a_cluster_is_laid_out_as_planned_when_enough_are_present() {
 #[test]
 fn change_ids_are_recorded_and_a_no_op_keeps_the_version() {
     let cluster = found(1, &[candidate((1, "a"))]);
-    let (next, made) = cluster.changed(change(1), &create("carts")).unwrap();
+    let (next, made) = cluster.apply(change(1), &create("carts")).unwrap();
     assert_eq!((next.version, next.changes.clone()), (cluster.version.next(), vec![change(1)]));
-    let (same, there) = next.changed(change(2), &create("carts")).unwrap();
+    let (same, there) = next.apply(change(2), &create("carts")).unwrap();
     assert_eq!((same, there), (next.clone(), made));
     let many = (2..400).fold(next, |cluster, ticket| {
         let create = create(&format!("k{ticket}"));
-        cluster.changed(change(ticket), &create).unwrap().0
+        cluster.apply(change(ticket), &create).unwrap().0
     });
     assert_eq!(
         (many.changes.len(), many.changes[0], many.changes[255]),
@@ -107,9 +107,9 @@ fn an_absent_voter_is_replaced_if_there_is_a_candidate() {
 #[test]
 fn recovery_outranks_lost_versions_and_reuses_no_id() {
     let all = [1, 2, 3].map(|id| candidate((id, "a")));
-    let known = found(1, &all).changed(change(1), &create("carts")).unwrap().0;
+    let known = found(1, &all).apply(change(1), &create("carts")).unwrap().0;
     let lost = (2..9).fold(known.clone(), |cluster, ticket| {
-        cluster.changed(change(ticket), &create(&format!("k{ticket}"))).unwrap().0
+        cluster.apply(change(ticket), &create(&format!("k{ticket}"))).unwrap().0
     });
     let survivor = Voter { node: NodeId(2), directory: DirectoryId(102) };
     let recovered = known.recovered(99, Secret([2; 32]), survivor);

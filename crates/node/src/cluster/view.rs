@@ -286,7 +286,7 @@ impl View {
             })
     }
 
-    /// The text of a member's [label](crate::Control::announce_label).
+    /// The text of a member's [label](crate::ControlInput::Label).
     #[must_use]
     pub fn label(&self, member: NodeId, name: &str) -> Option<&str> {
         self.conditions.labels.get(&member)?.get(name).map(|text| &**text)

@@ -9,7 +9,9 @@ use prost::Message as _;
 
 use super::*;
 use crate::strong::command::dot_of;
-use crate::{Catalog, Cause, DEFAULT_KEYSPACE, FailureKind, KeyspaceChange, Secret};
+use crate::{
+    Catalog, Cause, DEFAULT_KEYSPACE, FailureKind, KeyspaceChange, Mode, Placement, Secret,
+};
 
 const TO: PeerShard = PeerShard { node: NodeId(1), shard: ShardIndex(3) };
 const ROW: RowVersion = RowVersion(4);
@@ -30,8 +32,7 @@ fn received(body: &Body) -> Body {
 
 #[test]
 fn every_message_round_trips() {
-    let create =
-        KeyspaceChange::CreateStrong { name: "locks".into(), ttl_ms: None, pair_bytes: None };
+    let create = KeyspaceChange::create("locks", Mode::Strong, Placement::Key);
     let catalog = Catalog::found(Secret([7; 32])).apply(&create).unwrap().0;
     let locks = catalog.by_name("locks").unwrap().id;
     for seed in 0..64 {

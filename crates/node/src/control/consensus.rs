@@ -61,7 +61,7 @@ impl Consensus {
             state: AgreedState::new(current.cloned(), config.protocols.clone()),
             proposer: Proposer::default(),
             acceptor: Acceptor::new(config.saved.votes.clone(), next),
-            bootstrap: Bootstrap::new(founding, config.seeds.clone()),
+            bootstrap: Bootstrap::new(founding, config),
             changes: Changes::default(),
             joining: Joining::default(),
             maintenance: Maintenance::default(),

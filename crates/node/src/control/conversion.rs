@@ -11,7 +11,6 @@ const UNSTABLE: &str = "replicas are moving or recovering; wait for `kvctl healt
 
 /// The progress of a [`Conversion`](crate::Conversion).
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ConversionStatus {
     /// The keyspace's name.
     pub keyspace: Arc<str>,

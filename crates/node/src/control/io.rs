@@ -1,17 +1,22 @@
 //! The configuration, inputs and effects of the control plane. Types only, no logic.
 
+use core::net::IpAddr;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_gossip as gossip;
+use kvorum_ring::Placement;
 use kvorum_vclock::Timestamp;
 
-use super::{ChangeOutcome, Founding, NodeChange, Note, Seat};
+use super::{
+    ChangeOutcome, ClusterChange, Founding, MergedReports, Note, PartitionUsage, Proposal, Seat,
+    UpgradeHold, UsageUnit,
+};
 use crate::{
-    ActorId, Address, CatalogChange, Cluster, ClusterId, ClusterVersion, ControlMessage,
-    DirectoryId, NodeId, Report, View,
+    ActorId, Address, Cluster, ClusterId, ClusterVersion, ControlMessage, ConversionReport,
+    DirectoryId, GcReport, NodeId, Report, View,
 };
 
 /// A node's load.
@@ -99,7 +104,7 @@ pub struct ControlConfig {
     pub me: NodeId,
     /// The number of times the node has been started; persisted before use.
     pub boot: u64,
-    /// The number of shards.
+    /// The number of shards. Members keep the first replicas even over nodes and shards.
     pub shards: usize,
     /// The address that peers connect to.
     pub peer: Address,
@@ -126,6 +131,32 @@ pub struct ControlConfig {
     pub gossip: gossip::Config,
     /// The seed of the random number generator.
     pub seed: u64,
+    /// The minimum age of a tombstone before it is purged; `None` purges nothing.
+    pub gc_grace: Option<Duration>,
+    /// The previous process's [`Control::upgrade_hold`](super::Control::upgrade_hold).
+    pub upgrade_hold: UpgradeHold,
+    /// The previous process's [`Control::duplicate_of`](super::Control::duplicate_of).
+    pub duplicate_of: Option<NodeId>,
+    /// The seeds that are host names. The node does not bootstrap a cluster before each has had a
+    /// [`ControlInput::SeedResolved`].
+    pub seed_names: Vec<Address>,
+    /// Whether this node has credentials for mutual TLS with its peers. Once all members do, the
+    /// cluster agrees to require it. The caller may then pass in messages from unauthenticated
+    /// peers only while [`Cluster::is_open_to_peers`] holds.
+    pub offers_peer_tls: bool,
+    /// Whether a first cluster state that this node proposes requires TLS of clients and peers, and
+    /// gives `anonymous` no rights. The caller must have another admin, such as a cluster key.
+    pub bootstraps_closed: bool,
+    /// Whether this node may bootstrap a cluster at once if its seeds name no other node.
+    /// Otherwise it waits until there is a node in contact for each replica.
+    pub may_bootstrap_alone: bool,
+    /// This node's placement for new Redis databases. Status warns if members disagree.
+    pub redis_placement: Option<Placement>,
+    /// What each shard may use for the changed rows of journals, on top of its limits. A journal
+    /// uses the least that any of its replicas has announced.
+    pub journal_bytes: Option<u32>,
+    /// The names and texts of this node's first [labels](ControlInput::Label).
+    pub labels: Vec<(&'static str, String)>,
 }
 
 /// An input to the control plane.
@@ -150,8 +181,35 @@ pub enum ControlInput {
     CeilingSaved(Timestamp),
     /// The result of a [`ControlEffect::SaveIdentity`]. A failed save is retried.
     IdentitySaved(Result<(), String>),
-    /// A report from a shard.
-    Reported(Report),
+    /// Reports from the shards.
+    Reported(Box<MergedReports>),
+    /// The result of [`Shard::take_gc_report`](crate::Shard::take_gc_report).
+    GcReport(GcReport),
+    /// A [`ShardEffect::ConversionReport`](crate::ShardEffect::ConversionReport).
+    ConversionReport(ConversionReport),
+    /// This node's largest or busiest partitions, every few seconds. From them, every node's status
+    /// names a partition that is far larger or busier than the others.
+    Usage(UsageUnit, PartitionUsage),
+    /// The name and text of a label that this node has in every member's view, until it restarts.
+    /// A text above 512 bytes is ignored.
+    Label(&'static str, String),
+    /// This node has a certificate for clients, and these are the addresses of its active anonymous
+    /// or unencrypted clients. TLS can be required only once all members have announced that, and
+    /// without force only while they name no client.
+    InsecureClients(Vec<IpAddr>),
+    /// The time, as in [`Now::elapsed`](crate::Now::elapsed), since which the log or the store's
+    /// reads have waited for the disk without any progress; `None` if nothing waits. It must
+    /// precede each [`Control::handle_timeout`](super::Control::handle_timeout).
+    DiskWait(Option<Duration>),
+    /// The current addresses of one of the [`ControlConfig::seed_names`].
+    SeedResolved {
+        /// The seed.
+        seed: Address,
+        /// Its addresses, each as `IP:PORT`.
+        addresses: Vec<Address>,
+    },
+    /// This node is leaving permanently, so peers should not treat it as failed.
+    Leave,
     /// The size of the store, in bytes.
     StoreSize(u64),
     /// The node's current load.
@@ -162,24 +220,29 @@ pub enum ControlInput {
     LaneUp(Address),
     /// A control connection to this address broke, or could not be established.
     LaneDown(Address),
-    /// An operator requests a keyspace change. The outcome is a [`ControlEffect::Changed`].
-    ChangeCatalog {
+    /// Requests a change of the cluster state. The outcome is a [`ControlEffect::Changed`].
+    Propose {
         /// Identifies the outcome. Must be unique among this node's changes, across restarts too.
         ticket: u64,
         /// The change to apply.
-        change: CatalogChange,
+        proposal: Box<Proposal>,
         /// How long to try.
         timeout: Duration,
     },
-    /// An operator requests a layout change. The outcome is a [`ControlEffect::Changed`].
-    ChangeNodes {
-        /// Identifies the outcome, as for [`ControlInput::ChangeCatalog`].
-        ticket: u64,
-        /// The change to apply.
-        change: NodeChange,
-        /// How long to try.
-        timeout: Duration,
-    },
+}
+
+impl ControlInput {
+    /// A [`ControlInput::Propose`] of a change whose requester needs no rights.
+    #[must_use]
+    pub fn propose(ticket: u64, change: ClusterChange, timeout: Duration) -> Self {
+        Self::Propose { ticket, proposal: Box::new(Proposal::new(change, None)), timeout }
+    }
+}
+
+impl From<Report> for ControlInput {
+    fn from(report: Report) -> Self {
+        Self::Reported(Box::new(report.into()))
+    }
 }
 
 /// An action that the control plane requests from the I/O layer.
@@ -228,8 +291,7 @@ pub enum ControlEffect {
     },
     /// Pass this view to every shard.
     Publish(Arc<View>),
-    /// The outcome of a [`Proposal`](super::Proposal), [`ControlInput::ChangeCatalog`] or
-    /// [`ControlInput::ChangeNodes`].
+    /// The outcome of a [`ControlInput::Propose`].
     Changed {
         /// The ticket from that input.
         ticket: u64,

@@ -12,7 +12,7 @@ use super::status::Inspector;
 use super::topology::Topology;
 use super::{
     ChangeError, ClusterStatus, Control, EventLog, Figures, Health, LayoutRequest, MoveForecast,
-    NodeChange, NodeWorkload, Problem, Status, VerifyStatus,
+    NodeWorkload, Problem, Status, VerifyStatus,
 };
 use crate::{Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress};
 
@@ -73,7 +73,7 @@ impl Control {
         self.inspector().cluster_status()
     }
 
-    /// The state of garbage collection; `None` without [`Control::with_gc_grace`].
+    /// The state of garbage collection; `None` without a [grace period](super::ControlConfig::gc_grace).
     #[must_use]
     pub fn gc_status(&self) -> Option<GcStatus> {
         self.inspector().gc_status()
@@ -111,14 +111,6 @@ impl Control {
     ///
     /// # Errors
     /// Fails for the same reasons as the change itself.
-    pub fn plan(&self, change: &NodeChange) -> Result<Arc<Layout>, ChangeError> {
-        self.plan_layout(&change.clone().into())
-    }
-
-    /// As [`Control::plan`], for a request with options.
-    ///
-    /// # Errors
-    /// Fails for the same reasons as the request itself.
     pub fn plan_layout(&self, request: &LayoutRequest) -> Result<Arc<Layout>, ChangeError> {
         plan_layout(self.topology(), request)
     }
@@ -143,7 +135,7 @@ impl Control {
     }
 
     /// The live node whose name this node shares while it is not in the layout itself. The caller
-    /// must persist it, and pass it to [`Control::restore_duplicate_of`] after a restart.
+    /// must persist it, and pass it in the [configuration](super::ControlConfig) after a restart.
     #[must_use]
     pub fn duplicate_of(&self) -> Option<NodeId> {
         self.identity.duplicate_name().duplicate_of(self.topology())

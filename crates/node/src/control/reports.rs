@@ -20,10 +20,10 @@ use crate::{
 };
 
 /// Any number of [`Report`]s, merged for
-/// [`Control::handle_reports`](crate::Control::handle_reports): events are counted or kept as sets,
+/// [`ControlInput::Reported`](crate::ControlInput::Reported): events are counted or kept as sets,
 /// and a shard's state replaces its previous one. The size is bounded by the numbers of shards,
 /// nodes and partitions.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct MergedReports {
     store_failure: Option<StoreError>,
     writes_rejected: u64,
@@ -43,6 +43,13 @@ pub struct MergedReports {
 }
 
 impl MergedReports {
+    /// Whether a shard has reported the progress of streaming. Only for simulations.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_pulls(&self) -> bool {
+        !self.pulls.is_empty()
+    }
+
     /// Merges a report that is newer than all before it.
     pub fn add(&mut self, report: Report) {
         match report {

@@ -39,11 +39,6 @@ impl Control {
         self.members.hold()
     }
 
-    /// Restores an earlier process's [`Control::upgrade_hold`]. Call it before any input.
-    pub fn restore_upgrade_hold(&mut self, hold: UpgradeHold) {
-        self.members.merge_hold(hold);
-    }
-
     pub(super) fn settle_consent(&mut self) {
         let topo = self.topology();
         let Some(current) = topo.current() else { return };

@@ -24,7 +24,6 @@ pub const MAX_CONTEXT_BYTES: usize = 16 << 10;
 
 /// Why a context was rejected. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum BadContext {
     /// The context is too short or too long.
     #[error("a context of {len} bytes is invalid; use the context returned by a read of this key")]

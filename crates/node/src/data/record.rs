@@ -52,7 +52,6 @@ pub struct Record(Bytes);
 
 /// Why bytes are not a valid record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum BadRecord {
     /// The record ends inside its header.
     #[error("the record ends after {len} bytes, inside its header")]

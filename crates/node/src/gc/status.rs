@@ -6,7 +6,6 @@ use crate::NodeId;
 
 /// Garbage collection as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GcStatus {
     /// This node's grace period.
     pub grace: Duration,
@@ -22,7 +21,6 @@ pub struct GcStatus {
 
 /// The sums of the shards' [reports](crate::GcReport).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GcCounts {
     /// Approximate number of stored entries that contain the tombstone of a delete.
     pub tombstones: u64,
@@ -38,7 +36,6 @@ pub struct GcCounts {
 
 /// A member that holds garbage collection back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GcHoldup {
     /// The member's id.
     pub id: NodeId,
@@ -54,7 +51,6 @@ pub struct GcHoldup {
 
 /// Why a member holds garbage collection back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum HoldupReason {
     /// It is down or unreachable.
     Down,

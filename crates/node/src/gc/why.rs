@@ -12,7 +12,6 @@ const MAX_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// One condition that the purge of a record waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PurgeWait {
     /// The stable name used in gRPC and JSON: `grace_period`, `retry_ids`, `checkpoint`, or the
     /// [name of a holdup's reason](HoldupReason::name).

@@ -54,7 +54,6 @@ pub struct LogSeq(pub u64);
 
 /// A storage engine operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum StoreError {
     /// Reading or writing failed.
     #[error("the store failed: {0}")]
@@ -88,7 +87,6 @@ pub struct Page {
 
 /// An event for a shard.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum ShardInput {
     /// The store is open. The shard recovers the hints of earlier processes and starts any pending
     /// resync. Send this exactly once.
@@ -210,10 +208,8 @@ pub enum ShardInput {
 
 /// An action that a shard asks the I/O layer to perform.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum ShardEffect {
     /// Reply to a client.
-    #[non_exhaustive]
     Reply {
         /// The reference that came with the request.
         to: ClientRef,
@@ -221,7 +217,6 @@ pub enum ShardEffect {
         response: ClientResponse,
     },
     /// Send a message to a peer's shard.
-    #[non_exhaustive]
     Send {
         /// The recipient. For a request only the node matters, because it routes by key.
         /// With placements, it can be this node, and then names another of its shards.
@@ -238,7 +233,6 @@ pub enum ShardEffect {
     },
     /// Append a record to the write-ahead log and store it. Sequence numbers are consecutive. The
     /// key and the record may share the memory of a batch, so copy them to keep them.
-    #[non_exhaustive]
     Append {
         /// The sequence number to acknowledge with [`ShardInput::Durable`].
         seq: LogSeq,
@@ -249,7 +243,6 @@ pub enum ShardEffect {
     },
     /// Append the removal of a key, such as a delivered hint. Shares its sequence numbers with
     /// [`ShardEffect::Append`].
-    #[non_exhaustive]
     Erase {
         /// The sequence number to acknowledge with [`ShardInput::Durable`].
         seq: LogSeq,
@@ -257,7 +250,6 @@ pub enum ShardEffect {
         key: StoredKey,
     },
     /// Read a key's durable record.
-    #[non_exhaustive]
     Load {
         /// The operation id to return in [`ShardInput::Loaded`].
         op: Op,
@@ -267,7 +259,6 @@ pub enum ShardEffect {
         until: Duration,
     },
     /// Read one page of durable records in a range.
-    #[non_exhaustive]
     Scan {
         /// The operation id to return in [`ShardInput::Scanned`].
         op: Op,
@@ -286,13 +277,11 @@ pub enum ShardEffect {
     /// Pass the state of garbage collection to the control plane.
     GcReport(GcReport),
     /// Read the store's last sequence number.
-    #[non_exhaustive]
     ReadSequence {
         /// The operation id to return in [`ShardInput::Sequence`].
         op: Op,
     },
     /// Read one page of durable records: since a sequence number, or for a range read.
-    #[non_exhaustive]
     ScanSince {
         /// The operation id to return in [`ShardInput::ScannedSince`].
         op: Op,
@@ -312,7 +301,6 @@ pub enum ShardEffect {
     /// No crash may keep the rows without the appends that were reported as durable before.
     Backfill(Arc<Rows>),
     /// Read one page of the keys that were appended or erased in [`ShardConfig::unsaved`].
-    #[non_exhaustive]
     ScanChanges {
         /// The operation id to return in [`ShardInput::ScannedChanges`].
         op: Op,
@@ -330,7 +318,6 @@ const _: () = assert!(size_of::<ShardEffect>() <= 128);
 
 /// A request to remove key ranges from the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RangeDelete {
     /// The operation that awaits the result.
     pub op: Op,
@@ -340,7 +327,6 @@ pub struct RangeDelete {
 
 /// Which writes the free disk space allows. Reads are always served.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DiskSpace {
     /// All.
     #[default]

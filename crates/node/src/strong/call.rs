@@ -15,7 +15,6 @@ pub type Evaluator = fn(&Bytes, CallInput<'_>) -> Evaluation;
 
 /// Everything that the result of a call may depend on.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct CallInput<'a> {
     /// The key.
     pub key: &'a [u8],
@@ -36,7 +35,6 @@ pub struct CallInput<'a> {
 /// The result of a call. Its `output` has 1 to [`MAX_OUTPUT_BYTES`] bytes. The caller receives an
 /// empty one if the call was retried, and its first output was too large to be kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Evaluation {
     /// The key stays as it is.
     Keep {

@@ -67,7 +67,6 @@ pub struct Outcome {
 
 /// The result of an [`Update`].
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Updated {
     /// Whether the condition held, and the key was changed.
     pub is_applied: bool,

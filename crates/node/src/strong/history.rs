@@ -29,7 +29,6 @@ pub struct HistoryReport {
 
 /// One node's copy of a journal.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct JournalCopy {
     /// Why it is listed.
     pub state: CopyState,
@@ -51,7 +50,6 @@ pub struct JournalCopy {
 
 /// What has become of a [`JournalCopy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CopyState {
     /// It disagrees with another, and no history has a majority. The journal rejects requests.
     Split,
@@ -69,7 +67,6 @@ pub enum CopyState {
 
 /// An operator's decision, for all shards of all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum HistoryChoice {
     /// Where no history has a majority, sets aside the copies that disagree with this node's, and
     /// accepts the gaps of its torn journals. A storage id limits that to one keyspace.
@@ -80,7 +77,6 @@ pub enum HistoryChoice {
 
 /// A register of a copy that is set aside.
 #[derive(Clone, PartialEq, Message)]
-#[non_exhaustive]
 pub struct AbandonedRegister {
     /// Decides between copies that agree.
     #[prost(message, required, tag = "1")]

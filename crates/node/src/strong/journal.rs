@@ -19,12 +19,11 @@ use super::update::{Entry, Status};
 use crate::data::record::History;
 use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
 
-/// The label of [`Control::announce_journal_memory`](crate::Control::announce_journal_memory).
+/// The label of [`ControlConfig::journal_bytes`](crate::ControlConfig::journal_bytes).
 pub(crate) const MEMORY_LABEL: &str = "journal-memory";
 
 /// A place in the changes of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FeedPosition {
     /// A truncation or a conversion retires it, and so ends the feed.
     pub storage_id: KeyspaceId,
@@ -46,7 +45,6 @@ impl FeedPosition {
 
 /// The journals that a shard leads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct JournalStats {
     /// How many are in memory.
     pub open: u64,
@@ -68,7 +66,6 @@ pub struct JournalStats {
 
 /// The locks that a transaction across journals has in one of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HeldLock {
     /// The keyspace.
     pub keyspace: KeyspaceId,
@@ -82,7 +79,6 @@ pub struct HeldLock {
 
 /// A shard's part in a keyspace with a size limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CacheStats {
     /// The size of the journals that it leads.
     pub bytes: u64,

@@ -17,7 +17,6 @@ pub const ROOT_TAG: u8 = 0x80;
 
 /// Pages for a value that is stored later. They are freed an hour after the last of these.
 #[derive(Clone, PartialEq, Eq, Message)]
-#[non_exhaustive]
 pub struct Staging {
     /// The pages before these.
     #[prost(message, required, tag = "1")]

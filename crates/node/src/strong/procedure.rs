@@ -109,7 +109,6 @@ pub trait Procedure: Debug + Send {
 
 /// What the result of a procedure may depend on, besides the rows.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct ProcedureInput {
     /// The leader's time, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
@@ -146,7 +145,6 @@ impl ProcedureInput {
 
 /// A request to run a procedure or a call.
 #[derive(Clone, PartialEq, Eq, Message)]
-#[non_exhaustive]
 pub struct Invocation {
     /// For [`Interpreter::start`] or [`Interpreter::evaluate`]. The caller of a procedure bounds
     /// its size, and that of the output.

@@ -18,7 +18,6 @@ pub const MAX_TRANSACTION_BYTES: usize = 2 << 20;
 
 /// A strictly serializable transaction; see [`ClientOperation::transaction`].
 #[derive(Clone, PartialEq, Eq, Message)]
-#[non_exhaustive]
 pub struct Transaction {
     #[prost(message, repeated, tag = "1")]
     pub(crate) conditions: Vec<Check>,
@@ -41,7 +40,6 @@ pub(crate) struct Check {
 
 /// What a transaction requires of a key.
 #[derive(Clone, PartialEq, Eq, Oneof)]
-#[non_exhaustive]
 pub enum Test {
     /// It has this value.
     #[prost(bytes = "bytes", tag = "2")]
@@ -80,7 +78,6 @@ enum Write {
 
 /// The result of a [`Transaction`].
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Transacted {
     /// Whether all conditions held.
     pub succeeded: bool,

@@ -10,7 +10,6 @@ use super::{Invocation, Staging, Transaction};
 
 /// An atomic read-modify-write of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Update {
     /// Stores a value, if the condition holds.
     Set {
@@ -53,22 +52,17 @@ pub enum Update {
         needs_space: bool,
     },
     /// See [`ClientOperation::transaction`](crate::ClientOperation::transaction).
-    #[non_exhaustive]
     Transaction(Arc<Transaction>),
     /// See [`ClientOperation::procedure`](crate::ClientOperation::procedure).
-    #[non_exhaustive]
     Procedure(Invocation),
     /// See [`ClientOperation::stage`](crate::ClientOperation::stage).
-    #[non_exhaustive]
     Stage(Arc<Staging>),
     /// A [call](crate::ClientOperation::call) for an interpreter whose id is not 0.
-    #[non_exhaustive]
     InterpreterCall(Invocation),
 }
 
 /// What an update requires of the current value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Condition {
     /// Nothing.
     Always,
@@ -82,7 +76,6 @@ pub enum Condition {
 
 /// When a value expires, by the leader's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Expiry {
     /// A TTL in milliseconds. `None` uses the keyspace's default, and 0 means no expiry.
     Ttl(Option<u64>),
@@ -92,7 +85,6 @@ pub enum Expiry {
 
 /// The value of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Entry {
     /// The value.
     pub value: Bytes,

@@ -14,9 +14,9 @@ use kvorum_journal::{Changes, Cursor, Watch};
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
     ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
-    FailureKind, KeyRange, KeyspaceChange, KeyspaceId, Layout, LayoutMember, NodeId, Now, Page,
-    Record, RequestError, ScanPage, Secret, Shard, ShardConfig, ShardEffect, ShardInput, StoredKey,
-    View, ViewMember,
+    FailureKind, KeyRange, KeyspaceChange, KeyspaceId, KeyspaceOptions, Layout, LayoutMember, Mode,
+    NodeId, Now, Page, Record, RequestError, ScanPage, Secret, Shard, ShardConfig, ShardEffect,
+    ShardInput, StoredKey, View, ViewMember,
 };
 use kvorum_ring::{Partitions, Placement, Replication};
 use tokio::sync::{oneshot, watch};
@@ -354,9 +354,7 @@ impl Principal for OneShard {
 
     fn create(&self, target: Target, _: Instant) -> BoxFuture<'_, Result<KeyspaceId, Failure>> {
         let name = target.storage();
-        let create =
-            KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes: None };
-        change_catalog(KeyspaceChange::Place { create: create.into(), placement: self.placement });
+        change_catalog(KeyspaceChange::create(name, Mode::Strong, self.placement));
         Box::pin(async move { Ok(with_node(|node| node.keyspace(name))) })
     }
 
@@ -392,7 +390,8 @@ impl Principal for OneShard {
         bits: u32,
         _: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>> {
-        change_catalog(KeyspaceChange::SetNotifications { name: target.storage().into(), bits });
+        let options = KeyspaceOptions { notifications: Some(bits), ..KeyspaceOptions::default() };
+        change_catalog(KeyspaceChange::Alter { name: target.storage().into(), options });
         Box::pin(async { Ok(()) })
     }
 }

@@ -14,7 +14,7 @@ use kvorum_frontend::{
 };
 use kvorum_journal::{Changes, Cursor, Range};
 use kvorum_node::{
-    ClientOperation, ClientRequest, ClientResponse, KeyspaceId, Now, Placement, View,
+    ClientOperation, ClientRequest, ClientResponse, ControlInput, KeyspaceId, Now, Placement, View,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -27,7 +27,6 @@ use crate::host::resident::{peak_resident_bytes, resident_bytes};
 use crate::host::{cpu, memory_limit};
 use crate::net::accept::Rejections;
 use crate::report::{ClientsReport, Content, Topic};
-use crate::runtime::control_loop::ControlEvent;
 use crate::runtime::usage::Port;
 use client::ProtocolClient;
 
@@ -86,7 +85,9 @@ impl Host for ProtocolHost {
 
     fn announce_label(&self, name: &'static str, text: String) -> BoxFuture<'_, ()> {
         // Sending fails only when the node is stopping.
-        Box::pin(async move { drop(self.node.control.send(ControlEvent::Label(name, text)).await) })
+        Box::pin(async move {
+            drop(self.node.control.send(ControlInput::Label(name, text).into()).await)
+        })
     }
 
     fn new_database_placement(&self) -> Placement {

@@ -27,7 +27,6 @@ pub(super) fn action_of(request: &ApiRequest) -> Action<'_> {
             Some(Update::Call { .. } | Update::InterpreterCall { .. }) => ("update", Right::Write),
             _ => ("cas", Right::Write),
         },
-        _ => unreachable!("every operation of a front end has a right"),
     };
     let (name, right) = request.acts_as.unwrap_or((name, right));
     Action { target: request.stored_in, ..Action::new(name, right).on_keyspace(&request.keyspace) }

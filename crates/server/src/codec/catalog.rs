@@ -6,8 +6,8 @@ pub(crate) mod ranges;
 use kvorum_journal::Eviction;
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
-    Alteration, Catalog, CatalogChange, CatalogError, Consistency, Conversion, ConversionPhase,
-    Keyspace, KeyspaceChange, KeyspaceId, KeyspaceMode, Mode, Secret, Settings,
+    Catalog, CatalogError, Consistency, Conversion, ConversionPhase, Keyspace, KeyspaceChange,
+    KeyspaceId, KeyspaceOptions, Mode, Secret, Settings,
 };
 use kvorum_quorum::Level;
 use kvorum_redis::Notifications;
@@ -21,10 +21,6 @@ use crate::codec::client::{
 };
 use crate::codec::security::{security_from_wire, security_to_wire};
 
-/// The mode of a strong keyspace. Nodes that predate it reject a catalog that has one, and clients
-/// treat modes as text.
-const STRONG: &str = "strong";
-
 /// Why a message is not a valid keyspace, catalog or catalog change.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BadCatalog {
@@ -37,8 +33,8 @@ pub(crate) enum BadCatalog {
     /// An alteration names a field that cannot be altered.
     #[error(
         "`{0}` cannot be altered; `read`, `write`, `min_read`, `min_write`, `ttl_ms`, \
-         `consistency`, `max_pair_bytes`, `notify_keyspace_events`, `max_size_bytes`, `eviction` \
-         and `max_value_bytes` can"
+         `consistency`, `max_pair_bytes`, `notify_keyspace_events`, `split_size_bytes`, \
+         `max_size_bytes`, `eviction` and `max_value_bytes` can"
     )]
     Field(String),
     /// A new strong keyspace has consistency settings of its own.
@@ -81,15 +77,13 @@ pub(crate) enum BadCatalog {
 
 /// Encodes a keyspace without its replication factor, which belongs to the layout.
 pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Keyspace {
-    let Keyspace { id, name, mode, settings } = keyspace;
-    let mode = if catalog.is_strong(*id) { KeyspaceMode::Strong } else { (*mode).into() };
-    let (mode, version_floor) = (mode.to_string(), catalog.version_floor(*id));
+    let Keyspace { id, name, mode, settings, .. } = keyspace;
     let placement = catalog.placement(*id);
     v1::Keyspace {
         id: id.0,
-        mode,
-        version_floor,
-        // Empty for `key`, so that nodes without placements encode the same state.
+        mode: mode.to_string(),
+        version_floor: catalog.version_floor(*id),
+        // Empty for `key`, so that all versions encode the same state.
         placement: if placement == Placement::Key { String::new() } else { placement.to_string() },
         partition: placement.first_partition().map_or(0, |first| first.0.into()),
         ranges: catalog.ranges(*id).map(|ranges| ranges_to_wire(ranges)),
@@ -113,12 +107,9 @@ fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
         Some(Consistency::Sloppy) if !keyspace.is_sloppy_chosen => None,
         chosen => chosen,
     };
-    Ok(Keyspace {
-        id: KeyspaceId(keyspace.id),
-        mode: if keyspace.mode == STRONG { Mode::Lww } else { keyspace.mode.parse()? },
-        settings: Settings { consistency, ..settings },
-        name: keyspace.name.as_str().into(),
-    })
+    let settings = Settings { consistency, ..settings };
+    let name = keyspace.name.as_str().into();
+    Ok(Keyspace::new(KeyspaceId(keyspace.id), name, keyspace.mode.parse()?, settings))
 }
 
 fn settings_to_wire(name: &str, settings: &Settings) -> v1::Keyspace {
@@ -153,28 +144,36 @@ fn settings_from_wire(keyspace: &v1::Keyspace) -> Result<Settings, BadCatalog> {
     })
 }
 
-/// Decodes a request to create a keyspace. An empty mode selects the default.
-pub(crate) fn creation_from_wire(keyspace: v1::Keyspace) -> Result<KeyspaceChange, BadCatalog> {
-    if keyspace.mode == STRONG {
-        return strong_creation_from_wire(keyspace);
-    }
+/// Decodes the mode and the settings of a new keyspace. An empty mode selects the default.
+pub(crate) fn creation_from_wire(
+    keyspace: &v1::Keyspace,
+) -> Result<(Mode, KeyspaceOptions), BadCatalog> {
     let mode = if keyspace.mode.is_empty() { Mode::default() } else { keyspace.mode.parse()? };
-    let settings = settings_from_wire(&keyspace)?;
-    let change = CatalogChange::Create { name: keyspace.name.into(), mode, settings };
-    Ok(KeyspaceChange::Define { change, pair_bytes: Some(keyspace.max_pair_bytes) })
+    let settings = settings_from_wire(keyspace)?;
+    let request_options = match mode {
+        Mode::Lww | Mode::Causal => settings.into(),
+        Mode::Strong => strong_options(settings)?,
+    };
+    let letters = keyspace.notify_keyspace_events.as_deref();
+    let options = KeyspaceOptions {
+        pair_bytes: Some(keyspace.max_pair_bytes),
+        notifications: letters.map(notifications_from_wire).transpose()?,
+        split_bytes: keyspace.split_size_bytes,
+        cache: cache_from_wire(keyspace)?,
+        ..request_options
+    };
+    Ok((mode, options))
 }
 
 /// Accepts the settings that a strong keyspace has anyway, so that a listed one can be recreated.
-fn strong_creation_from_wire(keyspace: v1::Keyspace) -> Result<KeyspaceChange, BadCatalog> {
-    let Settings { read, write, min_read, min_write, ttl_ms, consistency } =
-        settings_from_wire(&keyspace)?;
+fn strong_options(settings: Settings) -> Result<KeyspaceOptions, BadCatalog> {
+    let Settings { read, write, min_read, min_write, ttl_ms, consistency } = settings;
     let has_level = [read, write].into_iter().flatten().any(|level| level != Level::Quorum);
     let is_sloppy = consistency == Some(Consistency::Sloppy);
     if has_level || is_sloppy || min_read.max(min_write) > 1 {
         return Err(BadCatalog::StrongSettings);
     }
-    let (name, pair_bytes) = (keyspace.name.into(), keyspace.max_pair_bytes);
-    Ok(KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes })
+    Ok(KeyspaceOptions { ttl_ms: Some(ttl_ms), ..KeyspaceOptions::default() })
 }
 
 /// Decodes a request to alter the given fields of a keyspace.
@@ -183,51 +182,34 @@ pub(crate) fn alteration_from_wire(
     fields: &[String],
 ) -> Result<KeyspaceChange, BadCatalog> {
     let settings = settings_from_wire(&keyspace)?;
-    let (mut alteration, mut pair_bytes) = (Alteration::default(), None);
-    let mut notifications = None;
-    let mut split_size = None;
-    let mut cache = CacheSettings::default();
+    let mut options = KeyspaceOptions::default();
     for field in fields {
         match field.as_str() {
-            "read" => alteration.read = Some(settings.read),
-            "write" => alteration.write = Some(settings.write),
-            "min_read" => alteration.min_read = Some(settings.min_read),
-            "min_write" => alteration.min_write = Some(settings.min_write),
-            "ttl_ms" => alteration.ttl_ms = Some(settings.ttl_ms),
-            "consistency" => alteration.consistency = Some(settings.consistency),
-            "max_pair_bytes" => pair_bytes = Some(keyspace.max_pair_bytes),
+            "read" => options.read = Some(settings.read),
+            "write" => options.write = Some(settings.write),
+            "min_read" => options.min_read = Some(settings.min_read),
+            "min_write" => options.min_write = Some(settings.min_write),
+            "ttl_ms" => options.ttl_ms = Some(settings.ttl_ms),
+            "consistency" => options.consistency = Some(settings.consistency),
+            "max_pair_bytes" => options.pair_bytes = Some(keyspace.max_pair_bytes),
             "notify_keyspace_events" => {
-                notifications = Some(keyspace.notify_keyspace_events().to_owned());
+                let bits = notifications_from_wire(keyspace.notify_keyspace_events())?;
+                options.notifications = Some(bits);
             }
-            "split_size_bytes" => split_size = Some(keyspace.split_size_bytes()),
-            "max_size_bytes" => cache.max_size_bytes = Some(keyspace.max_size_bytes()),
-            "max_value_bytes" => cache.max_value_bytes = Some(keyspace.max_value_bytes()),
+            "split_size_bytes" => options.split_bytes = Some(keyspace.split_size_bytes()),
+            "max_size_bytes" => options.cache.max_size_bytes = Some(keyspace.max_size_bytes()),
+            "max_value_bytes" => options.cache.max_value_bytes = Some(keyspace.max_value_bytes()),
             "eviction" => {
-                cache.eviction = Some(cache_from_wire(&keyspace)?.eviction.unwrap_or_default());
+                let eviction = cache_from_wire(&keyspace)?.eviction;
+                options.cache.eviction = Some(eviction.unwrap_or_default());
             }
             _ => return Err(BadCatalog::Field(field.chars().take(64).collect())),
         }
     }
-    let change = CatalogChange::Alter { name: keyspace.name.into(), alteration };
-    let change = with_notifications(KeyspaceChange::Define { change, pair_bytes }, notifications)?;
-    Ok(with_split_size(with_cache(change, cache), split_size))
+    Ok(KeyspaceChange::Alter { name: keyspace.name.into(), options })
 }
 
-pub(crate) fn with_split_size(change: KeyspaceChange, bytes: Option<u64>) -> KeyspaceChange {
-    match bytes {
-        Some(bytes) => KeyspaceChange::WithSplitSize { change: Box::new(change), bytes },
-        None => change,
-    }
-}
-
-pub(crate) fn with_cache(change: KeyspaceChange, settings: CacheSettings) -> KeyspaceChange {
-    if settings == CacheSettings::default() {
-        return change;
-    }
-    KeyspaceChange::WithCache { change: Box::new(change), settings, defaults: Vec::new() }
-}
-
-pub(crate) fn cache_from_wire(keyspace: &v1::Keyspace) -> Result<CacheSettings, BadCatalog> {
+fn cache_from_wire(keyspace: &v1::Keyspace) -> Result<CacheSettings, BadCatalog> {
     let mut settings = CacheSettings::default();
     settings.max_size_bytes = keyspace.max_size_bytes;
     settings.max_value_bytes = keyspace.max_value_bytes;
@@ -247,15 +229,10 @@ pub(crate) fn cache_to_wire(settings: CacheSettings, keyspace: v1::Keyspace) -> 
     }
 }
 
-/// Adds a request's `notify_keyspace_events`, if it has any, to a creation or alteration.
-pub(crate) fn with_notifications(
-    change: KeyspaceChange,
-    letters: Option<String>,
-) -> Result<KeyspaceChange, BadCatalog> {
-    let Some(letters) = letters else { return Ok(change) };
+fn notifications_from_wire(letters: &str) -> Result<u32, BadCatalog> {
     let notifications = Notifications::parse(letters.as_bytes())
         .map_err(|_| BadCatalog::Notifications(letters.chars().take(64).collect()))?;
-    Ok(KeyspaceChange::WithNotifications { change: Box::new(change), bits: notifications.bits() })
+    Ok(notifications.bits())
 }
 
 pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
@@ -316,11 +293,10 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     let all = || catalog.keyspaces.iter().map(|it| (KeyspaceId(it.id), it));
     let storage_ids = all().filter_map(|(id, it)| Some((id, KeyspaceId(it.storage_id?))));
     let limits = all().filter_map(|(id, it)| Some((id, it.max_pair_bytes?)));
-    let strong = all().filter(|(_, it)| it.mode == STRONG).map(|(id, _)| id);
     let keyspaces = all().map(|(_, it)| keyspace_from_wire(it)).collect::<Result<_, _>>()?;
     let decoded = Catalog::from_parts(catalog.version, secret, catalog.next_id, keyspaces)?;
     let floors = all().map(|(id, it)| (id, it.version_floor));
-    let decoded = decoded.with_strong(strong)?.with_version_floors(floors)?;
+    let decoded = decoded.with_version_floors(floors)?;
     let last_backup = catalog.last_backup.as_ref().map(backup_from_wire).transpose()?;
     let decoded = decoded.with_last_backup(last_backup);
     let decoded = decoded.with_security(security_from_wire(catalog.security)?.into());
@@ -391,22 +367,24 @@ mod tests {
     }
 
     fn strong() -> v1::Keyspace {
-        v1::Keyspace { name: "bank".to_owned(), mode: STRONG.to_owned(), ..v1::Keyspace::default() }
+        v1::Keyspace {
+            name: "bank".to_owned(),
+            mode: "strong".to_owned(),
+            ..v1::Keyspace::default()
+        }
     }
 
     fn catalog() -> Catalog {
         let founded = Catalog::found(Secret([8; 32]));
-        let create = |name: &str, mode, settings| CatalogChange::Create {
-            name: name.into(),
-            mode,
-            settings,
+        let create = |name, mode, settings: Settings| {
+            KeyspaceChange::create_with(name, mode, Placement::Key, settings.into())
         };
-        let (catalog, _) =
-            founded.changed(&create("plain", Mode::Lww, Settings::default())).unwrap();
-        let (catalog, _) = catalog.changed(&create("carts", Mode::Causal, settings())).unwrap();
+        let (catalog, _) = founded.apply(&create("plain", Mode::Lww, Settings::default())).unwrap();
+        let (catalog, _) = catalog.apply(&create("carts", Mode::Causal, settings())).unwrap();
         let (catalog, _) =
             catalog.apply(&KeyspaceChange::Truncate { names: vec!["carts".into()] }).unwrap();
-        let (catalog, _) = catalog.apply(&creation_from_wire(strong()).unwrap()).unwrap();
+        let (catalog, _) =
+            catalog.apply(&KeyspaceChange::create("bank", Mode::Strong, Placement::Key)).unwrap();
         let raise = KeyspaceChange::RaiseVersionFloor { name: "bank".into(), version: 7 << 16 };
         let backup = kvorum_node::BackupRecord::new("b-1", 5, 6).ok();
         let catalog = catalog.apply(&raise).unwrap().0.with_last_backup(backup);
@@ -417,7 +395,7 @@ mod tests {
         let catalog = catalog.with_notifications("bank", 5).unwrap();
         let convert = KeyspaceChange::Convert { name: "carts".into(), placement: Placement::Tag };
         let (catalog, _) = catalog.apply(&convert).unwrap();
-        catalog.changed(&CatalogChange::Drop { name: "plain".into() }).unwrap().0
+        catalog.apply(&KeyspaceChange::Drop { name: "plain".into() }).unwrap().0
     }
 
     #[test]
@@ -446,9 +424,13 @@ mod tests {
             partitions: vec![7, 2, 7],
             versions: vec![0, 9, 0],
         };
-        let ranges = ranges_from_wire(Some(&ranges)).unwrap().into();
-        let create = creation_from_wire(v1::Keyspace { name: "split".into(), ..strong() }).unwrap();
-        let change = KeyspaceChange::PlaceInRanges { create: create.into(), ranges };
+        let change = KeyspaceChange::Create {
+            name: "split".into(),
+            mode: Mode::Strong,
+            placement: Placement::Range(PartitionId(7)),
+            ranges: Some(ranges_from_wire(Some(&ranges)).unwrap().into()),
+            options: KeyspaceOptions::default(),
+        };
         let (catalog, _) = catalog().apply(&change).unwrap();
         assert_eq!(catalog_from_wire(catalog_to_wire(&catalog)).unwrap(), catalog);
         let truncate = KeyspaceChange::Truncate { names: vec!["split".into()] };
@@ -513,21 +495,21 @@ mod tests {
         let mode = alteration_from_wire(keyspace.clone(), &["mode".to_owned()]);
         assert!(matches!(mode, Err(BadCatalog::Field(field)) if field == "mode"));
         let unknown = v1::Keyspace { mode: "unknown".to_owned(), ..keyspace };
-        assert!(matches!(creation_from_wire(unknown), Err(BadCatalog::Catalog(_))));
+        assert!(matches!(creation_from_wire(&unknown), Err(BadCatalog::Catalog(_))));
     }
 
     #[test]
     fn a_strong_keyspace_accepts_only_the_settings_that_it_is_listed_with() {
         let listed = catalog_to_wire(&catalog()).keyspaces.pop().unwrap();
-        assert_eq!((&*listed.mode, listed.consistency()), (STRONG, v1::Consistency::Strict));
-        assert_eq!(creation_from_wire(listed).unwrap(), creation_from_wire(strong()).unwrap());
+        assert_eq!((&*listed.mode, listed.consistency()), ("strong", v1::Consistency::Strict));
+        assert_eq!(creation_from_wire(&listed).unwrap(), creation_from_wire(&strong()).unwrap());
         for keyspace in [
             v1::Keyspace { read: Some(level_to_wire(Level::One)), ..strong() },
             v1::Keyspace { write: Some(level_to_wire(Level::All)), ..strong() },
             v1::Keyspace { min_write: 2, ..strong() },
             v1::Keyspace { consistency: v1::Consistency::Sloppy.into(), ..strong() },
         ] {
-            assert!(matches!(creation_from_wire(keyspace), Err(BadCatalog::StrongSettings)));
+            assert!(matches!(creation_from_wire(&keyspace), Err(BadCatalog::StrongSettings)));
         }
     }
 }

@@ -9,7 +9,6 @@ use super::validate::{parse as parse_value, setting};
 
 /// What the console shows to a client without credentials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ConsoleMode {
     /// The state of the cluster, if `anonymous` may monitor it, but no keys or values.
     #[default]
@@ -22,7 +21,6 @@ pub enum ConsoleMode {
 
 /// The settings of the web console.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ConsoleSettings {
     /// What a client without credentials sees.
     pub mode: ConsoleMode,

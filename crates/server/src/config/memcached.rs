@@ -3,19 +3,18 @@
 use std::net::SocketAddr;
 
 use kvorum_memcached::{DEFAULT_KEYSPACE, LISTEN_KEY, Memcached};
-use kvorum_node::{Catalog, CatalogError, KeyspaceChange};
+use kvorum_node::{Catalog, CatalogError, KeyspaceChange, Mode, Placement};
 
+use super::Config;
 use super::error::{Result, invalid};
 use super::layers::Settings;
 use super::redis::{self, overlap};
 use super::validate::{self, address};
-use super::{Config, Validated};
 
 const USUAL_PORT: u16 = 11211;
 
 /// The settings of the memcached port. By default it is off.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MemcachedSettings {
     /// The listen address.
     pub listen: Option<SocketAddr>,
@@ -23,7 +22,7 @@ pub struct MemcachedSettings {
     pub keyspace: Option<String>,
 }
 
-impl Validated {
+impl Config {
     pub(crate) fn memcached_protocol(&self) -> Memcached {
         Memcached::new(self.memcached.listen, self.memcached.keyspace.clone())
     }
@@ -31,8 +30,7 @@ impl Validated {
 
 pub(super) fn parse(settings: &Settings, config: &Config) -> Result<MemcachedSettings> {
     let keyspace = validate::parse(settings, "memcached-keyspace", |name| {
-        let create =
-            KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes: None };
+        let create = KeyspaceChange::create(name, Mode::Strong, Placement::Key);
         match Catalog::default().apply(&create) {
             // The default keyspace is never strong.
             Err(CatalogError::BadName { .. } | CatalogError::Exists { .. }) => None,

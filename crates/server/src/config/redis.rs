@@ -10,10 +10,10 @@ use kvorum_redis_leader::Database;
 use kvorum_redis_port::{Redis, RedisPort, SCRIPT_TIMEOUT};
 use kvorum_ring::{PartitionId, Placement};
 
+use super::Config;
 use super::error::{Result, invalid};
 use super::layers::Settings;
 use super::validate::{self, address, switch};
-use super::{Config, Validated};
 
 /// The request of a script ends after five minutes.
 const SCRIPT_TIMEOUTS: RangeInclusive<Duration> =
@@ -21,7 +21,6 @@ const SCRIPT_TIMEOUTS: RangeInclusive<Duration> =
 
 /// The settings of the Redis protocol. By default it is off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RedisSettings {
     /// The listen address for Redis clients.
     pub listen: Option<SocketAddr>,
@@ -65,7 +64,7 @@ impl RedisSettings {
     }
 }
 
-impl Validated {
+impl Config {
     pub(crate) fn redis_protocol(&self) -> Redis {
         let mut given = self.redis;
         let mut listens = BTreeMap::new();

@@ -69,7 +69,7 @@ mod tests {
     fn debug(settings: &Settings) -> String {
         // The redacted text has the origins, which differ.
         let redacted = String::new();
-        format!("{:?}", crate::config::Validated { redacted, ..settings.validate().unwrap() })
+        format!("{:?}", crate::config::Config { redacted, ..settings.validate().unwrap() })
     }
 
     fn fed_back(settings: &Settings) -> Settings {

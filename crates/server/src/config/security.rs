@@ -9,7 +9,6 @@ use super::validate::{path, switch};
 
 /// The settings for protected mode, TLS and the audit log. The default has only protected mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SecuritySettings {
     /// Whether other machines need a credential.
     pub protection: Protection,
@@ -36,7 +35,6 @@ pub enum Protection {
 
 /// Where a certificate and its private key are.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CertificateSource {
     /// A directory, with the file names of `kvctl cert create`, cert-manager or certbot.
     Dir(PathBuf),
@@ -51,7 +49,6 @@ pub enum CertificateSource {
 
 /// The PEM files for mutual TLS between nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PeerTlsFiles {
     /// This node's certificate, with any intermediates.
     pub cert: PathBuf,

@@ -1,7 +1,6 @@
 //! Parses settings into a valid configuration. Each value is parsed once, here. An error gives the
 //! value's origin and the allowed values.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
@@ -11,22 +10,18 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
-use kvorum_redis_port::RedisPort;
 use kvorum_ring::{MAX_WEIGHT, Partitions, Replication};
 use tracing_subscriber::EnvFilter;
 
 use super::address::{self, Advice};
-use super::console::{self, ConsoleSettings};
+use super::console::{self};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Source, Value, parse_switch};
 use super::memcached::{self, MemcachedSettings};
 use super::redis::{self, RedisSettings};
-use super::security::{self, SecuritySettings};
+use super::security::{self};
 use super::table::Setting;
-use super::{
-    Config, DEFAULT_GC_GRACE, DEFAULT_SLOW_REQUEST, PAIR_BYTES_RANGE, Plan, Tuning, VerifySettings,
-    is_loopback, is_name,
-};
+use super::{Config, PAIR_BYTES_RANGE, PEER_PROTOCOLS, Plan, VerifySettings, is_loopback, is_name};
 
 /// The default ports.
 pub(super) const CLIENT_PORT: u16 = 7400;
@@ -41,99 +36,18 @@ const GC_GRACE_RANGE: RangeInclusive<Duration> =
 const VERIFY_INTERVAL_RANGE: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(365 * 24 * 60 * 60);
 
-/// All settings of a node: the result of [`Settings::validate`], or a [`Config`] with defaults.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Validated {
-    /// The node's configuration.
-    pub config: Config,
-    /// Its rate limits and join mode.
-    pub tuning: Tuning,
-    /// The minimum age of a tombstone before it is purged.
-    pub gc_grace: Duration,
-    /// The settings for protected mode, TLS and the audit log.
-    pub security: SecuritySettings,
-    /// The settings of the Redis protocol.
-    pub redis: RedisSettings,
-    /// The settings of the memcached port.
-    pub memcached: MemcachedSettings,
-    /// The settings of the web console.
-    pub console: ConsoleSettings,
-    /// Client requests that take at least this long are logged; `None` logs none.
-    pub slow_request: Option<Duration>,
-    /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
-    pub log_filter: String,
-    /// Whether to log JSON instead of text.
-    pub log_json: bool,
-    pub(crate) verify: VerifySettings,
-    pub(crate) redis_advertise: BTreeMap<RedisPort, String>,
-    pub(crate) redis_master_names: BTreeMap<String, u8>,
-    /// All settings as TOML, without secrets, for diagnostics.
-    pub(crate) redacted: String,
-    /// Whether the client port's address comes from the route to the seeds.
-    pub(crate) is_listen_detected: bool,
-    /// Whether this node may bootstrap a cluster although no other node is in contact.
-    pub(crate) may_bootstrap_alone: bool,
-}
-
-impl From<Config> for Validated {
-    fn from(config: Config) -> Self {
-        Self {
-            config,
-            tuning: Tuning::default(),
-            gc_grace: DEFAULT_GC_GRACE,
-            verify: VerifySettings::default(),
-            security: SecuritySettings::default(),
-            redis: RedisSettings::default(),
-            memcached: MemcachedSettings::default(),
-            redis_advertise: BTreeMap::new(),
-            redis_master_names: BTreeMap::new(),
-            console: ConsoleSettings::default(),
-            slow_request: Some(DEFAULT_SLOW_REQUEST),
-            log_filter: "info".into(),
-            log_json: false,
-            redacted: "# This node is embedded in a program, which has configured it.\n".into(),
-            is_listen_detected: false,
-            may_bootstrap_alone: true,
-        }
-    }
-}
-
 impl Settings {
     /// Parses every setting, and resolves the listen addresses.
     ///
     /// # Errors
     /// The first value that is not allowed, with its origin.
-    pub fn validate(&self) -> Result<Validated> {
+    pub fn validate(&self) -> Result<Config> {
         refuse_months(self)?;
-        let formats = [("text", false), ("json", true)];
-        let log_filter = parse(self, "log", filter)?;
-        let log_json = parse(self, "log-format", |text| one_of(&formats, text))?;
-        let config = config(self)?;
-        Ok(Validated {
-            log_filter,
-            log_json,
-            redacted: self.to_redacted_toml(),
-            is_listen_detected: value(self, "listen")?.source == Source::Seeds,
-            may_bootstrap_alone: is_loopback(config.peer_listen)
-                || self.given(setting("initial-nodes")).is_some(),
-            redis: redis::parse(self, &config)?,
-            memcached: memcached::parse(self, &config)?,
-            redis_advertise: redis::advertised(self)?,
-            redis_master_names: redis::master_names(self)?,
-            console: console::parse(self)?,
-            config,
-            tuning: tuning(self)?,
-            verify: verify(self)?,
-            security: security::parse(self)?,
-            slow_request: parse(self, "slow-request", |text| match text {
-                "off" => Some(None),
-                _ => humantime::parse_duration(text).ok().map(Some),
-            })?,
-            gc_grace: parse(self, "gc-grace", |text| {
-                humantime::parse_duration(text).ok().filter(|grace| GC_GRACE_RANGE.contains(grace))
-            })?,
-        })
+        let mut config = without_protocols(self)?;
+        // The ports of the protocols have defaults that depend on the other addresses.
+        config.redis = redis::parse(self, &config)?;
+        config.memcached = memcached::parse(self, &config)?;
+        Ok(config)
     }
 }
 
@@ -149,7 +63,9 @@ fn refuse_months(settings: &Settings) -> Result<()> {
     Ok(())
 }
 
-fn config(settings: &Settings) -> Result<Config> {
+fn without_protocols(settings: &Settings) -> Result<Config> {
+    let formats = [("text", false), ("json", true)];
+    let rate = |text: &str| size(text).filter(|bytes| *bytes >= 1 << 10);
     let engines =
         [("lsm", EngineKind::Lsm), ("sled", EngineKind::Sled), ("memory", EngineKind::Memory)];
     let durabilities = [
@@ -161,16 +77,13 @@ fn config(settings: &Settings) -> Result<Config> {
     let peer_advertise = advertised(settings, "peer-advertise", PEER_PORT)?;
     let initial_nodes =
         parse_given(settings, "initial-nodes", |text| number(text).filter(|nodes| *nodes > 0))?;
+    let peer_listen =
+        listen(settings, ("peer-listen", PEER_PORT), "peer-advertise", peer_advertise.as_ref())?;
     Ok(Config {
         name: parse(settings, "name", word)?,
         data_dir: parse(settings, "data-dir", |text| (!text.is_empty()).then(|| text.into()))?,
         listen: listen(settings, ("listen", CLIENT_PORT), "advertise", advertise.as_ref())?,
-        peer_listen: listen(
-            settings,
-            ("peer-listen", PEER_PORT),
-            "peer-advertise",
-            peer_advertise.as_ref(),
-        )?,
+        peer_listen,
         http_listen: address(settings, "http-listen", HTTP_PORT)?,
         advertise,
         peer_advertise,
@@ -199,15 +112,30 @@ fn config(settings: &Settings) -> Result<Config> {
         shards: parse(settings, "shards", |text| {
             number(text).filter(|shards| (1..=256).contains(shards))
         })?,
+        repair_rate: parse_given(settings, "repair-rate", rate)?,
+        transfer_rate: parse_given(settings, "transfer-rate", rate)?,
+        joins: parse(settings, "join", |text| one_of(&[("auto", true), ("manual", false)], text))?,
+        peer_protocols: PEER_PROTOCOLS,
+        gc_grace: parse(settings, "gc-grace", |text| {
+            humantime::parse_duration(text).ok().filter(|grace| GC_GRACE_RANGE.contains(grace))
+        })?,
+        security: security::parse(settings)?,
+        redis: RedisSettings::default(),
+        memcached: MemcachedSettings::default(),
+        console: console::parse(settings)?,
+        slow_request: parse(settings, "slow-request", |text| match text {
+            "off" => Some(None),
+            _ => humantime::parse_duration(text).ok().map(Some),
+        })?,
+        log_filter: parse(settings, "log", filter)?,
+        log_json: parse(settings, "log-format", |text| one_of(&formats, text))?,
+        verify: verify(settings)?,
+        redis_advertise: redis::advertised(settings)?,
+        redis_master_names: redis::master_names(settings)?,
+        redacted: settings.to_redacted_toml(),
+        is_listen_detected: value(settings, "listen")?.source == Source::Seeds,
+        may_bootstrap_alone: is_loopback(peer_listen) || initial_nodes.is_some(),
     })
-}
-
-fn tuning(settings: &Settings) -> Result<Tuning> {
-    let rate = |text: &str| size(text).filter(|bytes| *bytes >= 1 << 10);
-    let repair_rate = parse_given(settings, "repair-rate", rate)?;
-    let transfer_rate = parse_given(settings, "transfer-rate", rate)?;
-    let joins = parse(settings, "join", |text| one_of(&[("auto", true), ("manual", false)], text))?;
-    Ok(Tuning { repair_rate, transfer_rate, joins, ..Tuning::default() })
 }
 
 fn verify(settings: &Settings) -> Result<VerifySettings> {

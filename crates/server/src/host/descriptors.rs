@@ -10,7 +10,7 @@ use std::os::fd::{AsFd, AsRawFd, RawFd};
 use tokio::net::TcpStream;
 
 /// A limit below this is considered low: a busy node has thousands of connections and tables.
-pub const FEW: u64 = 4096;
+pub(crate) const FEW: u64 = 4096;
 
 /// Divisor for the part of the limit that is reserved for the store, clamped to `STORE`.
 const STORE_DIVISOR: u64 = 4;
@@ -75,7 +75,7 @@ pub(crate) fn open_tables(limit: u64) -> usize {
 
 /// The open-file limit of this process.
 #[must_use]
-pub fn limit() -> u64 {
+pub(crate) fn limit() -> u64 {
     rustix::process::getrlimit(rustix::process::Resource::Nofile)
         .current
         .unwrap_or(RawFd::MAX as u64)

@@ -12,7 +12,7 @@ const LIMITS_V2: &[&str] = &["memory.max", "memory.high"];
 
 /// The available memory in bytes: the machine's memory, or the container's limit if that is lower.
 #[must_use]
-pub fn available() -> u64 {
+pub(crate) fn available() -> u64 {
     let machine = physical_memory();
     container(Path::new("/")).map_or(machine, |limit| limit.min(machine))
 }

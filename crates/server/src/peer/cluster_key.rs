@@ -26,7 +26,6 @@ impl fmt::Debug for ClusterKey {
 
 /// Why a cluster key file is invalid. Errors never include the file's content.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ClusterKeyError {
     /// The file cannot be read.
     #[error(

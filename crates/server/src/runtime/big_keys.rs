@@ -15,11 +15,11 @@ use tokio::sync::watch;
 use self::tracker::Tracker;
 use super::control_loop::Snapshot;
 use crate::codec::opaque::{decode_keys, encode_keys};
-use crate::engine::Engine;
 use crate::host::clock::Clock;
 use crate::report::{BigKey, choose_big_keys};
 use crate::storage::bounded_file;
 use crate::storage::data_dir::replace_in;
+use kvorum_engine::Engine;
 
 const FILE: &str = "big-keys.cache";
 const MAX_FILE_BYTES: u64 = 64 << 20;

@@ -14,7 +14,6 @@ use kvorum_node::control::{Note, ProblemKind};
 use kvorum_node::{Address, Control, ControlEffect, ControlInput, NodeId, ShardInput};
 use tokio::sync::{mpsc, watch};
 
-use crate::engine::Engine;
 use crate::host::clock::{Clock, VerifiedClock};
 use crate::peer::control_lane::{ControlConnections, SeedWatch};
 use crate::peer::credentials::PeerCredentials;
@@ -30,6 +29,7 @@ use crate::storage::data_dir::{DataDirError, Run};
 use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
 use crate::storage::split_brain;
+use kvorum_engine::Engine;
 
 use log::log;
 pub(crate) use messages::{ControlEvent, RepairChange, RepairStatus, Snapshot};
@@ -99,10 +99,10 @@ impl ControlLoop {
                         control.handle(self.clock.now(), input, &mut effects);
                     }
                     Received::Reports(reports) => {
-                        control.handle_reports(self.clock.now(), *reports, &mut effects);
+                        control.handle(self.clock.now(), ControlInput::Reported(reports), &mut effects);
                     }
                     Received::GcReport(report) => {
-                        control.handle_gc_report(self.clock.now(), report, &mut effects);
+                        control.handle(self.clock.now(), ControlInput::GcReport(report), &mut effects);
                     }
                     Received::VerifyReport(report) => {
                         let rates = self.verify_rate.update(report.shard.0.into(), report.due > 0);
@@ -114,7 +114,7 @@ impl ControlLoop {
                             log::divergence(&self.snapshot.borrow().view, &found);
                         }
                     }
-                    Received::ConversionReport(report) => control.handle_conversion_report(report),
+                    Received::ConversionReport(report) => { let input = ControlInput::ConversionReport(report); control.handle(self.clock.now(), input, &mut effects); }
                     Received::HistoryReport(report) => {
                         let copies = control.handle_history_report(report).into();
                         self.snapshot.send_modify(|snapshot| snapshot.journal_copies = copies);
@@ -125,7 +125,8 @@ impl ControlLoop {
                     let now = self.clock.now();
                     let waited = self.engine.log_wait();
                     let log_call = waited.map(|waited| now.elapsed.saturating_sub(waited));
-                    control.observe_disk(now, self.disk.waiting_since(log_call));
+                    let wait = ControlInput::DiskWait(self.disk.waiting_since(log_call));
+                    control.handle(now, wait, &mut effects);
                     control.handle_timeout(self.clock.now(), &mut effects);
                 }
                 _ = store_size.tick() => {
@@ -156,14 +157,10 @@ impl ControlLoop {
             ControlEvent::Propose { reply, .. } if reply.is_closed() => {}
             ControlEvent::Propose { proposal, timeout, reply } => {
                 let ticket = self.changes.start(reply);
-                control.propose(self.clock.now(), ticket, *proposal, timeout, effects);
+                let input = ControlInput::Propose { ticket, proposal, timeout };
+                control.handle(self.clock.now(), input, effects);
             }
-            ControlEvent::Label(name, text) => control.announce_label(name, &text),
-            ControlEvent::Usage(unit, usage) => control.announce_usage(unit, usage),
-            ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),
-            ControlEvent::SeedResolved { seed, addresses } => {
-                control.seed_resolved(self.clock.now(), seed, addresses, effects);
-            }
+            ControlEvent::Input(input) => control.handle(self.clock.now(), *input, effects),
             ControlEvent::PlanNodes { change, reply } => {
                 drop(reply.send(control.plan_layout(&change)));
             }

@@ -15,11 +15,11 @@ use kvorum_node::{
     KeyRange, Op, Page, Rows, ScanPage, ScanSince, ShardInput, StoreError, StoredKey,
 };
 
-use crate::engine::Engine;
 use crate::host::clock::Clock;
 use crate::runtime::disk_progress::DiskProgress;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::saved_trees::Savepoints;
+use kvorum_engine::Engine;
 use threads::Threads;
 
 /// The ratio between the most threads for gets, and for scans.
@@ -154,7 +154,7 @@ fn run(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::MemoryEngine;
+    use kvorum_engine::MemoryEngine;
     use kvorum_node::KeyspaceId;
     use kvorum_ring::PartitionId;
 

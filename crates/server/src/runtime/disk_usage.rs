@@ -11,11 +11,11 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use super::control_loop::Snapshot;
-use crate::engine::Engine;
 use crate::host::clock::Clock;
 use crate::report::{DISK_STEP_MS, DiskParts, DiskPoint, DiskReport, MAX_STEPS, NodeDisk};
 use crate::storage::disk_parts::{Contents, Files, divide};
 use crate::storage::disk_space::DiskSpace;
+use kvorum_engine::Engine;
 
 const INTERVAL: Duration = Duration::from_millis(DISK_STEP_MS);
 /// The pause after a measurement is this many times as long, within these bounds.

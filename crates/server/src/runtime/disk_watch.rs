@@ -8,9 +8,9 @@ use std::time::Duration;
 use kvorum_node::{ControlInput, ShardInput};
 use tokio::sync::mpsc;
 
-use crate::engine::Engine;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::{DiskSpace, Level, Reading};
+use kvorum_engine::Engine;
 
 /// The polling interval. Writes that use up their budget cause an earlier reading.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use kvorum_node::Catalog;
 use kvorum_node::control::UsageUnit;
+use kvorum_node::{Catalog, ControlInput};
 use tokio::sync::{mpsc, watch};
 
-use crate::engine::Engine;
 use crate::runtime::control_loop::{ControlEvent, Snapshot};
 use crate::runtime::usage::Usage;
 use crate::storage::sizes::partition_usage;
+use kvorum_engine::Engine;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
@@ -44,7 +44,7 @@ pub(crate) async fn measure(
             if let Some(partitions) = partitions {
                 announced_at = Some(Instant::now());
                 measured_for = state;
-                drop(control.send(ControlEvent::Usage(UsageUnit::Bytes, partitions)).await);
+                drop(control.send(ControlInput::Usage(UsageUnit::Bytes, partitions).into()).await);
             }
         } else {
             drop(engine);

@@ -124,8 +124,9 @@ impl LoadMeter {
 
 #[cfg(test)]
 mod tests {
+    use kvorum_engine::Shares;
+
     use super::*;
-    use crate::memory::Shares;
 
     #[tokio::test]
     async fn load_reflects_the_probe_results() {

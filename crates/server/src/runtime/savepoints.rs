@@ -10,10 +10,10 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use crate::engine::Engine;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::saved_trees::Savepoints;
+use kvorum_engine::Engine;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a savepoint is this, and the time to write its size at that rate.

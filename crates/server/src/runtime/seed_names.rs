@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use kvorum_node::Address;
+use kvorum_node::{Address, ControlInput};
 use tokio::sync::{mpsc, watch};
 
 use crate::runtime::control_loop::{ControlEvent, Snapshot};
@@ -32,7 +32,8 @@ pub(crate) async fn resolve(
             && let Ok(found) = tokio::net::lookup_host(seed.to_string()).await
         {
             let addresses = found.map(|address| address.to_string().into()).collect();
-            let event = ControlEvent::SeedResolved { seed: Address::clone(&seed), addresses };
+            let event =
+                ControlInput::SeedResolved { seed: Address::clone(&seed), addresses }.into();
             if control.send(event).await.is_err() {
                 return;
             }

@@ -22,7 +22,6 @@ use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
 
 use super::big_keys::BigKeys;
-use crate::engine::{Engine, Submitted, TryGet};
 use crate::host::clock::Clock;
 use crate::peer::credentials::PeerCredentials;
 use crate::runtime::control_inbox::ReportSlots;
@@ -30,6 +29,7 @@ use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
+use kvorum_engine::{Engine, Submitted, TryGet};
 use next_batch::NextBatch;
 use peers::Peers;
 use saving::Saving;
@@ -375,7 +375,6 @@ impl ShardLoop {
                 ShardEffect::HistoryReport(report) => {
                     self.shared.reports.set_history(self.index.0.into(), report);
                 }
-                _ => unreachable!("a shard has only the effects that its options enable"),
             }
         }
         self.effects = effects;

@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 use kvorum_node::StoreError;
 use tokio::sync::{Mutex, Semaphore, oneshot};
 
-use crate::engine::Engine;
 use crate::storage::saved_trees::Savepoints;
+use kvorum_engine::Engine;
 
 /// The maximum number of requests that are running or waiting.
 const MAX_REQUESTS: usize = 4;
@@ -73,7 +73,7 @@ fn compact(engine: &Weak<dyn Engine>, savepoints: &Savepoints) -> Result<Compact
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::MemoryEngine;
+    use kvorum_engine::MemoryEngine;
 
     #[tokio::test]
     async fn requests_are_bounded_and_a_finished_or_withdrawn_one_makes_room() {

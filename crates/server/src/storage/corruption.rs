@@ -14,10 +14,10 @@ use kvorum_node::{Layout, NodeId};
 use kvorum_ring::PartitionId;
 use tokio::sync::watch;
 
-use crate::engine::Damage;
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::data_loss;
 use crate::storage::store_failure::ReopenBackoff;
+use kvorum_engine::Damage;
 
 /// The retry interval when the identity cannot be saved, or no other node has the data yet.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);

@@ -75,7 +75,6 @@ const CHECKSUM: usize = 16;
 
 /// Why a data directory cannot be used. Each message suggests a remedy.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum DataDirError {
     /// The directory cannot be created, read or written. The cause is the error's source.
     #[error("cannot {what} {path} (check the path, its permissions and free disk space)")]

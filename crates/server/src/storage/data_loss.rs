@@ -14,8 +14,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::engine::{Durability, EngineKind};
 use crate::storage::data_dir::{DataDirError, Identity, replace_in};
+use kvorum_engine::{Durability, EngineKind};
 
 /// The name of the marker file in the store's directory.
 const MARKER: &str = "STORE-ID";

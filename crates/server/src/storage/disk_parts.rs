@@ -11,8 +11,8 @@ use kvorum_engine::Space;
 use kvorum_journal::ENTRY_PREFIX;
 use kvorum_node::{HINTS_KEYSPACE, KeyRange, KeyspaceId, Placement, View};
 
-use crate::engine::Engine;
 use crate::report::{DiskParts, NodeDisk};
+use kvorum_engine::Engine;
 
 /// Each journal costs two lookups in the index of a table. The entries of further ones count as
 /// live data.

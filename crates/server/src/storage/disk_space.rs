@@ -7,8 +7,9 @@
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use kvorum_engine::Shares;
+
 use super::write_budget::WriteBudget;
-use crate::memory::Shares;
 
 /// The reserve, in memtables. It covers three that await a flush, their logs, the output of two
 /// compactions before their inputs are deleted, writes in flight, and tombstones.

@@ -13,7 +13,7 @@ use kvorum_node::{Catalog, ConversionPhase, KeyRange};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::engine::Engine;
+use kvorum_engine::Engine;
 
 /// The delay before a second deletion pass. By then, writes that were in flight during the change
 /// have left the shards' logs. Anything later stays hidden, and is deleted by the next pass.
@@ -96,14 +96,13 @@ fn keys_of(ids: &RangeInclusive<u32>) -> KeyRange {
 #[cfg(test)]
 mod tests {
     use kvorum_node::{
-        ActorId, CatalogChange, KeyspaceChange, KeyspaceId, LogSeq, Mode, Record, Secret,
-        ShardIndex, StoredKey,
+        ActorId, KeyspaceChange, KeyspaceId, LogSeq, Mode, Record, Secret, ShardIndex, StoredKey,
     };
-    use kvorum_ring::PartitionId;
+    use kvorum_ring::{PartitionId, Placement};
     use kvorum_vclock::{Dot, Timestamp};
 
     use super::*;
-    use crate::engine::{Batch, MemoryEngine};
+    use kvorum_engine::{Batch, MemoryEngine};
 
     fn key(keyspace: KeyspaceId) -> StoredKey {
         StoredKey::new(keyspace, PartitionId(1), b"key")
@@ -133,12 +132,8 @@ mod tests {
 
     fn catalog() -> Catalog {
         let founded = Catalog::found(Secret([1; 32]));
-        let create = |name: &str| CatalogChange::Create {
-            name: name.into(),
-            mode: Mode::Lww,
-            settings: Default::default(),
-        };
-        founded.changed(&create("first")).unwrap().0.changed(&create("second")).unwrap().0
+        let create = |name: &str| KeyspaceChange::create(name, Mode::Lww, Placement::Key);
+        founded.apply(&create("first")).unwrap().0.apply(&create("second")).unwrap().0
     }
 
     #[tokio::test]
@@ -151,7 +146,7 @@ mod tests {
         let mut before = DroppedData::new(Arc::clone(&engine));
         before.on_catalog(&Catalog::default());
         before.on_catalog(&catalog());
-        let dropped = catalog().changed(&CatalogChange::Drop { name: "first".into() }).unwrap().0;
+        let dropped = catalog().apply(&KeyspaceChange::Drop { name: "first".into() }).unwrap().0;
         before.on_catalog(&dropped);
         until_gone(&*engine, first).await;
         // The process crashes and leaves data behind.

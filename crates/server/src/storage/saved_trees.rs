@@ -11,10 +11,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use bytes::Bytes;
 use kvorum_node::{Savepoint, StoreError};
 
-use crate::engine::Engine;
 use crate::storage::bounded_file;
 use crate::storage::data_dir::{DataDir, replace_in};
 use crate::storage::disk_space::Reading;
+use kvorum_engine::Engine;
 
 const NAME: &str = "trees.cache";
 /// The temporary file of [`replace_in`].
@@ -170,7 +170,7 @@ mod tests {
     fn a_discard_removes_the_savepoint_and_the_one_that_is_being_collected() {
         let temp = tempfile::tempdir().unwrap();
         let data_dir = Arc::new(DataDir::open(temp.path()).unwrap());
-        let engine = crate::engine::MemoryEngine::default();
+        let engine = kvorum_engine::MemoryEngine::default();
         let savepoint = Savepoint::new(&kvorum_node::Openings::new(None, 1, 0), Vec::new());
         let savepoints = Savepoints::new(&data_dir);
         savepoints.begin();

@@ -8,8 +8,8 @@ use std::time::Duration;
 use kvorum_node::StoreError;
 use tokio::sync::watch;
 
-use crate::engine::{Checked, Engine};
 use crate::storage::corruption::CorruptTables;
+use kvorum_engine::{Checked, Engine};
 
 /// The read rate limit, which leaves disk bandwidth for requests.
 const BYTES_PER_SECOND: f64 = 64e6;
@@ -69,13 +69,13 @@ impl Verifier {
 
 #[cfg(test)]
 mod tests {
+    use kvorum_engine::{MIN_MEMORY, Shares};
     use kvorum_node::{ActorId, KeyspaceId, LogSeq, Record, ShardIndex, StoredKey};
     use kvorum_ring::PartitionId;
     use kvorum_vclock::{Dot, Timestamp};
 
     use super::*;
-    use crate::engine::{Batch, Completions, Durability, EngineKind, Expiry, Opening};
-    use crate::memory::{MIN_MEMORY, Shares};
+    use kvorum_engine::{Batch, Completions, Durability, EngineKind, Expiry, Opening};
 
     struct NoCompletions;
 

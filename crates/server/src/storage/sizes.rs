@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kvorum_node::control::PartitionUsage;
 use kvorum_node::{KeyRange, View};
 
-use crate::engine::Engine;
+use kvorum_engine::Engine;
 
 /// A keyspace with a smaller part of the data is not measured, which bounds the cost.
 const MAX_KEYSPACES: u64 = 20;

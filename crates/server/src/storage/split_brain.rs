@@ -8,8 +8,8 @@ use kvorum_node::control::SavedState;
 use kvorum_node::{ClusterId, HINTS_KEYSPACE, KeyRange, StoredKey};
 use tokio::sync::watch;
 
-use crate::engine::Engine;
 use crate::storage::data_dir::Run;
+use kvorum_engine::Engine;
 
 const PAGE_BYTES: u32 = 64 << 10;
 
@@ -59,7 +59,7 @@ mod tests {
     use kvorum_ring::PartitionId;
 
     use super::*;
-    use crate::engine::{Batch, MemoryEngine};
+    use kvorum_engine::{Batch, MemoryEngine};
 
     #[test]
     fn hints_and_values_are_data_even_behind_pages_of_cursors() {

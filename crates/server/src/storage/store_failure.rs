@@ -10,8 +10,8 @@ use kvorum_node::StoreError;
 use rustix::io::Errno;
 use tokio::sync::watch;
 
-use crate::engine::FailureCause;
 use crate::storage::disk_space::{DiskSpace, Level};
+use kvorum_engine::FailureCause;
 
 /// Transient errors: out of disk space, over quota, or out of process or system file descriptors.
 const TRANSIENT_ERRORS: [Errno; 4] = [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::NFILE];
@@ -137,7 +137,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_failure_decides_and_clears_with_free_space() {
-        let disk_space = DiskSpace::for_store(&crate::memory::Shares::of(0));
+        let disk_space = DiskSpace::for_store(&kvorum_engine::Shares::of(0));
         let backoff = Mutex::new(ReopenBackoff(Some(Duration::ZERO)));
         let full =
             crate::storage::disk_space::Reading { free: 0, total: 1 << 40, free_files: None };

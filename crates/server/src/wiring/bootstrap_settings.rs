@@ -8,7 +8,6 @@ use crate::runtime::control_loop::Snapshot;
 
 /// A field of [`Config::founding`](crate::Config::founding).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum BootstrapSetting {
     /// `--initial-nodes`
     InitialNodes,

@@ -9,11 +9,11 @@ use kvorum_http::HttpProtocol;
 use kvorum_redis_port::RedisPort;
 
 use super::server::Ready;
-use crate::config::Validated;
+use crate::config::Config;
 use crate::frontend::http::console::Hosts;
 
-pub(super) fn protocols(settings: &Validated) -> Vec<Arc<dyn Protocol>> {
-    let hosts = Hosts::of(&settings.config, &settings.console);
+pub(super) fn protocols(settings: &Config) -> Vec<Arc<dyn Protocol>> {
+    let hosts = Hosts::of(&settings, &settings.console);
     let http = HttpProtocol::new(move |name| hosts.contains(name));
     vec![
         Arc::new(settings.redis_protocol()),
@@ -24,7 +24,6 @@ pub(super) fn protocols(settings: &Validated) -> Vec<Arc<dyn Protocol>> {
 
 /// [`Ready`] with the addresses of optional ports. `Display` formats it as `kvnode run` prints it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Serving {
     /// The node's identity, and the addresses that every node has.
     pub ready: Ready,

@@ -6,11 +6,13 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use kvorum_engine::Shares;
+
 use crate::config::Config;
-use crate::engine::EngineKind;
 use crate::host::descriptors;
-use crate::memory::{Shares, limit};
+use crate::host::memory_limit;
 use crate::storage::disk_space::{DiskSpace, Reading};
+use kvorum_engine::EngineKind;
 
 /// The prefix of every warning.
 const THIS_MACHINE: &str = "this machine";
@@ -51,7 +53,7 @@ impl Machine {
             (config.engine != EngineKind::Memory).then(|| FileSystem::read(config)).flatten();
         Self {
             files: descriptors::limit(),
-            memory: (config.memory, limit::available()),
+            memory: (config.memory, memory_limit::available()),
             file_system,
         }
     }
@@ -161,7 +163,7 @@ pub(crate) async fn check(config: Config) {
     let (_, mut last) = machine.memory;
     loop {
         tokio::time::sleep(MEMORY_POLL_INTERVAL).await;
-        let available = limit::available();
+        let available = memory_limit::available();
         if std::mem::replace(&mut last, available) != available
             && let Some(warning) = too_much_memory((config.memory, available))
         {

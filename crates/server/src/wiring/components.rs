@@ -14,7 +14,7 @@ use kvorum_node::control::SavedState;
 use tokio::sync::watch;
 
 use crate::api::AuditLog;
-use crate::config::Validated;
+use crate::config::Config;
 use crate::net::certificate::ServerCertificate;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;
@@ -48,7 +48,7 @@ pub(crate) struct Lasting {
 }
 
 pub(crate) struct Parts<'a> {
-    settings: &'a Validated,
+    settings: &'a Config,
     lasting: &'a Lasting,
     pub(super) process: Process,
     pub(super) saves: Run,
@@ -81,11 +81,12 @@ pub(crate) struct ControlEnds {
 impl<'a> Parts<'a> {
     /// Takes the node's identity, and opens its store.
     pub(super) fn open(
-        settings: &'a Validated,
+        settings: &'a Config,
         lasting: &'a Lasting,
         ports: &Ports,
     ) -> Result<(Self, ControlEnds), ServerError> {
-        let Validated { config, security, .. } = settings;
+        let config = settings;
+        let Config { security, .. } = config;
         let Lasting { data_dir, peer_security, .. } = lasting;
         let saves = Run::start(data_dir);
         let saved = data_dir.state()?;

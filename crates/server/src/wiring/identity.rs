@@ -4,11 +4,11 @@ use kvorum_node::control::Founding;
 use kvorum_node::{ClusterId, DirectoryId, NodeId};
 
 use crate::config::Config;
-use crate::engine::EngineKind;
 use crate::host::random;
 use crate::storage::data_dir::{DataDir, DataDirError, Identity};
 use crate::storage::data_loss::{self, StartConditions};
 use crate::wiring::server::ServerError;
+use kvorum_engine::EngineKind;
 
 pub(crate) fn random() -> Result<u64, ServerError> {
     getrandom::u64().map_err(no_randomness)

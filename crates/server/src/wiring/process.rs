@@ -2,15 +2,13 @@
 //! and shard configurations that derive from them.
 
 use kvorum_gossip::MAX_ADDRESS_BYTES;
-use kvorum_node::control::{Load, SavedState};
+use kvorum_node::control::Load;
 use kvorum_node::{
-    ActorId, Address, ClusterVersion, ControlConfig, DirectoryId, Limits, MemberMeta, ShardConfig,
-    ShardIndex,
+    ActorId, ClusterVersion, DirectoryId, Limits, MemberMeta, ShardConfig, ShardIndex,
 };
 use kvorum_vclock::Timestamp;
 
-use crate::codec::control::gossip_config;
-use crate::config::{Config, Tuning};
+use crate::config::Config;
 use crate::host::clock::Clock;
 use crate::storage::data_dir::{DataDir, Identity};
 use crate::wiring::identity::{self, random};
@@ -54,58 +52,36 @@ impl Process {
         })
     }
 
-    pub(crate) fn control_config(
-        &self,
-        config: &Config,
-        tuning: &Tuning,
-        seeds: Vec<Address>,
-        saved: SavedState,
-    ) -> Result<ControlConfig, ServerError> {
+    pub(crate) fn member_meta(&self, config: &Config) -> MemberMeta {
         let now = self.clock.now();
         let elapsed_ms = u64::try_from(now.elapsed.as_millis()).unwrap_or(u64::MAX);
         let began_ms = now.unix_ms.saturating_sub(elapsed_ms);
-        Ok(ControlConfig {
-            me: self.identity.node(),
-            boot: self.identity.boot,
-            shards: config.shards,
-            gossip: gossip_config(self.peer.len()),
-            peer: self.peer.as_str().into(),
-            meta: MemberMeta {
-                name: config.name.as_str().into(),
-                client: self.client.as_str().into(),
-                dc: config.dc.as_str().into(),
-                rack: config.rack.as_str().into(),
-                weight: config.weight,
-                joins: tuning.joins,
-                actor: self.actor,
-                // A copy of a running node must not look older just because its machine's clock is
-                // behind.
-                since_ms: began_ms.max(self.clock_floor.millis()),
-                began_ms,
-                version: ClusterVersion::default(),
-                directory: DirectoryId(0),
-                protocol: 0,
-                pulled: 0,
-                to_pull: 0,
-                bytes: 0,
-                disk_low: false,
-                store_failed: false,
-                clock_wrong: false,
-                owes_hints: false,
-                load: Load::default(),
-                ceiling: self.clock_floor,
-                in_doubt: None,
-            },
-            in_doubt: self.identity.in_doubt.as_deref().map(Into::into),
-            is_blank: self.identity.is_blank,
-            seeds,
-            saved,
-            directory: self.identity.directory(),
-            protocols: tuning.peer_protocols.clone(),
-            clock_floor: self.clock_floor,
-            founding: Some(identity::founding(config)?),
-            seed: random()?,
-        })
+        MemberMeta {
+            name: config.name.as_str().into(),
+            client: self.client.as_str().into(),
+            dc: config.dc.as_str().into(),
+            rack: config.rack.as_str().into(),
+            weight: config.weight,
+            joins: config.joins,
+            actor: self.actor,
+            // A copy of a running node must not look older just because its machine's clock is
+            // behind.
+            since_ms: began_ms.max(self.clock_floor.millis()),
+            began_ms,
+            version: ClusterVersion::default(),
+            directory: DirectoryId(0),
+            protocol: 0,
+            pulled: 0,
+            to_pull: 0,
+            bytes: 0,
+            disk_low: false,
+            store_failed: false,
+            clock_wrong: false,
+            owes_hints: false,
+            load: Load::default(),
+            ceiling: self.clock_floor,
+            in_doubt: None,
+        }
     }
 
     pub(crate) fn shard_config(

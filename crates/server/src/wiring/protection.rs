@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use kvorum_frontend::PortSettings;
 use kvorum_node::{Cluster, ClusterVersion, SAFE_DEFAULTS_PROTOCOL};
 
-use crate::config::{Config, Protection, SecuritySettings, Validated, is_loopback};
+use crate::config::{Config, Protection, SecuritySettings, is_loopback};
 use crate::wiring::server::ServerError;
 
 /// Whether every peer needs credentials, whatever the cluster state says.
@@ -26,16 +26,17 @@ pub(super) fn founds_closed(config: &Config, security: &SecuritySettings) -> boo
 /// release served. If the node started instead, their requests would fail over to the old nodes,
 /// and the operator would learn of it only when the last one is upgraded.
 pub(super) fn check_upgrade(
-    settings: &Validated,
+    settings: &Config,
     protocols: &[PortSettings],
     saved: Option<&Cluster>,
 ) -> Result<(), ServerError> {
-    let Validated { config, security, tuning, .. } = settings;
+    let config = settings;
+    let Config { security, .. } = config;
     let Some(cluster) = saved else { return Ok(()) };
     // Several nodes bootstrap with the oldest protocol, and switch to the newest a moment later.
     let is_bootstrapping = cluster.layout.is_none()
         || cluster.version == ClusterVersion::FIRST
-            && cluster.protocol == *tuning.peer_protocols.start();
+            && cluster.protocol == *config.peer_protocols.start();
     let is_upgrade = cluster.protocol < SAFE_DEFAULTS_PROTOCOL && !is_bootstrapping;
     if security.protection == Protection::Open || !is_upgrade {
         return Ok(());

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::api::AuditLog;
-use crate::config::{Config, Validated};
+use crate::config::Config;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::monitor::Monitor;
@@ -64,7 +64,7 @@ pub(crate) struct Running {
 impl Running {
     /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
-        settings: &Validated,
+        settings: &Config,
         lasting: &Lasting,
         ports: Ports,
     ) -> Result<Self, ServerError> {
@@ -80,7 +80,7 @@ impl Running {
         let monitor = services::start_monitor(&parts, queries, sources.clone())?;
         let listener =
             services::start_listener(&parts, ports, ports_opened, &threads, services, sources)?;
-        let config = &settings.config;
+        let config = &settings;
         let ready = Ready {
             name: config.name.clone(),
             id: parts.process.identity.node(),

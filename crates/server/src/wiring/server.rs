@@ -12,7 +12,7 @@ use kvorum_frontend::Protocol;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{SecuritySettings, Validated};
+use crate::config::{Config, SecuritySettings};
 use crate::host::cpu;
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
@@ -31,7 +31,6 @@ use crate::wiring::{checkup, client_tls, protection};
 
 /// Why a node could not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ServerError {
     /// The data directory cannot be used.
     #[error(transparent)]
@@ -145,16 +144,16 @@ pub struct Ready {
 
 /// Runs a node until `stop` completes. Calls `ready` once, when the node starts serving.
 ///
-/// The `settings` come from [`Settings::validate`](crate::config::Settings::validate), or from a
-/// [`Config`](crate::Config) with `into`. A warning is logged for each of the `explicit` settings
-/// whose value differs from the cluster's. The caller sets up logging.
+/// The `settings` come from [`Settings::validate`](crate::config::Settings::validate). A warning is
+/// logged for each of the `explicit` settings whose value
+/// differs from the cluster's. The caller sets up logging.
 ///
 /// If the variable `NOTIFY_SOCKET` is set, the node reports its state to systemd.
 ///
 /// # Errors
 /// The node cannot start, or its store cannot be closed.
 pub fn serve(
-    settings: Validated,
+    settings: Config,
     explicit: &[BootstrapSetting],
     ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
@@ -165,7 +164,7 @@ pub fn serve(
 /// Like [`serve`], with further protocols. It has no stable signature.
 #[doc(hidden)]
 pub fn serve_with(
-    mut settings: Validated,
+    mut settings: Config,
     further: Vec<Arc<dyn Protocol>>,
     explicit: &[BootstrapSetting],
     ready: impl FnOnce(&Serving),
@@ -178,7 +177,8 @@ pub fn serve_with(
     let systemd = Systemd::connect()
         .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
     runtime.block_on(async {
-        let Validated { config, security, .. } = &settings;
+        let config = &settings;
+        let Config { security, .. } = config;
         if config.cluster_key_file.is_some() || *security != SecuritySettings::default() {
             // A SIGHUP that announces new files must not kill a node that is still starting.
             drop(Reloads::subscribe());
@@ -210,12 +210,12 @@ pub fn serve_with(
         let mut is_reopening = false;
         loop {
             let run = async {
-                let mut ports = Ports::open(&mut settings.config, &mut lasting.ports).await?;
+                let mut ports = Ports::open(&mut settings, &mut lasting.ports).await?;
                 if settings.is_listen_detected {
                     ports.open_loopback().await;
                 }
                 let mut running = Running::start(&settings, &lasting, ports)?;
-                running.check_bootstrap_settings(&settings.config, explicit);
+                running.check_bootstrap_settings(&settings, explicit);
                 // The first poll installs the caller's signal handlers. systemd may send SIGHUP as
                 // soon as it hears that the node is ready.
                 (&mut stop).now_or_never();

@@ -10,13 +10,12 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use kvorum_engine::LsmOptions;
+use kvorum_engine::Shares;
 use kvorum_node::{MAX_DRIFT, Openings, Savepoint, ShardIndex, ShardInput, StoreError};
 
 use crate::config::Config;
-use crate::engine::{Completions, Damage, Engine, EngineKind, Expiry, FailureCause, Opening};
 use crate::host::clock::{Clock, VerifiedClock};
 use crate::host::descriptors;
-use crate::memory::Shares;
 use crate::runtime::disk_pool::DiskPool;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::corruption::CorruptTables;
@@ -27,6 +26,7 @@ use crate::storage::saved_trees::{self, Savepoints, Unusable};
 use crate::storage::store_failure::StoreFailure;
 use crate::wiring::identity::random;
 use crate::wiring::server::ServerError;
+use kvorum_engine::{Completions, Damage, Engine, EngineKind, Expiry, FailureCause, Opening};
 
 /// A blocking read holds a page or a large record, so there is at most one for this much of the
 /// process's memory.

@@ -17,7 +17,6 @@ use crate::workload::Mix;
 
 /// A run on a keyspace with a placement. The last three are scripts, without random faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum PlacementScenario {
     /// Clients read ranges on `tag` or `single`, while replicas take turns missing writes.
     Ranges,

@@ -8,7 +8,6 @@ use kvorum_vclock::Dot;
 
 /// A version on a replica that violates a rule of garbage collection.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct GcViolation {
     /// The rule.
     pub kind: GcViolationKind,
@@ -24,7 +23,6 @@ pub struct GcViolation {
 
 /// The ways in which garbage collection can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum GcViolationKind {
     /// A complete replica stored a value that a purged version had superseded.
     Resurrected,

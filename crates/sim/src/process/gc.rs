@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use kvorum_node::control::ClusterChange;
 use kvorum_node::{
-    GcReport, HINTS_KEYSPACE, KeyspaceChange, KeyspaceId, RangeDelete, Record, ShardInput,
-    StoredKey,
+    ControlInput, GcReport, HINTS_KEYSPACE, KeyspaceChange, KeyspaceId, RangeDelete, Record,
+    ShardInput, StoredKey,
 };
 
 use super::Process;
@@ -47,7 +47,7 @@ impl Process {
     pub(super) fn gc_reported(&mut self, report: GcReport, disk: &mut Disk, env: &mut Environment) {
         env.trace.record(env.now, format_args!("n{} <- {report:?}", self.host));
         let mut effects = Vec::new();
-        self.control.handle_gc_report(self.now(env), report, &mut effects);
+        self.control.handle(self.now(env), ControlInput::GcReport(report), &mut effects);
         self.perform_control(effects, disk, env);
         self.set_timer(0, env);
     }

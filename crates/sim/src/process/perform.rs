@@ -189,7 +189,8 @@ impl Process {
                 }
                 ShardEffect::VerifyReport(report) => self.verify_reported(*report, env),
                 ShardEffect::ConversionReport(report) => {
-                    self.control.handle_conversion_report(report);
+                    let input = ControlInput::ConversionReport(report);
+                    self.control.handle(self.now(env), input, &mut Vec::new());
                     self.set_timer(0, env);
                 }
                 ShardEffect::HistoryReport(report) => {
@@ -203,7 +204,6 @@ impl Process {
                 ShardEffect::Report(report) => self.report(report, env),
                 ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),
-                _ => unreachable!("the shard's options enable no other effect"),
             }
         }
     }
@@ -239,7 +239,7 @@ impl Process {
             }
             _ => {}
         }
-        env.local(self.host, self.hop, Local::Control(ControlInput::Reported(report)));
+        env.local(self.host, self.hop, Local::Control(ControlInput::from(report)));
     }
 
     pub(super) fn load(

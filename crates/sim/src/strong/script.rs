@@ -38,7 +38,6 @@ const AUDIT: u64 = 10;
 
 /// A scripted run. Four nodes hold one partition, with three replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum StrongScript {
     /// A deposed leader writes while its successor's proposal is on its way.
     DeposedWriter,

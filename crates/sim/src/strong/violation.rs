@@ -4,7 +4,6 @@ use core::fmt;
 
 /// A violation of a strong keyspace's guarantees.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct StrongViolation {
     /// The guarantee.
     pub kind: StrongViolationKind,
@@ -16,7 +15,6 @@ pub struct StrongViolation {
 
 /// The ways in which a strong keyspace can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum StrongViolationKind {
     /// No order of a key's operations explains their results. This includes a version that does not
     /// rise, an update that is applied twice or after its deadline, and an early expiry.

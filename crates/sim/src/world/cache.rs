@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use kvorum_journal::Eviction;
 use kvorum_node::strong::CacheSettings;
-use kvorum_node::{Alteration, CatalogChange, KeyspaceChange, Placement};
+use kvorum_node::{KeyspaceChange, KeyspaceOptions, Placement};
 
 use super::World;
 use super::journal::{ROW, check_pages};
@@ -108,12 +108,9 @@ impl World {
 
     fn submit_limit(&mut self, max_bytes: u64, eviction: Option<Eviction>) {
         self.strong_run().clients.shares.max_bytes = max_bytes;
-        let mut settings = CacheSettings::default();
-        settings.max_size_bytes = Some(max_bytes);
-        settings.eviction = eviction;
-        let alter =
-            CatalogChange::Alter { name: KEYSPACE.into(), alteration: Alteration::default() };
-        let change = Box::new(alter.into());
-        self.submit_anywhere(KeyspaceChange::WithCache { change, settings, defaults: Vec::new() });
+        let max_size_bytes = Some(max_bytes);
+        let cache = CacheSettings { max_size_bytes, eviction, max_value_bytes: None };
+        let options = KeyspaceOptions { cache, ..KeyspaceOptions::default() };
+        self.submit_anywhere(KeyspaceChange::Alter { name: KEYSPACE.into(), options });
     }
 }

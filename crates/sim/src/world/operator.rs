@@ -5,7 +5,10 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvorum_node::{Alteration, CatalogChange, ClusterVersion, ControlInput, DirectoryId, Settings};
+use kvorum_node::control::ClusterChange;
+use kvorum_node::{
+    ClusterVersion, ControlInput, DirectoryId, KeyspaceChange, KeyspaceOptions, Placement, Settings,
+};
 
 use super::{Host, World};
 use crate::config::scenario::Scenario;
@@ -28,7 +31,8 @@ impl World {
         for _ in 0..asked.min(up.len()) {
             let host = up[self.env.disk_random.index(up.len())];
             let (ticket, change) = (self.env.identities.next(), self.change());
-            let input = ControlInput::ChangeCatalog { ticket, change, timeout: COMMAND_TIMEOUT };
+            let input =
+                ControlInput::propose(ticket, ClusterChange::Keyspace(change), COMMAND_TIMEOUT);
             let (process, disk) = self.hosts[host].running();
             process.control_turn(input, disk, &mut self.env);
         }
@@ -76,18 +80,24 @@ impl World {
         self.hosts[host].disk.lose_directory(name);
     }
 
-    fn change(&mut self) -> CatalogChange {
+    fn change(&mut self) -> KeyspaceChange {
         let name: Arc<str> = format!("k{}", self.env.disk_random.below(5)).into();
         let ttl_ms = Some(1 + self.env.disk_random.below(9));
         match self.env.disk_random.below(4) {
-            0 => CatalogChange::Drop { name },
+            0 => KeyspaceChange::Drop { name },
             1 => {
-                let alteration = Alteration { ttl_ms: Some(ttl_ms), ..Alteration::default() };
-                CatalogChange::Alter { name, alteration }
+                let options =
+                    KeyspaceOptions { ttl_ms: Some(ttl_ms), ..KeyspaceOptions::default() };
+                KeyspaceChange::Alter { name, options }
             }
             _ => {
                 let settings = Settings { ttl_ms, ..Settings::default() };
-                CatalogChange::Create { name, mode: self.config.mode, settings }
+                KeyspaceChange::create_with(
+                    &name,
+                    self.config.mode,
+                    Placement::Key,
+                    settings.into(),
+                )
             }
         }
     }

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use kvorum_node::control::ClusterChange;
 use kvorum_node::{
-    CatalogChange, Conversion, KeyspaceChange, Layout, Placement, Record, StoredKey, Version, merge,
+    Conversion, KeyspaceChange, Layout, Placement, Record, StoredKey, Version, merge,
 };
 
 use super::heal::QUIET;
@@ -49,12 +49,7 @@ impl World {
         let placement = scenario.first_placement(&self.config, &mut self.placement.random);
         self.clients.use_placement(keyspace, placement);
         self.placement.log.push(format!("the keyspace starts with {placement:?}"));
-        let create = CatalogChange::Create {
-            name: KEYSPACE.into(),
-            mode: self.config.mode,
-            settings: Default::default(),
-        };
-        let change = KeyspaceChange::Place { create: Box::new(create.into()), placement };
+        let change = KeyspaceChange::create(KEYSPACE, self.config.mode, placement);
         self.submit_until(&change, |process| process.view().keyspace(keyspace).is_some());
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kvorum_history::convergence::{Divergence, divergences};
 use kvorum_history::model::versioned::{Command, Output};
 use kvorum_node::control::{ClusterChange, LayoutRequest, NodeChange};
-use kvorum_node::{KeyspaceChange, Limits, Placement};
+use kvorum_node::{KeyspaceChange, KeyspaceOptions, Limits, Mode, Placement};
 use kvorum_ring::PartitionId;
 
 use super::heal::{QUIET, RETRY_TIMEOUT, TIMEOUT};
@@ -75,13 +75,13 @@ impl World {
         self.strong_run().clients.ranges.clone_from(&ranges);
         // Retry, because saving the cluster state may fail.
         for ticket in 1..=30 {
-            let (name, ttl_ms, pair_bytes) = (Arc::from(KEYSPACE), None, None);
-            let mut change = KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes };
-            if let Some(ranges) = ranges.clone() {
-                change = KeyspaceChange::PlaceInRanges { create: Box::new(change), ranges };
-            } else if placement != Placement::Key {
-                change = KeyspaceChange::Place { create: Box::new(change), placement };
-            }
+            let change = KeyspaceChange::Create {
+                name: KEYSPACE.into(),
+                mode: Mode::Strong,
+                placement,
+                ranges: ranges.clone(),
+                options: KeyspaceOptions::default(),
+            };
             if let Host { disk, process: Some(process), .. } = &mut self.hosts[0] {
                 let change = ClusterChange::Keyspace(change);
                 process.propose(ticket, change, READY_TIMEOUT, disk, &mut self.env);

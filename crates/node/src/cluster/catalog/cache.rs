@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kvorum_journal::Eviction;
 
-use super::{Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
+use super::{Catalog, CatalogError};
 use crate::KeyspaceId;
 
 /// A smaller limit is more likely a number without its unit than a cache.
@@ -14,7 +14,6 @@ const MIN_BYTES: u64 = 1 << 10;
 
 /// A field that is `None` keeps its value in a change, and otherwise has its default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CacheSettings {
     /// The limit on all keys and values together; 0 for none.
     pub max_size_bytes: Option<u64>,
@@ -71,7 +70,7 @@ impl Catalog {
     /// it has journals, and none otherwise.
     #[must_use]
     pub fn cache(&self, id: KeyspaceId) -> CacheSettings {
-        match self.by_id(self.storage.owner(id).unwrap_or(id)) {
+        match self.owner(id) {
             Some(keyspace) if self.has_journals(keyspace.id) => {
                 let default = self.default_caches.get(&keyspace.name).copied().unwrap_or_default();
                 self.own_cache(id).or(default).or(CacheSettings::OFF)
@@ -83,7 +82,7 @@ impl Catalog {
     /// Those of them that were set for this very keyspace.
     #[must_use]
     pub fn own_cache(&self, id: KeyspaceId) -> CacheSettings {
-        self.entry(id).map(|entry| entry.cache).unwrap_or_default()
+        self.owner(id).map(|keyspace| keyspace.cache).unwrap_or_default()
     }
 
     /// By name, the defaults of keyspaces, which need not exist yet.
@@ -109,7 +108,7 @@ impl Catalog {
         let index = self.index_of(name)?;
         let id = self.keyspaces[index].id;
         if self.has_journals(id) {
-            self.entries[index].cache = settings.or(self.entries[index].cache);
+            self.keyspaces[index].cache = settings.or(self.keyspaces[index].cache);
         } else if settings.is_active() {
             return Err(needs_journals(name, &self.way_to_journals(id, name)));
         }
@@ -124,50 +123,9 @@ impl Catalog {
             format!("the mode of `{name}` cannot be changed, so create another keyspace")
         }
     }
-
-    pub(super) fn apply_with_cache(
-        &self,
-        change: &KeyspaceChange,
-        settings: CacheSettings,
-        defaults: &[Arc<str>],
-    ) -> Result<(Self, Keyspace), CatalogError> {
-        let (changed, keyspace) = self.apply(change)?;
-        let is_new = self.by_id(keyspace.id).is_none();
-        if is_new && settings.is_active() && !changed.has_journals(keyspace.id) {
-            let remedy = "create it with `--mode strong --placement single`";
-            return Err(needs_journals(&keyspace.name, remedy));
-        }
-        let mut next = changed.with_cache(&keyspace.name, settings)?;
-        for name in defaults {
-            next = next.with_default_cache(Arc::clone(name), settings);
-        }
-        // Creating a keyspace again must not change its settings.
-        if !change.is_alteration() && !is_new {
-            if next.cache(keyspace.id) != self.cache(keyspace.id) {
-                return Err(CatalogError::Exists { name: keyspace.name.to_string() });
-            }
-            return Ok((self.clone(), keyspace));
-        }
-        if next != *self {
-            next.version = self.version + 1;
-        }
-        Ok((next, keyspace))
-    }
 }
 
-impl KeyspaceChange {
-    pub(super) fn is_alteration(&self) -> bool {
-        match self {
-            Self::Define { change, .. } => matches!(change, CatalogChange::Alter { .. }),
-            Self::WithNotifications { change, .. } | Self::WithCache { change, .. } => {
-                change.is_alteration()
-            }
-            _ => false,
-        }
-    }
-}
-
-fn needs_journals(name: &str, remedy: &str) -> CatalogError {
+pub(super) fn needs_journals(name: &str, remedy: &str) -> CatalogError {
     let why = format!(
         "max-size, eviction and max-value need a strong keyspace with placement `single`, `range` \
          or `tag`; {remedy}"

@@ -1,35 +1,55 @@
-//! Keyspace changes, including those that [`CatalogChange`] cannot express: size limits,
-//! strong keyspaces, truncation and version floors.
+//! The changes of keyspaces, and the rules for creating, altering, dropping and truncating one.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kvorum_journal::RangeMap;
 use kvorum_ring::Placement;
 
-use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace};
-use crate::{KeyspaceId, PAIR_BYTES_RANGE};
+use super::{
+    CacheSettings, Catalog, CatalogError, DEFAULT_KEYSPACE, Keyspace, KeyspaceOptions,
+    MAX_KEYSPACE_ID, MAX_KEYSPACES, Mode, Settings, check_name,
+};
+use crate::KeyspaceId;
 
 /// A change of the catalog that is decided as a whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum KeyspaceChange {
-    /// Creates, alters or drops a keyspace.
-    Define {
-        /// The change of everything but the size limit.
-        change: CatalogChange,
-        /// The new maximum entry size, where `Some(None)` is the cluster's limit. `None` leaves it
-        /// unchanged.
-        pair_bytes: Option<Option<u32>>,
-    },
-    /// Creates a strong keyspace. A no-op if one with the same name and settings exists.
-    CreateStrong {
+    /// Creates a keyspace. A no-op if the same one exists, in whichever partitions.
+    Create {
         /// The keyspace's name.
         name: Arc<str>,
-        /// The default TTL, in milliseconds.
-        ttl_ms: Option<u64>,
-        /// The maximum entry size; `None` is the cluster's limit.
-        pair_bytes: Option<u32>,
+        /// How it orders writes.
+        mode: Mode,
+        /// How its keys are assigned to partitions.
+        placement: Placement,
+        /// With placement `range`, the ranges and their partitions; `None` is a single range.
+        ranges: Option<Arc<RangeMap>>,
+        /// The settings that differ from the defaults.
+        options: KeyspaceOptions,
+    },
+    /// Changes some of a keyspace's settings.
+    Alter {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// The settings to replace.
+        options: KeyspaceOptions,
+    },
+    /// Removes a keyspace with its data.
+    Drop {
+        /// The keyspace's name, which can be reused later.
+        name: Arc<str>,
+    },
+    /// Alters a keyspace, and gives other names the same settings as their defaults. Those apply
+    /// to a keyspace that has no setting of its own, also if it is created later.
+    SetDefaults {
+        /// The keyspace that gets them as its own settings.
+        name: Arc<str>,
+        /// The names that get them as their defaults.
+        others: Vec<Arc<str>>,
+        /// The new [notification bits](Catalog::notifications), if they change.
+        notifications: Option<u32>,
+        /// The cache settings to change.
+        cache: CacheSettings,
     },
     /// Removes all keys of the keyspaces, and keeps their settings.
     Truncate {
@@ -44,34 +64,12 @@ pub enum KeyspaceChange {
         /// The new floor.
         version: u64,
     },
-    /// Creates a keyspace with a placement. A no-op if such a one exists, in whichever partition.
-    Place {
-        /// The change that would create it with [`Placement::Key`].
-        create: Box<Self>,
-        /// Its placement.
-        placement: Placement,
-    },
-    /// Like [`Self::Place`], for placement `range`. A no-op if such a keyspace exists with the same
-    /// boundaries.
-    PlaceInRanges {
-        /// The change that would create it with [`Placement::Key`].
-        create: Box<Self>,
-        /// Its ranges, with the numbers of their partitions.
-        ranges: Arc<RangeMap>,
-    },
     /// Merges a journal's map into that of its keyspace. A no-op unless it has later moves.
     RecordMoves {
         /// The journal's storage id.
         storage_id: KeyspaceId,
         /// Its map.
         ranges: Arc<RangeMap>,
-    },
-    /// Creates or alters a keyspace, and sets its [split size](Catalog::split_bytes).
-    WithSplitSize {
-        /// The creation or alteration.
-        change: Box<Self>,
-        /// The new size; 0 is off.
-        bytes: u64,
     },
     /// Starts a [`Conversion`](super::Conversion). A no-op if the keyspace has that kind of
     /// placement, or is getting it. One from `single` to `range` is complete at once.
@@ -86,57 +84,30 @@ pub enum KeyspaceChange {
         /// The keyspace's name.
         name: Arc<str>,
     },
-    /// Replaces a keyspace's [notification bits](Catalog::notifications).
-    SetNotifications {
-        /// The keyspace's name.
-        name: Arc<str>,
-        /// The new bits, which must be 0 unless it has journals.
-        bits: u32,
-    },
-    /// Like [`Self::SetNotifications`], and also sets [defaults](Catalog::default_notifications).
-    SetDefaultNotifications {
-        /// The keyspace that gets them as its own setting.
-        name: Arc<str>,
-        /// The new bits.
-        bits: u32,
-        /// The names that get them as their default.
-        defaults: Vec<Arc<str>>,
-    },
-    /// Creates or alters a keyspace, and sets its notification bits in the same version.
-    WithNotifications {
-        /// The creation or alteration.
-        change: Box<Self>,
-        /// The bits, which must be 0 unless the keyspace has journals.
-        bits: u32,
-    },
-    /// Creates or alters a keyspace, and changes its [`CacheSettings`] in the same version.
-    WithCache {
-        /// The creation or alteration.
-        change: Box<Self>,
-        /// The settings to change.
-        settings: CacheSettings,
-        /// The names that get them as their [default](Catalog::default_caches).
-        defaults: Vec<Arc<str>>,
-    },
-}
-
-impl From<CatalogChange> for KeyspaceChange {
-    fn from(change: CatalogChange) -> Self {
-        Self::Define { change, pair_bytes: None }
-    }
 }
 
 impl KeyspaceChange {
+    /// The creation of a keyspace with default settings.
+    #[must_use]
+    pub fn create(name: &str, mode: Mode, placement: Placement) -> Self {
+        Self::create_with(name, mode, placement, KeyspaceOptions::default())
+    }
+
+    /// Like [`Self::create`], with other settings.
+    #[must_use]
+    pub fn create_with(
+        name: &str,
+        mode: Mode,
+        placement: Placement,
+        options: KeyspaceOptions,
+    ) -> Self {
+        Self::Create { name: name.into(), mode, placement, ranges: None, options }
+    }
+
     /// Whether its decision gives all replica sets a new version. That ends all terms, and a
     /// replica that has the change accepts nothing from a node that lacks it.
     pub(crate) fn renews_replica_sets(&self) -> bool {
-        match self {
-            Self::RaiseVersionFloor { .. } | Self::Convert { .. } => true,
-            Self::WithNotifications { change, .. } | Self::WithCache { change, .. } => {
-                change.renews_replica_sets()
-            }
-            _ => false,
-        }
+        matches!(self, Self::RaiseVersionFloor { .. } | Self::Convert { .. })
     }
 }
 
@@ -148,67 +119,123 @@ impl Catalog {
     /// Fails if the change is invalid.
     pub fn apply(&self, change: &KeyspaceChange) -> Result<(Self, Keyspace), CatalogError> {
         match change {
-            KeyspaceChange::Define { change, pair_bytes } => self.define(change, *pair_bytes),
-            KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes } => {
-                self.create_strong(name, *ttl_ms, *pair_bytes)
+            KeyspaceChange::Create { name, mode, placement, ranges, options } => {
+                check_name(name)?;
+                let settings = options.applied_to(Settings::initial(*mode));
+                let new =
+                    Keyspace::new(KeyspaceId(self.next_id), Arc::clone(name), *mode, settings);
+                self.create(new.placed(*placement, ranges.as_ref())?, options)
+            }
+            KeyspaceChange::Alter { name, options } => self.alter(self.clone(), name, options),
+            KeyspaceChange::Drop { name } => self.drop_keyspace(name),
+            KeyspaceChange::SetDefaults { name, others, notifications, cache } => {
+                let mut next = self.clone();
+                for other in others {
+                    if let Some(bits) = notifications {
+                        next = next.with_default_notifications([(Arc::clone(other), *bits)]);
+                    }
+                    if *cache != CacheSettings::default() {
+                        next = next.with_default_cache(Arc::clone(other), *cache);
+                    }
+                }
+                let options = KeyspaceOptions {
+                    notifications: *notifications,
+                    cache: *cache,
+                    ..KeyspaceOptions::default()
+                };
+                self.alter(next, name, &options)
             }
             KeyspaceChange::Truncate { names } => self.truncate(names),
-            KeyspaceChange::Place { create, placement: Placement::Range(only) } => {
-                let whole = RangeMap::new(vec![(Bytes::new(), only.0.into())]);
-                self.place_in_ranges(create, &Arc::new(whole.expect("one range has all keys")))
-            }
-            KeyspaceChange::Place { create, placement } => self.place(create, *placement),
-            KeyspaceChange::PlaceInRanges { create, ranges } => {
-                self.place_in_ranges(create, ranges)
+            KeyspaceChange::RaiseVersionFloor { name, version } => {
+                self.raise_version_floor(name, *version)
             }
             KeyspaceChange::RecordMoves { storage_id, ranges } => {
                 self.record_moves(*storage_id, ranges)
             }
-            KeyspaceChange::WithSplitSize { change, bytes } => {
-                self.apply_with_split_size(change, *bytes)
-            }
             KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
             KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
-            KeyspaceChange::SetNotifications { name, bits } => {
-                self.set_notifications(name, *bits, &[])
-            }
-            KeyspaceChange::SetDefaultNotifications { name, bits, defaults } => {
-                self.set_notifications(name, *bits, defaults)
-            }
-            KeyspaceChange::WithNotifications { change, bits } => {
-                self.apply_with_notifications(change, *bits)
-            }
-            KeyspaceChange::WithCache { change, settings, defaults } => {
-                self.apply_with_cache(change, *settings, defaults)
-            }
-            KeyspaceChange::RaiseVersionFloor { name, version } => {
-                self.raise_version_floor(name, *version)
-            }
         }
     }
 
-    pub(super) fn define(
+    fn create(
         &self,
-        change: &CatalogChange,
-        pair_bytes: Option<Option<u32>>,
+        new: Keyspace,
+        options: &KeyspaceOptions,
     ) -> Result<(Self, Keyspace), CatalogError> {
-        let (mut next, keyspace) = self.changed(change)?;
-        let before = self.pair_bytes(keyspace.id);
-        let wanted = match change {
-            CatalogChange::Create { .. } => pair_bytes.flatten(),
-            CatalogChange::Alter { .. } => pair_bytes.unwrap_or(before),
-            CatalogChange::Drop { .. } => before,
-        };
-        if wanted == before {
-            return Ok((next, keyspace));
+        let name = Arc::clone(&new.name);
+        if let Some(existing) = self.by_name(&name) {
+            if !self.is_repeated_creation(existing, &new, options)? {
+                return Err(CatalogError::Exists { name: name.to_string() });
+            }
+            return Ok((self.clone(), existing.clone()));
         }
-        wanted.map(check_pair_bytes).transpose()?;
-        if matches!(change, CatalogChange::Create { .. }) && self.by_id(keyspace.id).is_some() {
-            return Err(CatalogError::Exists { name: keyspace.name.to_string() });
+        if self.keyspaces.len() >= MAX_KEYSPACES {
+            return Err(CatalogError::TooMany);
         }
-        let index = next.index_of(&keyspace.name)?;
-        next.entries[index].pair_bytes = wanted;
-        next.version = self.version + 1;
+        if self.next_id >= MAX_KEYSPACE_ID {
+            return Err(CatalogError::IdsExhausted);
+        }
+        options.check_for_creation(&new)?;
+        let has_ranges = new.ranges.is_some();
+        let mut next = self.clone();
+        next.next_id += 1;
+        next.keyspaces.push(new);
+        next.reindex();
+        if has_ranges {
+            next.check_room_for_ranges(&name)?;
+        }
+        self.alter(next, &name, options)
+    }
+
+    /// Whether a creation asks for exactly the keyspace that exists. Creating a keyspace again
+    /// never changes it.
+    fn is_repeated_creation(
+        &self,
+        existing: &Keyspace,
+        new: &Keyspace,
+        options: &KeyspaceOptions,
+    ) -> Result<bool, CatalogError> {
+        let has_same_definition = existing.mode == new.mode
+            && existing.settings == new.settings
+            && existing.pair_bytes == options.pair_bytes.flatten()
+            && existing.has_placement_of(new);
+        if !has_same_definition {
+            return Ok(false);
+        }
+        // Operators and Redis clients set these later, so only those that are named must match.
+        let id = existing.id;
+        let altered = self.clone().with_options(&existing.name, options)?;
+        Ok(altered.notifications(id) == self.notifications(id)
+            && altered.cache(id) == self.cache(id)
+            && altered.split_bytes(id) == self.split_bytes(id))
+    }
+
+    /// Applies options to `next`, which becomes the next version if it differs from `self`.
+    fn alter(
+        &self,
+        next: Self,
+        name: &str,
+        options: &KeyspaceOptions,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let mut next = next.with_options(name, options)?;
+        if next != *self {
+            next.version = self.version + 1;
+        }
+        let keyspace = next.keyspaces[next.index_of(name)?].clone();
+        Ok((next, keyspace))
+    }
+
+    fn drop_keyspace(&self, name: &str) -> Result<(Self, Keyspace), CatalogError> {
+        let index = self.index_of(name)?;
+        if self.keyspaces[index].id == DEFAULT_KEYSPACE {
+            return Err(CatalogError::Permanent);
+        }
+        let mut next = self.at(self.version + 1);
+        let keyspace = next.keyspaces.remove(index);
+        next.end_copy(keyspace.id);
+        next.conversion.take_if(|conversion| conversion.keyspace == keyspace.id);
+        next.storage.retire(keyspace.id);
+        next.reindex();
         Ok((next, keyspace))
     }
 
@@ -219,42 +246,14 @@ impl Catalog {
             let index = self.index_of(name)?;
             next.end_copy(self.keyspaces[index].id);
             next.storage.renew(self.keyspaces[index].id);
-            let entry = &mut next.entries[index];
-            entry.context_id = None;
+            let keyspace = &mut next.keyspaces[index];
+            keyspace.context_id = None;
             // The new journals begin with this map, and their moves with new versions.
-            if let Some(ranges) = &mut entry.ranges {
+            if let Some(ranges) = &mut keyspace.ranges {
                 *ranges = Arc::new(RangeMap::clone(ranges).with_versions(&[]));
-                entry.pending_truncation = Some(next.version);
+                keyspace.pending_truncation = Some(next.version);
             }
         }
         Ok((next, self.keyspaces[first].clone()))
     }
-
-    /// The maximum entry size (key plus value) of the keyspace `id`; `None` if the cluster's limit
-    /// applies.
-    #[must_use]
-    pub fn pair_bytes(&self, id: KeyspaceId) -> Option<u32> {
-        self.entries[self.index_of_id(id)?].pair_bytes
-    }
-
-    /// Adds received or stored size limits to a catalog from [`Self::from_parts`].
-    ///
-    /// # Errors
-    /// Fails if a limit is out of range or belongs to no keyspace.
-    pub fn with_pair_bytes(
-        mut self,
-        limits: impl IntoIterator<Item = (KeyspaceId, u32)>,
-    ) -> Result<Self, CatalogError> {
-        for (id, bytes) in limits {
-            check_pair_bytes(bytes)?;
-            let what = "a size limit has no keyspace";
-            let index = self.index_of_id(id).ok_or(CatalogError::Unfit { what })?;
-            self.entries[index].pair_bytes = Some(bytes);
-        }
-        Ok(self)
-    }
-}
-
-fn check_pair_bytes(bytes: u32) -> Result<(), CatalogError> {
-    if PAIR_BYTES_RANGE.contains(&bytes) { Ok(()) } else { Err(CatalogError::PairBytes { bytes }) }
 }

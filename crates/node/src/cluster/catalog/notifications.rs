@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Catalog, CatalogError, Keyspace, KeyspaceChange};
+use super::{Catalog, CatalogError};
 use crate::KeyspaceId;
 
 impl Catalog {
@@ -24,7 +24,7 @@ impl Catalog {
     /// The same if the keyspace has a setting of its own.
     #[must_use]
     pub fn own_notifications(&self, id: KeyspaceId) -> Option<u32> {
-        self.entry(id)?.notifications
+        self.owner(id)?.notifications
     }
 
     /// By name, the bits of keyspaces that have no setting of their own, or do not exist yet.
@@ -43,14 +43,10 @@ impl Catalog {
         self
     }
 
-    /// What a keyspace stores for a setting. Older nodes cannot tell "off" from no setting, so that
-    /// is stored only if it overrides a default, which needs a newer protocol.
+    /// What a keyspace stores for a setting. The encoded catalog can tell "off" from no setting
+    /// only beside a default.
     fn stored_notifications(&self, name: &str, bits: u32) -> Option<u32> {
         if bits == 0 && !self.default_notifications.contains_key(name) { None } else { Some(bits) }
-    }
-
-    fn has_notifications(&self, keyspace: &Keyspace, bits: u32) -> bool {
-        self.own_notifications(keyspace.id) == self.stored_notifications(&keyspace.name, bits)
     }
 
     /// Adds received or stored notification bits to a catalog from [`Self::with_placements`].
@@ -68,42 +64,7 @@ impl Catalog {
             );
             return Err(CatalogError::Placement { name: name.to_owned(), why });
         }
-        self.entries[index].notifications = self.stored_notifications(name, bits);
+        self.keyspaces[index].notifications = self.stored_notifications(name, bits);
         Ok(self)
-    }
-
-    pub(super) fn apply_with_notifications(
-        &self,
-        change: &KeyspaceChange,
-        bits: u32,
-    ) -> Result<(Self, Keyspace), CatalogError> {
-        let (next, keyspace) = self.apply(change)?;
-        if next.has_notifications(&keyspace, bits) {
-            return Ok((next, keyspace));
-        }
-        // Creating a keyspace again must not change its settings.
-        if !change.is_alteration() && self.by_id(keyspace.id).is_some() {
-            if next.notifications(keyspace.id) == bits {
-                return Ok((next, keyspace));
-            }
-            return Err(CatalogError::Exists { name: keyspace.name.to_string() });
-        }
-        Ok((next.at(self.version + 1).with_notifications(&keyspace.name, bits)?, keyspace))
-    }
-
-    pub(super) fn set_notifications(
-        &self,
-        name: &str,
-        bits: u32,
-        defaults: &[Arc<str>],
-    ) -> Result<(Self, Keyspace), CatalogError> {
-        let keyspace = self.keyspaces[self.index_of(name)?].clone();
-        let is_set = |name| self.default_notifications.get(name) == Some(&bits);
-        if self.has_notifications(&keyspace, bits) && defaults.iter().all(is_set) {
-            return Ok((self.clone(), keyspace));
-        }
-        let defaults = defaults.iter().map(|name| (Arc::clone(name), bits));
-        let next = self.at(self.version + 1).with_default_notifications(defaults);
-        Ok((next.with_notifications(name, bits)?, keyspace))
     }
 }

@@ -3,12 +3,11 @@
 
 use kvorum_ring::Placement;
 
-use super::{CacheSettings, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
+use super::{CacheSettings, Catalog, CatalogError, Keyspace};
 use crate::{KeyspaceId, Layout, RowVersion};
 
 /// A change of a keyspace's placement in progress. The keyspace rejects writes meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Conversion {
     /// The keyspace.
     pub keyspace: KeyspaceId,
@@ -24,7 +23,6 @@ pub struct Conversion {
 
 /// A step of a [`Conversion`]. The next one begins when all members have finished it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ConversionPhase {
     /// They stop writing, and deliver their counted hints.
     Draining,
@@ -85,13 +83,13 @@ impl Catalog {
     /// The placement of the keyspace with this id.
     #[must_use]
     pub fn placement(&self, keyspace: KeyspaceId) -> Placement {
-        self.index_of_id(keyspace).map_or(Placement::Key, |index| self.entries[index].placement)
+        self.index_of_id(keyspace).map_or(Placement::Key, |index| self.keyspaces[index].placement)
     }
 
     /// The storage id that the causal contexts of a converted keyspace go on naming.
     #[must_use]
     pub fn context_id(&self, keyspace: KeyspaceId) -> Option<KeyspaceId> {
-        self.entry(keyspace)?.context_id
+        self.owner(keyspace)?.context_id
     }
 
     /// The placement of the data under a keyspace's id or storage id, even that of a conversion.
@@ -99,7 +97,7 @@ impl Catalog {
         let staged = self.conversion().filter(|running| running.storage_id == id);
         staged
             .map(|running| running.placement)
-            .or_else(|| Some(self.entry(id)?.placement))
+            .or_else(|| Some(self.owner(id)?.placement))
             .unwrap_or_default()
     }
 
@@ -140,16 +138,16 @@ impl Catalog {
     /// The time up to which a strong keyspace's values had expired before its last conversion.
     #[must_use]
     pub fn expired_ms(&self, id: KeyspaceId) -> u64 {
-        self.entry(id).map_or(0, |entry| entry.expired_ms)
+        self.owner(id).map_or(0, |keyspace| keyspace.expired_ms)
     }
 
     /// Raises a keyspace's version floor and its [`Self::expired_ms`], within this version.
     #[must_use]
     pub fn with_handover(mut self, keyspace: KeyspaceId, version: u64, expired_ms: u64) -> Self {
         if let Some(index) = self.index_of_id(keyspace) {
-            let entry = &mut self.entries[index];
-            entry.version_floor = entry.version_floor.max(version);
-            entry.expired_ms = entry.expired_ms.max(expired_ms);
+            let keyspace = &mut self.keyspaces[index];
+            keyspace.version_floor = keyspace.version_floor.max(version);
+            keyspace.expired_ms = keyspace.expired_ms.max(expired_ms);
         }
         self
     }
@@ -231,8 +229,8 @@ impl Catalog {
         let invalid = || CatalogError::Unfit { what: "the placements are inconsistent" };
         for (id, placement, context_id) in keyspaces {
             let index = self.index_of_id(id).ok_or_else(invalid)?;
-            self.entries[index].placement = placement;
-            self.entries[index].context_id = context_id;
+            self.keyspaces[index].placement = placement;
+            self.keyspaces[index].context_id = context_id;
         }
         if let Some(conversion @ Conversion { keyspace, storage_id, .. }) = conversion {
             self.by_id(keyspace).ok_or_else(invalid)?;
@@ -261,33 +259,6 @@ impl Catalog {
                 self.placement(*id) != before.placement(*id) || self.context_id(*id).is_some()
             })
             .collect()
-    }
-
-    pub(super) fn place(
-        &self,
-        create: &KeyspaceChange,
-        placement: Placement,
-    ) -> Result<(Self, Keyspace), CatalogError> {
-        let name = match create {
-            _ if placement == Placement::Key => return self.apply(create),
-            KeyspaceChange::Define { change: CatalogChange::Create { name, .. }, .. }
-            | KeyspaceChange::CreateStrong { name, .. } => name,
-            _ => return Err(CatalogError::Unfit { what: "only a new keyspace can be placed" }),
-        };
-        let Ok(index) = self.index_of(name) else {
-            let (next, keyspace) = self.apply(create)?;
-            return Ok((next.placed(self.keyspaces.len(), placement), keyspace));
-        };
-        if self.entries[index].placement.name() != placement.name() {
-            return Err(CatalogError::Exists { name: name.to_string() });
-        }
-        let (_, same) = self.clone().placed(index, Placement::Key).apply(create)?;
-        Ok((self.clone(), same))
-    }
-
-    fn placed(mut self, index: usize, placement: Placement) -> Self {
-        self.entries[index].placement = placement;
-        self
     }
 
     pub(super) fn convert(
@@ -368,13 +339,13 @@ impl Catalog {
                 Some(ConversionPhase::Sealing)
             }
             ConversionPhase::Copying | ConversionPhase::Sealing => {
-                let entry = &mut next.entries[self.index_of_id(running.keyspace)?];
-                entry.placement = running.placement;
+                let keyspace = &mut next.keyspaces[self.index_of_id(running.keyspace)?];
+                keyspace.placement = running.placement;
                 if running.placement == Placement::Key {
-                    entry.notifications = None;
-                    entry.cache = CacheSettings::default();
+                    keyspace.notifications = None;
+                    keyspace.cache = CacheSettings::default();
                 }
-                entry.context_id = entry.context_id.or(self.storage_id(running.keyspace));
+                keyspace.context_id = keyspace.context_id.or(self.storage_id(running.keyspace));
                 next.storage.switch(running.keyspace, running.storage_id);
                 Some(ConversionPhase::Switching)
             }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvorum_journal::{Range, RangeMap};
 use kvorum_ring::{PartitionId, Placement};
 
-use super::{Catalog, CatalogError, Keyspace, KeyspaceChange};
+use super::{Catalog, CatalogError, Keyspace, Mode};
 use crate::{KeyspaceId, Layout};
 
 /// The most ranges of one keyspace.
@@ -27,15 +27,15 @@ impl Catalog {
     /// The ranges of the keyspace with this id or storage id, if its placement is `range`.
     #[must_use]
     pub fn ranges(&self, id: KeyspaceId) -> Option<&Arc<RangeMap>> {
-        self.entry(id)?.ranges.as_ref()
+        self.owner(id)?.ranges.as_ref()
     }
 
     /// The size at which a journal of a keyspace with placement `range` gives a range away; `None`
     /// if no range moves by itself.
     #[must_use]
     pub fn split_bytes(&self, id: KeyspaceId) -> Option<u64> {
-        let entry = self.entry(id).filter(|entry| entry.ranges.is_some())?;
-        Some(entry.split_bytes.unwrap_or(DEFAULT_SPLIT_BYTES)).filter(|bytes| *bytes > 0)
+        let keyspace = self.owner(id).filter(|keyspace| keyspace.ranges.is_some())?;
+        Some(keyspace.split_bytes.unwrap_or(DEFAULT_SPLIT_BYTES)).filter(|bytes| *bytes > 0)
     }
 
     /// With placement `range`, the partition whose journal owns a key.
@@ -94,13 +94,13 @@ impl Catalog {
     ) -> Result<Self, CatalogError> {
         let invalid = || CatalogError::Unfit { what: "the ranges do not fit the placement" };
         let index = self.index_of_id(id).ok_or_else(invalid)?;
-        let entry = &mut self.entries[index];
-        if !matches!(entry.placement, Placement::Range(_)) {
+        let keyspace = &mut self.keyspaces[index];
+        if !matches!(keyspace.placement, Placement::Range(_)) {
             return Err(invalid());
         }
         check_partitions(&ranges)?;
-        entry.ranges = Some(Arc::new(ranges));
-        entry.split_bytes = split_bytes.filter(|bytes| *bytes != DEFAULT_SPLIT_BYTES);
+        keyspace.ranges = Some(Arc::new(ranges));
+        keyspace.split_bytes = split_bytes.filter(|bytes| *bytes != DEFAULT_SPLIT_BYTES);
         Ok(self)
     }
 
@@ -108,20 +108,20 @@ impl Catalog {
     /// version floor is above all earlier versions. Its writes wait for that.
     #[must_use]
     pub fn pending_truncation(&self, id: KeyspaceId) -> Option<u64> {
-        self.entry(id)?.pending_truncation
+        self.owner(id)?.pending_truncation
     }
 
     /// Sets [`Self::pending_truncation`], within this version.
     #[must_use]
     pub fn with_pending_truncation(mut self, id: KeyspaceId, version: Option<u64>) -> Self {
         if let Some(index) = self.index_of_id(id) {
-            self.entries[index].pending_truncation = version;
+            self.keyspaces[index].pending_truncation = version;
         }
         self
     }
 
     pub(crate) fn pending_truncations(&self) -> impl Iterator<Item = u64> {
-        self.entries.iter().filter_map(|entry| entry.pending_truncation)
+        self.keyspaces.iter().filter_map(|keyspace| keyspace.pending_truncation)
     }
 
     pub(crate) fn last_pending_truncation(&self) -> Option<u64> {
@@ -132,9 +132,9 @@ impl Catalog {
     /// `last` have at least this floor.
     pub(crate) fn with_truncations_ended(&self, last: u64, floor: u64) -> Self {
         let mut next = self.at(self.version + 1);
-        for entry in &mut next.entries {
-            if entry.pending_truncation.take_if(|pending| *pending <= last).is_some() {
-                entry.version_floor = entry.version_floor.max(floor);
+        for keyspace in &mut next.keyspaces {
+            if keyspace.pending_truncation.take_if(|pending| *pending <= last).is_some() {
+                keyspace.version_floor = keyspace.version_floor.max(floor);
             }
         }
         next
@@ -168,77 +168,32 @@ impl Catalog {
         check_partitions(reported)?;
         let Some(merged) = ranges.merged(reported) else { return Ok((self.clone(), keyspace)) };
         let mut next = self.at(self.version + 1);
-        next.entries[self.index_of(&keyspace.name)?].ranges = Some(Arc::new(merged));
+        next.keyspaces[self.index_of(&keyspace.name)?].ranges = Some(Arc::new(merged));
         Ok((next, keyspace))
-    }
-
-    pub(super) fn apply_with_split_size(
-        &self,
-        change: &KeyspaceChange,
-        bytes: u64,
-    ) -> Result<(Self, Keyspace), CatalogError> {
-        let (mut next, keyspace) = self.apply(change)?;
-        let name = keyspace.name.to_string();
-        let why = if next.ranges(keyspace.id).is_none() {
-            format!(
-                "only placement `range` has a split size; run `kvctl keyspace convert {name} \
-                 --placement range` first"
-            )
-        } else if (1..MIN_SPLIT_BYTES).contains(&bytes) {
-            format!(
-                "split-size must be at least 64 KiB, not {bytes} bytes; give it a unit, as in 1GiB"
-            )
-        } else {
-            if next.split_bytes(keyspace.id).unwrap_or(0) != bytes {
-                let index = next.index_of(&name)?;
-                next.entries[index].split_bytes =
-                    Some(bytes).filter(|bytes| *bytes != DEFAULT_SPLIT_BYTES);
-                next.version = self.version + 1;
-            }
-            return Ok((next, keyspace));
-        };
-        Err(CatalogError::Placement { name, why })
     }
 
     /// The next version, in which the journal of a `single` keyspace owns its only range.
     pub(super) fn with_one_range(&self, index: usize, partition: PartitionId) -> Self {
-        let whole = RangeMap::new(vec![(Bytes::new(), partition.0.into())]);
         let mut next = self.at(self.version + 1);
-        next.entries[index].placement = Placement::Range(partition);
-        next.entries[index].ranges = Some(Arc::new(whole.expect("one range has all keys")));
+        next.keyspaces[index].placement = Placement::Range(partition);
+        next.keyspaces[index].ranges = Some(one_range(partition));
         next
     }
 
-    pub(super) fn place_in_ranges(
-        &self,
-        create: &KeyspaceChange,
-        ranges: &Arc<RangeMap>,
-    ) -> Result<(Self, Keyspace), CatalogError> {
-        let (mut next, keyspace) = self.place(create, placement_of(ranges)?)?;
-        if !next.is_strong(keyspace.id) {
-            let why = "placement `range` needs `--mode strong`".to_owned();
-            return Err(CatalogError::Placement { name: keyspace.name.to_string(), why });
+    /// Checks that a catalog with the new keyspace `name` still fits into one message.
+    pub(super) fn check_room_for_ranges(&self, name: &str) -> Result<(), CatalogError> {
+        if self.has_room_for_ranges() {
+            return Ok(());
         }
-        let index = next.index_of(&keyspace.name)?;
-        let stored = next.entries[index].ranges.get_or_insert_with(|| Arc::clone(ranges));
-        let has_moved = stored.versions().any(|version| version > 0);
-        let bounds = |map: &RangeMap| map.ranges().map(|(range, _)| range).collect::<Vec<_>>();
-        if !has_moved && bounds(stored) != bounds(ranges) {
-            return Err(CatalogError::Exists { name: keyspace.name.to_string() });
-        }
-        if !next.has_room_for_ranges() {
-            let why = "all keyspaces together may have 16,384 boundaries of 1 MiB in total; use \
-                       fewer or shorter keys for `--split-at`";
-            let name = keyspace.name.to_string();
-            return Err(CatalogError::Placement { name, why: why.to_owned() });
-        }
-        Ok((next, keyspace))
+        let why = "all keyspaces together may have 16,384 boundaries of 1 MiB in total; use fewer \
+                   or shorter keys for `--split-at`";
+        Err(CatalogError::Placement { name: name.to_owned(), why: why.to_owned() })
     }
 
     fn has_room_for_ranges(&self) -> bool {
         let mut boundaries = 0;
         let mut bytes = 0;
-        for ranges in self.entries.iter().filter_map(|entry| entry.ranges.as_ref()) {
+        for ranges in self.keyspaces.iter().filter_map(|keyspace| keyspace.ranges.as_ref()) {
             for (range, _) in ranges.ranges().skip(1) {
                 boundaries += 1;
                 bytes += range.start.len();
@@ -246,6 +201,64 @@ impl Catalog {
         }
         boundaries <= MAX_CATALOG_BOUNDARIES && bytes <= MAX_CATALOG_BOUNDARY_BYTES
     }
+}
+
+impl Keyspace {
+    /// Gives a new keyspace its placement and, with placement `range`, its ranges.
+    pub(super) fn placed(
+        self,
+        placement: Placement,
+        ranges: Option<&Arc<RangeMap>>,
+    ) -> Result<Self, CatalogError> {
+        let Placement::Range(partition) = placement else {
+            if ranges.is_some() {
+                return Err(CatalogError::Unfit { what: "the ranges do not fit the placement" });
+            }
+            return Ok(Self { placement, ..self });
+        };
+        if self.mode != Mode::Strong {
+            let why = "placement `range` needs `--mode strong`".to_owned();
+            return Err(CatalogError::Placement { name: self.name.to_string(), why });
+        }
+        let ranges = ranges.cloned().unwrap_or_else(|| one_range(partition));
+        Ok(Self { placement: placement_of(&ranges)?, ranges: Some(ranges), ..self })
+    }
+
+    /// Whether this keyspace may have been created with the placement of `new`. The partitions do
+    /// not matter, nor do the boundaries once a range has moved.
+    pub(super) fn has_placement_of(&self, new: &Self) -> bool {
+        if self.placement.name() != new.placement.name() {
+            return false;
+        }
+        let (Some(stored), Some(requested)) = (&self.ranges, &new.ranges) else { return true };
+        let has_moved = stored.versions().any(|version| version > 0);
+        let bounds = |map: &RangeMap| map.ranges().map(|(range, _)| range).collect::<Vec<_>>();
+        has_moved || bounds(stored) == bounds(requested)
+    }
+
+    pub(super) fn set_split_bytes(&mut self, bytes: u64) -> Result<(), CatalogError> {
+        let name = self.name.to_string();
+        if self.ranges.is_none() {
+            let why = format!(
+                "only placement `range` has a split size; run `kvctl keyspace convert {name} \
+                 --placement range` first"
+            );
+            return Err(CatalogError::Placement { name, why });
+        }
+        if (1..MIN_SPLIT_BYTES).contains(&bytes) {
+            let why = format!(
+                "split-size must be at least 64 KiB, not {bytes} bytes; give it a unit, as in 1GiB"
+            );
+            return Err(CatalogError::Placement { name, why });
+        }
+        self.split_bytes = Some(bytes).filter(|bytes| *bytes != DEFAULT_SPLIT_BYTES);
+        Ok(())
+    }
+}
+
+fn one_range(partition: PartitionId) -> Arc<RangeMap> {
+    let whole = RangeMap::new(vec![(Bytes::new(), partition.0.into())]);
+    Arc::new(whole.expect("one range has all keys"))
 }
 
 /// What to do about a range that is far larger or busier than the others.

@@ -218,15 +218,14 @@ impl Catalog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CatalogChange, DEFAULT_KEYSPACE, KeyspaceChange, Mode, Secret, Settings};
+    use crate::{DEFAULT_KEYSPACE, KeyspaceChange, Mode, Placement, Secret};
 
     const CARTS: KeyspaceId = KeyspaceId(2);
     const FIRST: u32 = MAX_KEYSPACE_ID;
 
     fn catalog() -> Catalog {
-        let (name, mode, settings) = ("carts".into(), Mode::Lww, Settings::default());
-        let create = CatalogChange::Create { name, mode, settings };
-        Catalog::found(Secret([7; 32])).changed(&create).unwrap().0
+        let create = KeyspaceChange::create("carts", Mode::Lww, Placement::Key);
+        Catalog::found(Secret([7; 32])).apply(&create).unwrap().0
     }
 
     fn truncate(catalog: &Catalog, names: &[&str]) -> Result<Catalog, CatalogError> {
@@ -246,7 +245,7 @@ mod tests {
         assert!(!catalog.is_retired(KeyspaceId(FIRST + 1002)));
         assert_eq!(catalog.by_storage_id(KeyspaceId(FIRST)), catalog.by_id(CARTS));
         assert_eq!(catalog.by_storage_id(CARTS), None);
-        let dropped = catalog.changed(&CatalogChange::Drop { name: "carts".into() }).unwrap().0;
+        let dropped = catalog.apply(&KeyspaceChange::Drop { name: "carts".into() }).unwrap().0;
         assert_eq!(dropped.retired_ids(), [1..=2, FIRST..=FIRST + 1000]);
         assert!(truncate(&dropped, &["default", "carts"]).is_err());
         assert!(truncate(&dropped, &[]).is_err());

@@ -3,7 +3,7 @@
 
 use kvorum_vclock::Timestamp;
 
-use super::{Catalog, CatalogError, Keyspace};
+use super::{Catalog, CatalogError, Keyspace, Mode};
 use crate::KeyspaceId;
 
 /// How far a floor may be ahead of the clock. Tombstones above it stay until the clock passes them.
@@ -16,10 +16,10 @@ impl Catalog {
     /// storage id; 0 if it has no floor.
     #[must_use]
     pub fn version_floor(&self, id: KeyspaceId) -> u64 {
-        self.entry(id).map_or(0, |entry| entry.version_floor)
+        self.owner(id).map_or(0, |keyspace| keyspace.version_floor)
     }
 
-    /// Adds received or stored floors to a catalog from [`Self::with_strong`]. 0 is no floor.
+    /// Adds received or stored floors to a catalog from [`Self::from_parts`]. 0 is no floor.
     ///
     /// # Errors
     /// Fails if a floor is out of range or belongs to no strong keyspace.
@@ -28,10 +28,11 @@ impl Catalog {
         floors: impl IntoIterator<Item = (KeyspaceId, u64)>,
     ) -> Result<Self, CatalogError> {
         for (id, floor) in floors.into_iter().filter(|(_, floor)| *floor > 0) {
-            let entry = self.index_of_id(id).map(|index| &mut self.entries[index]);
-            let entry = entry.filter(|entry| entry.is_strong && floor <= MAX_FLOOR);
+            let keyspace = self.index_of_id(id).map(|index| &mut self.keyspaces[index]);
+            let keyspace =
+                keyspace.filter(|keyspace| keyspace.mode == Mode::Strong && floor <= MAX_FLOOR);
             let what = "a version floor is out of range, or has no strong keyspace";
-            entry.ok_or(CatalogError::Unfit { what })?.version_floor = floor;
+            keyspace.ok_or(CatalogError::Unfit { what })?.version_floor = floor;
         }
         Ok(self)
     }
@@ -63,7 +64,7 @@ pub(crate) fn check_version_floor(version: u64, now_ms: u64) -> Result<(), Catal
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CatalogChange, DEFAULT_KEYSPACE, KeyspaceChange};
+    use crate::{DEFAULT_KEYSPACE, KeyspaceChange, Placement};
 
     const LOCKS: KeyspaceId = KeyspaceId(2);
 
@@ -72,7 +73,7 @@ mod tests {
     }
 
     fn create() -> KeyspaceChange {
-        KeyspaceChange::CreateStrong { name: "locks".into(), ttl_ms: None, pair_bytes: None }
+        KeyspaceChange::create("locks", Mode::Strong, Placement::Key)
     }
 
     fn raise(name: &str, version: u64) -> KeyspaceChange {
@@ -88,7 +89,7 @@ mod tests {
         let truncated = after(&raised, KeyspaceChange::Truncate { names: vec!["locks".into()] });
         let storage_id = truncated.storage_id(LOCKS).unwrap();
         assert_eq!([LOCKS, storage_id].map(|id| truncated.version_floor(id)), [70, 70]);
-        let dropped = after(&truncated, CatalogChange::Drop { name: "locks".into() });
+        let dropped = after(&truncated, KeyspaceChange::Drop { name: "locks".into() });
         assert_eq!(dropped.version_floor(LOCKS), 0);
     }
 

@@ -18,7 +18,6 @@ pub const MAX_EXCLUSIONS: usize = 256;
 
 /// A node that joins only when an operator adds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Exclusion {
     /// The node.
     pub node: NodeId,
@@ -32,7 +31,6 @@ pub struct Exclusion {
 
 /// Why a node is excluded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ExclusionReason {
     /// The node was removed or replaced while it was down. A new node may reuse its name.
     Lost,

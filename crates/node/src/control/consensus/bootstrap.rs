@@ -22,7 +22,9 @@ use crate::control::Note;
 use crate::control::context::{Context, due};
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
-use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
+use crate::{
+    Address, Candidate, Cluster, ClusterId, ControlBody, ControlConfig, NodeId, Plan, Secret,
+};
 
 /// How long a node listens before it bootstraps. Peers retry a broken connection within a second.
 const LISTEN_PERIOD: Duration = Duration::from_millis(1200);
@@ -98,31 +100,26 @@ struct Shortfall<'a> {
 }
 
 impl Bootstrap {
-    pub(in crate::control) fn new(founding: Option<Founding>, own_seeds: Vec<Address>) -> Self {
+    pub(in crate::control) fn new(founding: Option<Founding>, config: &ControlConfig) -> Self {
+        let own_seeds = config.seeds.clone();
+        let mut names = SeedNames::default();
+        for seed in &config.seed_names {
+            names.expect(Address::clone(seed));
+        }
         Self {
             founding,
-            is_closed: false,
-            allows_lone: true,
+            is_closed: config.bootstraps_closed,
+            allows_lone: config.may_bootstrap_alone,
             error: None,
             seeds: own_seeds.clone(),
             is_seed: own_seeds.is_empty(),
             own_seeds,
-            names: SeedNames::default(),
+            names,
             greeters: BTreeMap::new(),
             responses: BTreeMap::new(),
             greeted: None,
             complete: None,
         }
-    }
-
-    /// See [`Control::bootstrap_closed`](crate::Control::bootstrap_closed).
-    pub(in crate::control) fn close(&mut self) {
-        self.is_closed = true;
-    }
-
-    /// See [`Control::forbid_lone_bootstrap`](crate::Control::forbid_lone_bootstrap).
-    pub(in crate::control) fn forbid_lone(&mut self) {
-        self.allows_lone = false;
     }
 
     /// Ends the bootstrap, because a cluster is known.
@@ -232,11 +229,6 @@ impl Bootstrap {
     /// Why this node's settings do not allow a bootstrap.
     pub(in crate::control) fn error(&self) -> Option<&str> {
         self.error.as_deref()
-    }
-
-    /// Delays the bootstrap until this seed name has been resolved.
-    pub(in crate::control) fn expect_addresses(&mut self, seed: Address) {
-        self.names.expect(seed);
     }
 
     /// Records the addresses of a seed name. Returns those that gossip should contact.

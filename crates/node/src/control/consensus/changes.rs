@@ -25,9 +25,8 @@ use crate::{
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
 
-/// A change and its requester, for [`Control::propose`](crate::Control::propose).
+/// A change and its requester, for [`ControlInput::Propose`](crate::ControlInput::Propose).
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Proposal {
     change: ClusterChange,
     /// The change is rejected if this user lacks the right in the state to which it would apply.
@@ -44,7 +43,6 @@ impl Proposal {
 
 /// A change of the cluster state that an operator can request.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum ClusterChange {
     /// Changes keyspaces.
     Keyspace(KeyspaceChange),

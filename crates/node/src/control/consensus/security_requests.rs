@@ -16,7 +16,6 @@ const MAX_NAMED: usize = 4;
 
 /// A change of users or the security policy, with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SecurityRequest {
     /// The change.
     pub change: Change,

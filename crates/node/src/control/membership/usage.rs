@@ -15,7 +15,6 @@ const ANNOUNCED: usize = 3;
 
 /// How a node's data or load is spread over partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PartitionUsage {
     /// The sum over all keyspaces and partitions.
     pub total: u64,
@@ -25,7 +24,6 @@ pub struct PartitionUsage {
 
 /// The unit of a [`PartitionUsage`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum UsageUnit {
     /// Bytes that the node stores.
     Bytes,

@@ -17,7 +17,6 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of background verification on one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VerifyProgress {
     /// Number of partitions that the member holds.
     pub partitions: u32,

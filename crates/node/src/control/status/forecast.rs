@@ -20,7 +20,6 @@ const MAX_UNCOMMITTED: f64 = 0.8;
 
 /// The expected end of a rebalancing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MoveForecast {
     /// The name of the node that will finish last.
     pub node: String,

@@ -18,7 +18,6 @@ use crate::{Layout, NodeId};
 
 /// The health of the cluster, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Health {
     /// Empty if the cluster is healthy.
     pub problems: Vec<Problem>,
@@ -36,7 +35,6 @@ pub struct Health {
 
 /// A condition that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Problem {
     /// The problem's category.
     pub kind: ProblemKind,
@@ -48,7 +46,6 @@ pub struct Problem {
 
 /// The category of a [`Problem`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ProblemKind {
     /// A member of the layout is suspect, unreachable or down.
     NodeDown,

@@ -8,7 +8,6 @@ use crate::control::{Problem, ProblemKind, VerifyProgress};
 
 /// Background verification as one node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VerifyStatus {
     /// The last known progress of each member that reports any, including this node.
     pub members: BTreeMap<NodeId, VerifyProgress>,

@@ -20,7 +20,6 @@ const MIN_THREADS: usize = 32;
 
 /// The work of one member of a layout.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct NodeWorkload {
     /// The partitions of which it is the first replica.
     pub leads: u32,
@@ -36,7 +35,6 @@ pub struct NodeWorkload {
 
 /// A partition that is most of a node's load. No other node can take over a part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Hotspot {
     /// The node's name.
     pub node: String,

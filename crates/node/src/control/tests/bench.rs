@@ -10,9 +10,10 @@ pub(super) use kvorum_ring::{PartitionId, Partitions, Replication};
 pub(super) use kvorum_vclock::Timestamp;
 
 use super::super::*;
+use crate::Mode;
 pub(super) use crate::{
-    ActorId, CatalogChange, ClockFault, ClusterId, ClusterVersion, DirectoryId, HintQueue, Plan,
-    Report, Secret, ShardIndex, StoreError, View, ViewMember,
+    ActorId, ClockFault, ClusterId, ClusterVersion, DirectoryId, GcReport, HintQueue,
+    KeyspaceChange, Plan, Report, Secret, ShardIndex, StoreError, View, ViewMember,
 };
 
 /// The initial wall clock, in milliseconds.
@@ -69,6 +70,16 @@ pub(super) fn new_node(n: u64) -> ControlConfig {
         founding: Some(founding(n, 1)),
         gossip: gossip::Config::default(),
         seed: n,
+        gc_grace: None,
+        upgrade_hold: UpgradeHold::default(),
+        duplicate_of: None,
+        seed_names: Vec::new(),
+        offers_peer_tls: false,
+        bootstraps_closed: false,
+        may_bootstrap_alone: true,
+        redis_placement: None,
+        journal_bytes: None,
+        labels: Vec::new(),
     }
 }
 
@@ -187,10 +198,9 @@ impl Bench {
         let (peer, disk, disk_ceiling) =
             (Address::clone(&config.peer), config.saved.clone(), config.clock_floor);
         let (disk_identity, directory) = ((config.boot, config.in_doubt.clone()), config.directory);
-        let mut control = Control::start(config, self.gc_grace, self.clock_of(&peer), &mut effects);
-        if self.offers_tls {
-            control.offer_peer_tls();
-        }
+        let config =
+            ControlConfig { gc_grace: self.gc_grace, offers_peer_tls: self.offers_tls, ..config };
+        let control = Control::new(config, self.clock_of(&peer), &mut effects);
         let process = Process {
             control,
             views: Vec::new(),
@@ -260,10 +270,8 @@ impl Bench {
     }
 
     fn propose(&mut self, n: u64, ticket: u64, proposal: Proposal) {
-        let now = self.clock_of(&address(n));
-        let mut effects = Vec::new();
-        self.at(n).control.propose(now, ticket, proposal, seconds(5), &mut effects);
-        self.perform(address(n), effects);
+        let proposal = Box::new(proposal);
+        self.input(n, ControlInput::Propose { ticket, proposal, timeout: seconds(5) });
     }
 
     pub(super) fn change_layout(&mut self, n: u64, ticket: u64, request: LayoutRequest) {
@@ -306,9 +314,7 @@ impl Bench {
     }
 
     pub(super) fn report_gc(&mut self, n: u64, report: GcReport) {
-        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
-        self.at(n).control.handle_gc_report(now, report, &mut effects);
-        self.perform(address(n), effects);
+        self.input(n, ControlInput::GcReport(report));
     }
 
     fn give(&mut self, to: Address, input: ControlInput) {
@@ -406,7 +412,11 @@ impl Bench {
             self.elapsed = self.elapsed.max(at);
             let (now, mut effects) = (self.clock_of(&me), Vec::new());
             let process = self.processes.get_mut(&me).expect("the process is running");
-            process.control.observe_disk(now, process.disk_waits_since);
+            process.control.handle(
+                now,
+                ControlInput::DiskWait(process.disk_waits_since),
+                &mut Vec::new(),
+            );
             process.control.handle_timeout(now, &mut effects);
             self.perform(me, effects);
         }
@@ -426,10 +436,8 @@ pub(super) fn bootstrapped() -> Bench {
 /// Three stopped nodes with a journal, whose saved state has the peer protocol of release 0.2.0.
 pub(super) fn stopped_with_outdated_state() -> (Bench, [Process; 3]) {
     let mut bench = bootstrapped();
-    let create =
-        KeyspaceChange::CreateStrong { name: "db0".into(), ttl_ms: None, pair_bytes: None };
     let placement = crate::Placement::Single(kvorum_ring::PartitionId(0));
-    bench.change_keyspaces(1, 0, KeyspaceChange::Place { create: Box::new(create), placement });
+    bench.change_keyspaces(1, 0, KeyspaceChange::create("db0", Mode::Strong, placement));
     bench.run(seconds(2));
     let stopped = [1, 2, 3].map(|n| {
         let mut process = bench.kill(n);
@@ -464,6 +472,7 @@ pub(super) fn again(n: u64, left: &Process) -> ControlConfig {
         in_doubt,
         directory: left.directory,
         clock_floor: left.disk_ceiling,
+        upgrade_hold: left.control.upgrade_hold(),
         meta: MemberMeta { actor, since_ms: WALL + 5_000 * boot, ..again.meta },
         ..again
     }

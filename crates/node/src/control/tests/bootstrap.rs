@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{Cluster, Voter};
+use crate::{Cluster, Mode, Placement, Voter};
 
 /// A node with the seed list `all`.
 fn one_of(n: u64, all: &[u64], nodes: u32) -> ControlConfig {
@@ -258,8 +258,7 @@ fn a_member_that_bootstrapped_a_second_cluster_detects_the_split_brain() {
 fn a_node_that_may_not_bootstrap_alone_waits_for_a_node_for_each_replica() {
     for seeds in [Vec::new(), vec![address(1)]] {
         let mut bench = Bench::default();
-        bench.start(ControlConfig { seeds, ..new_node(1) });
-        bench.at(1).control.forbid_lone_bootstrap();
+        bench.start(ControlConfig { seeds, may_bootstrap_alone: false, ..new_node(1) });
         bench.start(new_node(2));
         bench.run(seconds(10));
         assert_eq!(bench.at(1).disk.cluster, None);
@@ -279,8 +278,7 @@ fn a_member_without_seeds_or_data_that_may_not_bootstrap_alone_returns_to_its_cl
     bench.run(seconds(5));
     let founding = Some(Founding { cluster: ClusterId(0xbad), ..founding(1, 1) });
     let empty = ControlConfig { me: NodeId(70), directory: DirectoryId(0x70), ..founder(1, 1) };
-    bench.start(ControlConfig { founding, ..empty });
-    bench.at(1).control.forbid_lone_bootstrap();
+    bench.start(ControlConfig { founding, may_bootstrap_alone: false, ..empty });
     bench.run(seconds(30));
     assert_eq!(bench.at(1).disk.cluster, None);
     for n in [2, 3] {
@@ -493,13 +491,16 @@ fn a_legacy_state_gets_voters_when_the_initial_member_restarts() {
             let left = &left[n as usize - 1];
             bench.start(ControlConfig { saved: legacy_state(left), ..again(n, left) });
             bench.run(seconds(5));
-            assert!(bench.at(n).control.is_ready(), "data is served without the initial member");
         }
         bench.run(seconds(15));
         for n in 1..=3 {
             let held = held(&mut bench, n).unwrap();
-            assert_eq!((held.version.line, held.voters.len(), held.protocol), (1, 3, 7));
+            assert_eq!(
+                (held.version.line, held.voters.len(), held.protocol),
+                (1, 3, crate::SAFE_DEFAULTS_PROTOCOL)
+            );
             assert!(held.version.number > number);
+            assert!(bench.at(n).control.is_ready());
         }
     }
 }
@@ -514,10 +515,10 @@ fn an_initial_member_catches_up_before_it_converts_a_legacy_state() {
         if n > 1 {
             let held = saved.cluster.as_ref().unwrap();
             let settings = crate::Settings::default();
-            let (name, mode) = ("carts".into(), crate::Mode::Lww);
-            let create = CatalogChange::Create { name, mode, settings };
+            let (name, mode) = ("carts", crate::Mode::Lww);
+            let create = KeyspaceChange::create_with(name, mode, Placement::Key, settings.into());
             let id = crate::ChangeId { node: NodeId(1), ticket: 1 };
-            saved.cluster = Some(Arc::new(held.changed(id, &create).unwrap().0));
+            saved.cluster = Some(Arc::new(held.apply(id, &create).unwrap().0));
         }
         bench.start(ControlConfig { saved, ..again(n, left) });
     }
@@ -635,9 +636,8 @@ fn an_implausible_round_does_not_block_decisions() {
         let version = held.version.next();
         bench.deliver(n, 99, Some(CLUSTER), ControlBody::AskVote { version, directory, request });
     }
-    let (mode, settings) = Default::default();
-    let change = CatalogChange::Create { name: "carts".into(), mode, settings };
-    bench.input(1, ControlInput::ChangeCatalog { ticket: 1, change, timeout: seconds(5) });
+    let change = KeyspaceChange::create("carts", Mode::Lww, Placement::Key);
+    bench.input(1, ControlInput::propose(1, ClusterChange::Keyspace(change), seconds(5)));
     bench.run(seconds(10));
     assert!(bench.at(1).outcomes[&1].is_ok());
 }

@@ -2,18 +2,18 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{Alteration, KeyspaceChange, KeyspaceId, Mode, Settings};
+use crate::{KeyspaceChange, KeyspaceId, KeyspaceOptions, Mode, Placement, Settings};
 
-fn create(name: &str, mode: Mode) -> CatalogChange {
-    CatalogChange::Create { name: name.into(), mode, settings: Settings::default() }
+fn create(name: &str, mode: Mode) -> KeyspaceChange {
+    KeyspaceChange::create(name, mode, Placement::Key)
 }
 
-fn drop_of(name: &str) -> CatalogChange {
-    CatalogChange::Drop { name: name.into() }
+fn drop_of(name: &str) -> KeyspaceChange {
+    KeyspaceChange::Drop { name: name.into() }
 }
 
-fn ask(bench: &mut Bench, n: u64, ticket: u64, change: CatalogChange) {
-    bench.input(n, ControlInput::ChangeCatalog { ticket, change, timeout: seconds(5) });
+fn ask(bench: &mut Bench, n: u64, ticket: u64, change: KeyspaceChange) {
+    bench.input(n, ControlInput::propose(ticket, ClusterChange::Keyspace(change), seconds(5)));
 }
 
 fn outcome(bench: &mut Bench, n: u64, ticket: u64) -> Option<ChangeOutcome> {
@@ -62,7 +62,7 @@ fn an_invalid_change_is_rejected_with_the_reason() {
     ask(&mut bench, 2, 1, create("carts", Mode::Lww));
     bench.run(seconds(1));
     let settings = Settings { min_write: 4, ..Settings::default() };
-    let too_high = CatalogChange::Create { name: "users".into(), mode: Mode::Lww, settings };
+    let too_high = KeyspaceChange::create_with("users", Mode::Lww, Placement::Key, settings.into());
     for (ticket, change, kind, expected_text) in [
         (2, drop_of("default"), ChangeErrorKind::Refused, "cannot be dropped"),
         (3, drop_of("nobody"), ChangeErrorKind::Missing, "no keyspace `nobody`"),
@@ -76,10 +76,15 @@ fn an_invalid_change_is_rejected_with_the_reason() {
         assert!(error.message.contains(expected_text), "{}", error.message);
     }
     // Each of the two alterations is valid alone.
-    let alter = |alteration| CatalogChange::Alter { name: "carts".into(), alteration };
+    let alter = |options| KeyspaceChange::Alter { name: "carts".into(), options };
     let one = Some(Some("one".parse().unwrap()));
-    ask(&mut bench, 2, 6, alter(Alteration { write: one, ..Alteration::default() }));
-    ask(&mut bench, 3, 6, alter(Alteration { min_write: Some(2), ..Alteration::default() }));
+    ask(&mut bench, 2, 6, alter(KeyspaceOptions { write: one, ..KeyspaceOptions::default() }));
+    ask(
+        &mut bench,
+        3,
+        6,
+        alter(KeyspaceOptions { min_write: Some(2), ..KeyspaceOptions::default() }),
+    );
     bench.run(seconds(2));
     let made = [2, 3].map(|n| outcome(&mut bench, n, 6).unwrap().is_ok());
     assert_eq!(made.into_iter().filter(|made| *made).count(), 1, "{made:?}");

@@ -29,7 +29,7 @@ fn a_clock_fault_is_detected_logged_and_cleared() {
         warnings[0].starts_with("n2's clock is 60.0 s ahead of its peers' median"),
         "{warnings:?}"
     );
-    bench.input(2, ControlInput::Reported(Report::WriteRefused));
+    bench.input(2, ControlInput::from(Report::WriteRefused));
     assert_eq!(bench.at(2).control.figures().clock_refusals, 1);
 
     bench.skews.clear();

@@ -69,7 +69,7 @@ fn a_cluster_bootstraps_grows_and_suspects_nobody_over_slow_links() {
     bench.at(1).notes();
     for n in 2..=16 {
         assert!(lead_ms(&mut bench, n).is_some());
-        bench.input(1, ControlInput::Reported(Report::PeerFailed(NodeId(n))));
+        bench.input(1, ControlInput::from(Report::PeerFailed(NodeId(n))));
     }
     bench.run(seconds(2));
     assert_eq!(bench.at(1).notes(), []);

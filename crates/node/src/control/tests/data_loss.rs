@@ -8,7 +8,7 @@ use crate::{PullProgress, RowVersion};
 fn pulled(shard: u16, pulled: u32, filled: &[(PartitionId, RowVersion)]) -> ControlInput {
     let progress = PullProgress { pulled, of: 4, bytes: 0 };
     let (shard, filled) = (ShardIndex(shard), filled.to_vec());
-    ControlInput::Reported(Report::Pull { shard, progress, filled })
+    ControlInput::from(Report::Pull { shard, progress, filled })
 }
 
 fn with_data_loss(n: u64, left: &Process) -> ControlConfig {

@@ -4,7 +4,7 @@ use kvorum_quorum::Level;
 
 use super::super::*;
 use super::bench::*;
-use crate::{Alteration, CatalogChange, Consistency, PullProgress, SAFE_DEFAULTS_PROTOCOL};
+use crate::{Consistency, KeyspaceChange, KeyspaceOptions, PullProgress, SAFE_DEFAULTS_PROTOCOL};
 
 const NEW: u32 = SAFE_DEFAULTS_PROTOCOL;
 const OLD: u32 = NEW - 1;
@@ -33,12 +33,11 @@ fn cluster(protocol: u32, centres: &[&str], all_are_seeds: bool) -> Bench {
 fn upgrade(bench: &mut Bench, n: u64) {
     let left = bench.kill(n);
     bench.start(supporting(NEW, again(n, &left)));
-    bench.at(n).control.restore_upgrade_hold(left.control.upgrade_hold());
     bench.run(seconds(8));
 }
 
-fn alter(bench: &mut Bench, ticket: u64, alteration: Alteration) -> Result<(), String> {
-    let change = CatalogChange::Alter { name: "default".into(), alteration };
+fn alter(bench: &mut Bench, ticket: u64, options: KeyspaceOptions) -> Result<(), String> {
+    let change = KeyspaceChange::Alter { name: "default".into(), options };
     bench.change_keyspaces(1, ticket, change.into());
     bench.run(seconds(8));
     bench.at(1).outcomes[&ticket].clone().map(drop).map_err(|error| error.message)
@@ -77,10 +76,10 @@ fn with_two_centres_the_switch_waits_until_each_keyspace_names_its_levels() {
     bench.hold_upgrade(1, false).unwrap();
 
     let local = Some(Some(Level::LocalQuorum));
-    alter(&mut bench, 1, Alteration { read: local, ..Alteration::default() }).unwrap();
+    alter(&mut bench, 1, KeyspaceOptions { read: local, ..KeyspaceOptions::default() }).unwrap();
     assert_eq!(bench.at(1).control.protocol(), Some(OLD));
     assert!(warnings(&mut bench).contains("`kvctl keyspace alter default -w local_quorum`"));
-    alter(&mut bench, 2, Alteration { write: local, ..Alteration::default() }).unwrap();
+    alter(&mut bench, 2, KeyspaceOptions { write: local, ..KeyspaceOptions::default() }).unwrap();
     assert_eq!(bench.at(3).control.protocol(), Some(NEW));
     assert_eq!(bench.at(3).view().default_level(), Level::Quorum);
 }
@@ -91,7 +90,8 @@ fn sloppy_quorums_can_be_confirmed_once_no_older_node_could_forget_that() {
     upgrade(&mut bench, 1);
     bench.hold_upgrade(1, true).unwrap();
     assert!(warnings(&mut bench).contains("count no fallback nodes: `default`"));
-    let sloppy = Alteration { consistency: Some(Some(Consistency::Sloppy)), ..Default::default() };
+    let sloppy =
+        KeyspaceOptions { consistency: Some(Some(Consistency::Sloppy)), ..Default::default() };
     assert!(alter(&mut bench, 1, sloppy).unwrap_err().contains("upgrade all nodes"));
     for n in 2..=4 {
         upgrade(&mut bench, n);
@@ -115,7 +115,7 @@ fn can_resync(bench: &mut Bench, n: u64) -> bool {
     let layout = bench.at(n).view().layout.clone().unwrap();
     let filled = layout.silent(NodeId(n)).collect();
     let progress = PullProgress { pulled: 1, of: 1, bytes: 0 };
-    bench.input(n, ControlInput::Reported(Report::Pull { shard: ShardIndex(0), progress, filled }));
+    bench.input(n, ControlInput::from(Report::Pull { shard: ShardIndex(0), progress, filled }));
     bench.run(seconds(3));
     !bench.at(n).control.figures().in_doubt
 }

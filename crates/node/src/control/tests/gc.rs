@@ -1,5 +1,6 @@
 //! Tests of the garbage collection horizon, and of its explanations for operators.
 
+use crate::GcReport;
 use kvorum_vclock::Dot;
 
 use super::super::*;
@@ -88,7 +89,7 @@ fn a_node_announces_nothing_until_all_its_shards_have_reported() {
 fn counted_hints_in_one_shard_hold_the_horizon_back() {
     let mut bench = collecting(10);
     let queue = HintQueue { target: NodeId(3), count: 1, bytes: 9, owed: 1, oldest_unix_ms: WALL };
-    let hints = |queues| ControlInput::Reported(Report::Hints { shard: ShardIndex(0), queues });
+    let hints = |queues| ControlInput::from(Report::Hints { shard: ShardIndex(0), queues });
     bench.input(2, hints(vec![queue]));
     let cleared_ms = times(&mut bench, 2).fence_ms;
     for _ in 0..30 {

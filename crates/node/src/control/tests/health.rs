@@ -22,7 +22,7 @@ fn assert_stuck(bench: &mut Bench, node: Option<&str>, cause: &str) {
 
 fn change(bench: &mut Bench, change: NodeChange) {
     let ticket = bench.at(1).outcomes.len() as u64 + 1;
-    bench.input(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
+    bench.input(1, ControlInput::propose(ticket, ClusterChange::Layout(change.into()), seconds(5)));
     bench.run(seconds(2));
     bench.at(1).outcomes[&ticket].clone().unwrap();
 }
@@ -75,7 +75,7 @@ fn a_full_disk_blocks_only_a_receiver_and_a_failed_store_also_a_source() {
     bench.run(seconds(3));
     assert_eq!(problems(&mut bench), [("disk_full", "n2".into())]);
     bench.input(4, ControlInput::DiskLow(true));
-    bench.input(3, ControlInput::Reported(Report::StoreFailed(StoreError::Io("broken".into()))));
+    bench.input(3, ControlInput::from(Report::StoreFailed(StoreError::Io("broken".into()))));
     bench.run(seconds(3));
     assert_stuck(&mut bench, Some("n4"), "the disk of n4 is almost full; free some space");
     assert_stuck(&mut bench, Some("n3"), "the store of n3 has failed");
@@ -105,7 +105,7 @@ fn a_slow_transfer_is_healthy_and_a_motionless_one_is_stuck() {
     let report = |bench: &mut Bench, bytes| {
         let progress = PullProgress { pulled: 0, of: 3, bytes };
         let report = Report::Pull { shard: ShardIndex(0), progress, filled: Vec::new() };
-        bench.input(4, ControlInput::Reported(report));
+        bench.input(4, ControlInput::from(report));
         bench.run(seconds(5));
     };
     for bytes in 1..20 {
@@ -122,7 +122,7 @@ fn a_slow_transfer_is_healthy_and_a_motionless_one_is_stuck() {
 fn hints_that_a_leaver_cannot_deliver_are_reported() {
     let mut bench = leaving();
     let queue = HintQueue { target: NodeId(2), count: 1, bytes: 9, owed: 1, oldest_unix_ms: WALL };
-    let hints = |queues| ControlInput::Reported(Report::Hints { shard: ShardIndex(0), queues });
+    let hints = |queues| ControlInput::from(Report::Hints { shard: ShardIndex(0), queues });
     bench.input(4, hints(vec![queue]));
     (1..=3).for_each(|n| fill(&mut bench, n));
     assert_eq!(bench.at(1).control.health().moves, 0);

@@ -312,7 +312,10 @@ fn a_copy_from_before_the_others_got_replicas_recovers() {
     bench.run(seconds(12));
     for (ticket, name) in [(1, "n2"), (2, "n3")] {
         let change = NodeChange::Add { name: name.into(), weight: None };
-        bench.input(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
+        bench.input(
+            1,
+            ControlInput::propose(ticket, ClusterChange::Layout(change.into()), seconds(5)),
+        );
         bench.run(seconds(2));
     }
     fill(&mut bench, 2);

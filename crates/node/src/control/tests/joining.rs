@@ -167,13 +167,3 @@ fn the_transfer_rate_is_part_of_the_cluster_state_and_outlasts_other_changes() {
     let rate = layout(&mut bench, 4).transfer_rate().unwrap();
     assert_eq!(rate.bytes_per_second.map(u64::from), Some(4096));
 }
-
-#[test]
-fn options_that_old_nodes_would_drop_wait_for_the_upgrade() {
-    let mut bench = bootstrapped();
-    let keep_out = LayoutRequest::from(leave(&["n2"])).forced().keeping_out();
-    for (ticket, rejected) in [(1, keep_out), (2, LayoutRequest::transfer_rate(1))] {
-        let error = request(&mut bench, ticket, rejected).unwrap_err();
-        assert!(error.message.contains("upgrade all nodes"), "{}", error.message);
-    }
-}

@@ -33,7 +33,7 @@ pub(super) fn leave(names: &[&str]) -> NodeChange {
 }
 
 pub(super) fn ask(bench: &mut Bench, ticket: u64, change: NodeChange) -> ChangeOutcome {
-    bench.input(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
+    bench.input(1, ControlInput::propose(ticket, ClusterChange::Layout(change.into()), seconds(5)));
     bench.run(seconds(2));
     bench.at(1).outcomes.get(&ticket).cloned().expect("the change has completed")
 }
@@ -45,7 +45,7 @@ fn has_fetched(bench: &mut Bench, n: u64) -> bool {
         let mine = filled.iter().filter(|(partition, _)| partition.0 % 2 == shard).copied();
         let (shard, progress) = (ShardIndex(shard), crate::PullProgress::default());
         let report = Report::Pull { shard, progress, filled: mine.collect() };
-        bench.input(n, ControlInput::Reported(report));
+        bench.input(n, ControlInput::from(report));
     }
     !filled.is_empty()
 }
@@ -226,14 +226,17 @@ fn planning_a_change_does_not_apply_it() {
     bench.run(seconds(2));
     let before = layout(&mut bench, 1);
     let add = NodeChange::Add { name: "n4".into(), weight: None };
-    let planned = bench.at(1).control.plan(&add).unwrap();
+    let planned = bench.at(1).control.plan_layout(&add.clone().into()).unwrap();
     assert_eq!(planned.moves().count(), planned.wanted_share(NodeId(4)));
     bench.run(seconds(2));
     assert_eq!(layout(&mut bench, 1), before);
     let thinning = leave(&["n3"]);
-    assert_eq!(bench.at(1).control.plan(&thinning).err(), ask(&mut bench, 1, thinning).err());
+    assert_eq!(
+        bench.at(1).control.plan_layout(&thinning.clone().into()).err(),
+        ask(&mut bench, 1, thinning).err()
+    );
     let last = leave(&["n1", "n2", "n3"]);
-    let rejected = bench.at(1).control.plan(&last).unwrap_err();
+    let rejected = bench.at(1).control.plan_layout(&last.clone().into()).unwrap_err();
     assert!(rejected.message.contains("no other node can hold the data"), "{}", rejected.message);
 }
 
@@ -260,7 +263,7 @@ fn a_node_cannot_replace_itself_or_leave_with_counted_hints() {
     let owed = |owed| {
         let (target, count, bytes, oldest_unix_ms) = (NodeId(1), owed, owed, 0);
         let queue = crate::shard::HintQueue { target, count, bytes, owed, oldest_unix_ms };
-        ControlInput::Reported(Report::Hints { shard: ShardIndex(0), queues: vec![queue] })
+        ControlInput::from(Report::Hints { shard: ShardIndex(0), queues: vec![queue] })
     };
     let replace = NodeChange::Replace { old: "n3".into(), new: "n4".into() };
     assert!(ask(&mut bench, 2, replace).is_ok());

@@ -92,7 +92,7 @@ fn a_failed_request_speeds_up_failure_detection() {
             assert!(bench.elapsed - start < seconds(20));
             if report {
                 for n in 1..=2 {
-                    bench.input(n, ControlInput::Reported(Report::PeerFailed(NodeId(3))));
+                    bench.input(n, ControlInput::from(Report::PeerFailed(NodeId(3))));
                 }
             }
             bench.run(Duration::from_millis(100));
@@ -106,7 +106,7 @@ fn a_failed_request_speeds_up_failure_detection() {
 fn a_node_that_leaves_is_not_marked_down() {
     let mut bench = bootstrapped();
     let (now, mut effects) = (bench.now(), Vec::new());
-    bench.at(3).control.leave(now, &mut effects);
+    bench.at(3).control.handle(now, ControlInput::Leave, &mut effects);
     for effect in effects {
         if let ControlEffect::Send { to, message } = effect {
             let n = if to == address(1) { 1 } else { 2 };

@@ -92,13 +92,13 @@ fn require_names_members_without_a_certificate_and_clients_of_other_members() {
     change(&mut bench, 1, Change::RequirePeerTls).unwrap();
     let forced = SecurityRequest { is_forced: true, ..Change::Require.into() };
     let clients: Vec<IpAddr> = (1..=7).map(|host| [192, 0, 2, host].into()).collect();
-    bench.at(1).control.offer_client_tls(&[]);
-    bench.at(2).control.offer_client_tls(&clients);
+    bench.input(1, ControlInput::InsecureClients(Vec::new()));
+    bench.input(2, ControlInput::InsecureClients(clients));
     bench.run(seconds(3));
     let error = change(&mut bench, 1, forced.clone()).unwrap_err();
     assert!(error.message.contains("no certificate is known for n3,"), "{error:?}");
 
-    bench.at(3).control.offer_client_tls(&[]);
+    bench.input(3, ControlInput::InsecureClients(Vec::new()));
     bench.run(seconds(3));
     let error = change(&mut bench, 1, Change::Require).unwrap_err();
     assert_eq!(error.kind, ChangeErrorKind::Refused);
@@ -109,7 +109,7 @@ fn require_names_members_without_a_certificate_and_clients_of_other_members() {
     change(&mut bench, 1, Change::Require).expect("it is a no-op, whoever was active");
 
     change(&mut bench, 1, Change::Relax { restores_anonymous: true }).unwrap();
-    bench.at(2).control.offer_client_tls(&[]);
+    bench.input(2, ControlInput::InsecureClients(Vec::new()));
     bench.run(seconds(3));
     change(&mut bench, 1, Change::Require).unwrap();
 }
@@ -163,8 +163,7 @@ fn a_cluster_that_is_bootstrapped_closed_is_closed_in_its_first_state() {
     bench.offers_tls = true;
     for n in 1..=3 {
         let seeds = (1..=3).map(address).collect();
-        bench.start(ControlConfig { seeds, ..new_node(n) });
-        bench.at(n).control.bootstrap_closed();
+        bench.start(ControlConfig { seeds, bootstraps_closed: true, ..new_node(n) });
     }
     bench.run(seconds(10));
     for n in 1..=3 {

@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{Mode, Settings};
+use crate::{Mode, Placement};
 
 #[test]
 fn before_there_is_a_layout_members_are_joining() {
@@ -26,12 +26,8 @@ fn before_there_is_a_layout_members_are_joining() {
 fn a_member_that_does_not_adopt_the_state_is_named() {
     let mut bench = bootstrapped();
     bench.at(3).hold_saves = true;
-    let change = CatalogChange::Create {
-        name: "new".into(),
-        mode: Mode::Lww,
-        settings: Settings::default(),
-    };
-    bench.input(1, ControlInput::ChangeCatalog { ticket: 1, change, timeout: seconds(5) });
+    let change = KeyspaceChange::create("new", Mode::Lww, Placement::Key);
+    bench.input(1, ControlInput::propose(1, ClusterChange::Keyspace(change), seconds(5)));
     let is_named = |bench: &mut Bench| {
         let now = bench.elapsed;
         let warnings = bench.at(1).control.status(now).warnings;
@@ -90,7 +86,7 @@ fn too_few_replicas_and_members_without_a_share_are_warned_of() {
 fn a_node_whose_store_failed_reports_that_it_is_not_ready() {
     let mut bench = bootstrapped();
     let error = StoreError::Io("no space left".to_owned());
-    bench.input(1, ControlInput::Reported(Report::StoreFailed(error.clone())));
+    bench.input(1, ControlInput::from(Report::StoreFailed(error.clone())));
     assert_eq!(bench.at(1).notes(), [Note::StoreFailed { error }]);
     let control = &bench.at(1).control;
     assert_eq!((control.is_ready(), control.is_serving(), control.epoch()), (false, false, 1));
@@ -124,15 +120,12 @@ fn a_fenced_node_does_not_blame_its_store() {
 fn clock_drift_is_logged_once_a_second() {
     let mut bench = bootstrapped();
     for _ in 0..100 {
-        bench.input(
-            1,
-            ControlInput::Reported(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }),
-        );
+        bench.input(1, ControlInput::from(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }));
     }
     let drift = Note::ClockDrift { name: "n3".into(), ahead_ms: 700 };
     assert_eq!(bench.at(1).notes(), core::slice::from_ref(&drift));
     bench.run(seconds(1));
-    bench.input(1, ControlInput::Reported(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }));
+    bench.input(1, ControlInput::from(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }));
     assert!(bench.at(1).notes().contains(&drift));
 }
 
@@ -186,7 +179,7 @@ fn low_disk_space_is_reported_by_other_nodes_until_it_ends() {
 fn a_failed_store_is_reported_by_other_nodes() {
     let mut bench = bootstrapped();
     let failed = crate::StoreError::Io("no such device".into());
-    bench.input(3, ControlInput::Reported(crate::Report::StoreFailed(failed)));
+    bench.input(3, ControlInput::from(crate::Report::StoreFailed(failed)));
     bench.run(seconds(2));
     let now = bench.elapsed;
     let status = bench.at(1).control.status(now);
@@ -196,7 +189,7 @@ fn a_failed_store_is_reported_by_other_nodes() {
         |warning: &String| warning.contains("n3 serves no data: its store has failed");
     assert!(status.warnings.iter().any(is_reported), "{:?}", status.warnings);
     let lost = NodeChange::Remove { name: "n3".into(), is_forced: false };
-    let rejected = bench.at(1).control.plan(&lost).unwrap_err().message;
+    let rejected = bench.at(1).control.plan_layout(&lost.clone().into()).unwrap_err().message;
     assert!(rejected.contains("stop it"), "{rejected}");
 }
 
@@ -231,7 +224,7 @@ fn a_skewed_partition_is_a_warning_on_other_nodes_and_no_problem() {
     let mut warnings = |unit, amount: u64, total: u64| {
         for n in [1, 2] {
             let amounts = vec![(crate::DEFAULT_KEYSPACE, PartitionId(3), amount)];
-            bench.at(n).control.announce_usage(unit, PartitionUsage { total, amounts });
+            bench.input(n, ControlInput::Usage(unit, PartitionUsage { total, amounts }));
         }
         bench.run(seconds(3));
         let now = bench.elapsed;
@@ -251,9 +244,13 @@ fn a_skewed_partition_is_a_warning_on_other_nodes_and_no_problem() {
 #[test]
 fn different_redis_placements_are_a_warning() {
     let mut bench = bootstrapped();
-    bench.at(1).control.announce_redis_placement(crate::Placement::Tag);
+    let restart = |bench: &mut Bench, n, placement| {
+        let left = bench.kill(n);
+        bench.start(ControlConfig { redis_placement: Some(placement), ..again(n, &left) });
+    };
+    restart(&mut bench, 1, crate::Placement::Tag);
     for (placement, differs) in [(crate::Placement::Key, true), (crate::Placement::Tag, false)] {
-        bench.at(2).control.announce_redis_placement(placement);
+        restart(&mut bench, 2, placement);
         bench.run(seconds(3));
         let now = bench.elapsed;
         let warnings = bench.at(1).control.status(now).warnings.join("\n");

@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{Alteration, KeyspaceChange, Mode, Settings};
+use crate::{KeyspaceChange, KeyspaceOptions, Mode, Placement};
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
@@ -20,11 +20,11 @@ fn truncate() -> KeyspaceChange {
 }
 
 fn look_up() -> KeyspaceChange {
-    CatalogChange::Alter { name: "default".into(), alteration: Alteration::default() }.into()
+    KeyspaceChange::Alter { name: "default".into(), options: KeyspaceOptions::default() }
 }
 
 fn create(mode: Mode) -> KeyspaceChange {
-    CatalogChange::Create { name: "carts".into(), mode, settings: Settings::default() }.into()
+    KeyspaceChange::create("carts", mode, Placement::Key)
 }
 
 fn slow_down(bench: &mut Bench, save_ms: &[u64]) {

@@ -8,7 +8,6 @@ const NEW: u32 = crate::SAFE_DEFAULTS_PROTOCOL;
 
 fn start(bench: &mut Bench, n: u64, left: &Process, protocol: u32) {
     bench.start(ControlConfig { protocols: OLD..=protocol, ..again(n, left) });
-    bench.at(n).control.restore_upgrade_hold(left.control.upgrade_hold());
     bench.run(seconds(8));
 }
 

@@ -24,7 +24,6 @@ pub const CONTEXT_ENTRIES: usize = 32;
 
 /// Why no version can be added to a causal record. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Unwritable {
     /// The write would exceed the limit on the number or total size of siblings.
     #[error(

@@ -101,6 +101,14 @@ impl Batches {
         }
     }
 
+    /// The operation that waits for the response to a request in a batch.
+    #[cfg(test)]
+    pub(crate) fn waiter(&mut self, request: Op) -> Option<Op> {
+        let (key, position) = request.in_batch()?;
+        let waiter = self.sent.get_mut(key)?.ops.iter().find(|(at, _)| *at == position);
+        waiter.map(|(_, op)| *op)
+    }
+
     /// Removes and returns the next operation that waits for one of these positions of a batch.
     pub(crate) fn take_waiter(&mut self, key: Op, positions: u64) -> Option<(Kind, Op)> {
         let Awaited { kind, ops } = self.sent.get_mut(key)?;

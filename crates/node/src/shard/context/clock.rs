@@ -68,7 +68,7 @@ impl Clock {
         }
         let above = above.max(closed);
         let minted = match (self.hlc.mint_above(above, now.unix_ms), mode) {
-            (Err(Error::ClockDrift { .. }), Mode::Lww) if above < Timestamp::MAX => {
+            (Err(Error::ClockDrift { .. }), Mode::Lww | Mode::Strong) if above < Timestamp::MAX => {
                 return Ok(Minted { time: above.next(), is_fresh: false });
             }
             // Siblings are distinguished by their dots, so there is no need to exceed a future

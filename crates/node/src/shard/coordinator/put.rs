@@ -180,7 +180,7 @@ impl Put {
         }
         env.cx.watch(Some(self.deadline), &mut self.wake, self.op);
         let waiter = || match self.intent.mode {
-            Mode::Lww => Waiter::Overwrite(self.op),
+            Mode::Lww | Mode::Strong => Waiter::Overwrite(self.op),
             Mode::Causal => Waiter::Operation(self.op),
         };
         if let Some((stored, _)) = env.store.newest_or_wait(env.cx, &self.intent.key, waiter, false)
@@ -272,7 +272,9 @@ impl Put {
     fn requirement_now(&mut self, cx: &Context) -> Result<Requirement, RequestError> {
         self.refresh_quorum(cx)?;
         match self.intent.mode {
-            Mode::Lww => self.preference.with_readable_quorum(&self.requirement, self.consistency),
+            Mode::Lww | Mode::Strong => {
+                self.preference.with_readable_quorum(&self.requirement, self.consistency)
+            }
             Mode::Causal => Ok(self.requirement.clone()),
         }
     }

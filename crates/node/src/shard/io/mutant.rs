@@ -3,7 +3,6 @@
 /// A rule of repair that a simulation switches off, to prove that it notices.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RepairMutant {
     /// A source serves a fetch before its earlier appends are durable.
     FetchWithoutWait,
@@ -58,7 +57,6 @@ pub enum RepairMutant {
 /// A rule of conversions or range reads to switch off.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PlacementMutant {
     /// Coordinators go on writing during a conversion.
     WritesWhileFrozen,

@@ -67,7 +67,6 @@ pub struct PullProgress {
 
 /// A shard's background verification. Each report supersedes the shard's earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VerifyReport {
     /// The reporting shard.
     pub shard: ShardIndex,
@@ -89,7 +88,6 @@ pub struct VerifyReport {
 /// Values below a partition's floor that a peer has, and this node does not. They are not merged,
 /// because they may be deleted ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Divergence {
     /// The replica that has them.
     pub peer: NodeId,
@@ -101,7 +99,6 @@ pub struct Divergence {
 
 /// A shard's progress in a conversion or a truncation. It supersedes that shard's earlier reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ConversionReport {
     /// The reporting shard.
     pub shard: ShardIndex,

@@ -9,7 +9,6 @@ use crate::{ActorId, KeyRange, Op, Page, Record, Rows, ShardEffect, StoredKey, r
 
 /// A request for one [`ScanPage`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ScanSince {
     /// The range.
     pub range: KeyRange,
@@ -67,7 +66,6 @@ impl ScanSince {
 
 /// The result of a [`ScanSince`]. It can be empty although the range continues.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct ScanPage {
     /// The entries, in the order of the scan.
     pub rows: Rows,
@@ -79,7 +77,6 @@ pub struct ScanPage {
 
 /// The result of a [`ShardEffect::ScanChanges`]. It can be empty although the range continues.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct ChangePage {
     /// Each key, with its old and its new record.
     pub changes: Vec<(StoredKey, Option<Record>, Option<Record>)>,

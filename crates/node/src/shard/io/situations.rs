@@ -3,7 +3,6 @@
 /// A situation that cannot be seen from outside a shard.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Situation {
     /// A first attempt that has waited finds its keyspace truncated.
     FirstAttemptMeetsTruncation,

@@ -311,7 +311,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     }
     let minted = env
         .store
-        .mint(env.cx, partition, Timestamp::MIN, Mode::Lww)
+        .mint(env.cx, partition, Timestamp::MIN, Mode::Strong)
         .map_or(0, |dot| dot.time.to_bits());
     let evaluator = Evaluator::new(env.cx, env.store, name);
     let mut conditions = Conditions::new(env.cx.now().elapsed, evaluator.given.unix_ms);

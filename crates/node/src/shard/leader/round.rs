@@ -265,7 +265,7 @@ impl Round {
         // Versions are fencing tokens. They exceed the partition's highest one and the keyspace's
         // floor, whatever this node's clock says.
         let above = highest_version(env, (self.key.keyspace(), partition));
-        let version = match env.store.mint(env.cx, partition, Timestamp::MIN, Mode::Lww) {
+        let version = match env.store.mint(env.cx, partition, Timestamp::MIN, Mode::Strong) {
             Ok(minted) => minted.time.max(above.next()),
             Err(why) => return self.decline(env, &format!("cannot use its clock: {why}")),
         };

@@ -15,7 +15,7 @@ use crate::{
 
 fn batching(setup: Setup) -> Bench {
     let mut bench = Bench::new(setup);
-    bench.shard.reconfigure(|options| options.batches = true);
+    bench.holds_batches = true;
     bench
 }
 

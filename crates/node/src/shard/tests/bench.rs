@@ -1,5 +1,6 @@
 //! A test harness for one shard. Its engine is a map that responds immediately or on demand,
-//! outgoing messages are captured, and the test plays the peers.
+//! outgoing messages are captured, and the test plays the peers. It sees the requests of a batch
+//! one by one, each with the id of its operation.
 
 mod builders;
 mod cluster;
@@ -10,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use kvorum_vclock::Timestamp;
 
 use super::super::*;
+use crate::message::batch;
 use crate::{
     ActorId, Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, GcReport,
     KeyspaceId, Lane, NodeId, Now, Op, PeerMessage, PeerShard, Record, RequestError, RowVersion,
@@ -34,6 +36,8 @@ pub(super) struct Bench {
     /// Loads and scans wait for [`Bench::release`].
     pub(super) hold_reads: bool,
     pub(super) held: VecDeque<ShardEffect>,
+    /// Batches wait for [`Bench::flushed`], and stay packed.
+    pub(super) holds_batches: bool,
     /// Number of scans that the shard has requested.
     pub(super) scans: usize,
     requests: u64,
@@ -85,6 +89,7 @@ impl Bench {
             last_seq: LogSeq(0),
             hold_reads: false,
             held: VecDeque::new(),
+            holds_batches: false,
             scans: 0,
             requests: 0,
             replies: Vec::new(),
@@ -104,7 +109,24 @@ impl Bench {
             let mut effects = Vec::new();
             self.shard.step(self.now, input, &mut effects);
             self.perform(effects, &mut inputs);
+            if inputs.is_empty() && !self.holds_batches {
+                let mut effects = Vec::new();
+                self.shard.flush(&mut effects);
+                self.perform(effects, &mut inputs);
+            }
         }
+    }
+
+    /// The requests of a batch, as their operations have made them.
+    fn unpack(&mut self, batch: Op, packed: &bytes::Bytes) -> Vec<Body> {
+        let mut requests = Vec::new();
+        for (position, entry) in (0..).zip(batch::entries(packed)) {
+            assert_eq!(entry.row, self.view_spec.row, "{entry:?}");
+            let waiter = self.shard.parts.cx.batches_mut().waiter(batch.request_at(position));
+            let op = waiter.expect("an operation waits for each request");
+            requests.push(entry.unpack(packed, op).expect("the request is valid"));
+        }
+        requests
     }
 
     fn perform(&mut self, effects: Vec<ShardEffect>, inputs: &mut VecDeque<ShardInput>) {
@@ -124,7 +146,14 @@ impl Bench {
                         NodeId(self.view_spec.me),
                         "a shard never sends to its own node"
                     );
-                    self.sent.push((to.node.0, lane, message.into_body()));
+                    let messages = match message.into_body() {
+                        Body::Batch { op, requests } if !self.holds_batches => {
+                            self.unpack(op, &requests)
+                        }
+                        message => vec![message],
+                    };
+                    self.sent
+                        .extend(messages.into_iter().map(|message| (to.node.0, lane, message)));
                 }
                 ShardEffect::Append { seq, key, record } => {
                     self.follows(seq);
@@ -305,15 +334,11 @@ impl Bench {
             self.now.elapsed = self.now.elapsed.max(next);
             self.now.unix_ms = start.unix_ms
                 + u64::try_from((self.now.elapsed - start.elapsed).as_millis()).unwrap();
-            let mut effects = Vec::new();
-            self.shard.step(self.now, ShardInput::Timeout, &mut effects);
+            self.handle(ShardInput::Timeout);
             assert!(
                 self.shard.next_timeout() != Some(next),
                 "the timer at {next:?} fires only once"
             );
-            let mut inputs = VecDeque::new();
-            self.perform(effects, &mut inputs);
-            inputs.into_iter().for_each(|input| self.handle(input));
         }
         self.now.elapsed = end;
         self.now.unix_ms = start.unix_ms + u64::try_from(span.as_millis()).unwrap();

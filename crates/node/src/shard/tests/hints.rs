@@ -4,7 +4,7 @@ use kvorum_quorum::Level;
 
 use super::bench::*;
 use crate::shard::{HINTS_KEYSPACE, HintQueue, Limits, Report, ShardConfig, ShardInput};
-use crate::{Body, CatalogChange, FailureKind, Lane, NodeId, Op, Record, StoredKey};
+use crate::{Body, FailureKind, KeyspaceChange, Lane, NodeId, Op, Placement, Record, StoredKey};
 
 /// A harness that has received `ShardInput::Started`.
 pub(super) fn started(setup: Setup) -> Bench {
@@ -260,9 +260,9 @@ fn a_hint_of_a_keyspace_that_was_dropped_is_erased() {
     bench.ask_in(CARTS, put("k", "v", Level::One));
     bench.sync();
     bench.sent();
-    let change = CatalogChange::Drop { name: "carts".into() };
+    let change = KeyspaceChange::Drop { name: "carts".into() };
     bench.update_view(|view_spec| {
-        view_spec.catalog = view_spec.catalog.changed(&change).unwrap().0.into();
+        view_spec.catalog = view_spec.catalog.apply(&change).unwrap().0.into();
     });
     bench.down(&[]);
     assert_eq!(bench.sent(), []);
@@ -300,12 +300,8 @@ fn an_expired_hint_is_dropped_and_reported() {
 
 #[test]
 fn a_hint_of_a_keyspace_that_is_not_known_yet_is_kept() {
-    let create = CatalogChange::Create {
-        name: "new".into(),
-        mode: crate::Mode::Lww,
-        settings: crate::Settings::default(),
-    };
-    let newer: std::sync::Arc<crate::Catalog> = catalog().changed(&create).unwrap().0.into();
+    let create = KeyspaceChange::create("new", crate::Mode::Lww, Placement::Key);
+    let newer: std::sync::Arc<crate::Catalog> = catalog().apply(&create).unwrap().0.into();
     let mut bench =
         started(Setup { catalog: newer.clone(), me: 4, down: vec![3], ..Setup::default() });
     let (record, fallback_for) = (record(0, "v"), Some(NodeId(3)));

@@ -8,7 +8,8 @@ use std::time::Duration;
 use kvorum_frontend::Right;
 use kvorum_gossip::State;
 use kvorum_node::control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
-use kvorum_node::{CatalogChange, Keyspace, KeyspaceChange, Layout, View};
+use kvorum_node::strong::CacheSettings;
+use kvorum_node::{Keyspace, KeyspaceChange, Layout, View};
 use kvorum_redis_leader::Database;
 use kvorum_ring::Replication;
 use tokio::sync::oneshot;
@@ -31,10 +32,10 @@ impl Admin {
     /// Creates, alters or drops a keyspace.
     pub(crate) async fn change_keyspace(
         &self,
-        change: impl Into<KeyspaceChange>,
+        change: KeyspaceChange,
         timeout: Duration,
     ) -> Result<Keyspace, AdminError> {
-        let changed = self.change_catalog(change.into(), timeout).await?;
+        let changed = self.change_catalog(change, timeout).await?;
         changed.keyspace.ok_or_else(|| {
             AdminError::Internal("the keyspace change returned no keyspace".to_owned())
         })
@@ -45,24 +46,10 @@ impl Admin {
         change: KeyspaceChange,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
-        let mut innermost = &change;
-        while let KeyspaceChange::Place { create: inner, .. }
-        | KeyspaceChange::PlaceInRanges { create: inner, .. }
-        | KeyspaceChange::WithNotifications { change: inner, .. }
-        | KeyspaceChange::WithSplitSize { change: inner, .. }
-        | KeyspaceChange::WithCache { change: inner, .. } = innermost
-        {
-            innermost = inner;
-        }
-        let (name, keyspaces) = match innermost {
-            KeyspaceChange::Define { change, .. } => match change {
-                CatalogChange::Create { name, .. } => ("keyspace.create", vec![Arc::clone(name)]),
-                CatalogChange::Alter { name, .. } => ("keyspace.alter", vec![Arc::clone(name)]),
-                CatalogChange::Drop { name } => ("keyspace.drop", vec![Arc::clone(name)]),
-            },
-            KeyspaceChange::CreateStrong { name, .. } => {
-                ("keyspace.create", vec![Arc::clone(name)])
-            }
+        let (name, keyspaces) = match &change {
+            KeyspaceChange::Create { name, .. } => ("keyspace.create", vec![Arc::clone(name)]),
+            KeyspaceChange::Alter { name, .. } => ("keyspace.alter", vec![Arc::clone(name)]),
+            KeyspaceChange::Drop { name } => ("keyspace.drop", vec![Arc::clone(name)]),
             KeyspaceChange::Truncate { names } => ("keyspace.truncate", names.clone()),
             KeyspaceChange::RaiseVersionFloor { name, .. } => {
                 ("keyspace.raise_floor", vec![Arc::clone(name)])
@@ -88,23 +75,17 @@ impl Admin {
     /// What must follow an alteration that turns a database's notifications off. The catalog keeps
     /// "off" only beside a default, so a later `CONFIG SET` would otherwise turn them on again.
     fn opt_out_of_notifications(&self, change: &KeyspaceChange) -> Option<KeyspaceChange> {
-        if let KeyspaceChange::WithCache { change, .. }
-        | KeyspaceChange::WithSplitSize { change, .. } = change
-        {
-            return self.opt_out_of_notifications(change);
-        }
         let view = self.view();
-        if let KeyspaceChange::WithNotifications { change, bits: 0 } = change
-            && let KeyspaceChange::Define { change: CatalogChange::Alter { name, .. }, .. } =
-                &**change
+        if let KeyspaceChange::Alter { name, options } = change
+            && options.notifications == Some(0)
             && Database::all().any(|database| database.keyspace() == &**name)
             && !view.catalog.default_notifications().contains_key(name)
         {
-            let defaults = vec![Arc::clone(name)];
-            return Some(KeyspaceChange::SetDefaultNotifications {
+            return Some(KeyspaceChange::SetDefaults {
                 name: Arc::clone(name),
-                bits: 0,
-                defaults,
+                others: vec![Arc::clone(name)],
+                notifications: Some(0),
+                cache: CacheSettings::default(),
             });
         }
         None

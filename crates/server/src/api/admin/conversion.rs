@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytesize::ByteSize;
+use kvorum_engine::Shares;
 use kvorum_frontend::Right;
 use kvorum_node::control::{
     ChangeError, ChangeErrorKind, ClusterChange, ConversionStatus, Proposal,
@@ -13,7 +14,6 @@ use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 
 use super::{Action, Admin, AdminError, NodeHandle, layout_of};
-use crate::memory::Shares;
 use crate::report::{MemberStats, NodeGauges};
 use crate::runtime::control_loop::ControlEvent;
 use crate::storage::disk_space::{DiskSpace, Reading};

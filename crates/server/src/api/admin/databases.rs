@@ -13,7 +13,7 @@ use kvorum_frontend::{Right, Target};
 use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
-    Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
+    DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, KeyspaceOptions, Mode, PAIR_BYTES_RANGE,
     Placement, View,
 };
 use kvorum_redis_leader::Database;
@@ -129,8 +129,12 @@ impl Databases {
         let name = database.storage().into();
         let allowed = others.iter().copied().filter(|other| principal.may(alter(*other)));
         actions.extend(allowed.clone().map(alter));
-        let defaults = allowed.map(|other| other.storage().into()).collect();
-        let change = KeyspaceChange::SetDefaultNotifications { name, bits, defaults };
+        let change = KeyspaceChange::SetDefaults {
+            name,
+            others: allowed.map(|other| other.storage().into()).collect(),
+            notifications: Some(bits),
+            cache: CacheSettings::default(),
+        };
         let admin = Admin::new(Arc::clone(&self.node), principal);
         let proposal = proposal(change, admin.requester(&actions));
         admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
@@ -152,13 +156,12 @@ impl Databases {
         let action = alter(database);
         let allowed = others.iter().copied().filter(|other| principal.may(alter(*other)));
         let actions: Vec<_> = allowed.clone().map(alter).chain([action]).collect();
-        let defaults = allowed.map(|other| other.storage().into()).collect();
-        let unchanged = CatalogChange::Alter {
+        let change = KeyspaceChange::SetDefaults {
             name: database.storage().into(),
-            alteration: Alteration::default(),
+            others: allowed.map(|other| other.storage().into()).collect(),
+            notifications: None,
+            cache: settings,
         };
-        let change =
-            KeyspaceChange::WithCache { change: Box::new(unchanged.into()), settings, defaults };
         let admin = Admin::new(Arc::clone(&self.node), principal);
         let proposal = Proposal::new(ClusterChange::Keyspace(change), admin.requester(&actions));
         admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
@@ -228,25 +231,22 @@ fn creation_of(admin: &Admin, name: &str, cache: Option<CacheSettings>) -> Keysp
     if placement != Placement::Key {
         cache.get_or_insert_default().max_value_bytes = Some(CacheSettings::MAX_VALUE_BYTES);
     }
-    let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
-    let create = KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
-    let change = KeyspaceChange::Place { create: Box::new(create), placement };
-    match cache {
-        Some(settings) => {
-            KeyspaceChange::WithCache { change: Box::new(change), settings, defaults: Vec::new() }
-        }
-        None => change,
-    }
+    let options = KeyspaceOptions {
+        pair_bytes: Some(Some(*PAIR_BYTES_RANGE.end())),
+        cache: cache.unwrap_or_default(),
+        ..KeyspaceOptions::default()
+    };
+    KeyspaceChange::create_with(name, Mode::Strong, placement, options)
 }
 
 /// The catalog version of a quorum of voters, which even a change that changes nothing needs.
 async fn ask_voters(node: &NodeHandle, deadline: Instant) -> Result<u64, AdminError> {
     layout_of(&node.view())?;
-    let change = CatalogChange::Alter {
+    let change = KeyspaceChange::Alter {
         name: DEFAULT_KEYSPACE_NAME.into(),
-        alteration: Alteration::default(),
+        options: KeyspaceOptions::default(),
     };
-    Ok(node.decide(proposal(change.into(), None), left(deadline)).await?.version)
+    Ok(node.decide(proposal(change, None), left(deadline)).await?.version)
 }
 
 /// Waits briefly for that version.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_frontend::{ApiRequest, Refusal, RequestKind, Right};
 use kvorum_node::{
-    Agreement, ClientOperation, ClientResponse, Explanation, FailureKind, KeyspaceMode, PurgeWait,
+    Agreement, ClientOperation, ClientResponse, Explanation, FailureKind, Mode, PurgeWait,
     RequestError, merge, purge_waits,
 };
 use kvorum_ring::PartitionId;
@@ -25,12 +25,12 @@ impl Admin {
         keyspace: String,
         key: Bytes,
         timeout: Duration,
-    ) -> Result<(Explanation, Vec<Agreement>, KeyspaceMode), AdminError> {
+    ) -> Result<(Explanation, Vec<Agreement>, Mode), AdminError> {
         let view = self.authorize(Action::new("why", Right::Read).on_keyspace(&keyspace))?.view();
         layout_of(&view)?;
         let found = data::keyspace(&view, &keyspace)?;
         let partition = view.partition_in(found.id, &key).expect("the view has a layout");
-        let mode = view.catalog.mode(found.id).unwrap_or(found.mode.into());
+        let mode = found.mode;
         let deadline = data::now().saturating_add(timeout);
         if let Some(id) = view.catalog.storage_id(found.id)
             && view.catalog.has_journals(id)

@@ -4,7 +4,7 @@ use kvorum_auth::{Access, Rights, Security};
 use kvorum_frontend::{ApiRequest, RefusalKind};
 use kvorum_gossip::State;
 use kvorum_node::control::{Figures, LayoutRequest, MemberChange, MemberEvent, Requester};
-use kvorum_node::{CatalogChange, ClientOperation, NodeId, Phase};
+use kvorum_node::{ClientOperation, KeyspaceChange, NodeId, Phase};
 
 use super::watch_status::feed;
 use super::*;
@@ -64,7 +64,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         certificate: None,
         last_event,
         compactor: Compactor::new(
-            std::sync::Weak::<crate::engine::MemoryEngine>::new(),
+            std::sync::Weak::<kvorum_engine::MemoryEngine>::new(),
             Arc::default(),
         ),
         monitor: crate::runtime::monitor::Monitor::new().0,
@@ -215,7 +215,7 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         not_admin.compact().await.err(),
         not_admin.plan_conversion("k", None, timeout).await.err(),
         not_admin.convert_keyspace("k", None, timeout).await.err(),
-        not_manage.change_keyspace(CatalogChange::Drop { name: "k".into() }, timeout).await.err(),
+        not_manage.change_keyspace(KeyspaceChange::Drop { name: "k".into() }, timeout).await.err(),
         not_manage.truncate_keyspaces(vec!["mine".into(), "k".into()], timeout).await.err(),
         not_read.explain("missing".into(), "k".into(), timeout).await.err(),
         not_read.trace(request(get)).await.err(),

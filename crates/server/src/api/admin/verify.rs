@@ -9,9 +9,9 @@ use kvorum_node::{FailureKind, RequestError};
 use tokio::sync::{mpsc, watch};
 
 use super::{Action, Admin, AdminError, NodeHandle, access};
-use crate::engine::Checked;
 use crate::runtime::control_loop::ControlEvent;
 use crate::storage::scrub::Progress;
+use kvorum_engine::Checked;
 
 const VERIFY: Action<'static> = Action::new("verify", Right::Admin);
 const END: Action<'static> = Action::new("verify.end", Right::Admin);

@@ -4,12 +4,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvorum_frontend::lock;
-use kvorum_node::{NodeId, ShardIndex, View};
+use kvorum_node::{ControlInput, NodeId, ShardIndex, View};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
 use crate::api::admin::NodeHandle;
-use crate::runtime::control_loop::ControlEvent;
 
 /// It has a 1 for each thread that is busy and a 0 for each other, or is empty.
 const LABEL: &str = "busy-threads";
@@ -35,7 +34,7 @@ pub(crate) async fn watch_thread(node: Arc<NodeHandle>, index: ShardIndex) {
             .any(|keyspace| view.catalog.ranges(keyspace.id).is_some());
         let is_busy = has_ranges && worked().saturating_sub(before) > INTERVAL / 2;
         if let Some(label) = node.busy_threads.set(index, is_busy) {
-            let _ = node.control.send(ControlEvent::Label(LABEL, label)).await;
+            let _ = node.control.send(ControlInput::Label(LABEL, label).into()).await;
         }
     }
 }

@@ -1,6 +1,6 @@
 mod costs;
 
-use kvorum_node::{CatalogChange, Mode, Secret, Settings};
+use kvorum_node::{KeyspaceChange, Mode, Placement, Secret, Settings};
 use prost::Message;
 
 use super::*;
@@ -22,8 +22,8 @@ pub(crate) fn cluster(replicas: u8) -> Cluster {
     let founders: Vec<Candidate> = (1..=replicas.into()).map(founder).collect();
     let cluster = Cluster::found(ClusterId(7), Secret([8; 32]), 7, plan, &founders).unwrap();
     let (mode, settings) = (Mode::Causal, Settings::default());
-    let create = CatalogChange::Create { name: "carts".into(), mode, settings };
-    cluster.changed(ChangeId { node: NodeId(2), ticket: u64::MAX }, &create).unwrap().0
+    let create = KeyspaceChange::create_with("carts", mode, Placement::Key, settings.into());
+    cluster.apply(ChangeId { node: NodeId(2), ticket: u64::MAX }, &create).unwrap().0
 }
 
 fn state() -> SavedState {

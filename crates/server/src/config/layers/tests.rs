@@ -5,7 +5,7 @@ use super::*;
 use crate::config::Config;
 
 fn config(settings: &Settings) -> Result<Config> {
-    settings.validate().map(|validated| validated.config)
+    settings.validate()
 }
 
 /// The error followed by its causes, as `kvnode` prints it.

@@ -14,13 +14,13 @@ fn error_text(key: &str, text: &str) -> String {
 
 #[test]
 fn every_default_is_allowed_and_the_table_agrees_with_the_constants() {
-    let config = Settings::default().validate().unwrap().config;
+    let config = Settings::default().validate().unwrap();
     assert_eq!(config.founding.pair_bytes, crate::config::DEFAULT_PAIR_BYTES);
     assert_eq!(config.memory, crate::config::default_memory());
     assert_eq!(config.shards, crate::config::default_shards());
     let hints = crate::config::default_hints();
     assert_eq!((config.hint_bytes, config.hint_age), (hints.bytes, hints.max_age));
-    assert_eq!(Settings::default().validate().unwrap().gc_grace, crate::config::DEFAULT_GC_GRACE);
+    assert_eq!(Settings::default().validate().unwrap().gc_grace, Duration::from_secs(600));
     assert_eq!(Settings::default().validate().unwrap().verify, VerifySettings::default());
     assert_eq!(with("verify-rate", "0").validate().unwrap().verify.bytes_per_second, 0);
     let allowed = |key: &str| setting(key).allowed;
@@ -93,7 +93,7 @@ fn an_invalid_seed_gets_a_suggestion() {
 #[test]
 fn a_wildcard_seed_is_accepted() {
     assert_eq!(
-        config(&with("seeds", "0.0.0.0:7401,[::]:1")).unwrap().seeds,
+        with("seeds", "0.0.0.0:7401,[::]:1").validate().unwrap().seeds,
         ["0.0.0.0:7401", "[::]:1"]
     );
 }
@@ -101,7 +101,7 @@ fn a_wildcard_seed_is_accepted() {
 #[test]
 fn an_address_to_listen_on_may_have_a_scope() {
     for key in ["listen", "peer-listen", "http-listen"] {
-        config(&with(key, "[fe80::1%1]:27500")).unwrap();
+        with(key, "[fe80::1%1]:27500").validate().unwrap();
     }
 }
 
@@ -137,7 +137,7 @@ fn a_wildcard_listen_address_needs_an_advertised_address() {
     assert!(peers.contains("--peer-advertise HOST:PORT"), "{peers}");
     let mut settings = with("listen", "0.0.0.0:7400");
     settings.insert("advertise", "db1.example:7400", Source::Flag);
-    assert_eq!(config(&settings).unwrap().advertise.as_deref(), Some("db1.example:7400"));
+    assert_eq!(settings.validate().unwrap().advertise.as_deref(), Some("db1.example:7400"));
 }
 
 #[test]
@@ -159,5 +159,5 @@ fn a_log_filter_is_a_level_or_a_directive() {
     assert!(with("log-format", "json").validate().unwrap().log_json);
     assert_eq!(with("slow-request", "off").validate().unwrap().slow_request, None);
     let default = Settings::default().validate().unwrap().slow_request;
-    assert_eq!(default, Some(crate::config::DEFAULT_SLOW_REQUEST));
+    assert_eq!(default, Some(Duration::from_millis(500)));
 }

@@ -15,7 +15,7 @@ pub(super) mod why;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvorum_node::{CatalogChange, Layout};
+use kvorum_node::{KeyspaceChange, Layout};
 use kvorum_ring::Placement;
 use kvorum_wire::AFTER_EPOCH_HEADER;
 use kvorum_wire::v1;
@@ -163,7 +163,7 @@ impl v1::admin_server::Admin for AdminService {
     ) -> Result<Response<v1::DropKeyspaceResponse>, Status> {
         let admin = self.admin(&request);
         let request = request.into_inner();
-        let change = CatalogChange::Drop { name: request.name.into() };
+        let change = KeyspaceChange::Drop { name: request.name.into() };
         keyspaces::apply(&admin, change.into(), request.timeout_ms).await?;
         Ok(Response::new(v1::DropKeyspaceResponse {}))
     }

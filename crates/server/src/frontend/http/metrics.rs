@@ -17,6 +17,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_engine::Shares;
 use kvorum_node::RequestPhase;
 use kvorum_node::control::{EVENT_KINDS, Figures, STATES};
 use prometheus_client::collector::Collector;
@@ -27,12 +28,11 @@ use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::watch;
 
 use crate::api::Gate;
-use crate::engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
 use crate::frontend::protocol::RunningProtocol;
 use crate::host::clock::Clock;
 use crate::host::descriptors;
+use crate::host::memory_limit;
 use crate::host::resident::resident_bytes;
-use crate::memory::{Shares, limit};
 use crate::net::accept::Rejections;
 use crate::net::certificate::ServerCertificate;
 use crate::peer::credentials::PeerCredentials;
@@ -44,6 +44,7 @@ use crate::runtime::usage::Usage;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::store_failure::StoreFailure;
+use kvorum_engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
 
 pub(crate) use exposition::Format;
 
@@ -128,7 +129,7 @@ impl Sources {
             Figure::gauge(
                 "kvorum_memory_available",
                 "Memory available to this process: the machine's memory, or the container's limit",
-                limit::available(),
+                memory_limit::available(),
             )
             .with_unit(FigureUnit::Bytes),
         ];

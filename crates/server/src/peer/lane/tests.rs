@@ -1,4 +1,5 @@
 use kvorum_tls::PeerTls;
+use kvorum_wire::PEER_PROTOCOLS;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -68,7 +69,7 @@ fn with_keys(keys: &[u8]) -> PeerCredentials {
 
 fn dialer(address: &str, credentials: PeerCredentials) -> Dialer {
     let (node, shard) = (NodeId(1), ShardIndex(0));
-    let introduction = Introduction { protocols: 7..=10, cluster: None, node, shard };
+    let introduction = Introduction { protocols: PEER_PROTOCOLS, cluster: None, node, shard };
     let (outbox, clock) = (Outbox::new(usize::MAX), Clock::start());
     Dialer { address: address.into(), introduction, credentials, outbox, clock }
 }
@@ -201,6 +202,9 @@ async fn a_lane_that_fell_back_to_plaintext_tries_tls_once_its_peer_has_returned
     let (listener, address) = listen().await;
     let returned = Arc::new(Notify::new());
     let dialer = dialer(&address, with_keys(&[1]));
+    // Only an open cluster lets a node with a key fall back.
+    let open = crate::codec::cluster::tests::cluster(1).with_protocol(*PEER_PROTOCOLS.end());
+    dialer.credentials.begin(Some(&open));
     let on_lost = |_, _, _| panic!("the connection is lost");
     let _lane = Task::spawn(keep_connected(
         NodeId(2),

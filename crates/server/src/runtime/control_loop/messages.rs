@@ -2,18 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, ConversionStatus, Figures, Health, LayoutRequest,
-    MemberEvent, MoveForecast, NodeWorkload, PartitionUsage, Problem, ProblemKind, Proposal,
-    Status, UsageUnit, VerifyStatus,
+    MemberEvent, MoveForecast, NodeWorkload, Problem, ProblemKind, Proposal, Status, VerifyStatus,
 };
 use kvorum_node::strong::history::{HistoryChoice, JournalCopy};
 use kvorum_node::{
-    Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
+    Address, Agreement, Cluster, ControlInput, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
     RepairProgress, ScanPage, ScanSince, Secret, StoreError, View,
 };
 use kvorum_ring::PartitionId;
@@ -25,20 +23,13 @@ use crate::storage::scrub::Progress;
 /// A request to the control thread, from an operator or from the seed resolver.
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
-    /// The current addresses of a seed's host name.
-    SeedResolved {
-        seed: Address,
-        addresses: Vec<Address>,
-    },
-    /// This node's largest or busiest partitions.
-    Usage(UsageUnit, PartitionUsage),
+    /// An input that has no reply.
+    Input(Box<ControlInput>),
     MoveForecast(oneshot::Sender<Option<MoveForecast>>),
     Workloads {
         layout: Arc<Layout>,
         reply: oneshot::Sender<BTreeMap<NodeId, NodeWorkload>>,
     },
-    /// The name and text of one of this node's labels.
-    Label(&'static str, String),
     /// Checks a change without proposing it.
     Check(KeyspaceChange, oneshot::Sender<Result<(), ChangeError>>),
     /// Passes a decision to all shards.
@@ -90,13 +81,17 @@ pub(crate) enum ControlEvent {
         timeout: Duration,
         reply: oneshot::Sender<ChangeOutcome>,
     },
-    /// The addresses of the active anonymous or unencrypted clients of a node with a certificate.
-    InsecureClients(Vec<IpAddr>),
     /// Computes the layout that a change would produce, without applying it.
     PlanNodes {
         change: LayoutRequest,
         reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>>,
     },
+}
+
+impl From<ControlInput> for ControlEvent {
+    fn from(input: ControlInput) -> Self {
+        Self::Input(Box::new(input))
+    }
 }
 
 /// Changes to anti-entropy repair on this node. A rate of 0 uses the capacity that client requests

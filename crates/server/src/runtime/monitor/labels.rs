@@ -1,7 +1,7 @@
 //! Gossip labels by which one member makes every node warn of something. Each has a word for each
 //! finding.
 
-use kvorum_node::View;
+use kvorum_node::{ControlInput, View};
 use tokio::sync::mpsc;
 
 use crate::runtime::control_loop::ControlEvent;
@@ -22,7 +22,7 @@ impl Announcer {
     /// stopping.
     pub(crate) async fn announce(&mut self, text: String) -> Option<()> {
         if text != self.announced {
-            self.control.send(ControlEvent::Label(self.name, text.clone())).await.ok()?;
+            self.control.send(ControlInput::Label(self.name, text.clone()).into()).await.ok()?;
             self.announced = text;
         }
         Some(())

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kvorum_frontend::{Service, lock};
 use kvorum_gossip::State;
 use kvorum_node::control::{MemberStatus, PartitionUsage, Status, UsageUnit};
-use kvorum_node::{Agreement, View};
+use kvorum_node::{Agreement, ControlInput, View};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
@@ -176,7 +176,7 @@ impl Local {
             }
             self.sources
                 .control
-                .send(ControlEvent::Usage(UsageUnit::Requests, usage))
+                .send(ControlInput::Usage(UsageUnit::Requests, usage).into())
                 .await
                 .ok()?;
         }

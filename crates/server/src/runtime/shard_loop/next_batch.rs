@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use kvorum_node::{LogSeq, Record, ShardIndex, StoredKey};
 use tokio::sync::Notify;
 
-use crate::engine::Batch;
+use kvorum_engine::Batch;
 
 /// The maximum time that a batch waits for the previous one. By the end of a slow sync it must
 /// already be in the log's queue, or it would miss the group commit with the other shards.

@@ -1,7 +1,7 @@
 use std::rc::Rc;
 
 use kvorum_frontend::Outcome;
-use kvorum_node::{Catalog, CatalogChange, KeyspaceId, Mode, NodeId, Secret, View};
+use kvorum_node::{Catalog, KeyspaceChange, KeyspaceId, Mode, NodeId, Placement, Secret, View};
 
 use super::ledger::{MAX_KEYSPACE_LABELS, OTHER};
 use super::*;
@@ -22,15 +22,14 @@ impl Node {
         Self { usage: Usage::new(2, &[], receiver, Some(SLOW)), snapshot, catalog }
     }
 
-    fn change(&mut self, change: &CatalogChange) -> KeyspaceId {
-        let (catalog, keyspace) = self.catalog.changed(change).unwrap();
+    fn change(&mut self, change: &KeyspaceChange) -> KeyspaceId {
+        let (catalog, keyspace) = self.catalog.apply(change).unwrap();
         self.catalog = catalog;
         keyspace.id
     }
 
     fn create(&mut self, name: &str) -> KeyspaceId {
-        let (name, settings) = (name.into(), Default::default());
-        self.change(&CatalogChange::Create { name, mode: Mode::Lww, settings })
+        self.change(&KeyspaceChange::create(name, Mode::Lww, Placement::Key))
     }
 
     fn publish(&self) {
@@ -87,7 +86,7 @@ fn keyspaces_beyond_the_limit_share_a_label_until_one_becomes_free() {
     assert_eq!((totals.label_of("k1"), totals.label_of(&last)), ("k1", OTHER));
     assert_eq!((node.requests(&last), node.requests(OTHER)), (None, Some(1)));
 
-    node.change(&CatalogChange::Drop { name: "k1".into() });
+    node.change(&KeyspaceChange::Drop { name: "k1".into() });
     node.publish();
     node.get(0, ids.last().copied(), Duration::ZERO);
     assert_eq!(["k1", &last, OTHER].map(|it| node.requests(it)), [None, Some(1), Some(1)]);

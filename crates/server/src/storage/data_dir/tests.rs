@@ -100,9 +100,8 @@ fn the_format_rises_with_the_peer_protocol_and_never_falls() {
     let temp = tempfile::tempdir().unwrap();
     let dir = DataDir::open(temp.path()).unwrap();
     dir.save_identity(&DataDir::new_identity(NodeId(1), "lsm".to_owned())).unwrap();
-    for (protocol, format) in
-        [(8, 2), (9, 3), (10, 4), (11, 5), (12, 5), (13, 6), (14, 7), (15, 8), (9, 8)]
-    {
+    // An outdated state leaves the format as it is, so that its release can open it again.
+    for (protocol, format) in [(8, 2), (14, 2), (15, 8), (16, 9), (15, 9)] {
         let cluster = Some(Arc::new(cluster(1).with_protocol(protocol)));
         dir.save_state(&SavedState { cluster, ..SavedState::default() }).unwrap();
         assert_eq!(dir.identity().unwrap().unwrap().format, format, "protocol {protocol}");

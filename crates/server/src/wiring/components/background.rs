@@ -5,16 +5,16 @@ use std::sync::Arc;
 use tokio::task::JoinHandle;
 
 use super::Parts;
-use crate::engine::EngineKind;
 use crate::runtime::disk_usage::DiskSurvey;
 use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::savepoints::Saver;
 use crate::runtime::{big_keys, keyspace_sizes};
 use crate::wiring::audit;
 use crate::wiring::shard_thread::Services;
+use kvorum_engine::EngineKind;
 
 pub(crate) fn start(parts: &Parts<'_>, services: &Services) -> Vec<JoinHandle<()>> {
-    let config = &parts.settings.config;
+    let config = parts.settings;
     let mut tasks = vec![tokio::spawn(Arc::clone(&services.node).keep_announcing_clients())];
     for protocol in &services.protocols {
         tasks.push(tokio::spawn(protocol.service.background()));

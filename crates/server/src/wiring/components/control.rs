@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kvorum_node::{Address, Control};
+use kvorum_node::{Address, Control, ControlConfig};
 
 use super::{ControlEnds, Parts};
-use crate::config::Validated;
+use crate::codec::control::gossip_config;
+use crate::config::Config;
 use crate::peer::control_lane::SeedWatch;
 use crate::peer::seeds::Seeds;
 use crate::runtime::control_loop::{ControlLoop, HoldSaver};
@@ -19,7 +20,7 @@ use crate::runtime::verify_rate::VerifyRate;
 use crate::runtime::{duplicate, seed_names};
 use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
-use crate::wiring::identity::random;
+use crate::wiring::identity::{self, random};
 use crate::wiring::monitor_thread::reachable_address;
 use crate::wiring::protection;
 use crate::wiring::server::ServerError;
@@ -29,7 +30,8 @@ pub(crate) fn prepare(
     parts: &Parts<'_>,
     ends: ControlEnds,
 ) -> Result<Vec<BoxFuture<'static, ()>>, ServerError> {
-    let Validated { config, tuning, gc_grace, security, may_bootstrap_alone, .. } = parts.settings;
+    let config = parts.settings;
+    let Config { gc_grace, security, may_bootstrap_alone, .. } = config;
     let ControlEnds { saved, inbox, snapshot, last_event, took_over } = ends;
     let clock = parts.process.clock;
     let seeds: Vec<Address> = config.seeds.iter().map(|seed| seed.as_str().into()).collect();
@@ -40,25 +42,36 @@ pub(crate) fn prepare(
     let names: Vec<Address> =
         seeds.iter().filter(|seed| seed_names::is_name(seed)).cloned().collect();
     let is_new = saved.cluster.is_none();
-    let control_config = parts.process.control_config(config, tuning, seeds, saved)?;
-    let mut first_effects = Vec::new();
-    let mut control =
-        Control::with_gc_grace(control_config, *gc_grace, clock.now(), &mut first_effects);
-    announce(parts, &mut control);
-    if protection::founds_closed(config, security) {
-        control.bootstrap_closed();
-    }
-    if !may_bootstrap_alone {
-        control.forbid_lone_bootstrap();
-    }
     let duplicate_of = parts.lasting.data_dir.duplicate_of()?;
-    if let Some(member) = duplicate_of {
-        control.restore_duplicate_of(member);
-    }
-    control.restore_upgrade_hold(parts.lasting.data_dir.upgrade_hold()?);
-    for name in &names {
-        control.expect_seed_addresses(Address::clone(name));
-    }
+    let control_config = ControlConfig {
+        me: parts.process.identity.node(),
+        boot: parts.process.identity.boot,
+        shards: config.shards,
+        gossip: gossip_config(parts.process.peer.len()),
+        peer: parts.process.peer.as_str().into(),
+        meta: parts.process.member_meta(config),
+        in_doubt: parts.process.identity.in_doubt.as_deref().map(Into::into),
+        is_blank: parts.process.identity.is_blank,
+        seeds,
+        saved,
+        directory: parts.process.identity.directory(),
+        protocols: config.peer_protocols.clone(),
+        clock_floor: parts.process.clock_floor,
+        founding: Some(identity::founding(config)?),
+        seed: random()?,
+        gc_grace: Some(*gc_grace),
+        upgrade_hold: parts.lasting.data_dir.upgrade_hold()?,
+        duplicate_of,
+        seed_names: names.clone(),
+        offers_peer_tls: parts.credentials().offers_tls(),
+        bootstraps_closed: protection::founds_closed(config, security),
+        may_bootstrap_alone: *may_bootstrap_alone,
+        redis_placement: config.database_placement(),
+        journal_bytes: Some(super::shards::journal_bytes(config, &parts.lasting.protocols)),
+        labels: port_labels(parts),
+    };
+    let mut first_effects = Vec::new();
+    let control = Control::new(control_config, clock.now(), &mut first_effects);
     let control_loop = ControlLoop {
         me: parts.process.identity.node(),
         clock,
@@ -69,7 +82,7 @@ pub(crate) fn prepare(
         mailboxes: Arc::clone(&parts.mailboxes),
         inbox,
         own: parts.to_control.local.clone(),
-        protocols: tuning.peer_protocols.clone(),
+        protocols: config.peer_protocols.clone(),
         snapshot,
         last_event,
         credentials: parts.credentials(),
@@ -83,8 +96,8 @@ pub(crate) fn prepare(
         changes: Tickets::new(random()?),
         dropped_data: DroppedData::new(Arc::clone(&parts.store.engine)),
         verified_clock: Arc::clone(&parts.store.verified_clock),
-        repair: (0, tuning.repair_rate),
-        transfer: TransferLimit::new(tuning.transfer_rate),
+        repair: (0, config.repair_rate),
+        transfer: TransferLimit::new(config.transfer_rate),
         verify_rate: VerifyRate::new(parts.settings.verify.bytes_per_second, config.shards),
         admission_logged: None,
         verifier: Verifier::new(
@@ -123,23 +136,17 @@ pub(crate) fn prepare(
     Ok(tasks)
 }
 
-/// Sets what the node gossips about its settings.
-fn announce(parts: &Parts<'_>, control: &mut Control) {
-    let config = &parts.settings.config;
-    control.announce_shards(config.shards);
-    control.announce_journal_memory(super::shards::journal_bytes(config, &parts.lasting.protocols));
-    for protocol in &parts.lasting.protocols {
-        protocol.announce(control);
-    }
+/// The addresses at which clients reach the ports of the protocols, by the names of the ports.
+fn port_labels(parts: &Parts<'_>) -> Vec<(&'static str, String)> {
+    let config = parts.settings;
+    let mut labels = Vec::new();
     for listen in parts.lasting.ports.iter().flat_map(|settings| &settings.listens) {
         let mut bound = listen.address;
         if config.advertise.is_some() {
             bound.set_ip(Ipv4Addr::UNSPECIFIED.into());
         }
         let default = reachable_address(bound, &parts.process.client);
-        control.announce_label(listen.name, listen.advertised.as_ref().unwrap_or(&default));
+        labels.push((listen.name, listen.advertised.clone().unwrap_or(default)));
     }
-    if parts.credentials().offers_tls() {
-        control.offer_peer_tls();
-    }
+    labels
 }

@@ -13,8 +13,7 @@ use super::Parts;
 use crate::api::admin::NodeHandle;
 use crate::api::ranges::BusyThreads;
 use crate::api::{Gate, Listeners, Observer, ProtocolHost};
-use crate::config::Validated;
-use crate::engine::EngineKind;
+use crate::config::Config;
 use crate::frontend::http::console::Console;
 use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::frontend::peer::PeerService;
@@ -31,11 +30,12 @@ use crate::wiring::monitor_thread::{MonitorThread, reachable_address};
 use crate::wiring::ports::Ports;
 use crate::wiring::server::ServerError;
 use crate::wiring::shard_thread::{Services, ShardThread};
+use kvorum_engine::EngineKind;
 
 pub(crate) fn prepare(parts: &Parts<'_>, monitor: Monitor) -> Services {
     let node = node_handle(parts, monitor.clone());
     let peers = PeerService {
-        protocols: parts.settings.tuning.peer_protocols.clone(),
+        protocols: parts.settings.peer_protocols.clone(),
         process: parts.process.actor,
         control: parts.to_control.peers.clone(),
         snapshot: parts.snapshots.clone(),
@@ -47,12 +47,12 @@ pub(crate) fn prepare(parts: &Parts<'_>, monitor: Monitor) -> Services {
         protocols: start_protocols(parts, &node),
         node,
         peers: Arc::new(peers),
-        all_drained: Arc::new(Barrier::new(parts.settings.config.shards)),
+        all_drained: Arc::new(Barrier::new(parts.settings.shards)),
     }
 }
 
 fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
-    let config = &parts.settings.config;
+    let config = parts.settings;
     let clock = parts.process.clock;
     let listens = parts.lasting.ports.iter().flat_map(|settings| &settings.listens);
     let listeners = Listeners {
@@ -92,7 +92,7 @@ fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
 }
 
 fn start_protocols(parts: &Parts<'_>, node: &Arc<NodeHandle>) -> Vec<RunningProtocol> {
-    let config = &parts.settings.config;
+    let config = parts.settings;
     let facts = NodeFacts {
         name: config.name.clone(),
         id: parts.process.identity.node(),
@@ -127,7 +127,7 @@ fn start_protocols(parts: &Parts<'_>, node: &Arc<NodeHandle>) -> Vec<RunningProt
 }
 
 pub(crate) fn metric_sources(parts: &Parts<'_>, services: &Services) -> Sources {
-    let config = &parts.settings.config;
+    let config = parts.settings;
     Sources {
         node: [
             ("name", config.name.clone()),
@@ -160,7 +160,7 @@ pub(crate) fn start_monitor(
     queries: Queries,
     sources: Sources,
 ) -> Result<MonitorThread, ServerError> {
-    let config = &parts.settings.config;
+    let config = parts.settings;
     let services = sources.protocols.iter().map(|protocol| Arc::clone(&protocol.service)).collect();
     let metrics = Metrics::new(sources);
     let monitored = monitor::Sources {
@@ -181,7 +181,7 @@ pub(crate) fn start_monitor(
         snapshot: parts.snapshots.clone(),
         last_event: parts.last_event.clone(),
         credentials: parts.credentials(),
-        protocols: parts.settings.tuning.peer_protocols.clone(),
+        protocols: parts.settings.peer_protocols.clone(),
     };
     MonitorThread::start(queries, monitored)
 }
@@ -195,7 +195,8 @@ pub(crate) fn start_listener(
     services: Services,
     sources: Sources,
 ) -> Result<ListenerThread, ServerError> {
-    let Validated { config, console, .. } = parts.settings;
+    let config = parts.settings;
+    let Config { console, .. } = config;
     let certificate = parts.lasting.certificate.as_ref();
     let acceptor =
         |protocol, guests| client_tls::acceptor(protocol, guests, certificate, &parts.snapshots);

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_engine::Shares;
 use kvorum_frontend::{Protocol, ShardAccess};
 use kvorum_node::{
     HintsConfig, Limits, Record, Shard, ShardConfig, ShardIndex, ShardInput, StoredKey,
 };
 
 use super::Parts;
-use crate::config::{Config, Tuning, Validated, VerifySettings, default_hints};
-use crate::engine::{Engine, TryGet};
-use crate::memory::Shares;
+use crate::config::{Config, VerifySettings, default_hints};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::shard_loop::Shared;
 use crate::storage::disk_space::{self};
@@ -19,6 +18,7 @@ use crate::wiring::process::Process;
 use crate::wiring::server::ServerError;
 use crate::wiring::shard_thread::{Services, ShardThread};
 use crate::wiring::store::Store;
+use kvorum_engine::{Engine, TryGet};
 
 /// The most that a source sends for one request of a stream.
 const MAX_WINDOW_BYTES: usize = 4 << 20;
@@ -38,7 +38,8 @@ pub(crate) fn start(
     parts: &mut Parts<'_>,
     services: &Services,
 ) -> Result<Vec<ShardThread>, ServerError> {
-    let Validated { config, tuning, verify, .. } = parts.settings;
+    let config = parts.settings;
+    let Config { verify, .. } = config;
     let shared = Shared {
         usage: Arc::clone(&parts.usage),
         big_keys: Arc::clone(&parts.big_keys),
@@ -50,10 +51,10 @@ pub(crate) fn start(
         mailboxes: Arc::clone(&parts.mailboxes),
         reports: parts.to_control.reports.clone(),
         credentials: parts.credentials(),
-        protocols: parts.settings.tuning.peer_protocols.clone(),
+        protocols: parts.settings.peer_protocols.clone(),
     };
     let uses_journals = parts.lasting.protocols.iter().any(|protocol| protocol.uses_journals());
-    let limits = limits(config, tuning, &parts.store, uses_journals);
+    let limits = limits(config, &parts.store, uses_journals);
     let all = shard_options(config, &parts.process, limits, *verify, &mut parts.store)?;
     let first_view = Arc::clone(&parts.snapshots.borrow().view);
     let mut threads = Vec::new();
@@ -115,10 +116,10 @@ pub(super) fn journal_bytes(config: &Config, protocols: &[Arc<dyn Protocol>]) ->
 }
 
 /// The limits of each shard.
-fn limits(config: &Config, tuning: &Tuning, store: &Store, uses_journals: bool) -> Limits {
+fn limits(config: &Config, store: &Store, uses_journals: bool) -> Limits {
     let part = |rate: u64| (rate / config.shards.max(1) as u64).max(1);
     let (repair_rate, transfer_rate) =
-        (tuning.repair_rate.map(part), tuning.transfer_rate.map(part));
+        (config.repair_rate.map(part), config.transfer_rate.map(part));
     let limits = store.memory.limits(config.shards);
     let mut in_flight = part(disk_space::max_in_flight_bytes(store.disk_bytes));
     if uses_journals {

@@ -1,6 +1,6 @@
 //! The steps of a script, and the traffic that they can select.
 
-use kvorum_node::{ControlInput, Placement, Record, Report};
+use kvorum_node::{ControlInput, Placement, Record};
 use kvorum_register::Message::{Confirm, Floor, Spread};
 
 use crate::environment::event::{Event, HostIndex, Local};
@@ -110,12 +110,10 @@ impl Traffic {
             (
                 Self::Progress,
                 Event::Local {
-                    host,
-                    local: Local::Control(ControlInput::Reported(Report::Pull { .. })),
-                    ..
+                    host, local: Local::Control(ControlInput::Reported(reports)), ..
                 },
-            )
-            | (Self::Cleanups, Event::Local { host, local: Local::RangeDelete { .. }, .. }) => {
+            ) if reports.has_pulls() => Some((*host, *host)),
+            (Self::Cleanups, Event::Local { host, local: Local::RangeDelete { .. }, .. }) => {
                 Some((*host, *host))
             }
             _ => None,

@@ -72,7 +72,7 @@ pub(super) fn id(node: usize) -> NodeId {
 
 pub(super) fn with_keyspace(catalog: &Catalog, mode: Mode) -> Arc<Catalog> {
     let name = format!("k{}", catalog.next_id()).into();
-    let create = CatalogChange::Create { name, mode, settings: Settings::default() };
+    let create = KeyspaceChange::create(&name, mode, Placement::Key);
     Arc::new(catalog.changed(&create).expect("the name is new").0)
 }
 
@@ -87,8 +87,7 @@ impl Cluster {
         let fallbacks = vec![Vec::new(); PARTITIONS.into()];
         let factor = Replication::PerCentre(3);
         let layout = Layout::from_parts(1, factor, members.into(), partitions, rows, fallbacks);
-        let strong =
-            KeyspaceChange::CreateStrong { name: "s".into(), ttl_ms: None, pair_bytes: None };
+        let strong = KeyspaceChange::create("s", Mode::Strong, Placement::Key);
         let catalog = with_keyspace(&Catalog::found(SECRET), Mode::Causal);
         let catalog = Arc::new(catalog.apply(&strong).expect("the name is new").0);
         let mut cluster = Self {

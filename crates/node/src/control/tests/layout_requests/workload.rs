@@ -3,18 +3,12 @@
 use super::*;
 use crate::DEFAULT_KEYSPACE;
 
-fn start(bench: &mut Bench, config: ControlConfig) {
-    let node = config.me.0;
-    bench.start(config);
-    bench.at(node).control.announce_shards(2);
-}
-
 /// Node 1 has bootstrapped alone, and two have joined it.
 fn grown() -> Bench {
     let mut bench = Bench::default();
-    start(&mut bench, founder(1, 1));
+    bench.start(founder(1, 1));
     for node in [2, 3] {
-        start(&mut bench, auto_joining(node));
+        bench.start(auto_joining(node));
         bench.run(seconds(10));
         fill(&mut bench, node);
     }
@@ -29,7 +23,7 @@ fn most_leads(layout: &Layout) -> usize {
 fn six_nodes() -> (Bench, u64) {
     let mut bench = Bench::default();
     for node in 1..=6 {
-        start(&mut bench, if node == 1 { founder(1, 6) } else { new_node(node) });
+        bench.start(if node == 1 { founder(1, 6) } else { new_node(node) });
     }
     bench.run(seconds(10));
     let first = bench.at(1).view().replicas(PartitionId(0)).next().unwrap();
@@ -39,7 +33,7 @@ fn six_nodes() -> (Bench, u64) {
 fn receive_requests(bench: &mut Bench, node: u64, for_partition_0: u64) {
     let amounts = vec![(DEFAULT_KEYSPACE, PartitionId(0), for_partition_0)];
     let usage = PartitionUsage { total: 1000, amounts };
-    bench.at(node).control.announce_usage(UsageUnit::Requests, usage);
+    bench.input(node, ControlInput::Usage(UsageUnit::Requests, usage));
     bench.run(seconds(3));
 }
 
@@ -65,7 +59,7 @@ fn uneven_leaders_of_a_stored_layout_are_evened_out() {
     assert_eq!(most_leads(&before), 8);
     for node in 1..=3 {
         let stopped = bench.kill(node);
-        start(&mut bench, again(node, &stopped));
+        bench.start(again(node, &stopped));
         bench.run(seconds(15));
     }
     let after = layout(&mut bench, 1);

@@ -128,6 +128,7 @@ impl Intent {
         let keyspace = keyspace(cx, &wanted.key);
         let now = cx.now();
         let mode = keyspace.mode;
+        debug_assert_ne!(mode, Mode::Strong, "only its leaders write to a strong keyspace");
         let NewValue { key, value, expiry, attempt, copy, .. } = wanted;
         if mode == Mode::Causal && value.is_none() && context.is_none() {
             let error = RequestError::new(FailureKind::Precondition, BLIND_DELETE);
@@ -175,7 +176,7 @@ impl Intent {
         unix_ms: u64,
     ) -> Result<(Record, Pruned), Unwritable> {
         match self.mode {
-            Mode::Lww => {
+            Mode::Lww | Mode::Strong => {
                 let record = Record::lww(dot, self.value.as_deref(), self.expires_at_ms);
                 self.value = record.versions().next().and_then(|version| version.value);
                 Ok((record, Pruned::new()))

@@ -8,8 +8,8 @@ use kvorum_ring::{Partitions, Replication};
 use super::super::super::*;
 use super::ROW;
 use crate::{
-    ActorId, Address, Catalog, CatalogChange, KeyspaceId, Layout, LayoutMember, Mode, NodeId,
-    RowVersion, Secret, Settings, ViewMember,
+    ActorId, Address, Catalog, KeyspaceChange, KeyspaceId, Layout, LayoutMember, Mode, NodeId,
+    Placement, RowVersion, Secret, Settings, ViewMember,
 };
 
 /// A layout of nodes in the given data centres, with the replicas and fallbacks of each partition.
@@ -99,16 +99,17 @@ pub(in super::super) const SECRET: Secret = Secret([7; 32]);
 /// The default keyspace and those above.
 pub(in super::super) fn catalog() -> Arc<Catalog> {
     let settings = Settings { ttl_ms: Some(100), min_read: 2, min_write: 2, ..Settings::default() };
-    let create =
-        |name: &str, mode, settings| CatalogChange::Create { name: name.into(), mode, settings };
+    let create = |name: &str, mode, settings: Settings| {
+        KeyspaceChange::create_with(name, mode, Placement::Key, settings.into())
+    };
     let changes = [
         create("gone", Mode::Causal, Settings::default()),
         create("carts", Mode::Causal, Settings::default()),
         create("codes", Mode::Lww, settings),
-        CatalogChange::Drop { name: "gone".into() },
+        KeyspaceChange::Drop { name: "gone".into() },
     ];
     let founded = Catalog::found(SECRET);
-    Arc::new(changes.iter().fold(founded, |catalog, change| catalog.changed(change).unwrap().0))
+    Arc::new(changes.iter().fold(founded, |catalog, change| catalog.apply(change).unwrap().0))
 }
 
 /// The inputs of a node's cluster view.

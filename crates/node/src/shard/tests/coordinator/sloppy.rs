@@ -6,7 +6,7 @@ use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::{appended, reported_queues, started};
 use crate::shard::{HintQueue, Report, ShardInput};
 use crate::{
-    ActorId, Alteration, Body, CatalogChange, Consistency, FailureKind, NodeId, Op, Record,
+    ActorId, Body, Consistency, FailureKind, KeyspaceChange, KeyspaceOptions, NodeId, Op, Record,
     Replicas,
 };
 
@@ -21,10 +21,12 @@ fn fallback_requests(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
 }
 
 fn fallbacks(down: &[u64]) -> Setup {
-    let alteration =
-        Alteration { consistency: Some(Some(Consistency::Sloppy)), ..Alteration::default() };
-    let change = CatalogChange::Alter { name: "default".into(), alteration };
-    let catalog = catalog().changed(&change).unwrap().0.into();
+    let options = KeyspaceOptions {
+        consistency: Some(Some(Consistency::Sloppy)),
+        ..KeyspaceOptions::default()
+    };
+    let change = KeyspaceChange::Alter { name: "default".into(), options };
+    let catalog = catalog().apply(&change).unwrap().0.into();
     Setup { fallbacks: true, down: down.to_vec(), catalog, ..Setup::default() }
 }
 

@@ -126,6 +126,7 @@ impl World {
     pub(super) fn handle(&mut self, node: usize, input: ShardInput) {
         let (now, mut effects) = (self.now(node), Vec::new());
         self.nodes[node].shard.step(now, input, &mut effects);
+        self.nodes[node].shard.flush(&mut effects);
         self.perform(node, effects);
     }
 
@@ -151,7 +152,7 @@ impl World {
                     self.nodes[node].scans.push((op, range, limit_bytes));
                 }
                 ShardEffect::Report(_) | ShardEffect::GcReport(_) => {}
-                ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
+                ShardEffect::DeleteRanges(_) => unreachable!("no partition moves here"),
                 other => unreachable!("{other:?} needs openings"),
             }
         }

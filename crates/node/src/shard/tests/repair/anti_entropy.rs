@@ -7,7 +7,7 @@ use kvorum_ring::PartitionId;
 
 use crate::shard::tests::bench::*;
 use crate::shard::{Agreement, Limits, PullProgress, Report, ShardInput, StoreError};
-use crate::{Body, KeyspaceId, Lane, NodeId, Record, StoredKey};
+use crate::{Body, KeyspaceChange, KeyspaceId, Lane, NodeId, Placement, Record, StoredKey};
 
 /// Three connected nodes that replicate the only partition. Client writes reach only the nodes that
 /// a test specifies.
@@ -337,10 +337,10 @@ fn a_keyspace_that_is_created_later_is_compared_too() {
     trio.wait(1);
     let settings = crate::Settings::default();
     let create =
-        crate::CatalogChange::Create { name: "new".into(), mode: crate::Mode::Lww, settings };
+        KeyspaceChange::create_with("new", crate::Mode::Lww, Placement::Key, settings.into());
     for node in &mut trio.nodes {
         node.update_view(|view_spec| {
-            view_spec.catalog = view_spec.catalog.changed(&create).unwrap().0.into();
+            view_spec.catalog = view_spec.catalog.apply(&create).unwrap().0.into();
         });
     }
     trio.wait(1);

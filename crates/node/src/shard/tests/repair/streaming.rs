@@ -9,20 +9,20 @@ use kvorum_ring::PartitionId;
 use crate::shard::tests::bench::*;
 use crate::shard::{Page, PullProgress, Report, ShardInput, StoreError};
 use crate::{
-    Alteration, Body, Catalog, CatalogChange, DEFAULT_KEYSPACE, Digest, FailureKind, KeyRange,
-    KeyspaceChange, KeyspaceId, Lane, NodeId, Op, Record, StoredKey,
+    Body, Catalog, DEFAULT_KEYSPACE, Digest, FailureKind, KeyRange, KeyspaceChange, KeyspaceId,
+    KeyspaceOptions, Lane, NodeId, Op, Record, StoredKey,
 };
 
 /// A catalog with only the default keyspace, whose writes need at least `min_write` replicas.
 fn only_default(min_write: u8) -> std::sync::Arc<Catalog> {
     let before = catalog();
-    let drop = |name: &str| CatalogChange::Drop { name: name.into() };
-    let alteration = Alteration { min_write: Some(min_write), ..Alteration::default() };
-    let alter = CatalogChange::Alter { name: crate::DEFAULT_KEYSPACE_NAME.into(), alteration };
+    let drop = |name: &str| KeyspaceChange::Drop { name: name.into() };
+    let options = KeyspaceOptions { min_write: Some(min_write), ..KeyspaceOptions::default() };
+    let alter = KeyspaceChange::Alter { name: crate::DEFAULT_KEYSPACE_NAME.into(), options };
     let changes = [drop("carts"), drop("codes"), alter];
     changes
         .iter()
-        .fold(Catalog::clone(&before), |catalog, change| catalog.changed(change).unwrap().0)
+        .fold(Catalog::clone(&before), |catalog, change| catalog.apply(change).unwrap().0)
         .into()
 }
 

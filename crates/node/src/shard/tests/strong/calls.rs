@@ -134,6 +134,7 @@ fn a_call_that_a_truncation_overtakes_runs_in_the_emptied_keyspace() {
     cluster.call(D, call("add", 1));
     cluster.hold_if(|it| it.from == D);
     let ticket = cluster.ask(D, call("add", 2));
+    cluster.run();
     cluster.truncate();
     cluster.heal();
     cluster.release(|_| true);

@@ -15,8 +15,8 @@ use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, options, 
 use crate::shard::{Limits, LogSeq, Report, Shard, ShardConfig, ShardEffect, ShardInput};
 use crate::strong::ClientAnchor;
 use crate::{
-    ActorId, ClientResponse, Fitness, KeyspaceChange, KeyspaceId, Now, Record, RowVersion,
-    ScanPage, StoredKey,
+    ActorId, ClientResponse, Fitness, KeyspaceChange, KeyspaceId, Mode, Now, Placement,
+    RangeDelete, Record, RowVersion, ScanPage, StoredKey,
 };
 
 pub(super) use client::*;
@@ -99,8 +99,7 @@ impl Cluster {
     /// Five started nodes without a leader. Garbage collection is off, so there are no checkpoints,
     /// and anti-entropy runs only on request.
     pub(super) fn new() -> Self {
-        let name = "locks".into();
-        let create = KeyspaceChange::CreateStrong { name, ttl_ms: None, pair_bytes: None };
+        let create = KeyspaceChange::create("locks", Mode::Strong, Placement::Key);
         let spec = ViewSpec {
             me: A,
             layout: Some(layout(3, false)),
@@ -230,7 +229,12 @@ impl Cluster {
                 ShardEffect::Report(_)
                 | ShardEffect::GcReport(_)
                 | ShardEffect::ConversionReport(_) => {}
-                ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
+                ShardEffect::DeleteRanges(RangeDelete { op, ranges }) => {
+                    let is_deleted =
+                        |key: &StoredKey| ranges.iter().any(|range| range.contains(key.as_bytes()));
+                    node.disk.retain(|key, _| !is_deleted(key));
+                    self.handle(me, ShardInput::RangesDeleted { op, result: Ok(()) });
+                }
                 other => unreachable!("{other:?} needs openings"),
             }
         }

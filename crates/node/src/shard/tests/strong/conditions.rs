@@ -5,7 +5,8 @@ use std::sync::Arc;
 use super::cluster::*;
 use crate::strong::{Condition, Expiry, Update};
 use crate::{
-    ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, NodeId, Placement,
+    ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, Mode, NodeId,
+    Placement,
 };
 
 const HOUR_MS: i64 = 3_600_000;
@@ -90,9 +91,7 @@ struct FullLog {
 impl FullLog {
     fn on(node: u64, placement: Placement) -> Self {
         let mut cluster = Cluster::new();
-        let create =
-            KeyspaceChange::CreateStrong { name: "jobs".into(), ttl_ms: None, pair_bytes: None };
-        let place = KeyspaceChange::Place { create: Box::new(create), placement };
+        let place = KeyspaceChange::create("jobs", Mode::Strong, placement);
         let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
         cluster.spec.catalog = Arc::new(catalog);
         cluster.publish();
@@ -224,9 +223,7 @@ fn an_expired_value_is_deleted_unread_while_a_replica_is_down() {
 fn no_expired_value_is_read_before_a_conversion_switches() {
     for placement in PLACEMENTS {
         let mut cluster = Cluster::led();
-        let create =
-            KeyspaceChange::CreateStrong { name: "leases".into(), ttl_ms: None, pair_bytes: None };
-        let place = KeyspaceChange::Place { create: Box::new(create), placement };
+        let place = KeyspaceChange::create("leases", Mode::Strong, placement);
         let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
         let copying = catalog.with_attempt(keyspace.id, Placement::Tag).with_next_phase().unwrap();
         let run = |cluster: &mut Cluster, operation| {

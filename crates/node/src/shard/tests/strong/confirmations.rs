@@ -9,7 +9,6 @@ fn batching(mutant: Option<StrongMutant>) -> Cluster {
     let mut cluster = Cluster::led();
     for node in NODES {
         let shard = &mut cluster.node(node).shard;
-        shard.reconfigure(|options| options.batches = true);
         shard.parts.cx.mutants_mut().strong = mutant;
     }
     cluster.put(A, "k", "old");

@@ -14,8 +14,8 @@ use crate::strong::{
     ProcedureInput,
 };
 use crate::{
-    Attempt, ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, Placement,
-    Record, ShardConfig, StoredKey,
+    Attempt, ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, Mode,
+    Placement, Record, ShardConfig, StoredKey,
 };
 
 const OTHER: InterpreterId = InterpreterId::new(7);
@@ -97,10 +97,7 @@ impl Procedure for StoreRoot {
 /// A cluster, and a keyspace with a journal.
 fn with_journal() -> (Cluster, KeyspaceId) {
     let mut cluster = Cluster::led();
-    let create =
-        KeyspaceChange::CreateStrong { name: "journal".into(), ttl_ms: None, pair_bytes: None };
-    let place =
-        KeyspaceChange::Place { create: Box::new(create), placement: Placement::Single(PARTITION) };
+    let place = KeyspaceChange::create("journal", Mode::Strong, Placement::Single(PARTITION));
     let (catalog, keyspace) = cluster.spec.catalog.apply(&place).unwrap();
     cluster.spec.catalog = Arc::new(catalog);
     cluster.publish();

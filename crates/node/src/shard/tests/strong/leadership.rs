@@ -4,7 +4,9 @@ use super::cluster::*;
 use super::load::Load;
 use crate::shard::ShardInput;
 use crate::strong::Condition;
-use crate::{Cause, ClientResponse, ClockFault, DiskSpace, FailureKind, KeyspaceChange, Placement};
+use crate::{
+    Cause, ClientResponse, ClockFault, DiskSpace, FailureKind, KeyspaceChange, Mode, Placement,
+};
 
 /// The virtual time that a write at `node` takes after the leader has failed.
 fn failover_ms(node: u64, fail: impl Fn(&mut Cluster)) -> u128 {
@@ -70,9 +72,7 @@ fn the_preferred_replica_takes_a_busy_partition_back_after_30_s() {
 #[test]
 fn the_preferred_replica_takes_a_journal_back_without_a_request() {
     let mut cluster = Cluster::new();
-    let create =
-        KeyspaceChange::CreateStrong { name: "jobs".into(), ttl_ms: None, pair_bytes: None };
-    let change = KeyspaceChange::Place { create: Box::new(create), placement: Placement::Tag };
+    let change = KeyspaceChange::create("jobs", Mode::Strong, Placement::Tag);
     cluster.spec.catalog = cluster.spec.catalog.apply(&change).unwrap().0.into();
     let jobs = cluster.spec.catalog.by_name("jobs").unwrap().id;
     cluster.publish();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kvorum_vclock::Timestamp;
 
 use super::cluster::*;
-use crate::{FailureKind, KeyspaceChange};
+use crate::{FailureKind, KeyspaceChange, Mode, Placement};
 
 /// Raises the floor to an hour ahead, and tells these nodes. Returns the floor.
 fn raise(cluster: &mut Cluster, told: &[u64]) -> u64 {
@@ -51,8 +51,7 @@ fn what_a_leader_proposed_before_it_heard_is_never_acknowledged() {
 #[test]
 fn a_jump_of_the_versions_expires_no_receipt() {
     let mut cluster = Cluster::led();
-    let create =
-        KeyspaceChange::CreateStrong { name: "other".into(), ttl_ms: None, pair_bytes: None };
+    let create = KeyspaceChange::create("other", Mode::Strong, Placement::Key);
     let (catalog, other) = cluster.spec.catalog.apply(&create).unwrap();
     cluster.spec.catalog = Arc::new(catalog);
     raise(&mut cluster, &NODES);

@@ -2,6 +2,7 @@
 //! out. Gossip carries the active ones to the other members, so that any of them can refuse to
 //! require security.
 
+use kvorum_node::ControlInput;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -12,7 +13,7 @@ use kvorum_frontend::Right;
 use crate::api::admin::{Admin, AdminError, NodeHandle};
 use crate::api::{Action, OpenClient};
 use crate::net::certificate::ServerCertificate;
-use crate::runtime::control_loop::{ControlEvent, Snapshot};
+use crate::runtime::control_loop::Snapshot;
 
 /// How long after its last request a client counts as active. An operator who has moved the last
 /// client waits this long, or forces the change.
@@ -78,7 +79,7 @@ impl NodeHandle {
         let now_ms = self.clock.now().unix_ms;
         let addresses = active(&self.gate.observer.open_clients(now_ms), now_ms);
         // This fails only while the node stops.
-        let _ = self.control.send(ControlEvent::InsecureClients(addresses)).await;
+        let _ = self.control.send(ControlInput::InsecureClients(addresses).into()).await;
     }
 }
 

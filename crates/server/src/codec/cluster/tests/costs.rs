@@ -5,10 +5,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kvorum_node::control::{Founding, Load};
+use kvorum_node::control::{ClusterChange, Founding, Load, UpgradeHold};
 use kvorum_node::{
-    Address, CatalogChange, Control, ControlConfig, ControlEffect, ControlInput, MemberMeta, Mode,
-    Now, Secret, Settings,
+    Address, Control, ControlConfig, ControlEffect, ControlInput, KeyspaceChange, MemberMeta, Mode,
+    Now, Placement, Secret, Settings,
 };
 use kvorum_vclock::Timestamp;
 use prost::Message;
@@ -84,11 +84,21 @@ impl Net {
             seeds: if n == 1 { Vec::new() } else { vec![address(1)] },
             saved: SavedState::default(),
             directory: DirectoryId(n),
-            protocols: 7..=7,
+            protocols: kvorum_wire::PEER_PROTOCOLS,
             clock_floor: Timestamp::MIN,
             founding: Some(Founding { cluster: ClusterId(1), secret: Secret([1; 32]), plan }),
             gossip: gossip_config(14),
             seed: n,
+            gc_grace: None,
+            upgrade_hold: UpgradeHold::default(),
+            duplicate_of: None,
+            seed_names: Vec::new(),
+            offers_peer_tls: false,
+            bootstraps_closed: false,
+            may_bootstrap_alone: true,
+            redis_placement: None,
+            journal_bytes: None,
+            labels: Vec::new(),
         };
         let mut effects = Vec::new();
         let node = Control::new(config, self.now(), &mut effects);
@@ -182,11 +192,11 @@ fn measure_a_change_that_reaches_a_hundred_members() {
     net.run_until(|net| net.now >= until);
     let each_second = net.bytes / 10;
     let (mode, settings) = (Mode::Lww, Settings::default());
-    let change = CatalogChange::Create { name: "carts".into(), mode, settings };
+    let change = KeyspaceChange::create_with("carts", mode, Placement::Key, settings.into());
     let timeout = Duration::from_secs(5);
     let (started, mut effects) = (net.now(), Vec::new());
     net.bytes = 0;
-    let input = ControlInput::ChangeCatalog { ticket: 1, change, timeout };
+    let input = ControlInput::propose(1, ClusterChange::Keyspace(change), timeout);
     net.nodes[50].handle(started, input, &mut effects);
     net.perform(50, effects);
     let decided = net.run_until(|net| net.answered);

@@ -1,7 +1,7 @@
 //! Keyspace requests and responses in protobuf.
 
 use kvorum_journal::Range;
-use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout};
+use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout, Mode};
 use kvorum_redis::Notifications;
 use kvorum_ring::{Placement, Replication};
 use kvorum_wire::v1;
@@ -13,8 +13,8 @@ use crate::api::admin::{Admin, AdminError, Goal, RangeStatus};
 use crate::api::ranges::{Move, MoveState};
 use crate::codec::catalog::ranges::boundaries_from_wire;
 use crate::codec::catalog::{
-    BadCatalog, alteration_from_wire, cache_from_wire, cache_to_wire, creation_from_wire,
-    keyspace_to_wire, placement_from_wire, with_cache, with_notifications, with_split_size,
+    BadCatalog, alteration_from_wire, cache_to_wire, creation_from_wire, keyspace_to_wire,
+    placement_from_wire,
 };
 
 /// The most that is read of a range to find its size.
@@ -124,13 +124,12 @@ pub(super) async fn create(
         let replication = keyspace.replication.parse::<Replication>();
         admin.check_replication(&replication.map_err(|it| AdminError::invalid(it.to_string()))?)?;
     }
-    let placement = if keyspace.placement.is_empty() && keyspace.mode == "strong" {
+    let (mode, options) = creation_from_wire(&keyspace)?;
+    let placement = if keyspace.placement.is_empty() && mode == Mode::Strong {
         admin.default_strong_placement(&keyspace.name)
     } else {
         new_placement(admin, &keyspace.name, &keyspace.placement)?
     };
-    let notifications = keyspace.notify_keyspace_events.clone();
-    let cache = cache_from_wire(&keyspace)?;
     let boundaries = boundaries_from_wire(keyspace.ranges.as_ref())?;
     let ranges = match placement {
         // Like the placement of a database that exists, its ranges need not be repeated.
@@ -145,15 +144,9 @@ pub(super) async fn create(
         _ if boundaries.is_empty() => None,
         _ => return Err(BadCatalog::BoundariesWithoutRanges.into()),
     };
-    let split_size = keyspace.split_size_bytes;
-    let mut change = creation_from_wire(keyspace)?;
-    if let Some(ranges) = ranges {
-        change = KeyspaceChange::PlaceInRanges { create: Box::new(change), ranges };
-    } else if placement != Placement::Key {
-        change = KeyspaceChange::Place { create: Box::new(change), placement };
-    }
-    let change = with_cache(with_notifications(change, notifications)?, cache);
-    apply(admin, with_split_size(change, split_size), request.timeout_ms).await
+    let name = keyspace.name.into();
+    let change = KeyspaceChange::Create { name, mode, placement, ranges, options };
+    apply(admin, change, request.timeout_ms).await
 }
 
 async fn convert(

@@ -8,11 +8,11 @@ use tonic::{Request, Response, Status};
 
 use super::{AdminService, history, trace};
 use crate::api::admin::{Admin, VerifyProgress};
-use crate::engine::Checked;
 use crate::frontend::grpc::call_time::CallTime;
 use crate::net::outbox::ResponseStream;
 use crate::runtime::control_loop::RepairChange;
 use crate::storage::compaction::Compacted;
+use kvorum_engine::Checked;
 
 #[tonic::async_trait]
 impl v1::maintenance_server::Maintenance for AdminService {

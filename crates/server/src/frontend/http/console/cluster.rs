@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_frontend::PortStatus;
 use kvorum_node::control::{ClusterStatus, Health, MemberStatus, VerifyProgress};
-use kvorum_node::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceMode, View};
+use kvorum_node::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, View};
 use kvorum_quorum::Level;
 use serde_json::{Value, json};
 
@@ -57,10 +57,6 @@ impl Overviews {
         let start = format!("{{\"keyspaces\":{},", keyspaces.collect::<Value>());
         Ok([start.as_bytes(), &shared.document[1..]].concat().into())
     }
-}
-
-pub(super) fn mode(view: &View, keyspace: &Keyspace) -> KeyspaceMode {
-    view.catalog.mode(keyspace.id).unwrap_or(keyspace.mode.into())
 }
 
 async fn overview(
@@ -223,7 +219,7 @@ fn keyspace(
     );
     json!({
         "name": &*keyspace.name,
-        "mode": mode(view, keyspace).to_string(),
+        "mode": keyspace.mode.to_string(),
         "placement": view.catalog.placement(keyspace.id).name(),
         "conversion": conversion,
         "read": level(settings.read),

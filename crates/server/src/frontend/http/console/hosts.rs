@@ -76,7 +76,7 @@ mod tests {
         settings.set("peer-advertise", "db1.internal:7401");
         settings.set("http-hosts", "Console.Example");
         let settings = settings.validate().unwrap();
-        let hosts = Hosts::of(&settings.config, &settings.console);
+        let hosts = Hosts::of(&settings, &settings.console);
         let accepts = |host| hosts.check(&HeaderValue::from_static(host)).is_ok();
         for host in ["10.0.0.1", "10.0.0.1:80", "[::1]", "[::1]:7402", "LOCALHOST:1", "n1"] {
             assert!(accepts(host), "{host}");

@@ -12,7 +12,7 @@ use super::encode::{self, non_empty};
 use super::error::{ApiError, ErrorKind};
 use super::query::Query;
 use super::shards::Shards;
-use super::{STORE_TIMEOUT, causes, cluster, large, render, value};
+use super::{STORE_TIMEOUT, causes, large, render, value};
 use crate::api::admin::{AdminError, Queue, Reader, Viewer};
 use crate::frontend::grpc;
 use crate::runtime::mailbox::Traced;
@@ -31,7 +31,7 @@ pub(super) async fn describe(
 ) -> Result<Bytes, ApiError> {
     let (reader, key) = (viewer.reader(&query.keyspace()?)?, query.key()?);
     let (view, keyspace) = (viewer.admin().view(), reader.keyspace());
-    let mode = view.catalog.by_name(keyspace).map(|it| cluster::mode(&view, it).to_string());
+    let mode = view.catalog.by_name(keyspace).map(|found| found.mode.to_string());
     let mut document = json!({ "keyspace": keyspace, "mode": mode, "key": encode::key(&key) });
     let timeout_ms = u32::try_from(STORE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     let why = v1::WhyRequest { keyspace: keyspace.to_owned(), key: key.clone(), timeout_ms };

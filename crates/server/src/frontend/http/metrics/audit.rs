@@ -1,7 +1,7 @@
 //! The metrics of refused requests and of the audit log.
 
 use crate::api::{AuditLog, DropCause, Observer};
-use crate::engine::Figure;
+use kvorum_engine::Figure;
 
 pub(super) fn figures(observer: &Observer) -> Vec<Figure> {
     let refusals = observer.refusals().map(|(reason, count)| (reason.to_owned(), count));

@@ -10,9 +10,9 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry;
 
 use super::{Sources, encode};
-use crate::engine::{Figure, FigureKind, Number, Unit};
 use crate::report::{DiskParts, NodeDisk};
 use crate::runtime::usage::Totals;
+use kvorum_engine::{Figure, FigureKind, Number, Unit};
 
 pub(super) fn figures(sources: &Sources, view: &View) -> Vec<Figure> {
     let mut totals = sources.usage.slow_commands.totals();

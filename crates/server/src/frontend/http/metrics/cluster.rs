@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use kvorum_node::control::ProblemKind;
 use kvorum_node::{Layout, View};
 
-use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
+use kvorum_engine::{Figure, Unit};
 
 /// These have a series even while there is no such problem.
 const PROBLEMS: [ProblemKind; 17] = [

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kvorum_node::GcStatus;
 
-use crate::engine::{Figure, Unit};
+use kvorum_engine::{Figure, Unit};
 
 pub(super) fn figures(status: &GcStatus, now_ms: u64) -> Vec<Figure> {
     let counts = status.counts;

@@ -3,9 +3,9 @@
 use kvorum_node::View;
 use kvorum_node::strong::JournalStats;
 
-use crate::engine::{Figure, Unit};
 use crate::report::CacheStats;
 use crate::runtime::load::{Shards, caches};
+use kvorum_engine::{Figure, Unit};
 
 pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
     let all: Vec<_> = shards.iter().map(|shard| *shard.journals()).collect();

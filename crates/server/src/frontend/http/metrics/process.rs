@@ -1,7 +1,7 @@
 //! The metrics of the process, under the names that all Prometheus client libraries use.
 
-use crate::engine::{Figure, Unit};
 use crate::host::cpu;
+use kvorum_engine::{Figure, Unit};
 
 pub(super) fn figures() -> Vec<Figure> {
     let start = Figure::gauge("process_start_time", "When this process started, in Unix time", 0);

@@ -11,8 +11,8 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit as PrometheusUnit;
 
 use super::{NO_EXEMPLARS, encode};
-use crate::engine::{Figure, FigureKind, Number, Unit};
 use crate::runtime::usage::{PortTotals, Totals};
+use kvorum_engine::{Figure, FigureKind, Number, Unit};
 
 /// The bounds of the latency buckets are these powers of two, in microseconds: 64 µs to 16.8 s.
 const BUCKET_POWERS: std::ops::RangeInclusive<u32> = 6..=24;

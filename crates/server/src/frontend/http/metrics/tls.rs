@@ -2,9 +2,9 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::engine::{Figure, Unit};
 use crate::net::certificate::ServerCertificate;
 use crate::peer::credentials::PeerCredentials;
+use kvorum_engine::{Figure, Unit};
 
 pub(super) fn expiry(
     certificate: Option<&ServerCertificate>,

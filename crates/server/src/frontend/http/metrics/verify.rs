@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
+use kvorum_engine::{Figure, Unit};
 
 pub(super) fn figures(
     Snapshot { view, verification, .. }: &Snapshot,
