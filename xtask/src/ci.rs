@@ -14,7 +14,8 @@ const EVERYTHING: [&str; 3] = ["--workspace", "--all-features", "--locked"];
 /// The crates whose test binary `it` has `test = false`, because it needs optimisation.
 const SIMULATED: [&str; 2] = ["kvorum-sim", "kvorum-gossip"];
 /// The ignored tests that CI leaves out: acceptance checks and benchmarks.
-const NOT_IN_CI: [&str; 3] = ["--skip=acceptance::", "--skip=speed::", "--skip=::measure_"];
+pub(crate) const NOT_IN_CI: [&str; 3] =
+    ["--skip=acceptance::", "--skip=speed::", "--skip=::measure_"];
 /// Names the file of the Redis compatibility suite, which is not part of this project.
 const REDIS_SUITE: &str = "KVORUM_TEST_REDIS_SUITE";
 

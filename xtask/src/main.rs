@@ -15,6 +15,7 @@ mod package;
 mod pgo;
 mod purity;
 mod release;
+mod seeds;
 mod verify;
 
 use std::path::{Path, PathBuf};
@@ -35,6 +36,7 @@ Examples:
   cargo xtask columns     check line lengths
   cargo xtask crates      check the crates' metadata, files and links
   cargo xtask examples    run a small project for each packaged crate
+  cargo xtask seeds       record the seeds that the simulator's tests try first
   cargo xtask release     check the versions, and do a dry run of publishing
   cargo xtask package     build the Debian package
   cargo xtask pgo         build a faster kvnode, with profile-guided optimisation
@@ -69,6 +71,8 @@ enum Task {
     /// Build the projects in examples/crates from the packaged crates, and check their output. With
     /// --from, check that the programs in the docs of a release still compile.
     Examples(examples::Args),
+    /// Run the simulations, and record the seeds that their searches find.
+    Seeds,
     /// Run the checks that are too slow for CI, such as a rolling upgrade from a released commit.
     Acceptance(acceptance::Args),
     /// Measure how the capacity of a cluster grows with its nodes, and print a table and a plot.
@@ -119,6 +123,7 @@ fn main() -> Result<()> {
         Task::Features { crates } => features::check(&root, &crates),
         Task::Release(args) => release::prepare::run(&root, &args),
         Task::Examples(args) => examples::check(&root, &args),
+        Task::Seeds => seeds::record(&root),
         Task::Acceptance(args) => acceptance::run(&root, &args),
         Task::Capacity(args) => cluster::capacity::run(&args),
         Task::Package(args) => {

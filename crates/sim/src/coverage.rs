@@ -1,5 +1,5 @@
-//! Counts rare situations, so that a test with a pinned seed can assert that its run still reaches
-//! the one it was written for. Observing draws no random numbers and changes no trace.
+//! Counts rare situations, so that a test can find a run that reaches the one it was written for.
+//! Observing draws no random numbers and changes no trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,6 +75,8 @@ pub struct Coverage {
     pub expiries_watched: u64,
     /// Deliveries of broadcasts and announcements.
     pub messages: u64,
+    /// Announcements from before a loss that arrived with a gap, or late.
+    pub outdated_messages_out_of_order: u64,
     /// Writes that were sent through a relay, or by one.
     pub relayed: u64,
     /// Redis transactions and scripts whose writes were acknowledged.

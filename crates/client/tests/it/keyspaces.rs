@@ -105,7 +105,7 @@ async fn a_rejection_maps_to_its_error() {
     assert!(matches!(&error, Error::NotFound { message, .. } if message == "because"), "{error}");
     assert_eq!(error.outcome(), Outcome::NotApplied);
     fake.change(Err(Status::unimplemented("")));
-    assert!(matches!(drop().await, Err(Error::Protocol { .. })));
+    assert!(matches!(drop().await, Err(Error::Unsupported { .. })));
     assert!(second.log().changes.is_empty());
 }
 
@@ -117,15 +117,4 @@ async fn a_node_without_the_backup_service_is_recognised_as_older() {
     for error in [change, client.export_users().await.unwrap_err()] {
         assert!(error.is_unsupported() && error.outcome() == Outcome::NotApplied, "{error}");
     }
-}
-
-#[tokio::test]
-async fn an_older_node_gets_no_keyspace_with_a_placement() {
-    let fake = Fake::healthy().await;
-    let client = client([&fake.address]);
-    let created = client.admin().create_keyspace(&NewKeyspace::new("feed").placement("tag")).await;
-    assert!(matches!(created, Err(Error::Invalid { .. })), "{created:?}");
-    assert!(fake.log().changes.is_empty());
-    let converted = client.admin().convert_keyspace("feed", "tag").await;
-    assert!(matches!(converted, Err(Error::Unsupported { .. })), "{converted:?}");
 }

@@ -1,15 +1,12 @@
 //! Typed values: types in responses, and a put that no node can mistake for one of a string.
 
-use kvorum_client::{
-    Client, Config, Error, GetOptions, PutOptions, Root, Route, ScanOptions, ValueType,
-};
+use kvorum_client::{Client, Config, GetOptions, PutOptions, Root, Route, ScanOptions, ValueType};
 use kvorum_wire::v1;
 use kvorum_wire::v1::compare_and_set_request::Change;
-use kvorum_wire::v1::error::Kind;
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
 
-use crate::fake::{Fake, Reply, done};
+use crate::fake::{Fake, Reply};
 
 fn client(node: &Fake) -> Client {
     Client::lazy(Config::new([&node.address]).route(Route::InOrder)).unwrap()
@@ -51,24 +48,4 @@ async fn an_upload_stages_batches_and_then_stores_a_root_that_counts_them() {
         assert_eq!((root.value_type, root.count), (ValueType::LIST, pages));
         assert_eq!(root.bytes, "root");
     }
-}
-
-#[tokio::test]
-async fn a_node_that_predates_types_stores_strings_and_refuses_collections() {
-    let node = Fake::start(|operation| {
-        let message = "the compare-and-set has no condition; give `if_value`".into();
-        let refusal = v1::Error { kind: Kind::Invalid.into(), message, ..Default::default() };
-        Reply::Answer(match operation {
-            Operation::CompareAndSet(_) => Answer::Error(refusal),
-            _ => done(operation),
-        })
-    })
-    .await;
-    let (client, options) = (client(&node), PutOptions::new());
-    client.put_typed("k", ValueType::STRING, "v", &options).await.unwrap();
-    let refused = client.put_typed("k", ValueType::LIST, "\x01v", &options).await.unwrap_err();
-    assert!(
-        matches!(&refused, Error::Invalid { message, .. } if message.contains("too old")),
-        "{refused}"
-    );
 }

@@ -129,6 +129,9 @@ impl Process {
             match heard {
                 Heard::Message(post) => {
                     env.coverage.messages += 1;
+                    if env.messages.is_outdated_and_out_of_order(self.host, post) {
+                        env.coverage.outdated_messages_out_of_order += 1;
+                    }
                     env.messages.receive(self.host, post, has_ranges);
                 }
                 Heard::Article(article) => env.messages.receive_article(self.host, article),

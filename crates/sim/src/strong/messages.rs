@@ -105,6 +105,17 @@ impl Messages {
         }
     }
 
+    /// Whether only [`Self::allow_outdated`] makes a message acceptable.
+    pub(crate) fn is_outdated_and_out_of_order(&self, host: HostIndex, post: Post) -> bool {
+        let Some(inbox) = self.inboxes.get(&host) else { return false };
+        if !inbox.outdated.contains(&post.id) {
+            return false;
+        }
+        let stream = self.known.range((post.stream, 0)..=(post.stream, u64::MAX));
+        let last_heard = stream.rev().find(|(_, id)| inbox.heard.contains(id));
+        last_heard.is_some_and(|((_, number), _)| number + 1 != post.number)
+    }
+
     /// With ranges, an announcement can overtake those of a leader that has stopped waiting for
     /// this node. That leader then owes it a loss signal.
     pub(crate) fn receive(&mut self, host: HostIndex, post: Post, has_ranges: bool) {

@@ -8,6 +8,7 @@ use kvorum_quorum::Level;
 use kvorum_sim::{Clocks, FaultRates, Levels, Mix, Report, Sabotage, SimConfig, run};
 
 use crate::common::{assert_clean, assert_detected, inject, run_clean};
+use crate::seeds::search;
 
 /// Asserts that the causality checker detects an injected bug within `seeds` seeds.
 fn breaks_causality(seeds: u64, change: impl Fn(SimConfig) -> SimConfig) -> Report {
@@ -77,12 +78,9 @@ fn an_actor_that_outlives_its_process_loses_a_write() {
         let config = SimConfig { clients: 16, keys: 40, ..config };
         SimConfig { sabotage: Some(Sabotage::SameActor), ..config }
     };
-    let loses = |seed: &u64| {
-        let report = run(config(*seed));
-        report.violations.iter().any(|violation| violation.kind() == "causality")
-    };
-    let exposing = (0..100).find(loses).expect("100 runs did not lose a write");
-    println!("seed {exposing} exposes the injected bug");
+    search(100, "loses a write", |seed| {
+        run(config(seed)).violations.into_iter().find(|violation| violation.kind() == "causality")
+    });
     for seed in 0..5 {
         let healthy = run(SimConfig { sabotage: None, ..config(seed) });
         assert_clean(&healthy);

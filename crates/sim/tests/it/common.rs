@@ -1,9 +1,12 @@
 //! Shared assertions: that a run is clean, and that an injected bug is detected.
 
+use core::fmt::Debug;
 use core::ops::Range;
 
-use kvorum_node::Situation;
+use kvorum_node::{PlacementMutant, Situation};
 use kvorum_sim::{Coverage, Outcome, Report, Sabotage, Scenario, SimConfig, Stats, run};
+
+use crate::seeds::search;
 
 pub(crate) fn assert_clean(report: &Report) {
     assert!(report.violations.is_empty(), "{}", report.complaint());
@@ -25,18 +28,37 @@ pub(crate) fn replay(report: &Report) -> String {
     report.config.clone().standard().replay()
 }
 
-/// A pinned run, and then the same cluster, workload and fault rates with other seeds. Any change
-/// to the nodes can send the first down another path.
-pub(crate) fn variations(config: SimConfig) -> impl Iterator<Item = SimConfig> {
-    // The seed modulo 4 selects some features.
-    (config.seed..).step_by(4).take(200).map(move |seed| SimConfig { seed, ..config.clone() })
+/// The most seeds that a search for a rare situation tries.
+const RARE: u64 = 2000;
+
+/// Finds a run with the cluster, workload and fault rates of `config` that `is_reached` accepts, and
+/// asserts that all runs up to it are clean.
+pub(crate) fn find_variation(config: &SimConfig, is_reached: impl Fn(&Outcome) -> bool) {
+    search(RARE, "reaches the situation", |step| {
+        // The seed modulo 4 selects some features.
+        let seed = config.seed + 4 * step;
+        Some(clean_outcome(SimConfig { seed, ..config.clone() }.standard())).filter(&is_reached)
+    });
 }
 
-/// Asserts that the variations of a run are clean, up to the first that reaches the situation that
-/// `count` selects.
+/// Like [`find_variation`], for the situation that `count` selects.
 pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
-    let mut outcomes = variations(config).map(SimConfig::standard).map(clean_outcome);
-    assert!(outcomes.any(|outcome| count(outcome.coverage) > 0), "no run reaches the situation");
+    find_variation(&config, |outcome| count(outcome.coverage) > 0);
+}
+
+/// Finds a run whose coverage `is_reached` accepts, and asserts that all runs up to it are clean.
+pub(crate) fn assert_covers(
+    run: impl Fn(u64) -> SimConfig,
+    is_reached: impl Fn(&Coverage) -> bool,
+) {
+    search(RARE, "reaches the situation", |seed| {
+        Some(clean_outcome(run(seed)).coverage).filter(&is_reached)
+    });
+}
+
+/// Like [`assert_covers`], for a situation within a shard.
+pub(crate) fn assert_situation(situation: Situation, run: impl Fn(u64) -> SimConfig) {
+    assert_covers(run, |coverage| coverage.situations.contains(situation));
 }
 
 /// Runs a scenario with each seed, asserts that all runs are clean, and returns the summed
@@ -58,42 +80,43 @@ pub(crate) fn assert_detected(
     by: &[&str],
     break_it: impl Fn(SimConfig) -> SimConfig,
 ) -> Report {
-    assert_detected_from(0, seeds, by, break_it)
+    search(seeds, "exposes the injected bug", |seed| {
+        let report = run(break_it(SimConfig::from_seed(seed)));
+        let is_detected = report.violations.iter().any(|violation| by.contains(&violation.kind()));
+        is_detected.then_some(report)
+    })
 }
 
-/// Like [`assert_detected`], for a bug that few seeds expose. `first_seed` is one that does.
-pub(crate) fn assert_detected_from(
-    first_seed: u64,
+/// Finds a run in which one of the checkers in `by` detects `bug`, which `inject` adds, and asserts
+/// that the run is clean without it. Any checker will do if `by` is empty. Returns the clean run.
+pub(crate) fn assert_exposed<Bug: Copy + Debug>(
     seeds: u64,
+    run: impl Fn(u64) -> SimConfig,
+    inject: impl Fn(SimConfig, Bug) -> SimConfig,
+    bug: Bug,
     by: &[&str],
-    break_it: impl Fn(SimConfig) -> SimConfig,
-) -> Report {
-    let found = (first_seed..first_seed + seeds)
-        .map(|seed| run(break_it(SimConfig::from_seed(seed))))
-        .find(|report| report.violations.iter().any(|violation| by.contains(&violation.kind())));
-    let report = found.unwrap_or_else(|| panic!("{seeds} seeds did not expose the injected bug"));
-    println!("seed {} exposes the injected bug", report.config.seed);
-    report
+) -> Outcome {
+    let exposing = search(seeds, &format!("exposes {bug:?}"), |seed| {
+        let outcome = inject(run(seed), bug).run(None);
+        let is_detected = outcome.violation_kinds().any(|kind| by.is_empty() || by.contains(&kind));
+        is_detected.then_some(seed)
+    });
+    clean_outcome(run(exposing))
+}
+
+pub(crate) fn with_sabotage(config: SimConfig, sabotage: Sabotage) -> SimConfig {
+    SimConfig { sabotage: Some(sabotage), ..config }
+}
+
+pub(crate) fn with_placement_mutant(config: SimConfig, mutant: PlacementMutant) -> SimConfig {
+    SimConfig { placement_sabotage: Some(mutant), ..config }
 }
 
 /// Asserts that one of the checkers in `by` detects a sabotage, in a run that is clean without it.
 pub(crate) fn assert_io_detected(sabotage: Sabotage, by: &[&str], config: fn(u64) -> SimConfig) {
-    let found = (0..100).map(config).find(|simulation| {
-        let mut sabotaged = simulation.clone();
-        sabotaged.sabotage = Some(sabotage);
-        sabotaged.run(None).violation_kinds().any(|kind| by.contains(&kind))
-    });
-    clean_outcome(found.unwrap_or_else(|| panic!("no seed exposes {sabotage:?}")));
+    assert_exposed(100, config, with_sabotage, sabotage, by);
 }
 
 pub(crate) fn inject(sabotage: Sabotage) -> impl Fn(SimConfig) -> SimConfig {
-    move |config| SimConfig { sabotage: Some(sabotage), ..config }
-}
-
-/// Like [`assert_reaches`], for a situation within a shard. The later runs have later seeds.
-pub(crate) fn assert_situation(situation: Situation, seed: u64, run: impl Fn(u64) -> SimConfig) {
-    let reaches = |seed: &u64| clean_outcome(run(*seed)).coverage.situations.contains(situation);
-    let found = (seed..).step_by(4).take(200).find(reaches);
-    println!("seed {found:?} reaches {situation:?}");
-    assert!(found.is_some(), "no run reaches {situation:?}");
+    move |config| with_sabotage(config, sabotage)
 }

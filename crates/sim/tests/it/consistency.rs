@@ -11,7 +11,7 @@ use kvorum_node::{Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{Fault, Levels, Report, Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_detected, assert_detected_from, inject, run_clean};
+use crate::common::{assert_detected, inject, run_clean};
 
 /// Every consistency level for three replicas.
 const THREE: [Level; 3] = [Level::One, Level::Two, Level::All];
@@ -116,7 +116,7 @@ fn reads_are_stale_exactly_when_quorums_need_not_intersect() {
 
 #[test]
 fn skipped_read_repair_is_detected() {
-    assert_detected_from(94, 300, &["convergence"], |config| {
+    assert_detected(300, &["convergence"], |config| {
         // Nothing else may repair the replicas.
         let mut config = config.with_consistency(Consistency::Strict);
         config.limits.hints.bytes = 0;

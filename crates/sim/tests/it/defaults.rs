@@ -4,22 +4,20 @@ use kvorum_node::Mode;
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Violation, run};
 
 use crate::common::{assert_detected, clean_runs, inject};
+use crate::seeds::search;
 
 /// Asserts that a weaker choice than the defaults gives both a stale read and a lost later write.
 fn assert_both_anomalies(scenario: Scenario, choice: Sabotage) {
-    let mut has_stale_read = false;
-    let mut has_lost_write = false;
-    for seed in (0..60).step_by(2) {
-        let config = SimConfig::from_seed(seed).with_mode(Mode::Lww).with_scenario(scenario);
-        for violation in run(inject(choice)(config)).violations {
-            has_stale_read |= matches!(violation, Violation::Stale(_));
-            has_lost_write |= matches!(violation, Violation::Lost(_));
-        }
-        if has_stale_read && has_lost_write {
-            return;
-        }
-    }
-    panic!("{choice:?}: a stale read: {has_stale_read}; a lost write: {has_lost_write}");
+    let violations = |step: u64| {
+        let config = SimConfig::from_seed(2 * step).with_mode(Mode::Lww).with_scenario(scenario);
+        run(inject(choice)(config)).violations.into_iter()
+    };
+    search(30, "gives a stale read", |step| {
+        violations(step).find(|violation| matches!(violation, Violation::Stale(_)))
+    });
+    search(30, "loses a write", |step| {
+        violations(step).find(|violation| matches!(violation, Violation::Lost(_)))
+    });
 }
 
 #[test]

@@ -6,62 +6,55 @@ use kvorum_sim::{
     AnyViolation, Coverage, GcScenario, GcViolationKind, Mix, Outcome, Scenario, SimConfig,
 };
 
-use crate::common::{clean_outcome, variations};
+use crate::common::{assert_covers, assert_exposed, clean_outcome, find_variation};
 
-/// The number of seeds that a test tries, starting at its pinned one. A change to the nodes can
-/// send that seed down another path.
-const SEEDS: u64 = 8;
+/// The most seeds that a search tries.
+const SEEDS: u64 = 20;
 
 fn simulation(seed: u64, mode: Mode, scenario: GcScenario) -> SimConfig {
     SimConfig::from_seed(seed).with_mode(mode).standard().with_gc_scenario(scenario)
 }
 
 /// Asserts that runs are clean, up to the first that purges garbage and reaches the situation.
-fn assert_reaches(seed: u64, mode: Mode, scenario: GcScenario, reaches: fn(Coverage) -> bool) {
-    let mut runs = (seed..seed + SEEDS).map(|seed| clean_outcome(simulation(seed, mode, scenario)));
-    let is_reached = runs.any(|it| it.coverage.versions_purged > 0 && reaches(it.coverage));
-    assert!(is_reached, "no seed from {seed} reaches the situation in {scenario:?}");
+fn assert_reaches(mode: Mode, scenario: GcScenario, reaches: fn(Coverage) -> bool) {
+    let run = |seed| simulation(seed, mode, scenario);
+    assert_covers(run, |coverage| coverage.versions_purged > 0 && reaches(*coverage));
 }
 
 /// Asserts that one of the checkers in `by` detects a sabotage, and that the same run is clean
 /// without it. Returns the coverage of the clean run.
 fn assert_detected(
     sabotage: GcMutant,
-    (seed, mode, scenario): (u64, Mode, GcScenario),
+    (mode, scenario): (Mode, GcScenario),
     by: &[&str],
 ) -> Coverage {
-    let is_detected = |seed: &u64| {
-        let outcome = simulation(*seed, mode, scenario).with_gc_sabotage(sabotage).run(None);
-        outcome.violation_kinds().any(|kind| by.contains(&kind))
-    };
-    let found = (seed..seed + SEEDS).find(is_detected);
-    let seed = found.unwrap_or_else(|| panic!("no seed from {seed} exposes {sabotage:?}"));
-    let coverage = clean_outcome(simulation(seed, mode, scenario)).coverage;
+    let run = |seed| simulation(seed, mode, scenario);
+    let coverage = assert_exposed(SEEDS, run, SimConfig::with_gc_sabotage, sabotage, by).coverage;
     assert!(coverage.versions_purged > 0, "{coverage:?}");
     coverage
 }
 
 #[test]
 fn a_write_during_the_checkpoint_that_covers_it_must_be_refused() {
-    let run = (0, Mode::Lww, GcScenario::LateWrites);
+    let run = (Mode::Lww, GcScenario::LateWrites);
     assert!(assert_detected(GcMutant::NotClosed, run, &["floor"]).writes_in_closed_period > 0);
 }
 
 #[test]
 fn a_write_below_the_floor_must_be_refused() {
-    let run = (0, Mode::Lww, GcScenario::LateWrites);
+    let run = (Mode::Lww, GcScenario::LateWrites);
     assert!(assert_detected(GcMutant::LateCopies, run, &["resurrection"]).writes_below_floor > 0);
 }
 
 #[test]
 fn a_counted_hint_must_hold_the_horizon_back() {
-    let run = (0, Mode::Lww, GcScenario::LateHints);
+    let run = (Mode::Lww, GcScenario::LateHints);
     assert_detected(GcMutant::OwedHintsIgnored, run, &["durability"]);
 }
 
 #[test]
 fn a_fallback_must_refuse_writes_below_its_fence() {
-    let run = (1, Mode::Causal, GcScenario::LateFallbacks);
+    let run = (Mode::Causal, GcScenario::LateFallbacks);
     assert_detected(GcMutant::FallbackNotFenced, run, &["causality"]);
 }
 
@@ -69,53 +62,53 @@ fn a_fallback_must_refuse_writes_below_its_fence() {
 /// the replicas then ignored.
 #[test]
 fn an_import_beside_a_newer_sibling_is_not_lost() {
-    assert_reaches(2, Mode::Causal, GcScenario::LateFallbacks, |coverage| {
+    assert_reaches(Mode::Causal, GcScenario::LateFallbacks, |coverage| {
         coverage.late_imports_beside_siblings > 0
     });
 }
 
 #[test]
 fn a_checkpoint_must_gather_from_all_replicas() {
-    let run = (0, Mode::Lww, GcScenario::MissedWrites);
+    let run = (Mode::Lww, GcScenario::MissedWrites);
     assert_detected(GcMutant::GatherMajority, run, &["floor"]);
 }
 
 #[test]
 fn all_replicas_must_confirm_a_checkpoint() {
-    let run = (0, Mode::Lww, GcScenario::MissedWrites);
+    let run = (Mode::Lww, GcScenario::MissedWrites);
     assert_detected(GcMutant::ConfirmMajority, run, &["floor"]);
 }
 
 #[test]
 fn an_old_directory_must_mirror_the_complete_replicas() {
-    let run = (0, Mode::Lww, GcScenario::OldDirectory);
+    let run = (Mode::Lww, GcScenario::OldDirectory);
     assert!(assert_detected(GcMutant::NoMirror, run, &["floor"]).values_mirrored_away > 0);
 }
 
 #[test]
 fn anti_entropy_must_not_trust_a_recovering_replica() {
-    let run = (0, Mode::Lww, GcScenario::StaleSource);
+    let run = (Mode::Lww, GcScenario::StaleSource);
     assert_detected(GcMutant::RepairFromRecovering, run, &["floor"]);
 }
 
 #[test]
 fn no_deleted_value_returns_in_an_lww_keyspace() {
-    assert_reaches(0, Mode::Lww, GcScenario::Mixed, |it| it.writes_below_floor > 0);
+    assert_reaches(Mode::Lww, GcScenario::Mixed, |it| it.writes_below_floor > 0);
 }
 
 #[test]
 fn no_deleted_value_returns_in_a_causal_keyspace() {
-    assert_reaches(0, Mode::Causal, GcScenario::Mixed, |it| it.writes_below_floor > 0);
+    assert_reaches(Mode::Causal, GcScenario::Mixed, |it| it.writes_below_floor > 0);
 }
 
 #[test]
 fn no_deleted_value_returns_while_partitions_move() {
-    assert_reaches(0, Mode::Lww, GcScenario::Moves, |it| it.range_deletes > 0);
+    assert_reaches(Mode::Lww, GcScenario::Moves, |it| it.range_deletes > 0);
 }
 
 #[test]
 fn no_deleted_value_returns_through_a_backfill() {
-    assert_reaches(0, Mode::Lww, GcScenario::Moves, |run| {
+    assert_reaches(Mode::Lww, GcScenario::Moves, |run| {
         run.backfilled.min(run.left_out_of_backfills).min(run.versions_purged).min(run.replayed) > 0
     });
 }
@@ -139,8 +132,7 @@ fn garbage_with_retry_ids_stays_for_ten_minutes() {
 fn a_single_node_collects_garbage_after_a_restart() {
     let config = SimConfig::from_seed(43);
     assert_eq!(config.nodes, 1);
-    let mut outcomes = variations(config).map(SimConfig::standard).map(clean_outcome);
-    assert!(outcomes.any(|run| run.report.stats.crashes > 0 && run.coverage.versions_purged > 0));
+    find_variation(&config, |run| run.report.stats.crashes > 0 && run.coverage.versions_purged > 0);
 }
 
 #[test]
@@ -169,5 +161,5 @@ fn a_failure_shrinks_and_replays() {
         found.collect()
     };
     assert!(found(&smallest).iter().any(|(kind, ..)| *kind == GcViolationKind::Resurrected));
-    assert_eq!(found(&smallest.simulation().run(None)), found(&smallest));
+    assert_eq!(found(&smallest.report.config.clone().run(None)), found(&smallest));
 }

@@ -1,11 +1,11 @@
-//! Gray faults and older stores and protocols: the nodes tolerate them, and the random search finds each rule
-//! that this takes.
+//! Gray faults, simpler stores and upgrades: the nodes tolerate them, and the random search finds
+//! each rule that this takes.
 
 use kvorum_node::Situation;
 use kvorum_node::strong::StrongMutant;
 use kvorum_sim::{Outcome, SimConfig, StrongScenario};
 
-use crate::common::{assert_situation, clean_outcome};
+use crate::common::{assert_exposed, assert_situation, clean_outcome};
 
 /// The number of seeds that a search tries, so that it survives a change of their paths.
 const SEEDS: u64 = 200;
@@ -14,40 +14,24 @@ fn standard(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).standard()
 }
 
-/// Asserts that the checker `by` detects a sabotage, in a run that is clean without it. Returns the
+/// Asserts that the checker `by` detects a mutant, in a run that is clean without it. Returns the
 /// clean run.
-fn assert_found(
-    first_seed: u64,
-    scenario: StrongScenario,
-    by: &str,
-    sabotage: impl Fn(SimConfig) -> SimConfig,
-) -> Outcome {
-    let is_detected = |simulation: &SimConfig| {
-        sabotage(simulation.clone()).run(None).violation_kinds().any(|kind| kind == by)
-    };
-    let seeds = first_seed..first_seed + SEEDS;
-    let found = seeds.map(|seed| standard(seed).with_strong_scenario(scenario)).find(is_detected);
-    let found = found.unwrap_or_else(|| panic!("no seed from {first_seed} exposes the sabotage"));
-    println!("exposed by {}", found.replay());
-    clean_outcome(found)
-}
-
-fn mutate(mutant: StrongMutant) -> impl Fn(SimConfig) -> SimConfig {
-    move |simulation| simulation.with_strong_sabotage(mutant)
+fn assert_found(scenario: StrongScenario, by: &str, mutant: StrongMutant) -> Outcome {
+    let run = |seed| standard(seed).with_strong_scenario(scenario);
+    assert_exposed(SEEDS, run, SimConfig::with_strong_sabotage, mutant, &[by])
 }
 
 #[test]
 fn a_delayed_retry_does_not_run_twice() {
-    let sabotage = mutate(StrongMutant::RetryByAge);
-    let coverage = assert_found(1, StrongScenario::Delays, "linearizability", sabotage).coverage;
+    let mutant = StrongMutant::RetryByAge;
+    let coverage = assert_found(StrongScenario::Delays, "linearizability", mutant).coverage;
     assert!(coverage.delayed_messages > 0 && coverage.anchored_retries > 0, "{coverage:?}");
 }
 
 #[test]
 fn a_lone_wrong_clock_expires_nothing() {
-    let sabotage = mutate(StrongMutant::UnconfirmedClock);
-    let coverage =
-        assert_found(0, StrongScenario::WrongClocks, "linearizability", sabotage).coverage;
+    let mutant = StrongMutant::UnconfirmedClock;
+    let coverage = assert_found(StrongScenario::WrongClocks, "linearizability", mutant).coverage;
     assert!(coverage.wrong_clocks > 0, "{coverage:?}");
 }
 
@@ -55,28 +39,27 @@ fn a_lone_wrong_clock_expires_nothing() {
 #[test]
 fn expired_values_are_deleted_once_a_wrong_clock_is_right_again() {
     let run = |seed| standard(seed).with_strong_scenario(StrongScenario::WrongClocks);
-    assert_situation(Situation::ExpiryByUnconfirmedClock, 2448, run);
+    assert_situation(Situation::ExpiryByUnconfirmedClock, run);
 }
 
 #[test]
 fn updates_resume_while_a_disk_hangs() {
-    let sabotage = mutate(StrongMutant::StalledDiskLeads);
-    let coverage = assert_found(0, StrongScenario::HungDisk, "progress", sabotage).coverage;
+    let mutant = StrongMutant::StalledDiskLeads;
+    let coverage = assert_found(StrongScenario::HungDisk, "progress", mutant).coverage;
     assert!(coverage.stalled_io > 0, "{coverage:?}");
 }
 
 #[test]
 fn updates_succeed_over_slow_links() {
-    assert_found(0, StrongScenario::WideArea, "progress", mutate(StrongMutant::FixedTimeouts));
+    assert_found(StrongScenario::WideArea, "progress", StrongMutant::FixedTimeouts);
 }
 
 #[test]
 fn a_node_that_has_lost_its_log_tail_recovers_before_it_votes() {
-    let sabotage = |mut simulation: SimConfig| {
-        simulation.ignores_lost_log_tails = true;
-        simulation
-    };
-    let coverage = assert_found(0, StrongScenario::Elections, "linearizability", sabotage).coverage;
+    let run = |seed| standard(seed).with_strong_scenario(StrongScenario::Elections);
+    let ignore = |run, _| SimConfig { ignores_lost_log_tails: true, ..run };
+    let coverage =
+        assert_exposed(SEEDS, run, ignore, "an ignored loss", &["linearizability"]).coverage;
     assert!(coverage.lost_log_tails > 0, "{coverage:?}");
 }
 

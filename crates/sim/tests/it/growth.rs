@@ -8,8 +8,8 @@ use kvorum_quorum::Level;
 use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, Stats, run};
 
 use crate::common::{
-    assert_clean, assert_detected, assert_detected_from, assert_io_detected, assert_reaches,
-    clean_outcome, clean_runs, inject,
+    assert_clean, assert_detected, assert_io_detected, assert_reaches, clean_outcome, clean_runs,
+    inject,
 };
 
 fn config(seed: u64) -> SimConfig {
@@ -115,7 +115,7 @@ fn stale_reads_of_one(config: SimConfig) -> SimConfig {
 
 #[test]
 fn ignoring_replica_set_versions_is_detected() {
-    let found = assert_detected_from(125, 200, &["durability", "quorum", "causality"], |config| {
+    let found = assert_detected(200, &["durability", "quorum", "causality"], |config| {
         inject(Sabotage::RowsIgnored)(stale_reads_of_one(config))
     });
     assert_clean(&run(SimConfig { sabotage: None, ..found.config }));

@@ -8,7 +8,9 @@ use kvorum_node::broadcast::BroadcastMutant;
 use kvorum_node::{PlacementMutant, Situation};
 use kvorum_sim::{FaultRates, Sabotage, SimConfig, StrongScenario, StrongScript};
 
-use crate::common::{assert_situation, clean_outcome};
+use crate::common::{
+    assert_exposed, assert_situation, clean_outcome, with_placement_mutant, with_sabotage,
+};
 
 fn standard(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).standard()
@@ -33,7 +35,7 @@ fn a_strong_keyspace_converts_under_faults() {
 
 #[test]
 fn a_write_in_flight_when_a_conversion_begins_gets_its_result() {
-    assert_situation(Situation::ReceiptInFrozenJournal, 0, |seed| {
+    assert_situation(Situation::ReceiptInFrozenJournal, |seed| {
         standard(seed).with_strong_scenario(StrongScenario::Conversions).with_journal()
     });
 }
@@ -60,12 +62,8 @@ fn a_random_search_finds_merged_histories_and_a_flush_that_waits_for_one_disk() 
         (StrongScenario::Rollbacks, Mutant::MergeHistories, "histories"),
         (StrongScenario::SlowLeaderDisk, Mutant::StepsAwaitOwnDisk, "progress"),
     ] {
-        let mut runs = (0..30).map(|seed| standard(seed).with_strong_scenario(scenario));
-        let exposing = runs.find(|run| {
-            let outcome = run.clone().with_journal_sabotage(mutant).run(None);
-            outcome.violation_kinds().any(|kind| kind == checker)
-        });
-        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
+        let run = |seed| standard(seed).with_strong_scenario(scenario);
+        assert_exposed(30, run, SimConfig::with_journal_sabotage, mutant, &[checker]);
     }
 }
 
@@ -86,25 +84,16 @@ fn a_random_search_finds_a_relay_that_votes_for_others_and_an_order_without_a_ve
         config.standard().with_strong_scenario(StrongScenario::Centres).with_journal()
     };
     for sabotage in [Sabotage::RelayVouches, Sabotage::OrderUnversioned] {
-        let exposing = (1..30).map(centres).find(|run| {
-            let mut run = run.clone();
-            run.sabotage = Some(sabotage);
-            run.run(None).violation_kinds().any(|kind| ["transactions", "rows"].contains(&kind))
-        });
-        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {sabotage:?}")));
+        assert_exposed(30, centres, with_sabotage, sabotage, &["transactions", "rows"]);
     }
 }
 
 #[test]
 fn a_random_search_finds_messages_that_an_outdated_filter_has_left_out() {
     for mutant in [BroadcastMutant::SubscribeAtOnce, BroadcastMutant::StaleFilterIgnored] {
-        let centres = |seed| standard(seed).with_strong_scenario(StrongScenario::Centres);
-        let exposing = (0..60).map(centres).find(|run| {
-            let outcome = run.clone().with_broadcast_sabotage(mutant).run(None);
-            outcome.violation_kinds().any(|kind| kind == "messages")
-        });
-        let exposing = exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}"));
-        clean_outcome(exposing.with_journal());
+        let centres =
+            |seed| standard(seed).with_strong_scenario(StrongScenario::Centres).with_journal();
+        assert_exposed(60, centres, SimConfig::with_broadcast_sabotage, mutant, &["messages"]);
     }
 }
 
@@ -113,11 +102,7 @@ fn a_cache_keeps_its_count_and_its_permanent_keys_through_failovers() {
     let cache = |seed| standard(seed).with_strong_scenario(StrongScenario::Cache);
     assert!((0..3).map(|seed| clean_outcome(cache(seed)).coverage.evictions).sum::<u64>() > 100);
     for mutant in [Mutant::UncountedExpiry, Mutant::EvictByOldItem, Mutant::CensusQueuesNothing] {
-        let exposes = |seed| {
-            let outcome = cache(seed).with_journal_sabotage(mutant).run(None);
-            outcome.violation_kinds().any(|kind| kind == "rows")
-        };
-        assert!((0..3).any(exposes), "no seed exposes {mutant:?}");
+        assert_exposed(30, cache, SimConfig::with_journal_sabotage, mutant, &["rows"]);
     }
 }
 
@@ -134,7 +119,7 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
     use Bug::{Broadcast, Conversion, Journal};
     use StrongScript::*;
 
-    let mut unnoticed = vec![
+    let bugs = [
         (Journal(Mutant::NoReplay), None, "transactions"),
         (Journal(Mutant::BypassJournal), None, "transactions"),
         (Journal(Mutant::FeedSkipsGap), None, "transactions"),
@@ -156,23 +141,18 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         ),
         (Conversion(PlacementMutant::NoHandover), Some(VersionAhead), "linearizability"),
     ];
-    unnoticed.retain(|&(bug, script, checker)| {
-        let mut runs = (0..30).map(standard).map(|run| match script {
-            Some(script) => run.with_strong_script(script).with_journal(),
-            None => run.with_journal(),
-        });
-        let exposing = runs.find(|run| {
-            let mut run = run.clone();
-            match bug {
-                Journal(mutant) => run = run.with_journal_sabotage(mutant),
-                Broadcast(mutant) => run = run.with_broadcast_sabotage(mutant),
-                Conversion(mutant) => run.placement_sabotage = Some(mutant),
-            }
-            run.run(None).violation_kinds().any(|kind| kind == checker)
-        });
-        exposing.map(clean_outcome).is_none()
-    });
-    assert!(unnoticed.is_empty(), "no seed exposes {unnoticed:?}");
+    let inject = |run: SimConfig, bug| match bug {
+        Journal(mutant) => run.with_journal_sabotage(mutant),
+        Broadcast(mutant) => run.with_broadcast_sabotage(mutant),
+        Conversion(mutant) => with_placement_mutant(run, mutant),
+    };
+    for (bug, script, checker) in bugs {
+        let run = |seed| match script {
+            Some(script) => standard(seed).with_strong_script(script).with_journal(),
+            None => standard(seed).with_journal(),
+        };
+        assert_exposed(30, run, inject, bug, &[checker]);
+    }
 }
 
 mod acceptance {

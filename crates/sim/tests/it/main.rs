@@ -17,6 +17,7 @@ mod placement;
 mod recovery;
 mod repair;
 mod retries;
+mod seeds;
 mod simulation;
 mod strong;
 mod strong_mutants;

@@ -4,6 +4,7 @@ use kvorum_quorum::Level;
 use kvorum_sim::{Levels, Scenario, SimConfig, World, run};
 
 use crate::common::{assert_clean, run_clean};
+use crate::seeds::search;
 
 fn configs() -> impl Iterator<Item = SimConfig> {
     (2..).step_by(4).map(|seed| SimConfig::from_seed(seed).with_scenario(Scenario::Growth))
@@ -24,10 +25,8 @@ fn mistyped_commands_that_skip_the_safety_check_are_detected() {
     };
     // Simulated clients assert that a quorum keeps its size, which the sabotage would break first.
     let levels = Levels { read: Level::One, write: Level::One };
-    let config = configs()
-        .map(|config| config.with_levels(levels))
-        .take(20)
-        .find(is_detected)
-        .expect("20 seeds show the lost replicas");
+    let config = search(20, "shows the lost replicas", |index| {
+        Some(configs().nth(index as usize)?.with_levels(levels)).filter(is_detected)
+    });
     assert_clean(&run(config));
 }

@@ -3,7 +3,7 @@
 use kvorum_node::{Mode, PlacementMutant, Situation};
 use kvorum_sim::{Coverage, PlacementScenario, SimConfig};
 
-use crate::common::{assert_situation, clean_outcome};
+use crate::common::{assert_exposed, assert_situation, clean_outcome, with_placement_mutant};
 
 /// The most seeds that a search tries.
 const SEEDS: u64 = 40;
@@ -25,19 +25,8 @@ fn assert_reaches(scenario: PlacementScenario, runs: usize, count: fn(Coverage) 
 
 /// Asserts that a checker detects a mutant, in a run that is clean without it.
 fn assert_detected(mutant: PlacementMutant, scenario: PlacementScenario, by: &str) {
-    let mut seen = Vec::new();
-    for seed in 0..SEEDS {
-        let intact = simulation(seed, Mode::Lww, scenario);
-        let mut sabotaged = intact.clone();
-        sabotaged.placement_sabotage = Some(mutant);
-        seen.extend(sabotaged.run(None).violation_kinds());
-        if seen.contains(&by) {
-            clean_outcome(intact);
-            return;
-        }
-    }
-    seen.dedup();
-    panic!("`{by}` does not detect {mutant:?} in {scenario:?}; other violations: {seen:?}");
+    let run = |seed| simulation(seed, Mode::Lww, scenario);
+    assert_exposed(SEEDS, run, with_placement_mutant, mutant, &[by]);
 }
 
 #[test]
@@ -109,12 +98,10 @@ fn causal_conversions(seed: u64) -> SimConfig {
 
 #[test]
 fn a_sibling_that_only_the_peer_has_purged_is_no_divergence() {
-    for seed in [7_800_020, 7_800_080] {
-        assert_situation(Situation::PeerMayHavePurgedSibling, seed, causal_conversions);
-    }
+    assert_situation(Situation::PeerMayHavePurgedSibling, causal_conversions);
 }
 
 #[test]
 fn a_repeated_copy_does_not_bring_back_a_purged_sibling() {
-    assert_situation(Situation::CopyWithPurgedGarbage, 7_800_144, causal_conversions);
+    assert_situation(Situation::CopyWithPurgedGarbage, causal_conversions);
 }

@@ -14,8 +14,7 @@ use kvorum_sim::{
 };
 
 use crate::common::{
-    assert_clean, assert_detected, assert_detected_from, assert_io_detected, clean_outcome, inject,
-    run_clean,
+    assert_clean, assert_detected, assert_io_detected, clean_outcome, inject, run_clean,
 };
 
 fn all_are_clean(seeds: Range<u64>, simulation: fn(SimConfig) -> SimConfig) {
@@ -292,7 +291,7 @@ fn ignored_limits_are_detected() {
 /// Here no checkpoint makes up for a missed hint or read repair.
 #[test]
 fn seeds_250_to_400_have_no_violations_without_garbage_collection() {
-    all_are_clean(250..400, SimConfig::new);
+    all_are_clean(250..400, |config| config);
 }
 
 #[test]
@@ -343,7 +342,7 @@ fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
 #[test]
 fn a_double_counted_acknowledgement_is_detected() {
     // A short run leaves less time for repair to restore the lost copy.
-    assert_detected_from(306, 500, &["durability"], |config| {
+    assert_detected(500, &["durability"], |config| {
         inject(Sabotage::CountTwice)(SimConfig { ticks: 1500, ..config })
     });
 }

@@ -3,12 +3,14 @@
 use core::ops::Range;
 
 use kvorum_node::Situation;
+use kvorum_node::strong::StrongMutant;
 use kvorum_sim::{
     Clocks, FaultRates, GcScenario, Mix, Outcome, Retries, Sabotage, Scenario, SimConfig, Stats,
     StrongScenario,
 };
 
-use crate::common::assert_situation;
+use crate::common::{assert_covers, assert_exposed, assert_situation};
+use crate::seeds::search;
 
 fn simulation(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).standard()
@@ -45,9 +47,11 @@ fn calm(seed: u64) -> SimConfig {
 
 /// Asserts that the checker `by` reports one of a few runs, and returns that run's outcome.
 fn assert_detected(by: &str, config: impl Fn(u64) -> SimConfig) -> Outcome {
-    let mut outcomes = (1..10).map(|seed| config(seed).standard().with_strong().run(None));
-    let found = outcomes.find(|outcome| outcome.violation_kinds().any(|kind| kind == by));
-    found.unwrap_or_else(|| panic!("no run has a violation of {by}"))
+    search(20, &format!("has a violation of {by}"), |seed| {
+        let outcome = config(seed).standard().with_strong().run(None);
+        let is_detected = outcome.violation_kinds().any(|kind| kind == by);
+        is_detected.then_some(outcome)
+    })
 }
 
 #[test]
@@ -88,10 +92,8 @@ fn retries_on_a_hot_key_apply_at_most_once() {
 #[test]
 fn calls_apply_at_most_once_although_nodes_repeat_them() {
     assert!(clean_runs(1..7, with(StrongScenario::Calls)).crashes > 0);
-    let mut sabotaged = (1..30).map(with(StrongScenario::Calls)).map(|simulation| {
-        simulation.with_strong_sabotage(kvorum_node::strong::StrongMutant::NoIds).run(None)
-    });
-    assert!(sabotaged.any(|outcome| !outcome.is_clean()), "the scenario must be able to fail");
+    let mutant = StrongMutant::NoIds;
+    assert_exposed(30, with(StrongScenario::Calls), SimConfig::with_strong_sabotage, mutant, &[]);
 }
 
 #[test]
@@ -115,54 +117,47 @@ fn truncations_are_linearizable_and_versions_rise_across_them() {
 fn versions_stay_above_a_raised_version_floor() {
     let runs = (1..5).map(with(StrongScenario::VersionFloors)).map(run_clean);
     assert!(runs.map(|outcome| outcome.coverage.version_floors).sum::<u64>() > 0);
-    let mut sabotaged = (1..5).map(with(StrongScenario::VersionFloors)).map(|simulation| {
-        simulation.with_strong_sabotage(kvorum_node::strong::StrongMutant::NoVersionFloor).run(None)
-    });
-    assert!(sabotaged.any(|outcome| outcome.violation_kinds().any(|kind| kind == "version-floor")));
+    let run = with(StrongScenario::VersionFloors);
+    let mutant = StrongMutant::NoVersionFloor;
+    assert_exposed(30, run, SimConfig::with_strong_sabotage, mutant, &["version-floor"]);
 }
 
-/// In these runs, replicas serve the old keys after the truncation is agreed. It is complete only
+/// In this run, replicas serve the old keys after the truncation is agreed. It is complete only
 /// once a quorum of every partition has applied it.
 #[test]
 fn a_truncation_waits_for_the_replicas() {
-    for seed in [15, 20] {
-        assert!(run_clean(simulation(seed)).coverage.truncation_wait_ms > 0, "seed {seed}");
-    }
+    assert_covers(|seed| simulation(seed).with_strong(), |run| run.truncation_wait_ms > 0);
 }
 
 /// An increment waited at a partitioned node while its retry succeeded elsewhere. It then ran again
 /// after a truncation had removed the receipt.
 #[test]
 fn an_overtaken_first_attempt_does_not_cross_a_truncation() {
-    assert_situation(
-        Situation::FirstAttemptMeetsTruncation,
-        1001,
-        with(StrongScenario::Truncations),
-    );
+    assert_situation(Situation::FirstAttemptMeetsTruncation, with(StrongScenario::Truncations));
 }
 
 /// A deposed leader proposed a version after a truncation that its successor had issued before it.
 #[test]
 fn versions_rise_across_a_truncation_at_a_deposed_leader() {
-    assert_situation(Situation::LeaderLacksOldVersions, 287, with(StrongScenario::Calls));
+    assert_situation(Situation::LeaderLacksOldVersions, with(StrongScenario::Calls));
 }
 
 /// Each replica took another for the leader, so none deleted an expired value.
 #[test]
 fn expired_values_are_purged_without_a_leader() {
-    assert_situation(Situation::ExpiryWithoutLeading, 640, with(StrongScenario::Calls));
+    assert_situation(Situation::ExpiryWithoutLeading, with(StrongScenario::Calls));
 }
 
 /// The leader's clock stepped back while its purge loaded an expired value, which it then forgot.
 #[test]
 fn expired_values_are_purged_after_a_clock_steps_back() {
-    assert_situation(Situation::PurgeNoLongerDue, 103, with(StrongScenario::WrongClocks));
+    assert_situation(Situation::PurgeNoLongerDue, with(StrongScenario::WrongClocks));
 }
 
 /// A scan started more reads through the leader than the limit on operations had room for.
 #[test]
 fn a_scan_keeps_to_the_limit_on_operations() {
-    assert_situation(Situation::ScanLacksRoom, 500_046, |seed| {
+    assert_situation(Situation::ScanLacksRoom, |seed| {
         let mut config = SimConfig::from_seed(seed).with_replication(3, 3);
         config.limits.operations = 2;
         config.mix = Mix { scan: 30, expiring_put: 30, ..Mix::ORDINARY };

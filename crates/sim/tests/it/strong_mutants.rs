@@ -3,28 +3,19 @@
 use kvorum_node::strong::StrongMutant::{self, *};
 use kvorum_sim::{SimConfig, StrongScript};
 
+use crate::common::assert_exposed;
+
 /// Seeds vary the latencies and the order of repair, so a few miss a situation.
 const SEEDS: u64 = 8;
 
 /// Asserts that each mutant breaks linearizability, or the version floor, in a run that is clean
 /// without it.
 fn check(script: StrongScript, mutants: &[StrongMutant]) {
-    let mut unnoticed = mutants.to_vec();
-    for seed in 0..SEEDS {
-        let simulation = SimConfig::from_seed(seed).standard().with_strong_script(script);
-        let outcome = simulation.clone().run(None);
-        assert!(outcome.is_clean(), "{}", outcome.complaint());
-        unnoticed.retain(|mutant| {
-            let outcome = simulation.clone().with_strong_sabotage(*mutant).run(None);
-            outcome
-                .violation_kinds()
-                .all(|kind| kind != "linearizability" && kind != "version-floor")
-        });
-        if unnoticed.is_empty() {
-            return;
-        }
+    let run = |seed| SimConfig::from_seed(seed).standard().with_strong_script(script);
+    for mutant in mutants {
+        let by = ["linearizability", "version-floor"];
+        assert_exposed(SEEDS, run, SimConfig::with_strong_sabotage, *mutant, &by);
     }
-    panic!("{SEEDS} seeds of {script:?} did not expose {unnoticed:?}");
 }
 
 macro_rules! scripts {

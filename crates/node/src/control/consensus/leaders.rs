@@ -54,7 +54,6 @@ fn may_reorder(state: &Cluster) -> bool {
 }
 
 fn evened(topo: Topology<'_>, next: &Cluster) -> Option<Cluster> {
-    topo.members.shards(topo.me)?;
     let layout = next.layout.as_ref()?;
     let shards = |id: &NodeId| topo.members.presumed_shards(*id);
     let layout = match topo.layout() {

@@ -226,6 +226,28 @@ fn a_change_that_only_a_dead_voter_has_accepted_is_not_made_on_its_return() {
 }
 
 #[test]
+fn the_only_voter_finishes_a_change_that_it_accepted_before_a_crash() {
+    let mut bench = Bench::default();
+    bench.start(founder(1, 1));
+    bench.run(seconds(2));
+    bench.at(1).hold_saves = true;
+    ask(&mut bench, 1, 1, create("carts", Mode::Lww));
+    let has_accepted = |disk: &SavedState| {
+        disk.votes.as_ref().is_some_and(|seat| seat.acceptor().accepted().is_some())
+    };
+    while !has_accepted(&bench.at(1).disk) {
+        let (version, state) = bench.at(1).saves.pop_front().expect("the vote is being saved");
+        bench.at(1).disk = state;
+        bench.input(1, ControlInput::Saved { version });
+    }
+    let left = bench.kill(1);
+    assert!(left.disk.cluster.as_ref().unwrap().catalog.by_name("carts").is_none());
+    bench.start(again(1, &left));
+    bench.run(seconds(4));
+    assert_eq!(names(&mut bench, 1), ["default", "carts"]);
+}
+
+#[test]
 fn concurrent_changes_are_serialised() {
     let mut bench = bootstrapped();
     for ticket in 0..10 {

@@ -88,6 +88,10 @@ fn under_load_moves_are_committed_rarely_and_together() {
     let change = NodeChange::Set { name: "n1".into(), weight: None, dc: None, rack };
     assert!(ask(&mut bench, 1, change).is_ok());
     assert!(has_fetched(&mut bench, 4) && has_fetched(&mut bench, 5));
+    for _ in 0..8 {
+        eprintln!("DBG {:?} {:?} {:?} {:?}", bench.elapsed, v, s, n);
+        bench.run(seconds(1) / 4);
+    }
     let held = |bench: &mut Bench| shares(bench, 4..=5).iter().filter(|(has, _)| *has > 0).count();
     bench.run(seconds(2));
     assert_eq!(held(&mut bench), 0, "the previous commit is too recent");

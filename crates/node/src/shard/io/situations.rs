@@ -1,4 +1,4 @@
-//! Rare situations that once hid a bug. A test with a pinned seed asserts that it reaches one.
+//! Rare situations that once hid a bug. A simulation test asserts that it reaches one.
 
 /// A situation that cannot be seen from outside a shard.
 #[doc(hidden)]
@@ -22,6 +22,8 @@ pub enum Situation {
     CopyWithPurgedGarbage,
     /// A write that was in flight when a conversion began gets its result.
     ReceiptInFrozenJournal,
+    /// A rival has outbid a replica whose operations wait for its campaign.
+    CandidateOutbid,
 }
 
 /// A set of situations.

@@ -18,7 +18,7 @@ use crate::message::strong::{Leadership, Reply};
 use crate::shard::context::Requester;
 use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::shard::store::registers::{group, places};
-use crate::{FailureKind, NodeId, Op, Replica, RequestError};
+use crate::{FailureKind, NodeId, Op, Replica, RequestError, Situation};
 
 /// The least interval between the campaign requests of a replica. A random part of the same length
 /// is added, so that rivals do not outbid each other forever.
@@ -201,6 +201,7 @@ pub(super) fn yield_if_outbid(env: &mut Env<'_>, partition: PartitionId) {
         && !state.election.waiting.is_empty()
     {
         state.election.campaign_at = state.election.campaign_at.max(until);
+        env.cx.situations.insert(Situation::CandidateOutbid);
     }
 }
 

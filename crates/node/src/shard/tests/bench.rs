@@ -47,6 +47,8 @@ pub(super) struct Bench {
     /// The most recently reported hint queues.
     pub(super) queues: Vec<HintQueue>,
     pub(super) gc_report: Option<GcReport>,
+    /// A range delete waits in `range_delete`.
+    pub(super) holds_range_deletes: bool,
     pub(super) range_delete: Option<RangeDelete>,
     pub(super) backfill: Option<std::sync::Arc<crate::Rows>>,
 }
@@ -97,6 +99,7 @@ impl Bench {
             reports: Vec::new(),
             queues: Vec::new(),
             gc_report: None,
+            holds_range_deletes: false,
             range_delete: None,
             backfill: None,
         }
@@ -104,15 +107,22 @@ impl Bench {
 
     /// Feeds an input to the shard, and serves its reads unless they are held.
     pub(super) fn handle(&mut self, input: ShardInput) {
-        let mut inputs = VecDeque::from([input]);
-        while let Some(input) = inputs.pop_front() {
-            let mut effects = Vec::new();
-            self.shard.step(self.now, input, &mut effects);
-            self.perform(effects, &mut inputs);
-            if inputs.is_empty() && !self.holds_batches {
-                let mut effects = Vec::new();
+        let mut effects = Vec::new();
+        self.shard.step(self.now, input, &mut effects);
+        self.finish_turn(effects);
+    }
+
+    /// Performs effects and all that follow from them, and then sends the batches.
+    fn finish_turn(&mut self, mut effects: Vec<ShardEffect>) {
+        let mut inputs = VecDeque::new();
+        loop {
+            self.perform(core::mem::take(&mut effects), &mut inputs);
+            if let Some(input) = inputs.pop_front() {
+                self.shard.step(self.now, input, &mut effects);
+            } else if self.shard.needs_flush() && !self.holds_batches {
                 self.shard.flush(&mut effects);
-                self.perform(effects, &mut inputs);
+            } else {
+                return;
             }
         }
     }
@@ -174,7 +184,10 @@ impl Bench {
                 ShardEffect::Report(Report::Hints { queues, .. }) => self.queues = queues,
                 ShardEffect::Report(report) => self.reports.push(report),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),
-                ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
+                ShardEffect::DeleteRanges(delete) if self.holds_range_deletes => {
+                    self.range_delete = Some(delete);
+                }
+                ShardEffect::DeleteRanges(delete) => inputs.push_back(self.delete_ranges(&delete)),
                 ShardEffect::Backfill(rows) => self.backfill = Some(rows),
                 ShardEffect::ReadSequence { op } => {
                     inputs.push_back(ShardInput::Sequence { op, sequence: 0 });
@@ -183,6 +196,14 @@ impl Bench {
                 other => unreachable!("{other:?} needs a store with sequence numbers"),
             }
         }
+    }
+
+    /// Performs a range delete, and returns the engine's response.
+    pub(super) fn delete_ranges(&mut self, delete: &RangeDelete) -> ShardInput {
+        let is_deleted =
+            |key: &StoredKey| delete.ranges.iter().any(|range| range.contains(key.as_bytes()));
+        self.store.retain(|key, _| !is_deleted(key));
+        ShardInput::RangesDeleted { op: delete.op, result: Ok(()) }
     }
 
     fn follows(&mut self, seq: LogSeq) {
@@ -334,11 +355,13 @@ impl Bench {
             self.now.elapsed = self.now.elapsed.max(next);
             self.now.unix_ms = start.unix_ms
                 + u64::try_from((self.now.elapsed - start.elapsed).as_millis()).unwrap();
-            self.handle(ShardInput::Timeout);
+            let mut effects = Vec::new();
+            self.shard.step(self.now, ShardInput::Timeout, &mut effects);
             assert!(
                 self.shard.next_timeout() != Some(next),
                 "the timer at {next:?} fires only once"
             );
+            self.finish_turn(effects);
         }
         self.now.elapsed = end;
         self.now.unix_ms = start.unix_ms + u64::try_from(span.as_millis()).unwrap();

@@ -153,7 +153,7 @@ fn an_old_directory_loses_the_purged_keys_and_keeps_its_recent_writes() {
 fn a_read_that_a_purge_overtakes_does_not_return_the_deleted_value() {
     let mut node = start(1, values(1), &[]);
     node.sent();
-    node.ask(get("k00000", Level::Quorum));
+    node.ask(with_fallbacks(get("k00000", Level::Quorum)));
     node.store.extend(tombstones(1));
     for _ in 0..2 {
         let is_read = |(_, message): &(u64, Body)| matches!(message, Body::Read { .. });

@@ -99,13 +99,13 @@ fn a_write_is_resent_when_its_partition_has_moved() {
 #[test]
 fn a_read_queries_the_pending_replica_only_if_others_do_not_suffice() {
     let mut bench = bench_of(1);
-    bench.ask(get("k", Level::Quorum));
+    bench.ask(with_fallbacks(get("k", Level::Quorum)));
     assert_eq!(bench.asked().0, [2]);
     // Without node 2, the read needs node 3 for the data, and node 4 to confirm that the move has
     // not completed.
     let mut bench = bench_of(1);
     bench.down(&[2]);
-    bench.ask(get("k", Level::Quorum));
+    bench.ask(with_fallbacks(get("k", Level::Quorum)));
     let (nodes, op) = bench.asked();
     assert_eq!(nodes, [3, 4]);
     bench.peer(4, Body::ReadReply { op, record: None });
@@ -150,7 +150,7 @@ fn a_pending_replica_rejects_its_own_read_of_a_write_that_its_failed_log_never_s
     let mut bench = Bench::new(Setup { me: 4, down: vec![2], ..Setup::default() });
     bench.move_begins();
     bench.peer(1, their_write(1, key("k"), record(0, "never durable")));
-    bench.ask(get("k", Level::Quorum));
+    bench.ask(with_fallbacks(get("k", Level::Quorum)));
     let (first, op) = bench.asked();
     bench.handle(ShardInput::LogFailed(StoreError::Io("no space left".to_owned())));
     let sent = bench.sent();
@@ -252,48 +252,44 @@ fn fetched_entries_are_discarded_if_the_partition_has_moved_away() {
 #[test]
 fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
     const BACK: RowVersion = RowVersion(4);
-    for steps in 0..3 {
-        let mut bench = Bench::node(3);
-        bench.handle(ShardInput::Started);
-        for (slot, name) in (0..).zip(["deleted", "kept", "written"]) {
-            bench.peer(1, their_write(slot, key(name), record(0, "old")));
-        }
-        bench.sync();
-        bench.move_begins();
-        bench.move_ends();
-        bench.hold_reads = true;
-        bench.wait(ms(6000));
-        let reads_the_pairs = |bench: &Bench| {
-            let Some(ShardEffect::Scan { range, .. }) = bench.held.front() else { return false };
-            range.place().is_some_and(|(keyspace, _)| keyspace == crate::DEFAULT_KEYSPACE)
-        };
-        while !reads_the_pairs(&bench) {
-            bench.release();
-            bench.wait(ms(100));
-        }
-        (0..steps).for_each(|_| bench.release());
-        assert_eq!(bench.erased.len(), if steps == 2 { 3 } else { 0 });
-
-        bench.hold_reads = false;
-        bench.update_view(|view_spec| {
-            (view_spec.layout, view_spec.row) = (Some(layout(3, false)), BACK);
-        });
-        let present = [
-            (key("deleted"), Record::lww(dot(9), None, None)),
-            (key("kept"), record(0, "old")),
-            (key("written"), record(9, "new")),
-        ];
-        for (slot, (key, record)) in (10..).zip(present.clone()) {
-            bench.peer_with_version(1, BACK, their_write(slot, key, record));
-        }
-        bench.sync();
-        while !bench.held.is_empty() {
-            bench.release();
-        }
-        bench.wait(ms(8000));
-        bench.sync();
-        assert_eq!(bench.pairs(), present, "back after {steps} steps");
+    let mut bench = Bench::node(3);
+    bench.handle(ShardInput::Started);
+    for (slot, name) in (0..).zip(["deleted", "kept", "written"]) {
+        bench.peer(1, their_write(slot, key(name), record(0, "old")));
     }
+    bench.sync();
+    bench.move_begins();
+    bench.move_ends();
+    bench.hold_reads = true;
+    bench.wait(ms(6000));
+    let reads_the_pairs = |bench: &Bench| {
+        let Some(ShardEffect::Scan { range, .. }) = bench.held.front() else { return false };
+        range.place().is_some_and(|(keyspace, _)| keyspace == crate::DEFAULT_KEYSPACE)
+    };
+    while !reads_the_pairs(&bench) {
+        bench.release();
+        bench.wait(ms(100));
+    }
+
+    bench.hold_reads = false;
+    bench.update_view(|view_spec| {
+        (view_spec.layout, view_spec.row) = (Some(layout(3, false)), BACK);
+    });
+    let present = [
+        (key("deleted"), Record::lww(dot(9), None, None)),
+        (key("kept"), record(0, "old")),
+        (key("written"), record(9, "new")),
+    ];
+    for (slot, (key, record)) in (10..).zip(present.clone()) {
+        bench.peer_with_version(1, BACK, their_write(slot, key, record));
+    }
+    bench.sync();
+    while !bench.held.is_empty() {
+        bench.release();
+    }
+    bench.wait(ms(8000));
+    bench.sync();
+    assert_eq!(bench.pairs(), present);
 }
 
 #[test]

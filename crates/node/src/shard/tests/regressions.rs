@@ -103,7 +103,7 @@ fn undurable_hints_are_not_awaited_after_a_log_failure() {
     for target in 1..=3 {
         bench.peer(5, fallback_write(target as u32, "k", &record(0, "v"), target));
     }
-    bench.ask(get("k", Level::One));
+    bench.ask(with_fallbacks(get("k", Level::One)));
     for _ in 0..3 {
         let (to, op) = bench.asked();
         bench.handle(ShardInput::Unsent { to: NodeId(to[0]), op });
@@ -133,7 +133,7 @@ fn a_strict_read_also_repairs_replicas_that_it_need_not_wait_for() {
 #[test]
 fn a_replica_is_hinted_even_if_all_fallbacks_reject_the_write() {
     let mut bench = started(fallbacks(1, &[2, 3]));
-    bench.ask(put("k", "v", Level::Quorum));
+    bench.ask(with_fallbacks(put("k", "v", Level::Quorum)));
     bench.sync();
     for node in [4, 5] {
         let op = bench.asked().1;
@@ -159,7 +159,7 @@ fn a_fallback_returns_its_hints_for_any_replica_of_the_key() {
     bench.peer(5, fallback_write(1, "k", &record(0, "v"), 2));
     bench.sync();
     bench.sent();
-    bench.ask(get("k", Level::One));
+    bench.ask(with_fallbacks(get("k", Level::One)));
     for (node, message) in bench.sent() {
         if let Body::Read { op, fallback_for: Some(_), .. } = message {
             bench.peer(node, Body::ReadReply { op, record: None });

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use kvorum_gossip::State;
 use kvorum_node::*;
 use kvorum_ring::{PartitionId, Partitions, Replication};
-use kvorum_vclock::Timestamp;
 
 use super::Bug;
 use super::check::Oracle;
@@ -71,9 +70,9 @@ pub(super) fn id(node: usize) -> NodeId {
 }
 
 pub(super) fn with_keyspace(catalog: &Catalog, mode: Mode) -> Arc<Catalog> {
-    let name = format!("k{}", catalog.next_id()).into();
+    let name = format!("k{}", catalog.next_id());
     let create = KeyspaceChange::create(&name, mode, Placement::Key);
-    Arc::new(catalog.changed(&create).expect("the name is new").0)
+    Arc::new(catalog.apply(&create).expect("the name is new").0)
 }
 
 impl Cluster {

@@ -1,23 +1,31 @@
 //! Placement `range`: transactions, procedures and cuts across journals, and moves between them.
 
 use kvorum_journal::Mutant;
-use kvorum_node::PlacementMutant;
 use kvorum_node::broadcast::BroadcastMutant;
+use kvorum_node::{PlacementMutant, Situation};
 use kvorum_sim::{SimConfig, StrongScenario};
 
-use crate::common::clean_outcome;
+use crate::common::{
+    assert_covers, assert_exposed, assert_situation, clean_outcome, with_placement_mutant,
+};
 
 fn with_ranges(scenario: StrongScenario, seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).standard().with_strong_scenario(scenario).with_ranges()
 }
 
+fn pairs(seed: u64) -> SimConfig {
+    with_ranges(StrongScenario::Pairs, seed)
+}
+
+fn moving_pairs(seed: u64) -> SimConfig {
+    pairs(seed).with_moves()
+}
+
 /// Asserts that each mutant fails in a run that passes without it.
-fn assert_detected(run: SimConfig, mutants: &[Mutant]) {
+fn assert_detected(run: fn(u64) -> SimConfig, mutants: &[Mutant]) {
     for mutant in mutants {
-        let outcome = run.clone().with_journal_sabotage(*mutant).run(None);
-        assert!(outcome.violation_kinds().next().is_some(), "{mutant:?} passes {}", run.replay());
+        assert_exposed(400, run, SimConfig::with_journal_sabotage, *mutant, &[]);
     }
-    clean_outcome(run);
 }
 
 #[test]
@@ -37,39 +45,30 @@ fn ranges_move_beside_transactions_scripts_and_eviction() {
     }
 }
 
-/// The only voter accepted a truncation, died, and never made or gave up that change.
-#[test]
-fn a_truncation_that_a_crash_interrupts_is_finished() {
-    clean_outcome(with_ranges(StrongScenario::Any, 3197));
-}
-
 /// Two replicas in one site outbid each other for as long as the others were a second away.
 #[test]
 fn neighbours_elect_a_leader_although_the_majority_is_far_away() {
-    clean_outcome(with_ranges(StrongScenario::Any, 3283));
+    assert_situation(Situation::CandidateOutbid, |seed| with_ranges(StrongScenario::Any, seed));
 }
 
 #[test]
 fn a_restarted_node_may_get_the_old_messages_of_only_one_journal() {
-    clean_outcome(with_ranges(StrongScenario::Pairs, 2039));
+    assert_covers(pairs, |coverage| coverage.outdated_messages_out_of_order > 0);
 }
 
 /// One leader was cut off from a node, which meanwhile got later messages from another.
 #[test]
 fn a_node_that_gets_the_messages_of_ranges_out_of_order_learns_of_a_loss() {
-    let run = with_ranges(StrongScenario::Pairs, 3599).with_moves();
-    let silent = run.clone().with_broadcast_sabotage(BroadcastMutant::RangesOvertake);
-    assert!(silent.run(None).violation_kinds().any(|kind| kind == "messages"));
-    clean_outcome(run);
+    let mutant = BroadcastMutant::RangesOvertake;
+    assert_exposed(2000, moving_pairs, SimConfig::with_broadcast_sabotage, mutant, &["messages"]);
 }
 
 #[test]
 fn versions_rise_across_a_truncation_that_follows_a_move() {
-    let run = with_ranges(StrongScenario::Truncations, 4).with_moves();
-    let mut without_floor = run.clone();
-    without_floor.placement_sabotage = Some(PlacementMutant::NoHandover);
-    assert!(without_floor.run(None).violation_kinds().any(|kind| kind == "linearizability"));
-    assert!(clean_outcome(run).coverage.truncations > 0);
+    let run = |seed| with_ranges(StrongScenario::Truncations, seed).with_moves();
+    let mutant = PlacementMutant::NoHandover;
+    let clean = assert_exposed(100, run, with_placement_mutant, mutant, &["linearizability"]);
+    assert!(clean.coverage.truncations > 0);
 }
 
 #[test]
@@ -80,57 +79,42 @@ fn a_run_with_ranges_is_determined_by_its_seed() {
     assert_eq!(first.report.stats, second.report.stats);
 }
 
+/// The model in `kvorum-journal` catches all other mutants of ranges and moves.
 #[test]
-fn broken_rules_of_transactions_across_journals_are_detected() {
+fn broken_rules_of_moves_that_need_whole_nodes_are_detected() {
     use Mutant::*;
-    let pairs = |seed| with_ranges(StrongScenario::Pairs, seed);
-    let runs: [(SimConfig, &[Mutant]); 8] = [
-        (
-            pairs(0),
-            &[
-                WritePastLock,
-                ExpireLocked,
-                DropOverdueIntent,
-                ResolveAnyIntent,
-                CommitBelowVotes,
-                MoveOnlyRoot,
-                CutWithoutLocks,
-            ],
-        ),
-        (pairs(1), &[ReadPastLock, AlwaysWait]),
-        (pairs(3), &[ResolveBeforeCommit, NoticesOvertake]),
-        (pairs(7), &[OverWhileOpen]),
-        (pairs(8), &[ForgetIntents, ForgetDecisions]),
-        (pairs(11), &[ScanPastLock]),
-        (pairs(52), &[ReplyWithoutConfirming]),
-        (with_ranges(StrongScenario::Elections, 7), &[ForgetUnconfirmed]),
-    ];
-    let tried: Vec<_> = runs.iter().flat_map(|(_, mutants)| *mutants).collect();
-    assert!(Mutant::OF_RANGES.iter().all(|mutant| tried.contains(&mutant)));
-    for (run, mutants) in runs {
-        assert_detected(run, mutants);
-    }
+    assert_detected(
+        moving_pairs,
+        &[ForgetOwnership, KeepPageIds, AnchorSurvivesMove, RunAwayFromHome],
+    );
+    assert_detected(|seed| with_ranges(StrongScenario::Cache, seed).with_moves(), &[ExpireStaged]);
 }
 
-/// The model in `kvorum-journal` also catches the mutants that whole clusters rarely expose.
-#[test]
-fn broken_rules_of_moves_are_detected() {
+mod acceptance {
     use Mutant::*;
-    let pairs = |seed| with_ranges(StrongScenario::Pairs, seed).with_moves();
-    assert_detected(
-        pairs(0),
-        &[
+
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn broken_rules_of_transactions_across_journals_are_detected() {
+        let mut mutants = Mutant::OF_RANGES.to_vec();
+        mutants.retain(|mutant| *mutant != ForgetUnconfirmed);
+        assert_detected(pairs, &mutants);
+        assert_detected(|seed| with_ranges(StrongScenario::Elections, seed), &[ForgetUnconfirmed]);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn other_broken_rules_of_moves_are_detected() {
+        let mutants = [
             KeepGivenRange,
             KeepLeftovers,
             SkipLastChanges,
             ForgetTotals,
-            ForgetOwnership,
             FeedSurvivesMove,
-        ],
-    );
-    assert_detected(pairs(4), &[KeepPageIds]);
-    assert_detected(pairs(5), &[SkipRenamedPages]);
-    assert_detected(pairs(11), &[AnchorSurvivesMove]);
-    assert_detected(pairs(10), &[RunAwayFromHome]);
-    assert_detected(with_ranges(StrongScenario::Cache, 8).with_moves(), &[ExpireStaged]);
+            SkipRenamedPages,
+        ];
+        assert_detected(moving_pairs, &mutants);
+    }
 }

@@ -3,7 +3,7 @@
 use kvorum_redis_leader::Mutant;
 use kvorum_sim::{SimConfig, StrongScenario};
 
-use crate::common::clean_outcome;
+use crate::common::{assert_exposed, clean_outcome};
 
 fn redis(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).standard().with_strong_scenario(StrongScenario::Redis)
@@ -40,22 +40,14 @@ fn each_broken_rule_of_the_leader_is_detected() {
 
     for mutant in [SkipWatchCheck, KeepProgress, SkipStoppedCommand, KeepStoppedWrites] {
         let scenario = if mutant == KeepProgress { evicting_redis } else { redis };
-        let exposing = (0..60).map(scenario).find(|run| {
-            let outcome = run.clone().with_redis_sabotage(mutant).run(None);
-            outcome.violation_kinds().any(|kind| kind == "transactions")
-        });
-        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
+        assert_exposed(60, scenario, SimConfig::with_redis_sabotage, mutant, &["transactions"]);
     }
 }
 
 #[test]
 fn a_worker_that_misses_unflushed_rows_is_detected() {
-    let exposing = (0..60).map(redis).find(|run| {
-        let sabotaged =
-            run.clone().with_journal_sabotage(kvorum_journal::Mutant::SnapshotLacksCommits);
-        sabotaged.run(None).violation_kinds().any(|kind| kind == "transactions")
-    });
-    clean_outcome(exposing.expect("no seed exposes the mutant"));
+    let mutant = kvorum_journal::Mutant::SnapshotLacksCommits;
+    assert_exposed(60, redis, SimConfig::with_journal_sabotage, mutant, &["transactions"]);
 }
 
 #[test]
@@ -70,9 +62,6 @@ fn broken_rules_of_the_lookahead_and_of_splices_are_detected() {
         SpliceFlushedPage,
         FlushDuringSplices,
     ] {
-        let exposing = (0..100).map(redis).find(|run| {
-            run.clone().with_journal_sabotage(mutant).run(None).violation_kinds().next().is_some()
-        });
-        clean_outcome(exposing.unwrap_or_else(|| panic!("no seed exposes {mutant:?}")));
+        assert_exposed(100, redis, SimConfig::with_journal_sabotage, mutant, &[]);
     }
 }

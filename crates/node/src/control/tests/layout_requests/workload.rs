@@ -1,7 +1,7 @@
 //! Tests of even leaders, and of the reports about load.
 
 use super::*;
-use crate::DEFAULT_KEYSPACE;
+use crate::{DEFAULT_KEYSPACE, LayoutChange, RowVersion};
 
 /// Node 1 has bootstrapped alone, and two have joined it.
 fn grown() -> Bench {
@@ -47,21 +47,24 @@ fn a_rebalancing_ends_with_even_leaders() {
 
 #[test]
 fn uneven_leaders_of_a_stored_layout_are_evened_out() {
-    // Nodes that announce no shards do not reorder their replicas, like those of older releases.
-    let mut bench = Bench::default();
-    bench.start(founder(1, 1));
-    for node in [2, 3] {
-        bench.start(auto_joining(node));
-        bench.run(seconds(10));
-        fill(&mut bench, node);
+    let mut bench = grown();
+    // Older releases leave the first member as the first replica of every partition.
+    let current = layout(&mut bench, 1);
+    let members = current.members();
+    let alone = Layout::found(current.partitions(), current.replication(), members[..1].to_vec());
+    let join = LayoutChange::Add(members[1..].to_vec());
+    let mut before = alone.unwrap().changed(&join, RowVersion(2)).unwrap();
+    for (version, node) in [(3, NodeId(2)), (4, NodeId(3))] {
+        before = before.with_filled(node, &before.to_fill(node).collect(), RowVersion(version));
     }
-    let before = layout(&mut bench, 1);
     assert_eq!(most_leads(&before), 8);
-    for node in 1..=3 {
-        let stopped = bench.kill(node);
-        bench.start(again(node, &stopped));
-        bench.run(seconds(15));
+    let stopped = [1, 2, 3].map(|node| (node, bench.kill(node)));
+    for (node, mut process) in stopped {
+        let stored = process.disk.cluster.as_mut().unwrap();
+        Arc::make_mut(stored).layout = Some(Arc::new(before.clone()));
+        bench.start(again(node, &process));
     }
+    bench.run(seconds(30));
     let after = layout(&mut bench, 1);
     assert_eq!(most_leads(&after), 3);
     assert!(!after.is_moving() && after.epoch() == before.epoch() + 1);

@@ -89,11 +89,19 @@ pub(in super::super) fn delete(key: &str, level: Level) -> ClientOperation {
 
 /// Makes an operation `strict`.
 pub(in super::super) fn strict(operation: ClientOperation) -> ClientOperation {
-    let mut operation = operation;
+    with_consistency(operation, Consistency::Strict)
+}
+
+/// Lets an operation use fallbacks, and respond before its read repair is durable.
+pub(in super::super) fn with_fallbacks(operation: ClientOperation) -> ClientOperation {
+    with_consistency(operation, Consistency::Sloppy)
+}
+
+fn with_consistency(mut operation: ClientOperation, chosen: Consistency) -> ClientOperation {
     match &mut operation {
         ClientOperation::Get { consistency, .. }
         | ClientOperation::Put { consistency, .. }
-        | ClientOperation::Delete { consistency, .. } => *consistency = Some(Consistency::Strict),
+        | ClientOperation::Delete { consistency, .. } => *consistency = Some(chosen),
         _ => panic!("{operation:?} never uses fallbacks"),
     }
     operation

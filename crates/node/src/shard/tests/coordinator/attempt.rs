@@ -187,7 +187,7 @@ fn a_failed_pre_read_rejects_only_strict_writes() {
     bench.assert_idle();
 
     let mut bench = Bench::node(1);
-    bench.ask(attempted(put("k", "v", Level::Quorum), None));
+    bench.ask(attempted(with_fallbacks(put("k", "v", Level::Quorum)), None));
     drop(bench.asked());
     bench.wait(ms(300));
     assert_eq!(bench.log.len(), 1, "a sloppy write proceeds without the pre-read");
@@ -250,19 +250,19 @@ fn a_retry_reads_enough_replicas_to_intersect_every_write_quorum() {
 fn a_retry_without_a_read_quorum_is_indeterminate() {
     // Fallbacks could accept the write, but do not know the replicas' state.
     let mut bench = Bench::new(Setup { fallbacks: true, down: vec![2, 3], ..Setup::default() });
-    bench.ask(again(put("k", "v", Level::Quorum)));
+    bench.ask(again(with_fallbacks(put("k", "v", Level::Quorum))));
     assert_indeterminate(&mut bench, "n2 and n3 are down");
     assert_eq!(bench.sent(), []);
     let mut bench =
         Bench::new(Setup { me: 4, fallbacks: true, down: vec![1, 2, 3], ..Setup::default() });
-    bench.ask(again(put("k", "v", Level::One)));
+    bench.ask(again(with_fallbacks(put("k", "v", Level::One))));
     assert_indeterminate(&mut bench, "n3 are down");
 
-    let (mut bench, _, op) = retried(None, again(put("k", "v", Level::Quorum)));
+    let (mut bench, _, op) = retried(None, again(with_fallbacks(put("k", "v", Level::Quorum))));
     bench.reject(2, op);
     bench.handle(ShardInput::Unsent { to: NodeId(3), op });
     assert_indeterminate(&mut bench, "n2 and n3 failed");
-    let (mut bench, ..) = retried(None, again(put("k", "v", Level::Quorum)));
+    let (mut bench, ..) = retried(None, again(with_fallbacks(put("k", "v", Level::Quorum))));
     bench.wait(ms(1010));
     assert_indeterminate(&mut bench, "did not respond");
     bench.reports();
@@ -319,7 +319,7 @@ fn the_pre_read_uses_the_write_quorum() {
 #[test]
 fn a_write_without_a_pre_read_that_meets_a_newer_version_is_indeterminate() {
     let mut bench = Bench::node(1);
-    bench.ask(attempted(put("k", "v", Level::Quorum), None));
+    bench.ask(attempted(with_fallbacks(put("k", "v", Level::Quorum)), None));
     drop(bench.asked());
     bench.wait(ms(300));
     let (_, op) = bench.asked();

@@ -399,7 +399,7 @@ fn a_record_of_the_other_mode_is_rejected() {
 fn a_read_merges_the_siblings_of_all_responses() {
     let mut bench = Bench::node(1);
     write(&mut bench, put_with("mine", &BLIND));
-    bench.ask_in(CARTS, get("k", Level::Two));
+    bench.ask_in(CARTS, with_fallbacks(get("k", Level::Two)));
     let (nodes, op) = bench.asked();
     let (theirs, _) =
         Record::causal(None, &Context::new(), dot(5), Some(b"theirs"), None, usize::MAX).unwrap();

@@ -41,11 +41,12 @@ fn a_remote_data_centre_gets_one_copy_to_relay() {
     let mut bench = node(1, &[]);
     bench.ask(put("k", "v", Level::LocalQuorum));
     let (sent, _) = writes(&mut bench);
-    assert_eq!(sent, [(2, vec![]), (3, vec![]), (4, vec![5, 6])]);
+    // The copy for a relay travels alone, so it leaves before the batches.
+    assert_eq!(sent, [(4, vec![5, 6]), (2, vec![]), (3, vec![])]);
     // Only live replicas are included.
     let mut bench = node(1, &[4]);
     bench.ask(put("k", "v", Level::LocalQuorum));
-    assert_eq!(writes(&mut bench).0, [(2, vec![]), (3, vec![]), (5, vec![6])]);
+    assert_eq!(writes(&mut bench).0, [(5, vec![6]), (2, vec![]), (3, vec![])]);
     let mut bench = node(5, &[2, 3]);
     bench.ask(put("k", "v", Level::LocalQuorum));
     assert_eq!(
@@ -209,7 +210,7 @@ fn fallbacks_in_the_same_data_centre_are_preferred() {
     for (down, expected) in [(vec![4, 5], 8), (vec![4, 5, 8], 7)] {
         let layout = Some(two_centres(true));
         let mut bench = Bench::new(Setup { layout, down, ..Setup::default() });
-        bench.ask(put("k", "v", Level::EachQuorum));
+        bench.ask(with_fallbacks(put("k", "v", Level::EachQuorum)));
         let sent = bench.sent();
         let stand_ins: Vec<u64> = sent
             .iter()
@@ -225,7 +226,7 @@ fn an_unresponsive_relay_is_bypassed() {
     let mut bench = Bench::new(Setup { layout: Some(two_centres(false)), ..Setup::default() });
     bench.ask(put("k", "v", Level::EachQuorum));
     let (to, op) = bench.asked();
-    assert_eq!(to, [2, 3, 4]);
+    assert_eq!(to, [4, 2, 3]);
     let newest = bench.log[0].2.dot();
     bench.sync();
     bench.peer(2, Body::WriteReply { op, newest });
@@ -289,6 +290,8 @@ fn the_write_back_of_a_strict_read_intersects_the_next_read_at_its_level() {
     acked(&mut bench, &[2], op, &newest);
     assert_eq!(bench.replies(), [], "two are a quorum of this data centre, but not of all");
     acked(&mut bench, &[4], op, &newest);
+    assert_eq!(bench.replies(), [], "three are no majority of six");
+    acked(&mut bench, &[3], op, &newest);
     assert_eq!(value(&bench.reply()).0, Some("v".into()));
 }
 

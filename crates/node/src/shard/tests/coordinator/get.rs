@@ -47,7 +47,7 @@ fn the_newest_version_wins_and_agreeing_replicas_are_counted() {
         if let Some(record) = mine {
             bench.store.insert(key("k"), record.clone());
         }
-        bench.ask(get("k", Level::All));
+        bench.ask(with_fallbacks(get("k", Level::All)));
         let (_, op) = bench.asked();
         bench.peer(3, theirs[1].map_or_else(|| lacks(op), |record| holds(op, record)));
         bench.peer(2, theirs[0].map_or_else(|| lacks(op), |record| holds(op, record)));
@@ -105,7 +105,7 @@ fn deleted_and_expired_values_are_absent() {
 
     // A newer tombstone hides an older value, regardless of which replica has which.
     bench.store.insert(key("k"), record(-50, "old"));
-    bench.ask(get("k", Level::Two));
+    bench.ask(with_fallbacks(get("k", Level::Two)));
     let (_, op) = bench.asked();
     bench.peer(2, holds(op, &Record::lww(dot(-10), None, None)));
     assert_eq!(value(&bench.reply()), (None, replicas(2, 2, 1)));
@@ -165,7 +165,7 @@ fn a_failed_or_slow_replica_is_replaced_by_the_next() {
     ];
     for fail in ways {
         let mut bench = Bench::new(Setup { hedge_after: ms(50), ..Setup::default() });
-        bench.ask(get("k", Level::Quorum));
+        bench.ask(with_fallbacks(get("k", Level::Quorum)));
         let (to, op) = bench.asked();
         assert_eq!(to, [2]);
         fail(&mut bench, op);

@@ -49,7 +49,7 @@ fn stale_replicas_are_repaired_after_the_response() {
     let (old, new) = (record(-50, "old"), record(0, "new"));
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), old.clone());
-    bench.ask(get("k", Level::All));
+    bench.ask(with_fallbacks(get("k", Level::All)));
     let (_, op) = bench.asked();
     bench.peer(2, holds(op, Some(&new)));
     bench.peer(3, holds(op, None));
@@ -95,13 +95,14 @@ fn read_repair_does_not_overwrite_a_newer_write() {
 }
 
 #[test]
-fn a_long_record_is_compared_and_a_short_one_sent() {
-    for (held, is_compared) in [(record(0, LONG), true), (record(0, "short"), false)] {
+fn a_record_is_compared_by_its_digest() {
+    for text in [LONG, "short"] {
+        let held = record(0, text);
         let mut bench = Bench::node(1);
         bench.store.insert(key("k"), held.clone());
-        bench.ask(get("k", Level::All));
+        bench.ask(with_fallbacks(get("k", Level::All)));
         let sent = bench.sent();
-        let known = is_compared.then(|| held.digest());
+        let known = Some(held.digest());
         for (_, message) in &sent {
             assert!(
                 matches!(message, Body::Read { known: digest, .. } if *digest == known),
@@ -109,20 +110,14 @@ fn a_long_record_is_compared_and_a_short_one_sent() {
             );
         }
         let op = sent[0].1.op();
-        if is_compared {
-            bench.peer(2, Body::ReadSame { op });
-            bench.peer(3, holds(op, Some(&record(-50, LONG))));
-            let (found, replicas) = value(&bench.reply());
-            assert_eq!(
-                (found, replicas),
-                (Some(LONG.into()), Replicas { answered: 3, ..agreed(3, 2) })
-            );
-            assert_eq!(
-                repairs(&mut bench),
-                [(3, held)],
-                "a replica whose digest matched is not stale"
-            );
-        }
+        bench.peer(2, Body::ReadSame { op });
+        bench.peer(3, holds(op, Some(&record(-50, text))));
+        let (found, replicas) = value(&bench.reply());
+        assert_eq!(
+            (found, replicas),
+            (Some(text.into()), Replicas { answered: 3, ..agreed(3, 2) })
+        );
+        assert_eq!(repairs(&mut bench), [(3, held)], "a replica whose digest matched is not stale");
     }
 }
 

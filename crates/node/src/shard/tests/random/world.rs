@@ -7,7 +7,9 @@ use kvorum_quorum::Level;
 use kvorum_vclock::Timestamp;
 
 use super::super::super::*;
-use super::super::bench::{ROW, ViewSpec, catalog, get, layout, ms, options, put, request, strict};
+use super::super::bench::{
+    ROW, ViewSpec, catalog, get, layout, ms, options, put, request, strict, with_fallbacks,
+};
 use super::faults::{Faults, Random};
 use crate::{
     ActorId, Body, ClientOperation, ClientResponse, KeyRange, NodeId, Now, Op, PeerMessage,
@@ -166,7 +168,7 @@ impl World {
             .as_ref()
             .map_or_else(|| get(&name, Level::Quorum), |value| put(&name, value, Level::Quorum));
         let is_strict = self.faults.absence && self.random.one_in(2);
-        let operation = if is_strict { strict(operation) } else { operation };
+        let operation = if is_strict { strict(operation) } else { with_fallbacks(operation) };
         self.invoke(key, node, is_strict, value, operation);
         if self.random.one_in(4) {
             self.invoke(key, node, false, None, ClientOperation::Why { key: name.into() });

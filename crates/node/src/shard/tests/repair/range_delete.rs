@@ -10,6 +10,7 @@ use crate::{Body, RowVersion};
 fn moved_away() -> Bench {
     let mut bench = Bench::node(1);
     bench.shard.reconfigure(|options| options.version_cache_bytes = 1 << 10);
+    bench.holds_range_deletes = true;
     bench.handle(ShardInput::Started);
     bench.peer(2, their_write(1, key("a"), record(1, "v")));
     bench.update_view(|it| (it.layout, it.row) = (Some(without_the_first()), RowVersion(2)));
@@ -24,8 +25,8 @@ fn requested(bench: &mut Bench) -> RangeDelete {
 }
 
 fn complete(bench: &mut Bench, delete: &RangeDelete) {
-    bench.store.retain(|key, _| !delete.ranges.iter().any(|it| it.contains(key.as_bytes())));
-    bench.handle(ShardInput::RangesDeleted { op: delete.op, result: Ok(()) });
+    let response = bench.delete_ranges(delete);
+    bench.handle(response);
 }
 
 #[test]

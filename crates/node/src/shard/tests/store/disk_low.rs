@@ -90,7 +90,7 @@ fn low_disk_space_skips_local_read_repair_but_serves_the_newest_value() {
             ClientResponse::Value { record: Some(found), .. } if found == new
         )
     };
-    bench.ask(get("k", Level::Quorum));
+    bench.ask(with_fallbacks(get("k", Level::Quorum)));
     let (to, op) = bench.asked();
     bench.peer(to[0], Body::ReadReply { op, record: Some(new.clone()) });
     assert!(is_new(bench.reply()));
