@@ -44,9 +44,6 @@ pub const OUTCOME_HEADER: &str = "kvorum-outcome";
 /// The error metadata with the milliseconds to wait after a rate limit has refused a request.
 pub const RETRY_AFTER_HEADER: &str = "kvorum-retry-after-ms";
 
-/// The error metadata with the peer protocol version that a refused change waits for.
-pub const NEEDS_PROTOCOL_HEADER: &str = "kvorum-needs-protocol";
-
 /// The maximum size of a client message, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 

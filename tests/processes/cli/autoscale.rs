@@ -8,8 +8,7 @@ use crate::observability::health::slow_cluster;
 /// Starts `autoscale` with thresholds at which every node is idle.
 fn autoscale(cluster: &Cluster, flags: &[&str]) -> Process {
     let mut command = binary("kvctl");
-    let idle =
-        "autoscale --max 5 --operations 100000 --disk 100 --queue 1m --lasting 1s --pause 1s";
+    let idle = "autoscale --max 5 --operations 100000 --disk 100 --queue 1m --for 1s --cooldown 1s";
     command.args(["-e", &cluster.node("n1").client]).args(idle.split(' ')).args(flags);
     Process::start("autoscale", command)
 }
@@ -99,7 +98,7 @@ mod acceptance {
         let add = format!("'{}' dev --add", binaries().join("kvnode").display());
         let autoscale = start(
             "kvctl",
-            "autoscale --min 3 --max 4 --operations 50 --queue 1m --lasting 1s --pause 1s",
+            "autoscale --min 3 --max 4 --operations 50 --queue 1m --for 1s --cooldown 1s",
             &["-e", n1, "--disk", "100", "--add", &add, "--remove", "echo stop $KVORUM_NODE"],
         );
         let load = "run --workload put --records 100 --value-size 100 --clients 8 --rate 200";

@@ -78,9 +78,9 @@ mod tests {
 
     /// A crate without violations, in which `Shard` has methods in five files.
     const FILES: [(&str, &str); 9] = [
-        ("lib.rs", "mod codec; mod compat; mod shard; pub use shard::{Page, Purge, Shard};"),
+        ("lib.rs", "mod codec; mod request; mod shard; pub use shard::{Page, Purge, Shard};"),
         ("codec.rs", "use kvorum_wire::v1;"),
-        ("compat.rs", "use crate::Shard;"),
+        ("request.rs", "use crate::Shard;"),
         (
             "shard.rs",
             "mod dispatch; mod gc {} mod leader; mod io {} pub use {gc::Purge, io::Page};
@@ -124,9 +124,9 @@ mod tests {
 
     #[test]
     fn methods_in_a_seventh_file_are_found() {
-        assert_eq!(check(&["compat.rs"], "impl Shard {}"), [""; 0]);
+        assert_eq!(check(&["request.rs"], "impl Shard {}"), [""; 0]);
         assert_eq!(
-            check(&["compat.rs", "lib.rs"], "impl Shard {}"),
+            check(&["request.rs", "lib.rs"], "impl Shard {}"),
             ["node: `Shard` has methods in 7 files, more than 6"]
         );
     }
@@ -134,8 +134,8 @@ mod tests {
     #[test]
     fn protobuf_outside_the_codec_is_found() {
         assert_eq!(
-            check(&["compat.rs"], "use kvorum_wire::v1;"),
-            ["node: compat.rs names kvorum_wire::v1, but only `codec` may use protobuf types"]
+            check(&["request.rs"], "use kvorum_wire::v1;"),
+            ["node: request.rs names kvorum_wire::v1, but only `codec` may use protobuf types"]
         );
     }
 }

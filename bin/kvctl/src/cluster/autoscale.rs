@@ -48,11 +48,11 @@ pub(crate) struct AutoscaleArgs {
     #[arg(long, value_name = "N")]
     operations: Option<u64>,
     /// How long nodes must stay busy or idle before the cluster is scaled
-    #[arg(long = "for", alias = "lasting", value_name = "DURATION", default_value = "1m")]
+    #[arg(long = "for", value_name = "DURATION", default_value = "1m")]
     #[arg(value_parser = duration::parse_positive)]
     sustained_for: Duration,
     /// Time to wait after a change before scaling again
-    #[arg(long, alias = "pause", value_name = "DURATION", default_value = "5m")]
+    #[arg(long, value_name = "DURATION", default_value = "5m")]
     #[arg(value_parser = duration::parse_positive)]
     cooldown: Duration,
     /// Only print the decisions; --add and --remove are not required
@@ -207,24 +207,12 @@ mod tests {
     use crate::args::{self, Command};
 
     #[test]
-    fn for_and_cooldown_accept_their_old_names() {
-        for (flags, seconds) in [
-            ("", (60, 300)),
-            ("--for 2s --cooldown 3s", (2, 3)),
-            ("--lasting 2s --pause 3s", (2, 3)),
-        ] {
+    fn for_and_cooldown_have_defaults() {
+        for (flags, seconds) in [("", (60, 300)), ("--for 2s --cooldown 3s", (2, 3))] {
             let line = format!("kvctl autoscale --min 1 --max 2 --dry-run {flags}");
             let parsed = args::parse(line.split_whitespace().map(Into::into)).unwrap();
             let Command::Autoscale(args) = parsed.command else { panic!("{line}") };
             assert_eq!((args.sustained_for.as_secs(), args.cooldown.as_secs()), seconds, "{line}");
         }
-    }
-
-    #[test]
-    fn help_shows_only_the_new_names() {
-        let mut kvctl = args::definition();
-        let help = kvctl.find_subcommand_mut("autoscale").unwrap().render_long_help().to_string();
-        assert!(help.contains("--for <") && help.contains("--cooldown <"), "{help}");
-        assert!(!help.contains("--lasting") && !help.contains("--pause"), "{help}");
     }
 }

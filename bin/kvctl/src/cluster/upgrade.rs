@@ -20,8 +20,8 @@ pub(crate) enum UpgradeCommand {
     #[command(after_help = "Examples:
   kvctl cluster upgrade hold
 
-Run it before the last node is upgraded. From 0.1.1 or earlier, upgrade one node
-first. The hold lasts until kvctl cluster upgrade finish, even across rollbacks.")]
+Run it before the last node is upgraded. The hold lasts until kvctl cluster
+upgrade finish, even across rollbacks.")]
     Hold,
     /// End the hold, and switch to the newest protocol and data formats
     #[command(after_help = "Examples:

@@ -1,18 +1,17 @@
 //! Checks the caller's rights while a restore is planned, so that it is not refused halfway.
 
-use kvorum_client::{Client, Error, Identity, Rights};
+use kvorum_client::{Client, Identity, Rights};
 
 use super::RestoreError;
 use crate::retry::retrying;
 
-/// The user of a restore; `None` on a node that predates users, and thus allows everything.
-pub(super) struct Caller(Option<Identity>);
+/// The user of a restore.
+pub(super) struct Caller(Identity);
 
 impl Caller {
     pub(super) async fn identify(client: &Client) -> Result<Caller, RestoreError> {
         match retrying(|| client.who_am_i()).await {
-            Ok(identity) => Ok(Caller(Some(identity))),
-            Err(Error::Protocol { .. }) => Ok(Caller(None)),
+            Ok(identity) => Ok(Caller(identity)),
             Err(error) => Err(RestoreError::cluster("check the user's rights", error)),
         }
     }
@@ -37,7 +36,7 @@ impl Caller {
         action: &'static str,
         keyspace: &str,
     ) -> Result<(), RestoreError> {
-        let Some(Identity { user, rights, .. }) = &self.0 else { return Ok(()) };
+        let Identity { user, rights, .. } = &self.0;
         if rights.admin || patterns(rights).iter().any(|pattern| matches(pattern, keyspace)) {
             return Ok(());
         }

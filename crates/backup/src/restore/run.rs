@@ -77,7 +77,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         let mut warnings = Vec::new();
         let mut jobs = Vec::new();
         for step in steps {
-            let target_placement = step.define_keyspace(&mut warnings).await?;
+            let target_placement = step.define_keyspace().await?;
             jobs.push(Arc::new(Job { target_placement, ..Job::clone(&step.job) }));
             step.raise_version_floor().await?;
         }
@@ -165,7 +165,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
 impl Step {
     /// Creates or alters the keyspace. Both are idempotent. Returns its placement, because the
     /// cluster chooses the partition of a new `single` or `range` keyspace.
-    async fn define_keyspace(&self, warnings: &mut Vec<String>) -> Result<Placement, RestoreError> {
+    async fn define_keyspace(&self) -> Result<Placement, RestoreError> {
         let (client, name) = (&self.job.client, self.job.target());
         let planned = self.job.target_placement;
         let (verb, result) = match &self.current {
@@ -188,17 +188,6 @@ impl Step {
         };
         let failed = |error| RestoreError::cluster(format!("{verb} keyspace `{name}`"), error);
         let defined = result.map_err(failed)?;
-        if let Some(flags) = self.settings.active_notifications()
-            && defined.notifications.is_none()
-        {
-            warnings.push(format!(
-                "the cluster is too old to restore the notifications of keyspace `{name}`; run \
-                 CONFIG SET notify-keyspace-events {flags} in that database"
-            ));
-        }
-        if self.settings.cache.max_size_bytes > Some(0) && defined.cache.max_size_bytes.is_none() {
-            warnings.push(format!("the cluster is too old to limit the size of keyspace `{name}`"));
-        }
         let actual = defined.placement;
         // The job's partitions suit only the planned kind, even after a conversion.
         Ok(if actual.name() == planned.name() { actual } else { planned })

@@ -3,7 +3,6 @@
 
 use core::time::Duration;
 
-use kvorum_wire::NEEDS_PROTOCOL_HEADER;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Response, Status};
 
@@ -78,9 +77,6 @@ fn refused(node: &Node, status: &Status) -> Error {
     let outcome =
         status.metadata().get("kvorum-outcome").is_some_and(|outcome| outcome == "rejected");
     match status.code() {
-        Code::FailedPrecondition if status.metadata().contains_key(NEEDS_PROTOCOL_HEADER) => {
-            Error::Unsupported { endpoint, message }
-        }
         Code::NotFound => Error::NotFound { endpoint, message },
         Code::InvalidArgument | Code::FailedPrecondition | Code::AlreadyExists => {
             Error::Invalid { endpoint, message }

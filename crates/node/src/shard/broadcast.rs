@@ -227,11 +227,7 @@ impl Sender {
         if view.layout.is_none() || view.fitness().bar.is_some() {
             fail(FailureKind::Rejected, &view.not_ready_because())
         } else if !is_enabled(cx) {
-            // A new cluster is about to switch to it.
-            fail(
-                FailureKind::Rejected,
-                "pub/sub needs peer protocol 14; finish the upgrade of all nodes",
-            )
+            fail(FailureKind::Rejected, "this node has no protocol with pub/sub")
         } else if !has_majority(view) {
             fail(FailureKind::Rejected, "pub/sub needs a majority of the nodes; try another node")
         } else if self.streams.values().any(Stream::is_full) {

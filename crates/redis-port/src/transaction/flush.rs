@@ -14,7 +14,7 @@ use crate::settings::is_one_group;
 use crate::shared::client::ClientState;
 use crate::task::Task;
 
-/// The flush for a leader of an earlier version, which cannot run `FLUSHDB`. Unlike that command,
+/// The flush for a leader of 0.3.0, which cannot run `FLUSHDB`. Unlike that command,
 /// it causes a notification for each key.
 const SCRIPT: &str = "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('DEL', key) end \
                       return redis.status_reply('OK')";

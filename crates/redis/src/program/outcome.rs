@@ -57,7 +57,7 @@ impl Outcome {
         self.encode_for(false, max_bytes)
     }
 
-    /// The same, with the reasons of errors if the reader knows them: from peer protocol 14 on.
+    /// The same, with the reasons of errors if the reader knows them.
     #[doc(hidden)]
     #[must_use]
     pub fn encode_for(&self, knows_reasons: bool, max_bytes: usize) -> Option<Bytes> {

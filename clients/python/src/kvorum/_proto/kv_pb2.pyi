@@ -30,6 +30,7 @@ class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CAUSE_NOT_AN_INTEGER: _ClassVar[Cause]
     CAUSE_OVERFLOW: _ClassVar[Cause]
     CAUSE_KEYSPACE_FULL: _ClassVar[Cause]
+    CAUSE_NEEDS_CONTEXT: _ClassVar[Cause]
 CONSISTENCY_UNSPECIFIED: Consistency
 SLOPPY: Consistency
 STRICT: Consistency
@@ -46,6 +47,7 @@ CAUSE_WRONG_MODE: Cause
 CAUSE_NOT_AN_INTEGER: Cause
 CAUSE_OVERFLOW: Cause
 CAUSE_KEYSPACE_FULL: Cause
+CAUSE_NEEDS_CONTEXT: Cause
 
 class Level(_message.Message):
     __slots__ = ("name", "number")

@@ -1,9 +1,9 @@
 //! When the cluster starts to require TLS between its nodes. No change ever lifts the requirement.
 //!
-//! A state with peer protocol 10 and without the requirement is *open*: members with
-//! credentials still accept peers that have none, so that a key can be added node by node. A
-//! cluster that has credentials from the start must therefore never pass through such a state. It
-//! gets the protocol and the requirement in one step.
+//! A state without the requirement is *open*, unless it is outdated: members with credentials still
+//! accept peers that have none, so that a key can be added node by node. A cluster that has
+//! credentials from the start must therefore never pass through such a state. Its first state has
+//! the requirement, and so does the one that ends an outdated state.
 
 use crate::Cluster;
 use crate::control::topology::Topology;
@@ -18,8 +18,8 @@ pub(super) fn is_due(topo: Topology<'_>, current: &Cluster) -> bool {
 
 /// Adds the requirement to a proposal that would otherwise open a cluster that has credentials.
 ///
-/// Before peer protocol 10, a node with credentials hears only from nodes that have them too.
-/// So if this node has any, all members do, and those that support the protocol offer TLS.
+/// Without a state, or with an outdated one, a node with credentials hears only from nodes that have
+/// them too. So if this node has any, all members do.
 pub(super) fn keep_closed(topo: Topology<'_>, next: Cluster) -> Cluster {
     let was_open = topo.current().is_some_and(|current| current.is_open_to_peers());
     if next.is_open_to_peers() && !was_open && topo.members.offers_tls(topo.me) {

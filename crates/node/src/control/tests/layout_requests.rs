@@ -89,6 +89,9 @@ fn under_load_moves_are_committed_rarely_and_together() {
     assert!(ask(&mut bench, 1, change).is_ok());
     assert!(has_fetched(&mut bench, 4) && has_fetched(&mut bench, 5));
     for _ in 0..8 {
+        let v = bench.at(4).view().catalog.version();
+        let s = shares(&mut bench, 4..=5);
+        let n = bench.at(1).notes();
         eprintln!("DBG {:?} {:?} {:?} {:?}", bench.elapsed, v, s, n);
         bench.run(seconds(1) / 4);
     }
