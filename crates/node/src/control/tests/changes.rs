@@ -233,7 +233,8 @@ fn the_only_voter_finishes_a_change_that_it_accepted_before_a_crash() {
     bench.at(1).hold_saves = true;
     ask(&mut bench, 1, 1, create("carts", Mode::Lww));
     let has_accepted = |disk: &SavedState| {
-        disk.votes.as_ref().is_some_and(|seat| seat.acceptor().accepted().is_some())
+        let accepted = disk.votes.as_ref().and_then(|seat| seat.acceptor().accepted());
+        accepted.is_some_and(|(_, state)| state.catalog.by_name("carts").is_some())
     };
     while !has_accepted(&bench.at(1).disk) {
         let (version, state) = bench.at(1).saves.pop_front().expect("the vote is being saved");

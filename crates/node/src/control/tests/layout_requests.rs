@@ -87,19 +87,21 @@ fn under_load_moves_are_committed_rarely_and_together() {
     let rack = Some("r7".into());
     let change = NodeChange::Set { name: "n1".into(), weight: None, dc: None, rack };
     assert!(ask(&mut bench, 1, change).is_ok());
-    assert!(has_fetched(&mut bench, 4) && has_fetched(&mut bench, 5));
-    for _ in 0..8 {
-        let v = bench.at(4).view().catalog.version();
-        let s = shares(&mut bench, 4..=5);
-        let n = bench.at(1).notes();
-        eprintln!("DBG {:?} {:?} {:?} {:?}", bench.elapsed, v, s, n);
-        bench.run(seconds(1) / 4);
+    for n in [4, 5] {
+        let first = layout(&mut bench, n).to_fill(NodeId(n)).next().unwrap();
+        let shard = ShardIndex(first.0.0 % 2);
+        let progress = crate::PullProgress::default();
+        bench.input(n, Report::Pull { shard, progress, filled: vec![first] }.into());
     }
     let held = |bench: &mut Bench| shares(bench, 4..=5).iter().filter(|(has, _)| *has > 0).count();
     bench.run(seconds(2));
     assert_eq!(held(&mut bench), 0, "the previous commit is too recent");
     bench.run(seconds(2));
     assert_eq!(held(&mut bench), 2);
+    // The last partitions of a node do not wait, because its next moves depend on them.
+    assert!(has_fetched(&mut bench, 4));
+    bench.run(seconds(1) / 2);
+    assert_eq!(shares(&mut bench, 4..=4), [(4, 4)]);
 }
 
 #[test]

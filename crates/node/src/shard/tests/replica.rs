@@ -6,7 +6,10 @@ use kvorum_ring::PartitionId;
 
 use super::bench::*;
 use crate::shard::{Report, ShardEffect, ShardInput};
-use crate::{Body, DEFAULT_KEYSPACE, FailureKind, KeyRange, NodeId, Op, Record, StoredKey};
+use crate::{
+    Body, DEFAULT_KEYSPACE, FailureKind, HINTS_KEYSPACE, KeyRange, KeyspaceChange, Mode, NodeId,
+    Op, Placement, Record, StoredKey,
+};
 
 fn write(slot: u32, record: &Record) -> Body {
     their_write(slot, key("k"), record.clone())
@@ -256,4 +259,18 @@ fn suspects_are_still_sent_to() {
     bench.handle(ShardInput::View(view.into()));
     bench.ask(put("k", "v", Level::One));
     assert_eq!(bench.asked().0, [2, 3]);
+}
+
+#[test]
+fn a_plain_write_to_a_strong_or_the_internal_keyspace_is_refused() {
+    let create = KeyspaceChange::create("locks", Mode::Strong, Placement::Key);
+    let (catalog, locks) = catalog().apply(&create).unwrap();
+    let mut bench = Bench::new(Setup { catalog: catalog.into(), ..Setup::default() });
+    for keyspace in [locks.id, HINTS_KEYSPACE] {
+        let key = StoredKey::new(keyspace, PARTITION, b"k");
+        bench.peer(2, their_write(1, key, record(0, "an election")));
+        let sent = bench.sent();
+        assert!(matches!(sent[..], [(2, Body::Refused { .. })]), "{keyspace:?}: {sent:?}");
+        assert_eq!(bench.log.len(), 0);
+    }
 }
