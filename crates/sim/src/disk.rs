@@ -11,7 +11,7 @@ use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Batch, Durability};
 use kvorum_node::control::SavedState;
 use kvorum_node::{
-    Cluster, ControlInput, DirectoryId, HINTS_KEYSPACE, LogSeq, Record, StoreError, StoredKey,
+    Cluster, ControlInput, DirectoryId, KeyRange, LogSeq, Record, StoreError, StoredKey,
 };
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -279,10 +279,6 @@ impl Disk {
                 Some(Sabotage::ForgottenRecords) => self.stored.is_multiple_of(10),
                 Some(Sabotage::HintsForgotten) => is_hint(key),
                 Some(Sabotage::RemovalLate) if record.is_some() => self.erased.remove(key),
-                Some(Sabotage::RemovalLate) if key.keyspace() != HINTS_KEYSPACE => {
-                    self.erased.insert(key.clone());
-                    false
-                }
                 _ => false,
             };
             if is_forgotten {
@@ -299,6 +295,15 @@ impl Disk {
             put.expect("simulated entries are within the engine's size limits");
         }
         batches
+    }
+
+    /// Deletes the records of a range, bypassing the WAL's queue.
+    pub(crate) fn drop_range(&mut self, range: &KeyRange) -> Result<(), StoreError> {
+        if self.sabotage == Some(Sabotage::RemovalLate) {
+            let stored = self.store.scan(range, u32::MAX)?;
+            self.erased.extend(stored.rows.into_iter().map(|(key, _)| key));
+        }
+        self.store.drop_range(range)
     }
 
     /// The newest appended record of a key, durable or not.

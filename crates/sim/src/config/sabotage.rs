@@ -98,6 +98,12 @@ impl Sabotage {
         matches!(self, Self::CountTwice | Self::RepairSkipped | Self::RowsIgnored)
     }
 
+    /// Whether the check of saved Merkle trees is meant to detect it. Other sabotages break the
+    /// store on purpose and have their own checkers, so their runs take no savepoints.
+    pub(crate) fn needs_savepoints(self) -> bool {
+        matches!(self, Self::BackfillOverwrites | Self::ReplaySkipped)
+    }
+
     /// The name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())

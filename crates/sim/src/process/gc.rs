@@ -38,7 +38,7 @@ impl Process {
     ) {
         env.trace.record(env.now, format_args!("n{}.{shard} -> {delete:?}", self.host));
         env.coverage.range_deletes += 1;
-        let result = delete.ranges.iter().try_for_each(|range| disk.store.drop_range(range));
+        let result = delete.ranges.iter().try_for_each(|range| disk.drop_range(range));
         self.turn(shard, ShardInput::RangesDeleted { op: delete.op, result }, disk, env);
         // This also detects an engine failure.
         self.schedule_engine_work(disk, env);

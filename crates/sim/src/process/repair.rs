@@ -38,11 +38,10 @@ impl Process {
     /// Takes a savepoint, and checks that the trees in it are those of the store.
     pub(super) fn save_if_due(&mut self, disk: &mut Disk, env: &mut Environment) {
         let is_due = env.repair.save_interval.is_some_and(|pause| env.now >= self.saved_at + pause);
-        // The other sabotages break the store on purpose, and have their own checkers.
         if !is_due
             || disk.has_queued_appends()
             || disk.store.openings.is_none()
-            || env.sabotage.is_some()
+            || env.sabotage.is_some_and(|sabotage| !sabotage.needs_savepoints())
         {
             return;
         }

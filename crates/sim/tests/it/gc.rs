@@ -151,7 +151,7 @@ fn a_failure_shrinks_and_replays() {
     simulation.ticks = 80_000;
     let smallest = simulation.run(None).shrink(1);
     let command = "--seed 0 --mode lww --ticks 40000 --gc-scenario late-writes --gc-sabotage \
-                   late-copies --trace";
+                   LateCopies --trace";
     assert!(smallest.complaint().contains(command), "{}", smallest.complaint());
     let found = |outcome: &Outcome| -> Vec<_> {
         let found = outcome.violations().filter_map(|violation| match violation {

@@ -136,7 +136,7 @@ fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
 #[test]
 fn siblings_survive_disks_that_are_lost_one_after_the_other() {
     let mut total = Stats::default();
-    for seed in 0..40 {
+    for seed in 0..48 {
         let config = SimConfig::from_seed(seed)
             .with_mode(Mode::Causal)
             .with_consistency(Consistency::Strict);

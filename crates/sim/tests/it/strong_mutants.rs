@@ -5,8 +5,8 @@ use kvorum_sim::{SimConfig, StrongScript};
 
 use crate::common::assert_exposed;
 
-/// Seeds vary the latencies and the order of repair, so a few miss a situation.
-const SEEDS: u64 = 8;
+/// Seeds vary the latencies and the order of repair, so some miss a situation.
+const SEEDS: u64 = 40;
 
 /// Asserts that each mutant breaks linearizability, or the version floor, in a run that is clean
 /// without it.

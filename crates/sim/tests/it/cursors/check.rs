@@ -71,7 +71,9 @@ impl Cluster {
         let request = ClientRequest::new(key.keyspace(), Duration::from_secs(2), operation);
         self.input(node, ShardInput::Client { from, request });
         self.expect("a reply", 5, |cluster| cluster.reply.is_some());
-        !matches!(self.reply.take(), Some(ClientResponse::Failed(_)))
+        let Some(ClientResponse::Failed(error)) = self.reply.take() else { return true };
+        println!("the request for {key:?} failed: {error:?}");
+        false
     }
 
     /// Writes a numbered value or a tombstone, and returns whether that was acknowledged.

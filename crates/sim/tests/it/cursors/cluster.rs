@@ -262,6 +262,7 @@ impl Cluster {
         let Some(shard) = &mut self.nodes[me].shard else { return };
         let mut effects = Vec::new();
         shard.step(now, input, &mut effects);
+        shard.flush(&mut effects);
         effects.into_iter().for_each(|effect| self.perform(me, effect));
         self.check_cursors(me);
     }
