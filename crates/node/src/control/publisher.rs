@@ -81,8 +81,9 @@ fn build_view(topo: Topology<'_>, cluster: Option<ClusterId>, identity: &Identit
     let waiting_for = current
         .filter(|current| current.layout.is_none())
         .map(|current| (topo.initial_members().len(), current.plan.nodes as usize));
-    // Without a layout, the shards neither serve nor change their data. Under an outdated state they
-    // would write records that the older release cannot read, before the operator has given it up.
+    // Without a layout, the shards neither serve nor change their data. Under an outdated state
+    // they would write records that the older release cannot read, before the operator has given it
+    // up.
     let served = current.filter(|current| !current.is_outdated());
     View::new(
         topo.me,

@@ -73,7 +73,8 @@ impl Control {
         self.inspector().cluster_status()
     }
 
-    /// The state of garbage collection; `None` without a [grace period](super::ControlConfig::gc_grace).
+    /// The state of garbage collection; `None` without a [grace
+    /// period](super::ControlConfig::gc_grace).
     #[must_use]
     pub fn gc_status(&self) -> Option<GcStatus> {
         self.inspector().gc_status()

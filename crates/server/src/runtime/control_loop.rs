@@ -99,10 +99,12 @@ impl ControlLoop {
                         control.handle(self.clock.now(), input, &mut effects);
                     }
                     Received::Reports(reports) => {
-                        control.handle(self.clock.now(), ControlInput::Reported(reports), &mut effects);
+                        let input = ControlInput::Reported(reports);
+                        control.handle(self.clock.now(), input, &mut effects);
                     }
                     Received::GcReport(report) => {
-                        control.handle(self.clock.now(), ControlInput::GcReport(report), &mut effects);
+                        let input = ControlInput::GcReport(report);
+                        control.handle(self.clock.now(), input, &mut effects);
                     }
                     Received::VerifyReport(report) => {
                         let rates = self.verify_rate.update(report.shard.0.into(), report.due > 0);
@@ -114,7 +116,10 @@ impl ControlLoop {
                             log::divergence(&self.snapshot.borrow().view, &found);
                         }
                     }
-                    Received::ConversionReport(report) => { let input = ControlInput::ConversionReport(report); control.handle(self.clock.now(), input, &mut effects); }
+                    Received::ConversionReport(report) => {
+                        let input = ControlInput::ConversionReport(report);
+                        control.handle(self.clock.now(), input, &mut effects);
+                    }
                     Received::HistoryReport(report) => {
                         let copies = control.handle_history_report(report).into();
                         self.snapshot.send_modify(|snapshot| snapshot.journal_copies = copies);

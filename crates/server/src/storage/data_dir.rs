@@ -66,9 +66,9 @@ const FORMAT: u32 = 9;
 /// Format 8 marks a directory whose cluster uses peer protocol 15. Earlier builds would write to
 /// journals without their stamps, and take a copy that is half set aside for a whole one.
 const HISTORY_FORMAT: u32 = 8;
-/// The format of a directory without a cluster state. Formats up to 7 belong to outdated states, and
-/// stay until the switch, so that their release can open them again. In format 1 the bootstrap node
-/// decided alone, and from format 2 on the cluster state is agreed by vote.
+/// The format of a directory without a cluster state. Formats up to 7 belong to outdated states,
+/// and stay until the switch, so that their release can open them again. In format 1 the bootstrap
+/// node decided alone, and from format 2 on the cluster state is agreed by vote.
 const ROLLBACK_FORMAT: u32 = 2;
 const OLDEST_FORMAT: u32 = 1;
 const CHECKSUM: usize = 16;

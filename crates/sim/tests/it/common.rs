@@ -31,8 +31,8 @@ pub(crate) fn replay(report: &Report) -> String {
 /// The most seeds that a search for a rare situation tries.
 const RARE: u64 = 2000;
 
-/// Finds a run with the cluster, workload and fault rates of `config` that `is_reached` accepts, and
-/// asserts that all runs up to it are clean.
+/// Finds a run with the cluster, workload and fault rates of `config` that `is_reached` accepts,
+/// and asserts that all runs up to it are clean.
 pub(crate) fn find_variation(config: &SimConfig, is_reached: impl Fn(&Outcome) -> bool) {
     search(RARE, "reaches the situation", |step| {
         // The seed modulo 4 selects some features.

@@ -1,6 +1,8 @@
 //! Adding and removing nodes under faults: no write is lost, no read is stale, and every partition
 //! reaches its target replicas. Sabotages show that each rule of the protocol is needed.
 
+mod mistakes;
+
 use std::time::Duration;
 
 use kvorum_node::Consistency;

@@ -12,7 +12,6 @@ mod gray;
 mod growth;
 mod handoff;
 mod journal;
-mod mistakes;
 mod placement;
 mod recovery;
 mod repair;
@@ -20,7 +19,6 @@ mod retries;
 mod seeds;
 mod simulation;
 mod strong;
-mod strong_mutants;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,5 +1,7 @@
 //! Strong keyspaces: every key is linearizable under all faults, and the checkers can fail.
 
+mod mutants;
+
 use core::ops::Range;
 
 use kvorum_node::Situation;

@@ -1,5 +1,5 @@
-//! The data of 0.2.0, whose peer protocol this version does not speak. It is served once all members
-//! have switched, and stays as it was until then.
+//! The data of 0.2.0, whose peer protocol this version does not speak. It is served once all
+//! members have switched, and stays as it was until then.
 
 use std::fs;
 
@@ -7,7 +7,8 @@ use super::start_all_but;
 use super::with_backups::{OF_9BFA14D, PORTS};
 use crate::harness::{Cluster, Secrets, wait_for};
 
-/// Waits until `health` fails with this remedy, and asserts that the nodes serve and change nothing.
+/// Waits until `health` fails with this remedy, and asserts that the nodes serve and change
+/// nothing.
 fn assert_waiting(cluster: &Cluster, nodes: &[&str], remedy: &str) {
     for name in nodes {
         wait_for(&format!("{name} advises `{remedy}`"), || {

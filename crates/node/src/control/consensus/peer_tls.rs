@@ -18,8 +18,8 @@ pub(super) fn is_due(topo: Topology<'_>, current: &Cluster) -> bool {
 
 /// Adds the requirement to a proposal that would otherwise open a cluster that has credentials.
 ///
-/// Without a state, or with an outdated one, a node with credentials hears only from nodes that have
-/// them too. So if this node has any, all members do.
+/// Without a state, or with an outdated one, a node with credentials hears only from nodes that
+/// have them too. So if this node has any, all members do.
 pub(super) fn keep_closed(topo: Topology<'_>, next: Cluster) -> Cluster {
     let was_open = topo.current().is_some_and(|current| current.is_open_to_peers());
     if next.is_open_to_peers() && !was_open && topo.members.offers_tls(topo.me) {

@@ -78,7 +78,8 @@ impl Inspector<'_> {
         let mut obstacles = Vec::new();
         if !absent.is_empty() {
             obstacles.push(format!(
-                "start {} with this version, or run `kvctl node remove --lost` for one that is lost",
+                "start {} with this version, or run `kvctl node remove --lost` for one that is \
+                 lost",
                 absent.join(" and ")
             ));
         }

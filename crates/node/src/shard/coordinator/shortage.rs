@@ -76,9 +76,9 @@ impl Preference {
         }
         let centre = self.missing_centre()?;
         Some(format!(
-            ", so data centre {centre} is down, and this keyspace needs it. To survive that, add a third \
-             data centre, or run `kvctl keyspace alter NAME -r local_quorum -w local_quorum`, \
-             after which reads can miss writes from other data centres"
+            ", so data centre {centre} is down, and this keyspace needs it. To survive that, add \
+             a third data centre, or run `kvctl keyspace alter NAME -r local_quorum -w \
+             local_quorum`, after which reads can miss writes from other data centres"
         ))
     }
 
