@@ -72,11 +72,15 @@ fn a_node_with_a_key_logs_that_the_cluster_has_none() {
     let key = key_file(directory.path(), "key", &"4f".repeat(32));
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let node = outsider(&cluster, "keyed", &with(&key));
-    let reason = "the sender has a cluster key, and the receiver has none";
-    for side in [&node, cluster.node("n1")] {
-        wait_for("both sides log the reason", || side.log().contains(reason).then_some(()));
-    }
-    assert!(node.log().contains("To add a key to a running cluster"), "{}", node.log());
+    wait_for("the member logs the reason", || {
+        let reason = "the sender has a cluster key, and the receiver has none";
+        cluster.node("n1").log().contains(reason).then_some(())
+    });
+    wait_for("the node with the key logs the remedy", || {
+        let remedy =
+            "if it runs without credentials, start all members with the same --cluster-key";
+        node.log().contains(remedy).then_some(())
+    });
     assert!(!node.log().contains("joined the cluster"), "an empty node trusts no keyless peer");
 }
 

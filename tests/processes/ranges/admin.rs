@@ -82,7 +82,7 @@ fn ranges_get_different_leaders_and_survive_a_restart() {
 fn mistakes_get_clear_errors() {
     let cluster = CLUSTER.get();
     let create = |flags: &str| format!("keyspace create wrong {flags}");
-    assert_refused(&cluster, &create("--mode strong --split-at m"), "needs placement range");
+    assert_refused(&cluster, &create("--mode strong --split-at m"), "needs placement `range`");
     assert_refused(&cluster, &create("--placement range"), "--mode strong");
     assert_refused(&cluster, &create(&format!("{RANGE} --split-at=")), "1 to 1,024 bytes");
     let long = format!("{RANGE} --split-at {}", "k".repeat(5000));

@@ -8,7 +8,8 @@ use std::process::{Command, Output};
 
 use crate::cli::mistakes::{USAGE, assert_node_fails};
 use crate::harness::{
-    Node, Process, Secrets, assert_success, binaries, finish, skip_without_privilege, wait_for,
+    Node, Process, Secrets, assert_success, binaries, finish, kvctl, skip_without_privilege,
+    wait_for,
 };
 
 const NAMESPACES: [&str; 2] = ["--map-root-user", "--net"];
@@ -160,11 +161,14 @@ fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// A stopped node whose cluster uses the peer protocol of 0.3.0.
-fn earlier_release(directory: &Path, flags: &[&str]) -> Node {
+fn earlier_release(directory: &Path, flags: &[&str], credentials: &[&str]) -> Node {
     let flags = [&["--partitions", "4", "--replication", "1"], flags].concat();
     let mut node = Node::configured(directory, "n1", &flags);
     node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", "15-15".to_owned()));
     node.restart();
+    // A real cluster of that release has switched protocols, so its state is not the first.
+    let create = [credentials, &["keyspace", "create", "cards"]].concat();
+    wait_for("a keyspace", || kvctl(&node.client, &create, b"").status.success().then_some(()));
     node.stop();
     node
 }
@@ -176,7 +180,7 @@ fn an_upgrade_that_would_close_a_port_stops_before_it_changes_the_directory() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
-    let node = earlier_release(directory.path(), &[]);
+    let node = earlier_release(directory.path(), &[], &[]);
     let before = contents(node.data());
     for port in ["--listen", "--http-listen", "--redis-listen", "--memcached-listen"] {
         let upgraded = kvnode(node.data(), &format!("{port} 192.0.2.1:9000"));
@@ -203,7 +207,8 @@ fn a_secured_cluster_is_upgraded_with_its_settings_unchanged() {
     }
     let secrets = Secrets::new();
     let directory = tempfile::tempdir().unwrap();
-    let node = earlier_release(directory.path(), &secrets.closed_node_flags());
+    let node =
+        earlier_release(directory.path(), &secrets.closed_node_flags(), &secrets.as_admin(&[]));
     let secured = secrets.closed_node_flags().join(" ");
     let flags = format!("{CLIENT_PORTS} --peer-listen=192.0.2.1:7401 {secured}");
     let upgraded = Machine::start(node.data(), &flags);

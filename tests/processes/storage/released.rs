@@ -144,14 +144,8 @@ fn data_directories_of_commit_2819341_open_without_loss() {
     let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
     let mut cluster = release.unpack();
 
-    // Anti-entropy would hide lost hints, so look at them before n3 is back. Without n5, the
-    // join cannot finish meanwhile.
-    start_all_but(&mut cluster, &["n3", "n5"]);
-    wait_for("the stored hints are listed", || {
-        let output = cluster.kvctl("n1", &["hints", "-o", "json"]);
-        let hints: Value = serde_json::from_slice(&output.stdout).ok()?;
-        hints["hints"].as_array()?.iter().any(|queue| queue["target"] == "n3").then_some(())
-    });
+    // Without n5, its join cannot finish.
+    start_all_but(&mut cluster, &["n5"]);
     assert_ne!(cluster.json("n1", &["status"])["phase"], "stable");
 
     start_all_but(&mut cluster, &[]);
@@ -169,6 +163,9 @@ fn data_directories_of_commit_2819341_open_without_loss() {
     });
     wait_until_replicas_agree(&cluster, "missed", 50);
     wait_until_replicas_agree(&cluster, "deleted", 50);
+    // Had the stored hints been lost, anti-entropy would have fetched all of these keys.
+    let fetched = cluster.node("n3").metric("kvorum_repair_keys_total");
+    assert!(fetched < 100.0, "n3 has fetched {fetched} keys");
     for key in (1..=50).map(|number| format!("deleted{number}")) {
         let read = cluster.kvctl("n3", &["get", &key, "-r", "all"]);
         assert_eq!(read.status.code(), Some(1), "{key}: {read:?}");

@@ -44,7 +44,7 @@ fn the_data_waits_for_a_missing_member_until_that_is_removed() {
     start_all_but(&mut cluster, &["n3"]);
     assert_waiting(&cluster, &["n1", "n2"], "start n3 with this version");
     wait_for("n3 is removed", || {
-        let remove = ["node", "remove", "n3", "--lost", "--force", "--yes"];
+        let remove = ["node", "remove", "n3", "--lost", "--force"];
         cluster.kvctl("n1", &remove).status.success().then_some(())
     });
     assert_served(&cluster, &["n1", "n2"]);

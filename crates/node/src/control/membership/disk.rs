@@ -36,7 +36,7 @@ pub(in crate::control) struct StallDetector {
 }
 
 impl StallDetector {
-    /// See [`Control::observe_disk`](crate::Control::observe_disk).
+    /// See [`ControlInput::DiskWait`](crate::ControlInput::DiskWait).
     pub(in crate::control) fn observe(
         &mut self,
         now: Duration,
