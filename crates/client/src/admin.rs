@@ -29,7 +29,7 @@ use crate::{Bytes, Client, Error, StatusReport, Why};
 /// ```no_run
 /// # async fn example(client: kvorum_client::Client) -> Result<(), kvorum_client::Error> {
 /// for problem in client.admin().health().await?.problems {
-///     println!("{problem}");
+///     println!("{}", problem.message);
 /// }
 /// # Ok(()) }
 /// ```

@@ -43,10 +43,11 @@ fn the_data_waits_for_a_missing_member_until_that_is_removed() {
     let mut cluster = OF_9BFA14D.release.unpack();
     start_all_but(&mut cluster, &["n3"]);
     assert_waiting(&cluster, &["n1", "n2"], "start n3 with this version");
-    wait_for("n3 is removed", || {
-        let remove = ["node", "remove", "n3", "--lost", "--force"];
-        cluster.kvctl("n1", &remove).status.success().then_some(())
+    wait_for("n3 is down", || {
+        let health = cluster.kvctl("n1", &["health"]);
+        String::from_utf8_lossy(&health.stderr).contains("n3 is down").then_some(())
     });
+    cluster.run("n1", &["node", "remove", "n3", "--lost", "--force"]);
     assert_served(&cluster, &["n1", "n2"]);
 }
 

@@ -84,10 +84,11 @@ fn under_load_moves_are_committed_rarely_and_together() {
     let load = Load { operations: 1000, ..Load::default() };
     bench.input(1, ControlInput::Load(load));
     bench.run(seconds(1));
-    let rack = Some("r7".into());
-    let change = NodeChange::Set { name: "n1".into(), weight: None, dc: None, rack };
-    assert!(ask(&mut bench, 1, change).is_ok());
+    let create = crate::KeyspaceChange::create("recent", crate::Mode::Lww, crate::Placement::Key);
+    bench.change_keyspaces(1, 0, create);
+    bench.run(seconds(1) * 3 / 2);
     for n in [4, 5] {
+        assert!(layout(&mut bench, n).to_fill(NodeId(n)).count() > 1, "a part is not all");
         let first = layout(&mut bench, n).to_fill(NodeId(n)).next().unwrap();
         let shard = ShardIndex(first.0.0 % 2);
         let progress = crate::PullProgress::default();

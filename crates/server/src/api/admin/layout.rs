@@ -62,7 +62,9 @@ impl Admin {
 
 impl NodeHandle {
     async fn current_layout(&self) -> Result<LayoutReport, AdminError> {
-        let layout = Arc::clone(layout_of(&self.view())?);
+        // Under an outdated cluster state the view has no layout, but a lost node can be removed.
+        let agreed = self.snapshot.borrow().cluster.as_ref().and_then(|state| state.layout.clone());
+        let layout = layout_of(&self.view()).cloned().or_else(|error| agreed.ok_or(error))?;
         let forecast = self.ask(ControlEvent::MoveForecast).await?;
         Ok(LayoutReport { forecast, ..self.report_layout(layout).await? })
     }
