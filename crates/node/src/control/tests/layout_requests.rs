@@ -77,7 +77,14 @@ fn nodes_started_together_join_in_one_change() {
 
 #[test]
 fn under_load_moves_are_committed_rarely_and_together() {
-    let mut bench = bootstrapped();
+    // Each new node needs several partitions to stream.
+    let mut founding = founding(1, 3);
+    founding.plan.partitions = kvorum_ring::Partitions::new(32).unwrap();
+    let mut bench = Bench::default();
+    bench.start(ControlConfig { founding: Some(founding), ..founder(1, 3) });
+    bench.start(new_node(2));
+    bench.start(new_node(3));
+    bench.run(seconds(5));
     bench.start(auto_joining(4));
     bench.start(auto_joining(5));
     bench.run(seconds(10));
@@ -100,9 +107,10 @@ fn under_load_moves_are_committed_rarely_and_together() {
     bench.run(seconds(2));
     assert_eq!(held(&mut bench), 2);
     // The last partitions of a node do not wait, because its next moves depend on them.
+    let rest = layout(&mut bench, 4).to_fill(NodeId(4)).count();
     assert!(has_fetched(&mut bench, 4));
     bench.run(seconds(1) / 2);
-    assert_eq!(shares(&mut bench, 4..=4), [(4, 4)]);
+    assert_eq!(shares(&mut bench, 4..=4)[0].0, 1 + rest);
 }
 
 #[test]
