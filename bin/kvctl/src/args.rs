@@ -329,7 +329,7 @@ keeps serving requests during rebalancing; `kvctl layout show` shows progress.")
     Node {
         #[command(subcommand)]
         command: NodeCommand,
-        /// Wait for rebalancing to finish
+        /// Wait for rebalancing to finish; with ok-to-stop, until the nodes may be stopped
         #[arg(long, global = true)]
         wait: bool,
     },
@@ -432,13 +432,21 @@ rebalancing, use `kvctl layout show --watch`.")]
     /// Check cluster health, for scripts and probes
     #[command(after_help = "Examples:
   kvctl health
-  kvctl health -o json --timeout 1s
+  kvctl health -o json
+  systemctl restart kvnode && kvctl health --wait 10m
+
+The queried node asks each member, for up to 1.5 s.
 
 Exits with 0 if the cluster is healthy, including during normal rebalancing.
-Exits with 1 if a node is down or rejects writes, replicas are missing or have
-diverged, rebalancing is stuck, two nodes share a name, or the layout does not
-match the replication factor. Exits with 3 if no node responds.")]
-    Health,
+Exits with 1 if a node is down, stopping, unreachable for a peer or rejects
+writes, replicas are missing or have diverged, rebalancing is stuck, two nodes
+share a name, or the layout does not match the replication factor. Exits with 3
+if no node responds.")]
+    Health {
+        /// Repeat the check until it passes, for at most this long, such as 10m
+        #[arg(long, value_name = "DURATION", value_parser = kvorum_cli::duration::parse)]
+        wait: Option<Duration>,
+    },
     /// Show live request rates, latency and resource usage of all nodes
     Top(TopArgs),
     /// Show the keys that take a large share of the reads or writes

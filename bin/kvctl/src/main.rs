@@ -86,7 +86,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Whoami => security::user::who_am_i(&target).await,
         Command::Status(args) if args.watch => inspect::watch::run(&target, args.interval).await,
         Command::Status(args) => inspect::status::run(&target, args.wide).await,
-        Command::Health => inspect::health::run(&target).await,
+        Command::Health { wait } => inspect::health::run(&target, wait).await,
         Command::Top(top) => monitor::top::run(&target, top).await,
         Command::Hotkeys(args) => monitor::hot_keys::run(&target, args).await,
         Command::Bigkeys(args) => monitor::causes::big_keys(&target, args).await,

@@ -23,7 +23,7 @@ pub use admin::Admin;
 pub use admin::cluster_state::{ClusterMember, ClusterState};
 pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusReport};
-pub use admin::health::{Health, Hotspot, Problem};
+pub use admin::health::{Health, Hotspot, Problem, StopCheck};
 pub use admin::hints::{HintQueue, Hints};
 pub use admin::keyspace::cache::CacheSettings;
 pub use admin::keyspace::conversion::{Conversion, ConversionStatus};

@@ -4,4 +4,5 @@ pub(crate) mod mode;
 pub(crate) mod node;
 pub(crate) mod refresh;
 pub(crate) mod route;
+pub(crate) mod standing;
 pub(crate) mod table;

@@ -6,6 +6,7 @@ pub(crate) mod catalog;
 pub(crate) mod conditions;
 pub(crate) mod fitness;
 pub(crate) mod layout;
+mod quorums;
 pub(crate) mod security;
 #[cfg(test)]
 mod tests;

@@ -55,6 +55,7 @@ use identity::duplicate_name::NameAction;
 use identity::split_brain::locate;
 use imbalance::Imbalance;
 use membership::clock::PeerClocks;
+use membership::delay::DelayMeter;
 use membership::disk::StallDetector;
 use membership::transfer::Transfer;
 use membership::verify::Verification;
@@ -97,6 +98,7 @@ pub struct Control {
     members: Membership,
     clock: PeerClocks,
     disk: StallDetector,
+    delay: DelayMeter,
     transfer: Transfer,
     verification: Verification,
     identity: Identity,
@@ -161,6 +163,7 @@ impl Control {
             members,
             clock: PeerClocks::default(),
             disk: StallDetector::default(),
+            delay: DelayMeter::default(),
             transfer: Transfer::default(),
             verification: Verification::default(),
             identity,
@@ -229,7 +232,15 @@ impl Control {
                 if members.announce_label(name, &text) {
                     cx.invalidate_view();
                 }
-                return;
+                if !members.is_stopping(members.me()) {
+                    return;
+                }
+                self.push_entries();
+            }
+            ControlInput::Stopping => {
+                members.announce_stop();
+                cx.invalidate_view();
+                self.push_entries();
             }
         }
         self.settle(out);
@@ -354,6 +365,23 @@ impl Control {
         let waiting_since = waiting_since.filter(|_| self.reports.store_failure().is_none());
         let stall = self.disk.observe(self.cx.elapsed(), waiting_since);
         self.members.announce_disk_stall(stall, &mut self.cx);
+
+        let now = self.cx.elapsed();
+        let waits = [waiting_since, self.members.gossip().next_timeout()];
+        let since = waits.into_iter().flatten().min().unwrap_or(now);
+        let level = self.delay.observe(now, now.saturating_sub(since));
+        self.members.announce_delay(level, &mut self.cx);
+    }
+
+    /// Sends this node's entries to all live members now. A stopping node cannot wait for rounds.
+    fn push_entries(&mut self) {
+        let me = self.members.me();
+        let members = self.members.gossip().members();
+        let live = members.filter(|member| member.state().is_live() && *member.id() != me);
+        let addresses: Vec<_> = live.map(|member| Address::clone(member.address())).collect();
+        for address in addresses {
+            self.gossip(Input::Contact(address));
+        }
     }
 
     fn seed_resolved(&mut self, seed: Address, addresses: Vec<Address>) {

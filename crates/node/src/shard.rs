@@ -190,6 +190,12 @@ impl Shard {
         self.parts.store.trees().find_wrong(rows)
     }
 
+    /// Whether a write that another node has forwarded is unanswered. A stopping node waits for
+    /// those, because their outcome would be indeterminate.
+    pub fn has_forwarded_writes(&mut self) -> bool {
+        self.ops.has_forwarded_writes()
+    }
+
     /// Whether [`Self::save`] would omit trees, because they depend on outstanding loads.
     #[must_use]
     pub fn awaits_loads(&self) -> bool {
@@ -231,6 +237,11 @@ impl Shard {
     /// Switches off one rule of repair.
     pub fn mutate_repair(&mut self, mutant: RepairMutant) {
         self.parts.cx.mutants_mut().repair = Some(mutant);
+    }
+
+    /// Switches off the rule for leaving a late node.
+    pub fn await_late_nodes(&mut self) {
+        self.parts.cx.mutants_mut().awaits_late_nodes = true;
     }
 
     /// Replaces the settings of all journals.

@@ -1,118 +1,100 @@
-//! [`Latency`]: a streaming estimate of one peer's p95 response time.
-//!
-//! The caller measures the samples and uses the estimate, mainly to time early hedges.
+//! [`Latency`]: the usual response time of a kind of request, and how long to wait for one.
 
 use core::time::Duration;
 
-#[cfg(test)]
-mod tests;
+/// A response is overdue after this many medians, but not before the minimum.
+const MEDIANS: u32 = 4;
+const MIN_PATIENCE: Duration = Duration::from_millis(5);
+/// The patience before the first sample.
+const FIRST_PATIENCE: Duration = Duration::from_millis(200);
 
-/// An estimate of one peer's p95 response time, for [`Hedge::early`](crate::Hedge::early). Dean and
-/// Barroso ("The Tail at Scale", 2013) recommend deferring a hedged request until the first has
-/// been outstanding for longer than p95.
+/// A streaming estimate of the median response time of one kind of request.
 ///
-/// Each sample moves the estimate by a small fraction: 19 steps up if the sample is above it, and
-/// one step down otherwise. This is in equilibrium when one sample in 20 is above (after Ma,
-/// Muthukrishnan and Sandler, "Frugal Streaming for Estimating Quantiles", 2013). An improbably
-/// long run of samples on one side indicates a level shift, and the estimate jumps to the new
-/// level. The estimator takes 40 bytes, and a few integer operations per sample.
+/// Keep one for all nodes together, so that a sick node is measured against the others and not
+/// against its own past. If all nodes slow down, the median rises with them, and none is late.
+///
+/// Each sample moves the estimate an eighth towards itself (after Ma, Muthukrishnan and Sandler,
+/// "Frugal Streaming for Estimating Quantiles", 2013).
 ///
 /// ```
 /// use core::time::Duration;
 /// use kvorum_quorum::Latency;
 ///
 /// let ms = Duration::from_millis;
-/// let mut latency = Latency::new(ms(50));
-/// for _ in 0..200 {
-///     latency.sample(ms(2));
+/// let mut latency = Latency::default();
+/// for took in [3, 3, 900, 3] {
+///     latency.sample(ms(took));
 /// }
-/// assert!(latency.p95() >= ms(1) && latency.p95() <= ms(4));
-/// latency.waited(ms(300)); // Sent 300 ms ago, and no response yet.
-/// assert_eq!(latency.p95(), ms(300));
+/// assert_eq!(latency.median(), Some(ms(3)));
+/// assert_eq!(latency.patience(Duration::ZERO), ms(12));
 /// ```
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Latency {
-    /// The estimate in nanoseconds, never 0.
-    p95: u64,
-    /// The sample nearest to the estimate in the current run above it, or in the current half-run
-    /// at or below it.
-    nearest: u64,
-    /// The highest sample of the previous half-run, if there was one.
-    half: Option<u64>,
-    /// Length of the current run at or below the estimate (`below`), or above it (`above`).
-    below: u8,
-    above: u8,
+    median: Option<Duration>,
 }
-
-/// A step is 1/256 of the estimate. Smaller steps adapt more slowly but are more stable.
-const STEP: u64 = 256;
-
-/// Steps up per step down: 0.95 / 0.05.
-const UP: u64 = 19;
-
-/// Runs at or below the estimate are examined in half-runs of this length. Two consecutive
-/// half-runs occur by chance once in 0.95^-128 = 700 times, and then their highest sample is
-/// usually near p95. A shift may occur within a half-run, so two complete ones follow it within 192
-/// samples.
-const HALF: u8 = 64;
-
-/// A run of this length above p95 occurs by chance once in 20^8 = 2.6e10 times. A shorter run would
-/// suffice for independent samples, but one pause of a peer delays many responses together.
-const SHIFTED_UP: u8 = 8;
 
 impl Latency {
-    /// Creates an estimator that starts at `initial`.
-    pub fn new(initial: Duration) -> Latency {
-        Latency { p95: nanos(initial), nearest: 0, half: None, below: 0, above: 0 }
+    /// An estimate that starts at `median`. The default starts at its first sample.
+    pub fn new(median: Duration) -> Latency {
+        Latency { median: Some(median) }
     }
 
-    /// Records a response time. Do not record responses to hedges
-    /// ([`Read::hedged`](crate::Read::hedged)).
+    /// Records a response time, without the round trip that is passed to [`Latency::patience`].
     pub fn sample(&mut self, took: Duration) {
-        let took = nanos(took);
-        let step = (self.p95 / STEP).max(1);
-        if took > self.p95 {
-            self.nearest = if self.above == 0 { took } else { self.nearest.min(took) };
-            self.above += 1;
-            (self.below, self.half) = (0, None);
-            self.p95 = self.p95.saturating_add(UP * step);
-            if self.above == SHIFTED_UP {
-                self.shift(self.nearest.max(self.p95));
-            }
-        } else {
-            self.nearest = if self.below == 0 { took } else { self.nearest.max(took) };
-            self.below += 1;
-            self.above = 0;
-            self.p95 = (self.p95 - step).max(1);
-            if self.below == HALF {
-                self.p95 = self.half.map_or(self.p95, |half| self.p95.min(half.max(self.nearest)));
-                (self.below, self.half) = (0, Some(self.nearest));
-            }
-        }
+        const LEAST_STEP: Duration = Duration::from_micros(10);
+        let median = self.median.unwrap_or(took);
+        // A step down undoes a step up, so the estimate rests where both are equally frequent.
+        let lowest = median - median / 9;
+        let highest = median.saturating_add((median / 8).max(LEAST_STEP));
+        self.median = Some(took.clamp(lowest, highest));
     }
 
-    /// Records that a request has been outstanding for `so_far`. Raises the estimate to that value
-    /// if it is higher, and never lowers it.
-    ///
-    /// This detects an unresponsive peer, which produces no samples.
-    pub fn waited(&mut self, so_far: Duration) {
-        let so_far = nanos(so_far);
-        if so_far > self.p95 {
-            self.shift(so_far);
-        }
+    /// The estimate, once there is one.
+    pub fn median(&self) -> Option<Duration> {
+        self.median
     }
 
-    /// The estimate. Constant time.
-    pub fn p95(&self) -> Duration {
-        Duration::from_nanos(self.p95)
-    }
-
-    fn shift(&mut self, level: u64) {
-        *self = Latency { p95: level, nearest: 0, half: None, below: 0, above: 0 };
+    /// The time after which a response is overdue: four medians and at least 5 ms, plus one and a
+    /// half round trips to its node. Without an estimate, the first part is 200 ms.
+    pub fn patience(&self, round_trip: Duration) -> Duration {
+        let usual = |median: Duration| median.saturating_mul(MEDIANS).max(MIN_PATIENCE);
+        let travel = round_trip.saturating_add(round_trip / 2);
+        self.median.map_or(FIRST_PATIENCE, usual).saturating_add(travel)
     }
 }
 
-/// Converts to nanoseconds, clamped to between 1 ns and 584 years.
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX).max(1)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    #[test]
+    fn the_estimate_finds_the_median_although_a_third_of_the_responses_are_slow() {
+        let mut latency = Latency::new(500 * MS);
+        for turn in 0..3000_u32 {
+            let healthy = MS + MS * (turn * 7919 % 100) / 100;
+            latency.sample(if turn % 3 == 0 { 300 * MS } else { healthy });
+            if turn > 300 {
+                assert!((MS..3 * MS).contains(&latency.median().unwrap()), "{latency:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_estimate_follows_when_all_responses_slow_down() {
+        let mut latency = Latency::new(Duration::ZERO);
+        for _ in 0..80 {
+            latency.sample(50 * MS);
+        }
+        assert_eq!(latency.patience(Duration::ZERO), 200 * MS);
+    }
+
+    #[test]
+    fn patience_has_a_minimum_and_allows_for_the_round_trip() {
+        assert_eq!(Latency::new(MS / 10).patience(Duration::ZERO), 5 * MS);
+        assert_eq!(Latency::new(MS / 10).patience(80 * MS), 125 * MS);
+        assert_eq!(Latency::default().patience(Duration::ZERO), 200 * MS);
+        assert_eq!(Latency::new(Duration::MAX).patience(Duration::MAX), Duration::MAX);
+    }
 }

@@ -24,6 +24,7 @@ mod effect;
 mod error;
 mod fallbacks;
 mod latency;
+mod lateness;
 mod level;
 #[cfg(test)]
 mod oracle;
@@ -39,6 +40,7 @@ pub use budget::HedgeBudget;
 pub use effect::{Effect, Input, Outcome};
 pub use error::Error;
 pub use latency::Latency;
+pub use lateness::Lateness;
 pub use level::Level;
 pub use quorums::Quorums;
 pub use read::{Hedge, Read, ReadConfig};

@@ -57,6 +57,7 @@ pub(crate) async fn serve(
     stopped.mark_unchanged();
     let signal = stopped.clone();
     let mut is_registered = false;
+    let mut switch_delay = Some(server.discovery.delay_switch());
     let mut stopped = pin!(tokio::task::unconstrained(async move {
         drop(stopped.wait_for(|stopped| *stopped).await);
     }));
@@ -75,7 +76,9 @@ pub(crate) async fn serve(
             connection.read(cx, &connection.usage());
             connection.reject_rest(STOPPING);
         }
-        connection.poll(cx)
+        let ended = connection.poll(cx);
+        switch_delay.take_if(|_| connection.has_sent_last_reply());
+        ended
     })
     .await;
 }
@@ -288,6 +291,10 @@ impl Connection {
         self.wake_in(cx, TICK);
         ready!(self.output.poll_shutdown(&mut self.socket, cx));
         if self.input.is_at_end() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    fn has_sent_last_reply(&self) -> bool {
+        self.rejection.is_some() && !self.has_commands() && self.output.is_flushed()
     }
 
     fn attach_messages(&mut self) {

@@ -18,7 +18,7 @@ use kvorum_node::NodeId;
 use kvorum_node::broadcast::Audience;
 use kvorum_redis::Error;
 use kvorum_redis_leader::messages::encode;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::channels::Channels;
 
@@ -44,6 +44,8 @@ pub(crate) struct Discovery {
     asked: Notify,
     /// A bit for each database that such a command has named.
     asked_for: AtomicU16,
+    /// Each connection holds a receiver for as long as it may still send a reply.
+    replying: watch::Sender<()>,
 }
 
 impl Discovery {
@@ -53,7 +55,13 @@ impl Discovery {
             events: Channels::new(EVENT_BYTES, Arc::default()),
             asked: Notify::new(),
             asked_for: AtomicU16::new(0),
+            replying: watch::Sender::new(()),
         })
+    }
+
+    /// Keeps a stopping node from sending Sentinel clients elsewhere, until the result is dropped.
+    pub(crate) fn delay_switch(&self) -> watch::Receiver<()> {
+        self.replying.subscribe()
     }
 
     /// Notes that a client uses Sentinel discovery, and for which database.
@@ -86,8 +94,12 @@ pub(crate) async fn follow(
     let Some(mut standing) = standings.next().await else { return };
     loop {
         let view = &standing.view;
+        // On `+switch-master`, some clients close their connections and send the unanswered
+        // commands to the new master. So the replies must leave first, or writes would be doubled.
+        let is_stopping = *stopped.borrow_and_update();
+        let has_replied = discovery.replying.is_closed();
         let state = match view.layout {
-            _ if *stopped.borrow_and_update() => STOPPING,
+            _ if is_stopping && has_replied => STOPPING,
             Some(_) if !standing.is_ready => NOT_READY,
             _ => "",
         };
@@ -126,6 +138,7 @@ pub(crate) async fn follow(
         tokio::select! {
             Some(next) = standings.next() => standing = next,
             Ok(()) = stopped.changed() => {}
+            () = discovery.replying.closed(), if is_stopping && !has_replied => {}
             () = discovery.asked.notified(), if !is_in_use => is_in_use = true,
             else => return,
         }

@@ -4,6 +4,7 @@
 mod big_keys;
 mod clients;
 mod cluster;
+mod contacts;
 mod disk;
 mod hot_keys;
 mod node;
@@ -14,6 +15,7 @@ mod tests;
 pub(crate) use big_keys::*;
 pub(crate) use clients::*;
 pub(crate) use cluster::*;
+pub(crate) use contacts::ContactsReport;
 pub(crate) use disk::*;
 pub(crate) use hot_keys::hot_keys;
 pub(crate) use node::*;

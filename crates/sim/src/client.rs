@@ -81,6 +81,8 @@ pub(crate) struct Clients {
     may_lose_fallback_writes: bool,
     /// Whether some values are long.
     padded: bool,
+    /// Above zero where a checker demands that requests succeed.
+    least_timeout: Duration,
     /// The maximum clock offset.
     max_offset: Duration,
     running: bool,
@@ -142,6 +144,10 @@ impl Clients {
             hosts: config.nodes,
             asked_first: config.nodes
                 - config.scenario.map_or(0, |scenario| scenario.victims(config.nodes)),
+            least_timeout: match config.scenario {
+                Some(Scenario::SickNode) => 2 * Scenario::READ_BOUND,
+                _ => Duration::ZERO,
+            },
             keys: Keys::new(config),
             partitions,
             keyspace: config.keyspace(),
@@ -231,7 +237,7 @@ impl Clients {
             return self.churn(session, env);
         }
         let host = self.random.index(self.asked_first);
-        let timeout = self.random.millis(50, 1500);
+        let timeout = self.random.millis(50, 1500).max(self.least_timeout);
         let Levels { read, write } = self.levels;
         let consistency = self.consistency;
         match self.keys.draw(&self.mix, &mut self.random) {

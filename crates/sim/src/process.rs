@@ -711,6 +711,9 @@ fn new_shard(
     if let Some(config) = env.journal {
         shard.configure_journals(config);
     }
+    if env.sabotage == Some(Sabotage::LateNodesAwaited) {
+        shard.await_late_nodes();
+    }
     if let Some(mutant) = env.placement_sabotage {
         shard.mutate_placement(mutant);
     }

@@ -20,7 +20,7 @@ use kvorum_history::linearizability::{Stuck, StuckKey, check_history};
 use kvorum_history::quorum::{StaleRead, stale_reads};
 use kvorum_history::repetition::Repetition;
 use kvorum_history::tenure::Broken;
-use kvorum_history::{History, Moment, OpId, Operation};
+use kvorum_history::{History, Moment, OpId, Operation, Outcome};
 use kvorum_node::{ActorId, Mode, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
@@ -28,6 +28,7 @@ pub(crate) use repetition::check_repetition;
 
 use crate::client::Clients;
 use crate::config::SimConfig;
+use crate::config::scenario::Scenario;
 use crate::report::Stats;
 use crate::verdict::watch::{Place, Watch};
 
@@ -65,6 +66,8 @@ pub enum Violation {
         /// The distance from the true time.
         by: Duration,
     },
+    /// Beside one sick node, a read through another failed, or took too long.
+    SlowRead(Operation<Arc<str>>),
     /// Records had causal contexts above the size limit.
     OversizedContexts {
         /// The number of such records.
@@ -192,6 +195,7 @@ impl Violation {
             Self::Divergence(_) => "convergence",
             Self::Unbounded(_) | Self::OversizedContexts { .. } => "boundedness",
             Self::Tenure(_) => "tenure",
+            Self::SlowRead(_) => "promptness",
             Self::NotReady { .. } | Self::Unreadable { .. } | Self::Unwritable { .. } => "liveness",
             Self::Unscannable { .. } | Self::Restless | Self::Unfinished { .. } => "liveness",
             Self::Undelivered { .. } | Self::StillInDoubt { .. } => "liveness",
@@ -244,6 +248,7 @@ impl fmt::Display for Violation {
             Self::MintedAhead { write, by } => {
                 write!(f, "{write:?} was stamped {by:?} ahead of the true time")
             }
+            Self::SlowRead(read) => write!(f, "one sick node has delayed or failed {read}"),
             Self::OversizedContexts { records } => {
                 write!(f, "{records} appended records have contexts above the size limit")
             }
@@ -335,6 +340,9 @@ pub(crate) fn check_run(
     // intersect, a coordinator cannot know the acknowledged versions, and clocks order blind
     // writes.
     let history = clients.history();
+    if config.scenario == Some(Scenario::SickNode) {
+        violations.extend(slow_reads(history, calm).map(Violation::SlowRead));
+    }
     let strict = config.is_strict();
     let is_checked = |read: &Operation<Arc<str>>| {
         read.invoked >= calm || strict && !watch.removed_nodes.may_have_served(read)
@@ -380,6 +388,20 @@ pub(crate) fn check_run(
         }
     }
     check_invariants(watch, violations);
+}
+
+/// The reads before `calm` that have not succeeded within the bound.
+fn slow_reads(
+    history: &History<Arc<str>>,
+    calm: Moment,
+) -> impl Iterator<Item = Operation<Arc<str>>> {
+    let is_prompt = |read: &Operation<Arc<str>>| {
+        let took = read.completed.map(|at| Duration::from_nanos(at.0 - read.invoked.0));
+        matches!(read.outcome, Outcome::Read(_))
+            && took.is_some_and(|took| took <= Scenario::READ_BOUND)
+    };
+    let reads = history.operations().iter().filter(move |it| !it.is_write() && it.invoked < calm);
+    reads.filter(move |read| !is_prompt(read)).cloned()
 }
 
 fn check_invariants(watch: &Watch, violations: &mut Vec<Violation>) {

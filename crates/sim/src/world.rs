@@ -334,7 +334,7 @@ impl World {
         if self.strong.is_some() {
             self.prepare_strong_faults();
         }
-        if self.config.gray_faults {
+        if self.config.gray_faults && self.config.scenario != Some(Scenario::SickNode) {
             self.schedule_gray_faults(until);
         }
         if self.config.upgrades {

@@ -14,7 +14,7 @@ use kvorum_client::{
 use crate::KVCTL;
 use crate::args::parse_rate;
 use crate::cluster::centres::majority_warning;
-use crate::cluster::node::NodeCommand;
+use crate::cluster::node::ChangeCommand;
 use crate::output::{Align, Cell, Table, age, print, print_json, size, wrapped};
 use crate::target::Target;
 
@@ -92,7 +92,7 @@ No data moves. If that data centre fails, the others lead until it returns.")]
 #[derive(Debug, Subcommand)]
 pub(crate) enum PlannedChange {
     #[command(flatten)]
-    Node(NodeCommand),
+    Node(ChangeCommand),
     /// Change the replication factor
     Replicate {
         /// Replication factor: one for all data centres, or one per data centre

@@ -1,15 +1,35 @@
-//! `kvctl node`: adding, decommissioning, removing, replacing and reconfiguring nodes.
+//! `kvctl node`: adding, decommissioning, removing, replacing, reconfiguring and stopping nodes.
 
 use clap::{ArgGroup, Subcommand};
 use kvorum_cli::Failure;
 use kvorum_client::{NodeChange, NodeChangeOptions};
 
 use crate::cluster::layout;
+use crate::inspect::health;
 use crate::output::quoted;
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
+    #[command(flatten)]
+    Change(ChangeCommand),
+    /// Check whether every keyspace keeps its quorums without these nodes
+    #[command(after_help = "Examples:
+  kvctl node ok-to-stop n2 && ssh n2 systemctl restart kvnode
+  kvctl node ok-to-stop n4 n5 n6               a whole rack
+
+Stops nothing. Exits with 0 if reads and writes at each keyspace's own levels
+would still succeed, and with 1 if not. Nodes that are down, stopping, starting
+or unreachable do not count towards a quorum.")]
+    OkToStop {
+        /// Names of the nodes that you want to stop
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ChangeCommand {
     /// Add a node to the layout, so that it receives its share of the data
     #[command(after_help = "Examples:
   kvctl node add n4
@@ -114,7 +134,7 @@ replaced only with --force.")]
     },
 }
 
-impl NodeCommand {
+impl ChangeCommand {
     pub(crate) fn options(&self) -> NodeChangeOptions {
         let options = NodeChangeOptions::new();
         match *self {
@@ -138,19 +158,25 @@ impl NodeCommand {
     }
 }
 
-impl From<NodeCommand> for NodeChange {
-    fn from(command: NodeCommand) -> Self {
+impl From<ChangeCommand> for NodeChange {
+    fn from(command: ChangeCommand) -> Self {
         match command {
-            NodeCommand::Add { name, weight } => Self::Add { name, weight },
-            NodeCommand::Leave { names, force, .. } => Self::Leave { names, force },
-            NodeCommand::Remove { name, force, .. } => Self::Remove { name, force },
-            NodeCommand::Replace { old, new, .. } => Self::Replace { old, new },
-            NodeCommand::Set { name, weight, dc, rack, .. } => Self::Set { name, weight, dc, rack },
+            ChangeCommand::Add { name, weight } => Self::Add { name, weight },
+            ChangeCommand::Leave { names, force, .. } => Self::Leave { names, force },
+            ChangeCommand::Remove { name, force, .. } => Self::Remove { name, force },
+            ChangeCommand::Replace { old, new, .. } => Self::Replace { old, new },
+            ChangeCommand::Set { name, weight, dc, rack, .. } => {
+                Self::Set { name, weight, dc, rack }
+            }
         }
     }
 }
 
 pub(crate) async fn run(target: &Target, command: NodeCommand, waits: bool) -> Result<(), Failure> {
+    let command = match command {
+        NodeCommand::Change(command) => command,
+        NodeCommand::OkToStop { names } => return health::ok_to_stop(target, &names, waits).await,
+    };
     let action = command.action();
     let options = command.options();
     layout::change(target, command.into(), options, &action, waits).await

@@ -9,9 +9,9 @@ use kvorum_wire::v1::admin_client::AdminClient;
 use kvorum_wire::v1::cluster_client::ClusterClient;
 use kvorum_wire::v1::maintenance_client::MaintenanceClient;
 use kvorum_wire::v1::{
-    HintsRequest, HintsResponse, ListKeyspacesRequest, ListKeyspacesResponse,
-    RecoverClusterRequest, RepairRequest, RepairResponse, RingRequest, RingResponse,
-    ShowClusterRequest, ShowClusterResponse, ShowHealthRequest, ShowHealthResponse,
+    CheckStopRequest, CheckStopResponse, HintsRequest, HintsResponse, ListKeyspacesRequest,
+    ListKeyspacesResponse, RecoverClusterRequest, RepairRequest, RepairResponse, RingRequest,
+    RingResponse, ShowClusterRequest, ShowClusterResponse, ShowHealthRequest, ShowHealthResponse,
     ShowLayoutRequest, ShowLayoutResponse, StatusRequest, StatusResponse, TopologyRequest,
     TopologyResponse, TraceRequest, WatchStatusRequest, WatchStatusResponse, WhyRequest,
     WhyResponse,
@@ -191,6 +191,16 @@ pub(crate) async fn health(
 ) -> Result<ShowHealthResponse, Error> {
     let call =
         async |mut node: ClusterClient<Channel>| node.show_health(ShowHealthRequest {}).await;
+    ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
+}
+
+/// Asks any node whether these nodes may be stopped.
+pub(crate) async fn check_stop(
+    routes: &Routes,
+    timeout: Duration,
+    request: CheckStopRequest,
+) -> Result<CheckStopResponse, Error> {
+    let call = async |mut node: ClusterClient<Channel>| node.check_stop(request.clone()).await;
     ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
 }
 

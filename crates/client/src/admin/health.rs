@@ -1,4 +1,6 @@
-//! The cluster's health, as assessed by one node.
+//! The cluster's health, and whether nodes may be stopped.
+
+use std::collections::BTreeMap;
 
 use kvorum_wire::v1;
 
@@ -55,6 +57,26 @@ pub struct Hotspot {
     pub message: String,
 }
 
+/// What stopping some nodes would do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StopCheck {
+    /// By keyspace, the number of partitions whose default reads or writes would fail.
+    pub without_quorum: BTreeMap<String, u32>,
+    /// The other nodes that cannot be counted on.
+    pub problems: Vec<Problem>,
+    /// The name of the node that responded.
+    pub answered_by: String,
+}
+
+impl StopCheck {
+    /// Whether every keyspace keeps its quorums.
+    #[must_use]
+    pub fn is_ok(&self) -> bool {
+        self.without_quorum.is_empty()
+    }
+}
+
 impl Health {
     /// Whether there are no problems.
     #[must_use]
@@ -72,7 +94,7 @@ impl Problem {
 }
 
 impl Admin<'_> {
-    /// Returns the health of the cluster, as one of the endpoints sees it.
+    /// Returns the health of the cluster. One of the endpoints asks each member, for up to 1.5 s.
     ///
     /// # Errors
     /// As [`Admin::status`].
@@ -80,17 +102,38 @@ impl Admin<'_> {
         let core = self.client.core();
         calls::health(&core.routes, core.config.timeout).await.map(Health::from)
     }
+
+    /// Says whether every keyspace keeps its quorums without these nodes. It stops nothing.
+    ///
+    /// # Errors
+    /// As [`Admin::status`], or no node has one of the names.
+    pub async fn check_stop(
+        self,
+        nodes: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<StopCheck, Error> {
+        let core = self.client.core();
+        let request = v1::CheckStopRequest { nodes: nodes.into_iter().map(Into::into).collect() };
+        let response = calls::check_stop(&core.routes, core.config.timeout, request).await?;
+        Ok(StopCheck {
+            without_quorum: response.without_quorum.into_iter().collect(),
+            problems: response.problems.into_iter().map(problem).collect(),
+            answered_by: response.answered_by,
+        })
+    }
+}
+
+fn problem(problem: v1::Problem) -> Problem {
+    Problem {
+        kind: problem.kind,
+        node: Some(problem.node).filter(|name| !name.is_empty()),
+        message: problem.message,
+    }
 }
 
 impl From<v1::ShowHealthResponse> for Health {
     fn from(response: v1::ShowHealthResponse) -> Self {
         let hotspot = |v1::Hotspot { node, is_data, keyspace, partition, permille, message }| {
             Hotspot { node, is_data, keyspace, partition, permille, message }
-        };
-        let problem = |problem: v1::Problem| Problem {
-            kind: problem.kind,
-            node: Some(problem.node).filter(|name| !name.is_empty()),
-            message: problem.message,
         };
         Self {
             problems: response.problems.into_iter().map(problem).collect(),

@@ -6,7 +6,7 @@ use crate::{
     Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, Health, HintQueue, Hints,
     InStep, Keyspace, KeyspaceRange, Keyspaces, LayoutNode, LayoutReport, Load, Member,
     MemberEvent, NodeRepair, NodeWorkload, Place, Placement, Problem, Repairs, ReplicaMove, Ring,
-    Share, Status, Unanswered, Verification, VerifiedNode,
+    Share, Status, StopCheck, Unanswered, Verification, VerifiedNode,
 };
 
 shape!(Status, |it| {
@@ -67,6 +67,13 @@ shape!(Health, |it| {
     details: it.problems,
     seen_by: it.answered_by,
     warnings: it.warnings,
+});
+
+shape!(StopCheck, |it| {
+    ok: it.is_ok(),
+    without_quorum: it.without_quorum,
+    problems: it.problems,
+    seen_by: it.answered_by,
 });
 
 shape!(Problem, |it| { kind: it.kind, node: it.node, message: it.message });

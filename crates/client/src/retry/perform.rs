@@ -5,9 +5,9 @@
 //! node rejected it or never received it. The first indeterminate failure ends the call, unless the
 //! write carries an id that lets the nodes deduplicate it.
 //!
-//! Every attempt after one that reached a node is charged to the client's retry budget. Unsent
-//! requests are free: they cause no load, `routing/node.rs` backs off between connection attempts,
-//! and otherwise a client could not get past dead nodes.
+//! Retries after overload and timeouts are charged to the client's retry budget, and so is every
+//! further round over the nodes. Moving a request that has not run to the next node is free: it has
+//! caused next to no load, and otherwise a client could not get past a dead or starting node.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -28,8 +28,9 @@ use crate::retry::failures::{Failures, unreachable};
 use crate::retry::opening::{Opened, Opening};
 use crate::retry::rate_limit;
 use crate::routing::node::Node;
-use crate::routing::route::Target;
-use crate::transport::session::{Failure, Lost, OnStall, Session};
+use crate::routing::route::{Routes, Target};
+use crate::routing::standing::SharedLatency;
+use crate::transport::session::{Failure, Lost, OnStall, Session, Watch};
 use crate::{Error, Outcome, Retry};
 
 /// Extra time to wait beyond the request's own timeout, so that the node's report on its replicas
@@ -65,6 +66,12 @@ pub(crate) async fn perform(
     let mut candidates = core.routes.candidates_in(client.keyspace_name(), target, is_strong);
     let (mut is_first_round, mut overloaded) = (true, false);
     let mut next = candidates.next();
+    let latency = usual_latency(&core.routes, &operation);
+    let patience = latency.map(SharedLatency::patience);
+    if let Some(late) = candidates.skipped() {
+        late.probe(core.routes.reads.patience());
+    }
+    let mut is_first_attempt = true;
     let mut left = timeout;
     let (mut first_asked, mut unresolved) = (None, 0);
     let mut opening = Opening::default();
@@ -95,15 +102,24 @@ pub(crate) async fn perform(
         }
         let request = request(&operation, node_timeout, age_ms, first_asked, anchor);
         let on_stall = match idempotency {
-            _ if !is_strong || !has_next => OnStall::Wait,
-            Idempotency::Write => OnStall::Avoid,
-            Idempotency::Read | Idempotency::WriteWithId => OnStall::Leave,
+            _ if !has_next || candidates.is_repeating() => OnStall::Wait,
+            Idempotency::Read => OnStall::Leave,
+            Idempotency::WriteWithId if is_strong => OnStall::Leave,
+            // In other modes, another node usually cannot settle a write without the first one.
+            Idempotency::Write | Idempotency::WriteWithId => OnStall::Avoid,
         };
-        let patience = Patience { started: now, accept_timeout, wait, on_stall };
+        let may_leave_early = is_first_attempt && idempotency == Idempotency::Read;
+        let has_alternative = || may_leave_early && candidates.has_prompt_alternative(&node);
+        let watch = Watch { on_stall, patience, has_alternative: &has_alternative };
+        let limits = Limits { started: now, accept_timeout, wait, watch };
         let (answer, process) =
-            attempt(&node, session, request, patience, idempotency, &mut opening).await;
+            attempt(&node, session, request, limits, idempotency, &mut opening).await;
+        let was_first_attempt = core::mem::replace(&mut is_first_attempt, false);
         let Failed { error, again } = match answer {
             Ok(answer) => {
+                if let Some(latency) = latency.filter(|_| was_first_attempt) {
+                    latency.sample(started.elapsed());
+                }
                 client.mode().learn(&answer);
                 anchoring.on_answer(&answer);
                 return Ok(answer);
@@ -121,11 +137,15 @@ pub(crate) async fn perform(
             opening = Opening::default();
             continue;
         }
-        // All writes to a key go to its preferred leader. While that node starts, their retries
-        // would use up the budget.
-        if matches!((target, &error), (Target::Leader(_), Error::Rejected { .. })) {
+        let is_rejected = matches!(error, Error::Rejected { .. });
+        if is_rejected {
             node.avoid();
         }
+        // In a strong keyspace, the other nodes replace a stalled leader.
+        if again == RetryAction::Deferred && !is_strong {
+            candidates.defer(Arc::clone(&node));
+        }
+        let is_unrun = matches!(again, RetryAction::Uncharged | RetryAction::Deferred);
         let is_unresolved = matches!(error, Error::Indeterminate { .. }) && age_ms.is_some();
         unresolved += u8::from(is_strong && is_unresolved && again == RetryAction::Elsewhere);
         if age_ms.is_none() {
@@ -146,7 +166,7 @@ pub(crate) async fn perform(
         }
         next = candidates.next();
         // If no other node is left, wait for those that are still connecting.
-        let is_around = next.is_none() && (again != RetryAction::Uncharged || opening.is_empty());
+        let is_around = next.is_none() && (!is_unrun || opening.is_empty());
         overloaded |= again == RetryAction::AfterBackoff;
         // An indeterminate write gets further rounds, as after overload: the caller needs to know
         // its outcome.
@@ -165,7 +185,8 @@ pub(crate) async fn perform(
             _ => is_around && !overloaded,
         };
         let pause = if backs_off { delays.next() } else { Some(Duration::ZERO) };
-        let affordable = pause.filter(|_| again == RetryAction::Uncharged || core.budget.pay());
+        let is_free = is_unrun || is_rejected && is_first_round && !is_around;
+        let affordable = pause.filter(|_| is_free || core.budget.pay());
         let Some(pause) = affordable else { return Err(failures.into_error()) };
         if !pause.is_zero() {
             sleep(pause).await;
@@ -205,6 +226,19 @@ impl Idempotency {
             Operation::Transact(update) => update.attempt,
         };
         if attempt.is_some() { Idempotency::WriteWithId } else { Idempotency::Write }
+    }
+}
+
+/// The response times that an operation is compared with. Scans and transactions have none, because
+/// their work has no usual size.
+fn usual_latency<'a>(routes: &'a Routes, operation: &Operation) -> Option<&'a SharedLatency> {
+    match operation {
+        Operation::Get(_) => Some(&routes.reads),
+        Operation::Put(_)
+        | Operation::Delete(_)
+        | Operation::CompareAndSet(_)
+        | Operation::Increment(_) => Some(&routes.writes),
+        Operation::Scan(_) | Operation::Range(_) | Operation::Transact(_) => None,
     }
 }
 
@@ -252,7 +286,7 @@ fn request(
 
 /// How long one attempt waits for its node.
 #[derive(Clone, Copy)]
-struct Patience {
+struct Limits<'a> {
     /// When the remaining time was computed. A later reading of the clock would extend the call's
     /// deadline by any pause in between.
     started: Instant,
@@ -260,9 +294,7 @@ struct Patience {
     accept_timeout: Option<Duration>,
     /// The time for the response.
     wait: Duration,
-    /// Only calls in `strong` keyspaces leave a stalled node early. In other modes, another node
-    /// usually cannot settle a write without the first one.
-    on_stall: OnStall,
+    watch: Watch<'a>,
 }
 
 /// A failed attempt, and whether to retry it.
@@ -277,6 +309,8 @@ enum RetryAction {
     /// On another node, without charging the budget: the request was never sent, or its connection
     /// broke.
     Uncharged,
+    /// The same for a node that has fallen silent. If no other node succeeds, it gets another try.
+    Deferred,
     Elsewhere,
     AfterBackoff,
     /// On the same node, once the user's rate limit allows it. The node sets the pace, so the
@@ -292,7 +326,7 @@ async fn attempt(
     node: &Arc<Node>,
     session: Result<Arc<Session>, Failure>,
     request: Operation,
-    Patience { started, accept_timeout, wait, on_stall }: Patience,
+    Limits { started, accept_timeout, wait, watch }: Limits<'_>,
     idempotency: Idempotency,
     opening: &mut Opening,
 ) -> (Result<Answer, Failed>, Option<u64>) {
@@ -300,14 +334,19 @@ async fn attempt(
     match session {
         Ok(session) => {
             let accepted_by = accept_timeout.map(|accept_timeout| started + accept_timeout);
-            let answer =
-                session.call(request, started, accepted_by, started + wait, on_stall).await;
+            let answer = session.call(request, started, accepted_by, started + wait, watch).await;
             let process =
                 if idempotency == Idempotency::WriteWithId { session.process() } else { None };
+            let is_stalled = || session.is_stalled();
             if matches!(answer, Err(Lost::Unsent(Failure::Unaccepted))) {
-                opening.add(Arc::clone(node), session);
+                opening.add(Arc::clone(node), Arc::clone(&session));
             }
-            if matches!(answer, Err(Lost::Broken(Failure::Stalled))) {
+            // A read that leaves early shows only that the node is slow, which the session has noted.
+            if matches!(
+                answer,
+                Err(Lost::Broken(Failure::Stalled) | Lost::Unsent(Failure::Stalled))
+            ) && is_stalled()
+            {
                 node.avoid();
             }
             let is_broken = matches!(answer, Err(Lost::Broken(_)));
@@ -315,7 +354,8 @@ async fn attempt(
             // Free like those of reads, so that all writes in flight survive the loss of a leader.
             if let Err(failed) = &mut result
                 && is_broken
-                && on_stall == OnStall::Leave
+                && watch.on_stall == OnStall::Leave
+                && failed.again != RetryAction::Deferred
             {
                 failed.again = RetryAction::Uncharged;
             }
@@ -366,6 +406,12 @@ fn classify(
             let advice = if idempotency == Idempotency::Read { TRY_ANOTHER } else { READ_FIRST };
             Err(hung(node, format!("{}. {advice}", silence(node, wait)), idempotency))
         }
+        Err(lost @ (Lost::Unsent(Failure::Stalled) | Lost::Broken(Failure::Stalled)))
+            if idempotency == Idempotency::Read || matches!(lost, Lost::Unsent(_)) =>
+        {
+            let error = unreachable(node.address(), Failure::Stalled);
+            Err(Failed { error, again: RetryAction::Deferred })
+        }
         Err(Lost::Broken(failure)) if idempotency == Idempotency::Read => {
             // Free, because these retries are bounded by the number of reads that were in flight.
             Err(Failed {
@@ -384,9 +430,7 @@ fn classify(
             Err(Failed { error, again: RetryAction::AfterBackoff })
         }
         Err(Lost::Unsent(failure)) => {
-            if matches!(failure, Failure::Unaccepted | Failure::Stalled) {
-                node.avoid();
-            }
+            node.avoid();
             Err(Failed {
                 error: unreachable(node.address(), failure),
                 again: RetryAction::Uncharged,

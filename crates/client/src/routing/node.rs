@@ -2,7 +2,7 @@
 //! decides which node a request goes to.
 
 use core::time::Duration;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::Notify;
@@ -11,6 +11,7 @@ use tonic::transport::{Endpoint, Uri};
 
 use crate::Error;
 use crate::retry::backoff::Backoff;
+use crate::routing::standing::{Standing, Tolerance};
 use crate::transport::dialer::{Dialer, host};
 use crate::transport::session::{Failure, Session, Transport};
 use crate::transport::upgrade::Upgrade;
@@ -23,8 +24,6 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Backoff bounds between connection attempts.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
-/// How long a node is tried last after it failed to respond.
-const AVOID_MS: u64 = 2000;
 
 /// A node. Its sessions are opened on demand, and replaced when they end.
 #[derive(Debug)]
@@ -33,9 +32,7 @@ pub(crate) struct Node {
     endpoint: Endpoint,
     links: Box<[Mutex<Link>]>,
     turn: AtomicUsize,
-    created: Instant,
-    /// Milliseconds since `created`.
-    avoided_until_ms: AtomicU64,
+    standing: Arc<Standing>,
     ended: Arc<Notify>,
     dialer: Dialer,
 }
@@ -81,8 +78,7 @@ impl Node {
             endpoint,
             links: (0..connections).map(|_| link()).collect(),
             turn: AtomicUsize::new(0),
-            created: Instant::now(),
-            avoided_until_ms: AtomicU64::new(0),
+            standing: Arc::new(Standing::new()),
             ended,
             dialer,
         })
@@ -137,21 +133,28 @@ impl Node {
     }
 
     fn open(&self, transport: Transport) -> Session {
-        Session::open(transport, self.dialer.clone(), Arc::clone(&self.ended))
+        let (standing, ended) = (Arc::clone(&self.standing), Arc::clone(&self.ended));
+        Session::open(transport, self.dialer.clone(), standing, ended)
     }
 
-    /// Deprioritises the node for a while, after it failed to respond.
+    /// Tries the node last for a while, after it has turned a request away or failed to respond.
     pub(crate) fn avoid(&self) {
-        self.avoided_until_ms.store(self.age_ms() + AVOID_MS, Ordering::Relaxed);
+        self.standing.on_refusal();
     }
 
     pub(crate) fn is_avoided(&self) -> bool {
-        // Most nodes are never avoided, so skip reading the clock.
-        let until = self.avoided_until_ms.load(Ordering::Relaxed);
-        until > 0 && self.age_ms() < until
+        self.is_later_than(Tolerance::Any)
     }
 
-    fn age_ms(&self) -> u64 {
-        u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX)
+    pub(crate) fn is_later_than(&self, tolerance: Tolerance) -> bool {
+        self.standing.exceeds(tolerance)
+    }
+
+    /// Finds out whether a late node has recovered, without risking a caller's request.
+    pub(crate) fn probe(&self, patience: Duration) {
+        match self.session() {
+            Ok(session) => session.probe_late_node(patience),
+            Err(_) => self.avoid(),
+        }
     }
 }

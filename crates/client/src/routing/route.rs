@@ -1,6 +1,7 @@
 //! The order in which nodes are tried for one request. It is independent of the operation and its
 //! outcome.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -8,6 +9,7 @@ use kvorum_wire::v1::RangeRequest;
 use tokio::sync::Notify;
 
 use crate::routing::node::Node;
+use crate::routing::standing::{SharedLatency, Tolerance};
 use crate::routing::table::{Order, Table};
 use crate::transport::dialer::Dialer;
 use crate::transport::identity::ClusterPin;
@@ -29,6 +31,9 @@ pub(crate) struct Routes {
     pub(crate) dialer: Dialer,
     /// Connections to each node.
     connections: usize,
+    /// The response times of single-key reads and writes, over all nodes.
+    pub(crate) reads: SharedLatency,
+    pub(crate) writes: SharedLatency,
 }
 
 /// The routing key of a request.
@@ -43,7 +48,7 @@ pub(crate) enum Target<'a> {
     Anything,
 }
 
-/// Iterates over the candidate nodes for one request, each once.
+/// Iterates over the candidate nodes for one request, each once unless it is deferred.
 pub(crate) struct Candidates<'a> {
     routes: &'a Routes,
     table: Option<Arc<Table>>,
@@ -54,6 +59,9 @@ pub(crate) struct Candidates<'a> {
     first: Option<Arc<Node>>,
     /// The remaining nodes. Computed lazily, because most requests need only one node.
     rest: Option<std::vec::IntoIter<Arc<Node>>>,
+    /// The nodes that the request has left because they were silent. They come again at the end.
+    deferred: VecDeque<Arc<Node>>,
+    is_repeating: bool,
 }
 
 impl Routes {
@@ -78,6 +86,8 @@ impl Routes {
             ended,
             dialer,
             connections: config.connections,
+            reads: SharedLatency::default(),
+            writes: SharedLatency::default(),
         })
     }
 
@@ -106,7 +116,17 @@ impl Routes {
         } else {
             Order::Nearest
         };
-        Candidates { routes: self, table, partition, order, turn, first: None, rest: None }
+        Candidates {
+            routes: self,
+            table,
+            partition,
+            order,
+            turn,
+            first: None,
+            rest: None,
+            deferred: VecDeque::new(),
+            is_repeating: false,
+        }
     }
 
     /// Returns the node with this address, if it is known.
@@ -153,36 +173,79 @@ impl Candidates<'_> {
             all.retain(|node| !Arc::ptr_eq(first, node));
             self.rest = Some(all.into_iter());
         }
-        self.rest.as_mut().and_then(Iterator::next)
+        let fresh = self.rest.as_mut().and_then(Iterator::next);
+        self.is_repeating = fresh.is_none();
+        fresh.or_else(|| self.deferred.pop_front())
+    }
+
+    /// Has a node returned once more after all others, because it may only be slow.
+    pub(crate) fn defer(&mut self, node: Arc<Node>) {
+        self.deferred.push_back(node);
+    }
+
+    /// Whether the node that was returned last is a deferred one.
+    pub(crate) fn is_repeating(&self) -> bool {
+        self.is_repeating
+    }
+
+    /// The node that would have come first, if it was skipped for being late.
+    pub(crate) fn skipped(&self) -> Option<&Arc<Node>> {
+        let first = self.first.as_ref()?;
+        self.alternatives().next().filter(|usual| !Arc::ptr_eq(usual, first))
+    }
+
+    /// Whether a node other than `late` is an alternative, and is not late itself.
+    pub(crate) fn has_prompt_alternative(&self, late: &Arc<Node>) -> bool {
+        let is_prompt = |node: &Arc<Node>| !node.is_later_than(Tolerance::None);
+        self.tolerance() == Tolerance::None
+            && self.alternatives().any(|node| !Arc::ptr_eq(node, late) && is_prompt(node))
     }
 
     /// Whether another node remains.
     pub(crate) fn has_next(&self) -> bool {
         let listed = self.table.as_ref().map_or(0, |table| table.nodes.len());
         match &self.rest {
-            Some(rest) => !rest.as_slice().is_empty(),
+            Some(rest) => !rest.as_slice().is_empty() || !self.deferred.is_empty(),
             None => listed.max(self.routes.endpoints.len()) > 1,
         }
     }
 
-    /// Fast path for the first node of `all`, without building the list.
-    fn preferred(&self) -> Option<Arc<Node>> {
-        let endpoints = &self.routes.endpoints;
-        let node = match (&self.table, self.partition) {
-            (Some(table), Some(partition)) => {
-                &table.replicas(partition, self.order).next().filter(|it| it.up)?.node
-            }
-            _ => &endpoints[self.turn % endpoints.len()],
-        };
-        (!node.is_avoided()).then(|| Arc::clone(node))
+    fn tolerance(&self) -> Tolerance {
+        match (self.routes.route, self.order) {
+            (Route::InOrder, _) => Tolerance::Any,
+            (_, Order::Leader) => Tolerance::Brief,
+            (_, Order::Nearest) => Tolerance::None,
+        }
     }
 
-    /// Lists every candidate once: live replicas, some other nodes, the endpoints, then replicas
-    /// that are down. Recently unresponsive nodes come last.
-    fn all(&self) -> Vec<Arc<Node>> {
+    /// The nodes among which lateness chooses, in their usual order. They are all in the same data
+    /// centre, because `local_quorum` would mean other replicas elsewhere.
+    fn alternatives(&self) -> impl Iterator<Item = &Arc<Node>> {
+        let routed = self.table.as_deref().zip(self.partition);
+        let replicas = routed.into_iter().flat_map(|(table, partition)| {
+            let mut up = table.replicas(partition, self.order).filter(|it| it.up).peekable();
+            let is_local = up.peek().is_some_and(|first| first.local);
+            up.filter(move |it| it.local == is_local).map(|it| &it.node)
+        });
+        replicas.chain(self.endpoints_in_turn().take_while(move |_| routed.is_none()))
+    }
+
+    fn endpoints_in_turn(&self) -> impl Iterator<Item = &Arc<Node>> {
         let endpoints = &self.routes.endpoints;
-        let in_turn = (0..endpoints.len()).map(|i| &endpoints[(self.turn + i) % endpoints.len()]);
-        let mut nodes: Vec<&Arc<Node>> = Vec::new();
+        (0..endpoints.len()).map(|offset| &endpoints[(self.turn + offset) % endpoints.len()])
+    }
+
+    /// Fast path for the first node of `all`, without building the list.
+    fn preferred(&self) -> Option<Arc<Node>> {
+        self.alternatives().find(|node| !node.is_later_than(self.tolerance())).cloned()
+    }
+
+    /// Lists every candidate once: prompt alternatives, other live replicas, some other nodes, the
+    /// endpoints, then replicas that are down. Nodes that serve nothing come last.
+    fn all(&self) -> Vec<Arc<Node>> {
+        let in_turn = self.endpoints_in_turn();
+        let prompt = self.alternatives().filter(|node| !node.is_later_than(self.tolerance()));
+        let mut nodes: Vec<&Arc<Node>> = prompt.collect();
         if let (Some(table), Some(partition)) = (&self.table, self.partition) {
             let (up, down): (Vec<_>, Vec<_>) =
                 table.replicas(partition, self.order).partition(|it| it.up);
@@ -208,7 +271,7 @@ impl Candidates<'_> {
                 once.push(Arc::clone(node));
             }
         }
-        once.sort_by_key(|node| node.is_avoided());
+        once.sort_by_cached_key(|node| node.is_avoided());
         once
     }
 }

@@ -30,7 +30,8 @@ pub(crate) struct Table {
 pub(crate) struct Listed {
     pub(crate) node: Arc<Node>,
     pub(crate) up: bool,
-    local: bool,
+    /// Whether it is in the client's data centre, or the client names none.
+    pub(crate) local: bool,
 }
 
 /// Which of the live replicas comes first.

@@ -23,9 +23,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_core::Stream;
 use kvorum_wire::MAX_REQUEST_BYTES;
+use kvorum_wire::v1::error::Kind;
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
-use kvorum_wire::v1::{Anchor, Request, SessionRequest, SessionResponse};
+use kvorum_wire::v1::{Anchor, Request, Response, SessionRequest, SessionResponse};
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
@@ -35,9 +36,10 @@ pub(crate) use connection::Transport;
 use connection::{Connection, Handshake};
 pub(crate) use failure::{Failure, Lost, wrong_port};
 use outbox::Outbox;
-pub(crate) use probe::OnStall;
 use probe::Probe;
+pub(crate) use probe::{OnStall, Watch};
 
+use crate::routing::standing::Standing;
 use crate::transport::dialer::Dialer;
 
 /// Timeout for a node to accept a session, including name lookup and connecting. It is long enough
@@ -63,6 +65,8 @@ struct Shared {
     /// A copy of `state.handshake.is_provisional` that is read without the lock.
     provisional: AtomicBool,
     progress: watch::Sender<Progress>,
+    /// Shared with the node's other sessions.
+    standing: Arc<Standing>,
 }
 
 #[derive(Debug, Default)]
@@ -91,7 +95,12 @@ enum Progress {
 impl Session {
     /// Starts connecting; requests may be queued immediately. `ended` is notified when the session
     /// ends.
-    pub(crate) fn open(transport: Transport, dialer: Dialer, ended: Arc<Notify>) -> Session {
+    pub(crate) fn open(
+        transport: Transport,
+        dialer: Dialer,
+        standing: Arc<Standing>,
+        ended: Arc<Notify>,
+    ) -> Session {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             capacity: Notify::new(),
@@ -99,6 +108,7 @@ impl Session {
             open: AtomicBool::new(false),
             provisional: AtomicBool::new(false),
             progress: watch::Sender::new(Progress::Connecting),
+            standing,
         });
         let task = {
             let shared = Arc::clone(&shared);
@@ -120,13 +130,13 @@ impl Session {
         started: Instant,
         accepted_by: Option<Instant>,
         deadline: Instant,
-        on_stall: OnStall,
+        watch: Watch<'_>,
     ) -> Result<Answer, Lost> {
         let bytes = outbox::weight(&operation);
         if bytes > MAX_REQUEST_BYTES {
             return Err(Lost::TooLong(bytes));
         }
-        if on_stall != OnStall::Wait && self.shared.is_stalled(started) {
+        if watch.on_stall != OnStall::Wait && self.shared.is_stalled(started) {
             return Err(Lost::Unsent(Failure::Stalled));
         }
         let mut call = match self.shared.push(operation, started)? {
@@ -147,9 +157,11 @@ impl Session {
             return Err(Lost::Unsent(Failure::Unaccepted));
         }
         let mut now = started;
+        let mut is_overdue = false;
         loop {
-            let is_watched = on_stall != OnStall::Wait;
-            let until = if is_watched { deadline.min(now + probe::INTERVAL) } else { deadline };
+            let pause = watch.pause(now - started);
+            let is_watched = watch.on_stall != OnStall::Wait;
+            let until = if is_watched { deadline.min(now + pause) } else { deadline };
             if let Ok(result) = timeout_at(until, &mut call).await {
                 return result;
             }
@@ -158,15 +170,39 @@ impl Session {
                 return Err(if call.cancel() { Lost::TimedOut } else { unsent() });
             }
             now = Instant::now();
-            self.shared.probe(now);
-            if self.shared.is_stalled(now) {
+            // If the timer is late, this process was paused, and the response may only be unread.
+            let patience = watch.patience.filter(|patience| now <= until + *patience / 2);
+            if let Some(patience) = patience
+                && now >= started + patience
+                && !core::mem::replace(&mut is_overdue, true)
+            {
+                self.shared.standing.on_overdue(started, patience);
+            }
+            let silent_since = self.shared.probe(now, pause);
+            let is_silent = silent_since.zip(patience).is_some_and(|(at, limit)| now >= at + limit);
+            if self.shared.is_stalled(now) || is_silent && (watch.has_alternative)() {
                 if call.withdraw() {
                     return Err(Lost::Unsent(Failure::Stalled));
                 }
-                if on_stall == OnStall::Leave {
+                if watch.on_stall == OnStall::Leave {
                     return Err(Lost::Broken(Failure::Stalled));
                 }
             }
+        }
+    }
+
+    /// Whether the node has left a probe unanswered for so long that it has probably stopped.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.shared.is_stalled(Instant::now())
+    }
+
+    /// Probes a node that requests avoid. It stays late while the probes are overdue or rejected.
+    pub(crate) fn probe_late_node(&self, patience: Duration) {
+        let now = Instant::now();
+        if let Some(sent) = self.shared.probe(now, probe::INTERVAL)
+            && now >= sent + patience
+        {
+            self.shared.standing.on_overdue(sent, patience);
         }
     }
 
@@ -280,6 +316,15 @@ impl Shared {
     }
 
     fn receive(&self, message: SessionResponse, wakers: &mut Vec<Waker>) {
+        let is_refusal = |response: &Response| {
+            matches!(&response.result, Some(Answer::Error(error))
+                if response.id == probe::ID && error.kind() == Kind::Rejected)
+        };
+        if message.responses.iter().any(is_refusal) {
+            self.standing.on_refusal();
+        } else {
+            self.standing.on_answer();
+        }
         {
             let mut state = self.lock();
             state.probe.hear();
@@ -334,13 +379,16 @@ impl Shared {
         Ok(Ok(Call { shared: self, id: Some(id) }))
     }
 
-    /// Sends a probe, if one is due.
-    fn probe(&self, now: Instant) {
-        let sender = {
+    /// Sends a probe, unless one is unanswered or younger than `interval`. Returns since when the
+    /// node has been silent despite a probe.
+    fn probe(&self, now: Instant, interval: Duration) -> Option<Instant> {
+        let (sender, silent_since) = {
             let mut state = self.lock();
-            if state.open && state.probe.start(now) { state.sender.take() } else { None }
+            let is_due = state.open && state.probe.start(now, interval);
+            (state.sender.take_if(|_| is_due), state.probe.unanswered_since())
         };
         sender.into_iter().for_each(Waker::wake);
+        silent_since
     }
 
     fn is_stalled(&self, now: Instant) -> bool {

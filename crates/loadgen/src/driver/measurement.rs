@@ -1,10 +1,11 @@
 //! Drives one run through warm-up, measurement and shutdown, and reports progress on each tick.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::driver::RunOptions;
 use crate::driver::chaos::Chaos;
@@ -27,6 +28,8 @@ use crate::target::Backend;
 
 /// The length of an interval, and the refresh period of the status line.
 const TICK: Duration = Duration::from_secs(1);
+/// How long after the end of an open loop the operations that were due may still start.
+const BACKLOG_GRACE: Duration = Duration::from_secs(1);
 
 /// The state of one run.
 pub(crate) struct Measurement {
@@ -70,6 +73,7 @@ impl Measurement {
             cpu: Duration::ZERO,
             stragglers: 0,
             outage: Period { from: begin, length: Duration::ZERO },
+            backlog: 0,
             not_begun: 0,
             changes: Vec::new(),
             repeats,
@@ -119,12 +123,13 @@ impl Measurement {
                 () = signals.next() => true,
             };
         }
-        self.end();
+        let backlog = self.end();
         self.progress.status("waiting for the last operations");
         tokio::select! {
-            () = all_ended(&mut clients) => {}
+            () = finish_backlog(&self.job, &mut clients) => {}
             () = signals.next() => clients.shutdown().await,
         }
+        self.measured.not_begun = self.job.fail_unstarted(backlog.end);
         // Log the operations that completed after the run, without extending its duration.
         self.job.run_state.recorded(|late| self.log(late, self.measured.time, Duration::ZERO));
         let in_time = self.total.ops();
@@ -181,17 +186,19 @@ impl Measurement {
         }
     }
 
-    /// Stops new operations from starting.
-    fn end(&mut self) {
-        self.job.run_state.stop();
-        if let Some(pacer) = &self.job.pacer {
-            let due = pacer.schedule.due(Instant::now());
-            let begun = pacer.close();
-            // A run with an operation limit has no backlog once it reaches the limit.
-            self.measured.not_begun =
-                if self.options.ops.is_some() { 0 } else { due.saturating_sub(begun) };
-        }
+    /// Ends the measured period. Returns the numbers of the operations that are due, and have not
+    /// started. A closed loop has none, and neither has a run that has reached its operation limit.
+    fn end(&mut self) -> Range<u64> {
+        let backlog = match &self.job.pacer {
+            Some(pacer) if !self.job.run_state.is_stopped() => pacer.end_at(Instant::now()),
+            _ => {
+                self.job.run_state.stop();
+                0..0
+            }
+        };
+        self.measured.backlog = backlog.end.saturating_sub(backlog.start);
         self.end_interval();
+        backlog
     }
 
     /// Adds the current interval to the totals, and updates the status line.
@@ -268,6 +275,17 @@ async fn length(duration: Option<Duration>, clients: &mut JoinSet<()>) {
     match duration {
         Some(duration) => sleep(duration).await,
         None => all_ended(clients).await,
+    }
+}
+
+/// Waits for the clients, which may start the backlog of an open loop for a short time.
+async fn finish_backlog(job: &Job, clients: &mut JoinSet<()>) {
+    if timeout(BACKLOG_GRACE, all_ended(clients)).await.is_err() {
+        job.run_state.stop();
+        if let Some(pacer) = &job.pacer {
+            pacer.close();
+        }
+        all_ended(clients).await;
     }
 }
 

@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::Instant;
@@ -31,7 +32,14 @@ pub(crate) struct Pacer {
 struct State {
     taken: u64,
     idle: VecDeque<Waker>,
-    closed: bool,
+    /// The number of the first operation that is not part of the run, once that is known.
+    end: Option<u64>,
+}
+
+impl State {
+    fn is_closed(&self) -> bool {
+        self.end.is_some_and(|end| self.taken >= end)
+    }
 }
 
 impl Pacer {
@@ -49,7 +57,7 @@ impl Pacer {
     pub(crate) async fn next(&self) -> Option<Instant> {
         poll_fn(|context| {
             let mut state = self.lock();
-            if state.closed {
+            if state.is_closed() {
                 return Poll::Ready(None);
             }
             let intended = self.schedule.intended(state.taken);
@@ -71,7 +79,7 @@ impl Pacer {
         loop {
             let (intended, has_waiters) = {
                 let state = self.lock();
-                if state.closed {
+                if state.is_closed() {
                     return Ok(());
                 }
                 (self.schedule.intended(state.taken), !state.idle.is_empty())
@@ -94,11 +102,21 @@ impl Pacer {
         state.taken = state.taken.max(self.schedule.due(now));
     }
 
-    /// Stops handing out operations. Returns the index of the next one.
+    /// Hands out only the backlog from now on. Returns the numbers of its operations.
+    pub(crate) fn end_at(&self, now: Instant) -> Range<u64> {
+        let due = self.schedule.due(now);
+        self.end_before(due)..due
+    }
+
+    /// Stops handing out operations. Returns the number of the next one.
     pub(crate) fn close(&self) -> u64 {
+        self.end_before(0)
+    }
+
+    fn end_before(&self, end: u64) -> u64 {
         let (idle, taken) = {
             let mut state = self.lock();
-            state.closed = true;
+            state.end = Some(end);
             (std::mem::take(&mut state.idle), state.taken)
         };
         idle.into_iter().for_each(Waker::wake);
@@ -191,6 +209,17 @@ mod tests {
         let now = Instant::now();
         pacer.drop_backlog(now);
         assert!(pacer.next().await.is_some_and(|intended| intended > now));
+    }
+
+    #[tokio::test]
+    async fn the_backlog_at_the_end_is_still_handed_out() {
+        let first = Instant::now() - Duration::from_secs(1);
+        let pacer = Pacer::new(Schedule::new(first, RATE)).unwrap();
+        assert_eq!(pacer.end_at(first + Duration::from_millis(1)), 0..3);
+        for number in 0..3 {
+            assert_eq!(pacer.next().await, Some(pacer.schedule.intended(number)));
+        }
+        assert_eq!(pacer.next().await, None);
     }
 
     #[tokio::test]

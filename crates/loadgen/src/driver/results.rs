@@ -53,7 +53,9 @@ pub(crate) struct Measured {
     pub(crate) cpu: Duration,
     pub(crate) stragglers: u64,
     pub(crate) outage: Period,
-    /// Open loop only: operations that were due but never started.
+    /// Open loop only: the operations that were due and had not started at the end, and those of
+    /// them that never did.
+    pub(crate) backlog: u64,
     pub(crate) not_begun: u64,
     pub(crate) changes: Vec<Change>,
     /// The runs before this one.
@@ -63,13 +65,13 @@ pub(crate) struct Measured {
 impl Report {
     pub(crate) fn new(options: &RunOptions, recorder: &Recorder, measured: &Measured) -> Report {
         let (ops, errors) = (recorder.ops(), recorder.errors());
-        let Measured { time, cpu, stragglers, not_begun, .. } = *measured;
+        let Measured { time, cpu, stragglers, backlog, not_begun, .. } = *measured;
         let since_start =
             |at: Instant| rounded(at.saturating_duration_since(measured.begin).as_secs_f64(), 3);
         let open_loop = options.rate.map(Rate::mean).map(|rate| {
             // Round down: in a short or slow run, a fraction of an operation exceeds the 1%.
             let required = (0.99 * rate as f64 * time.as_secs_f64()) as u64;
-            let kept_up = ops >= required.max(1) && not_begun <= ops / 100;
+            let kept_up = ops >= required.max(1) && backlog <= ops / 100;
             OpenLoop { rate, not_begun, kept_up }
         });
         let percentiles = |latencies: &crate::stats::latencies::Latencies| {

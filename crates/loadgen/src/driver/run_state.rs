@@ -54,6 +54,10 @@ impl RunState {
         self.lock().stopped = true;
     }
 
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.lock().stopped
+    }
+
     /// Admits an operation scheduled for `start`. Returns `None` if the run has stopped.
     pub(crate) fn begin(&self, start: Instant) -> Option<Permit> {
         let mut state = self.lock();

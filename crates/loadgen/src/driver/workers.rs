@@ -41,6 +41,28 @@ pub(crate) struct Job {
     pub(crate) watchers: Option<Arc<Watchers>>,
 }
 
+impl Job {
+    /// Records as failed the scheduled operations before number `end` that no client has taken, and
+    /// returns their count. Without them, a stall at the end of a run would hardly show.
+    pub(crate) fn fail_unstarted(&self, end: u64) -> u64 {
+        // A backlog can have billions of operations, so neighbours are recorded together.
+        const MOST_GROUPS: u64 = 10_000;
+        let Some(pacer) = &self.pacer else { return 0 };
+        let (first, now) = (pacer.close(), Instant::now());
+        let unstarted = end.saturating_sub(first);
+        let group = unstarted.div_ceil(MOST_GROUPS).max(1);
+        let mut random = Random::new(first, 0);
+        self.run_state.recorded(|recorder| {
+            for number in (first..end).step_by(group as usize) {
+                let waited = now.saturating_duration_since(pacer.schedule.intended(number));
+                let operation = self.workload.draw(&mut random);
+                recorder.never_started(operation, group.min(end - number), waited);
+            }
+        });
+        unstarted
+    }
+}
+
 /// Runs one client until the run ends.
 pub(crate) async fn work(caller: Caller, mut random: Random) {
     let job = &caller.job;

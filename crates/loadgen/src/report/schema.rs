@@ -125,6 +125,7 @@ pub(crate) struct OpenLoop {
     /// The target rate, in operations per second.
     pub(crate) rate: u64,
     /// Operations that were due before the end but never started, because all clients were busy.
+    /// They also count as errors.
     pub(crate) not_begun: u64,
     /// Whether the achieved rate was within about 1% of the target.
     pub(crate) kept_up: bool,

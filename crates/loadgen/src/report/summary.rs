@@ -169,8 +169,8 @@ fn missed_rate_note(report: &Report) -> Option<String> {
         put(
             &mut note,
             format_args!(
-                "; {waited} were due but never started, and are not in the latencies (all {} \
-                 clients were busy; more may help)",
+                "; {waited} were due but never started, and count as failed (all {} clients \
+                 were busy; more may help)",
                 report.clients
             ),
         );

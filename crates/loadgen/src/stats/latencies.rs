@@ -64,7 +64,11 @@ impl Latencies {
     }
 
     pub(crate) fn fail(&mut self) {
-        self.failed += 1;
+        self.fail_many(1);
+    }
+
+    pub(crate) fn fail_many(&mut self, count: u64) {
+        self.failed += count;
     }
 
     pub(crate) fn add(&mut self, other: &Latencies) {

@@ -108,6 +108,12 @@ impl Recorder {
         }
     }
 
+    /// Records as failed `count` operations that have `waited` for a client until the end.
+    pub(crate) fn never_started(&mut self, operation: Operation, count: u64, waited: Duration) {
+        self.kinds[operation as usize].fail_many(count);
+        self.failures.record_logged(u64::try_from(waited.as_nanos()).unwrap_or(u64::MAX), count);
+    }
+
     fn count_failure(&mut self, operation: Operation, start: Instant, end: Instant) {
         self.kinds[operation as usize].fail();
         self.failures.record(end.saturating_duration_since(start));

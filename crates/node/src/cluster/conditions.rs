@@ -4,6 +4,8 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kvorum_quorum::Latency;
+
 use crate::{MAX_DRIFT, NodeId, Now};
 
 /// The longest round trip that timeouts allow for.
@@ -18,6 +20,11 @@ pub(crate) struct Conditions {
     pub(crate) clocks_at_zero_ms: Option<BTreeMap<NodeId, i64>>,
     /// The members whose disks are stalled, which may include this node.
     pub(crate) stalled_disks: BTreeSet<NodeId>,
+    /// Those that have announced a planned stop.
+    pub(crate) stopping: BTreeSet<NodeId>,
+    /// How long each has usually kept work waiting, for its disk or for a CPU. Prompt members have
+    /// no entry.
+    pub(crate) delays: BTreeMap<NodeId, Duration>,
     /// Those whose disks are almost full.
     pub(crate) full_disks: BTreeSet<NodeId>,
     /// The labels of each member, by name.
@@ -28,6 +35,12 @@ impl Conditions {
     /// The round trip to a peer: at most one second, and zero on a LAN or if it is unknown.
     pub(crate) fn round_trip(&self, peer: NodeId) -> Duration {
         self.round_trips.get(&peer).copied().unwrap_or_default()
+    }
+
+    /// Whether a member's usual delay would be overdue at the speed of another.
+    pub(crate) fn is_much_slower(&self, member: NodeId, other: NodeId) -> bool {
+        let delay = |node| self.delays.get(&node).copied().unwrap_or_default();
+        delay(member) > Latency::new(delay(other)).patience(Duration::ZERO)
     }
 
     /// The time on a peer's wall clock, if this process has ever heard from it.

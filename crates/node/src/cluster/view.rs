@@ -265,6 +265,18 @@ impl View {
         self.conditions.stalled_disks.contains(&member)
     }
 
+    /// Whether a member has announced a planned stop. That lasts until it has started again.
+    #[must_use]
+    pub fn is_stopping(&self, member: NodeId) -> bool {
+        self.conditions.stopping.contains(&member)
+    }
+
+    /// Whether requests avoid a member because it is stopping, or its disk is stalled.
+    #[must_use]
+    pub fn is_impaired(&self, member: NodeId) -> bool {
+        self.is_disk_stalled(member) || self.is_stopping(member)
+    }
+
     /// Whether a member's disk is almost full.
     #[must_use]
     pub fn is_disk_full(&self, member: NodeId) -> bool {

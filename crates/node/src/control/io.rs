@@ -193,6 +193,9 @@ pub enum ControlInput {
     /// The name and text of a label that this node has in every member's view, until it restarts.
     /// A text above 512 bytes is ignored.
     Label(&'static str, String),
+    /// This process is about to end. The members send it no further requests that others can serve,
+    /// and it hands over what it leads.
+    Stopping,
     /// This node has a certificate for clients, and these are the addresses of its active anonymous
     /// or unencrypted clients. TLS can be required only once all members have announced that, and
     /// without force only while they name no client.

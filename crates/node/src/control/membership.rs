@@ -4,6 +4,7 @@
 pub(super) mod client_tls;
 pub(super) mod clock;
 mod conversion;
+pub(super) mod delay;
 pub(super) mod disk;
 pub(super) mod events;
 pub(super) mod gc;

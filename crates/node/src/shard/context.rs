@@ -75,6 +75,8 @@ pub(crate) struct Mutants {
     pub(crate) repair: Option<RepairMutant>,
     pub(crate) placement: Option<PlacementMutant>,
     pub(crate) journal: Option<kvorum_journal::Config>,
+    /// No response is ever overdue.
+    pub(crate) awaits_late_nodes: bool,
 }
 
 impl Mutants {
@@ -85,6 +87,7 @@ impl Mutants {
         repair: None,
         placement: None,
         journal: None,
+        awaits_late_nodes: false,
     };
 }
 
@@ -158,7 +161,7 @@ impl Context {
             clock: Clock::new(config.actor, config.max_drift_ms, config.seed),
             random: config.seed,
             batches: Batches::new(config.seed),
-            peers: Peers::new(config.hedge_after),
+            peers: Peers::default(),
             config,
             view,
             newer_set_reported_at: Duration::ZERO,

@@ -121,7 +121,7 @@ pub(crate) fn start_request(
         env.state.started_writes.recognise(attempt, actor, env.cx.now().elapsed);
     }
     let view = Arc::clone(env.cx.view());
-    let preference = Preference::new(view, partition, spread, |node| env.cx.peers().slowness(node));
+    let preference = Preference::new(view, partition, spread, |node| env.cx.is_late(node));
     if runs_anywhere(&request.operation) || preference.contains_me() && env.cx.owns(partition) {
         coordinate(env, Coordinated { origin, preference, request, deadline })
     } else {

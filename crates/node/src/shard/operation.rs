@@ -92,6 +92,11 @@ pub(crate) trait InFlight<L: Layer>:
         false
     }
 
+    /// Whether another node waits for it to respond to a client's write.
+    fn is_forwarded_write(&self) -> bool {
+        false
+    }
+
     /// Whether a request to `node` is outstanding.
     fn waits_for(&self, _node: NodeId) -> bool {
         false

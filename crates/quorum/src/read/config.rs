@@ -25,7 +25,7 @@ pub struct ReadConfig {
 /// Scale", 2013). Both delays are measured from the start of the read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Hedge {
-    /// The p95 response time of the contacted replicas, from [`Latency::p95`](crate::Latency::p95).
+    /// When a response is overdue, from [`Latency::patience`](crate::Latency::patience).
     /// After it, the read hedges once, if the [`HedgeBudget`](crate::HedgeBudget) allows.
     pub early: Duration,
     /// The delay after which a missing response counts as a failure. The read then hedges

@@ -77,10 +77,8 @@ pub(super) fn members(view: &View, disconnected: &BTreeSet<Address>) -> BTreeMap
         let state = view.label(id, STATE).unwrap_or("");
         let is_connected = id == view.me || !disconnected.contains(&member.peer);
         let health = match member.state {
-            _ if state == STOPPING => Health::Down,
-            State::Up if is_connected && state.is_empty() && !view.is_disk_stalled(id) => {
-                Health::Ready
-            }
+            _ if state == STOPPING || view.is_stopping(id) && !is_connected => Health::Down,
+            State::Up if is_connected && state.is_empty() && !view.is_impaired(id) => Health::Ready,
             State::Up => Health::Suspect,
             State::Suspect if is_connected => Health::Suspect,
             _ => Health::Down,

@@ -7,6 +7,7 @@ mod changes;
 mod compact;
 mod conversion;
 mod databases;
+mod health;
 mod history;
 mod inspect;
 mod layout;
@@ -27,9 +28,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kvorum_frontend::{Failure, PortStatus, Refusal, Right, Service};
-use kvorum_node::control::{
-    ChangeError, ChangeErrorKind, ClusterStatus, ConversionStatus, Health, Status,
-};
+use kvorum_node::control::{ChangeError, ChangeErrorKind, ClusterStatus, ConversionStatus, Status};
 use kvorum_node::{FailureKind, HintQueue, Keyspace, Layout, Placement, RequestError, View};
 use kvorum_ring::PartitionId;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -222,15 +221,6 @@ impl Admin {
 
     pub(crate) async fn status(&self) -> Result<StatusReport, AdminError> {
         self.authorize(Action::new("status", Right::Monitor))?.status().await
-    }
-
-    pub(crate) async fn health(&self) -> Result<Health, AdminError> {
-        let node = self.authorize(Action::new("health", Right::Monitor))?;
-        let mut health = node.ask(ControlEvent::Health).await?;
-        health.warnings.extend(held_up::warnings(&node.view()));
-        health.warnings.extend(long_locks::warnings(&node.view()));
-        health.warnings.extend(super::ranges::warnings(&node.view()));
-        Ok(health)
     }
 
     /// Returns the state that the voters have agreed on.

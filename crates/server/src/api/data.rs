@@ -197,6 +197,11 @@ impl<'a> Turn<'a> {
         self.shard.reserve(self.session, id, kind, bytes, counted, at)
     }
 
+    /// Whether the node serves data.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.shard.is_ready()
+    }
+
     /// Like [`Counted::in_keyspace`], within a turn.
     pub(crate) fn counted_in(&self, keyspace: &str) -> Counted {
         Counted::In(self.shard.keyspace_id(keyspace))

@@ -45,6 +45,7 @@ pub(crate) enum Topic {
     Disk {
         keyspace: Option<String>,
     },
+    Contacts,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -63,6 +64,7 @@ pub(crate) enum Content {
     BigKeys(Vec<BigKey>),
     Clients(ClientsReport),
     Disk(DiskReport),
+    Contacts(super::ContactsReport),
 }
 
 impl Content {
@@ -72,6 +74,10 @@ impl Content {
 
     pub(crate) fn into_clients(self) -> Option<ClientsReport> {
         if let Self::Clients(clients) = self { Some(clients) } else { None }
+    }
+
+    pub(crate) fn into_contacts(self) -> Option<super::ContactsReport> {
+        if let Self::Contacts(contacts) = self { Some(contacts) } else { None }
     }
 
     pub(crate) fn into_disk(self) -> Option<DiskReport> {

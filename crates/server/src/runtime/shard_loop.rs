@@ -178,6 +178,15 @@ pub(crate) fn uninstall() {
 }
 
 impl ShardLoop {
+    pub(crate) fn is_ready(&self) -> bool {
+        let view = self.shard.view();
+        view.layout.is_some() && view.fitness().bar.is_none()
+    }
+
+    pub(crate) fn has_forwarded_writes(&mut self) -> bool {
+        self.shard.has_forwarded_writes()
+    }
+
     pub(crate) fn is_draining(&self) -> bool {
         self.draining
     }

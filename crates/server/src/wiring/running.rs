@@ -9,11 +9,12 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::api::AuditLog;
+use crate::api::admin::NodeHandle;
 use crate::config::Config;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::monitor::Monitor;
-use crate::runtime::readiness;
+use crate::runtime::{planned_stop, readiness};
 use crate::storage::data_dir::{DataDir, Run};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::store_failure::{ReopenBackoff, StoreFailure};
@@ -46,6 +47,7 @@ pub(crate) enum Ended {
 
 pub(crate) struct Running {
     serving: Serving,
+    node: Arc<NodeHandle>,
     data_dir: Arc<DataDir>,
     saves: Run,
     store: Store,
@@ -78,6 +80,7 @@ impl Running {
         tasks.extend(background::start(&parts, &services));
         let sources = services::metric_sources(&parts, &services);
         let monitor = services::start_monitor(&parts, queries, sources.clone())?;
+        let node = Arc::clone(&services.node);
         let listener =
             services::start_listener(&parts, ports, ports_opened, &threads, services, sources)?;
         let config = &settings;
@@ -90,6 +93,7 @@ impl Running {
         };
         Ok(Self {
             serving: Serving::new(ready, &lasting.ports),
+            node,
             data_dir: Arc::clone(&lasting.data_dir),
             saves: parts.saves,
             store: parts.store,
@@ -153,9 +157,14 @@ impl Running {
         ends.await
     }
 
-    /// Shuts down gracefully: finishes in-flight requests and closes the store.
+    /// Shuts down gracefully: announces that, finishes in-flight requests and closes the store.
     pub(crate) async fn stop(self, ended: Ended) -> Result<(), ServerError> {
         tracing::info!("stopping: finishing in-flight requests");
+        if matches!(ended, Ended::Stopped | Ended::Corrupt) {
+            planned_stop::announce(self.serving.ready.id, &self.node.control, &self.node.monitor)
+                .await;
+        }
+        drop(self.node);
         let _ = self.stopping.send(true);
         self.listener.stop_accepting();
         self.monitor.stop().await;

@@ -144,6 +144,9 @@ async fn run_services(index: ShardIndex, services: Services, connections: Connec
         for task in client_tasks {
             let _ = task.await;
         }
+        while shard_loop::with(ShardLoop::has_forwarded_writes) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
     };
     let until = tokio::time::Instant::now() + DRAIN_TIMEOUT;
     if tokio::time::timeout_at(until, drained).await.is_err() {

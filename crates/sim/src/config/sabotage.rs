@@ -90,6 +90,8 @@ pub enum Sabotage {
     BackfillOverwrites,
     /// After a crash, the changes since the savepoint are not found.
     ReplaySkipped,
+    /// Coordinators never find a response overdue, and so never leave a late node.
+    LateNodesAwaited,
 }
 
 impl Sabotage {

@@ -71,12 +71,19 @@ pub enum Scenario {
     DefaultsInTwoCentres,
     /// All replicas return without their data. Seconds later, one of them gets its old disk back.
     LostPartitions,
+    /// One of five nodes is paused again and again, or has a very slow disk. Reads through the
+    /// others must succeed within a bound.
+    SickNode,
 }
 
 impl Scenario {
     /// The node whose clock jumps, and the jump in milliseconds. It is so large that a wrongly
     /// issued version would still win over the final writes of the run.
     pub(crate) const RUNAWAY: (usize, i64) = (1, 100_000);
+
+    /// The longest time that a read may take beside a sick node. The simulated network and disks
+    /// delay single messages and loads by up to 80 ms even when they are healthy.
+    pub(crate) const READ_BOUND: Duration = Duration::from_millis(400);
 
     /// The name on the command line.
     pub(crate) fn name(self) -> String {
@@ -91,14 +98,16 @@ impl Scenario {
     /// Whether a strong keyspace keeps its guarantee in the scenario, and is concerned by it.
     #[must_use]
     pub fn suits_strong_keyspaces(self) -> bool {
-        !matches!(self, Self::Blackout | Self::LostPartitions) && !self.uses_defaults()
+        !matches!(self, Self::Blackout | Self::LostPartitions | Self::SickNode)
+            && !self.uses_defaults()
     }
 
-    /// The number of nodes, counted from the end, that crash. Clients avoid them, because a
-    /// coordinator that crashes mid-write stores no hint.
+    /// The number of nodes, counted from the end, that crash or are sick. Clients avoid them,
+    /// because a coordinator that crashes mid-write stores no hint.
     pub(crate) fn victims(self, nodes: usize) -> usize {
         match self {
             Self::HintedHandoff | Self::InterruptedHandoff => nodes / 2,
+            Self::SickNode => 1,
             _ => 0,
         }
     }
@@ -161,6 +170,14 @@ impl Scenario {
                     faults.push((5 * SECOND / 2, SECOND / 4, Fault::LostDisk(host)));
                 }
                 faults
+            }
+            Self::SickNode if config.seed % 4 == 3 => {
+                vec![(SECOND, left, Fault::SlowDisk(config.nodes - 1))]
+            }
+            Self::SickNode => {
+                let pause = Fault::Pause(HostSet::single(config.nodes - 1));
+                let turns = 1..ticks.as_secs() as u32;
+                turns.step_by(2).map(|turn| (turn * SECOND, 9 * SECOND / 10, pause)).collect()
             }
             Self::Blackout => {
                 vec![(3 * SECOND, SECOND / 2, Fault::Crash(HostSet::first(config.nodes)))]
@@ -329,6 +346,14 @@ impl SimConfig {
                 let mix = Mix { get: 40, put: 60, ..Mix::ORDINARY };
                 let limits = Limits::default();
                 Self { faults, mix, limits, ticks: 12_000, syncs_late: false, ..config }
+            }
+            Scenario::SickNode => {
+                let config = Self { centres: 1, ..alone }.with_replication(3, 5);
+                let config = config.with_levels(Levels::QUORUM);
+                let config = config.with_consistency(Consistency::Strict);
+                let mix = Mix { get: 70, put: 30, scan: 0, ..Mix::ORDINARY };
+                let limits = Limits::default();
+                Self { mix, limits, keys: 60, ticks: 10_000, slow_disks: false, ..config }
             }
             Scenario::LostDisk => {
                 let nodes = if self.nodes == 5 { 5 } else { 3 };

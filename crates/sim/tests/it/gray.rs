@@ -3,9 +3,11 @@
 
 use kvorum_node::Situation;
 use kvorum_node::strong::StrongMutant;
-use kvorum_sim::{Outcome, SimConfig, StrongScenario};
+use kvorum_sim::{Outcome, Sabotage, Scenario, SimConfig, StrongScenario};
 
-use crate::common::{assert_exposed, assert_situation, clean_outcome};
+use crate::common::{
+    assert_detected, assert_exposed, assert_situation, clean_outcome, clean_runs, inject,
+};
 
 /// The number of seeds that a search tries, so that it survives a change of their paths.
 const SEEDS: u64 = 200;
@@ -84,4 +86,17 @@ fn a_cluster_switches_to_the_newest_protocol_under_faults() {
     };
     assert!((0..5).map(|seed| switches(15, standard(seed))).sum::<u64>() > 0);
     assert!((0..5).map(|seed| switches(15, standard(seed).with_strong())).sum::<u64>() > 0);
+}
+
+#[test]
+fn reads_through_the_other_nodes_are_prompt_beside_a_sick_one() {
+    let total = clean_runs(0..8, Scenario::SickNode);
+    assert!(total.pauses > 20 && total.reads > 2000, "{total}");
+}
+
+#[test]
+fn coordinators_that_wait_for_a_late_node_are_detected() {
+    assert_detected(4, &["promptness"], |config| {
+        inject(Sabotage::LateNodesAwaited)(config.with_scenario(Scenario::SickNode))
+    });
 }

@@ -15,6 +15,7 @@ fn shared() -> Arc<Shared> {
         open: AtomicBool::new(false),
         provisional: AtomicBool::new(false),
         progress: watch::Sender::new(Progress::Connecting),
+        standing: Arc::new(Standing::new()),
     })
 }
 
@@ -112,7 +113,8 @@ async fn a_pause_before_a_request_is_queued_counts_against_its_timeout() {
     session.shared.accepted(Handshake::default());
     let started = Instant::now() - Duration::from_secs(2);
     let put = Operation::Put(PutRequest { timeout_ms: 1_000, ..Default::default() });
-    let call = session.call(put, started, None, started + Duration::from_secs(3600), OnStall::Wait);
+    let watch = Watch { on_stall: OnStall::Wait, patience: None, has_alternative: &|| false };
+    let call = session.call(put, started, None, started + Duration::from_secs(3600), watch);
     let mut call = core::pin::pin!(call);
     assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     assert_eq!(poll(&mut outgoing), Poll::Pending, "an expired request was sent");

@@ -38,6 +38,7 @@ fn measured(not_begun: u64) -> Measured {
         cpu: Duration::from_millis(10),
         stragglers: 0,
         outage: Period { from: begin, length: Duration::from_millis(20) },
+        backlog: not_begun,
         not_begun,
         changes: Vec::new(),
         repeats: Vec::new(),

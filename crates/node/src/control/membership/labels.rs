@@ -1,4 +1,5 @@
-//! Gossips short texts that only the I/O layer interprets, such as the addresses of further ports.
+//! Gossips short texts that only the I/O layer interprets, such as the addresses of further ports,
+//! and the announcement of a planned stop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,11 +9,21 @@ use crate::NodeId;
 
 /// Starts the gossip key of each label.
 const PREFIX: char = '@';
+/// The key of the entry with which a process announces its end.
+const STOPPING: &str = "stopping";
 
 impl Membership {
     /// Returns whether the label has changed.
     pub(in crate::control) fn announce_label(&mut self, name: &str, text: &str) -> bool {
         self.gossip.set(format!("{PREFIX}{name}"), text.as_bytes()).unwrap_or(false)
+    }
+
+    pub(in crate::control) fn announce_stop(&mut self) {
+        self.gossip.set(STOPPING, Vec::new()).expect("the entry is within gossip's size limits");
+    }
+
+    pub(in crate::control) fn is_stopping(&self, id: NodeId) -> bool {
+        self.gossip.member(&id).is_some_and(|member| member.record().get(STOPPING).is_some())
     }
 
     pub(in crate::control) fn labels(&self) -> BTreeMap<NodeId, BTreeMap<Arc<str>, Arc<str>>> {

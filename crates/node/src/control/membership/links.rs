@@ -170,7 +170,7 @@ impl Membership {
     /// The measurements for a view.
     pub(in crate::control) fn conditions(&self) -> Conditions {
         let clocks = self.links.iter().filter_map(|(id, link)| Some((*id, link.clock_at_zero_ms?)));
-        let ids = self.gossip.members().map(|member| *member.id());
+        let ids = || self.gossip.members().map(|member| *member.id());
         Conditions {
             round_trips: self.round_trips().collect(),
             labels: self.labels(),
@@ -180,7 +180,9 @@ impl Membership {
                 .filter(|(_, meta)| meta.disk_low)
                 .map(|(member, _)| *member.id())
                 .collect(),
-            stalled_disks: ids.filter(|id| self.disk_stall(*id).is_some()).collect(),
+            stalled_disks: ids().filter(|id| self.disk_stall(*id).is_some()).collect(),
+            stopping: ids().filter(|id| self.is_stopping(*id)).collect(),
+            delays: ids().filter_map(|id| Some((id, self.delay(id)?))).collect(),
         }
     }
 

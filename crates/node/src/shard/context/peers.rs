@@ -1,53 +1,88 @@
-//! Per-peer state of a shard: read latencies, and when failures were last reported.
+//! Per-peer state of a shard: which nodes are late, and when failures were last reported.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_quorum::{Hedge, HedgeBudget, Latency};
+use kvorum_quorum::{HedgeBudget, Latency, Lateness};
 
+use super::Context;
 use crate::{NodeId, View};
 
 /// Minimum interval between failure reports about one node: about one gossip round.
 const REPORT_EVERY: Duration = Duration::from_millis(100);
-/// Initial latency estimate for a node. It is low, so that the node gets tried.
-const FIRST_LATENCY: Duration = Duration::from_millis(1);
 
-#[derive(Debug)]
+/// The kinds of request whose response times are comparable.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Exchange {
+    ReplicaRead,
+    ForwardedRead,
+    ForwardedWrite,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct Peers {
-    latencies: BTreeMap<NodeId, Latency>,
+    /// By [`Exchange`].
+    latencies: [Latency; 3],
+    /// Only the nodes that have ever been late. This node stands for its own disk.
+    lateness: BTreeMap<NodeId, Lateness>,
     /// The budget for hedged reads.
     pub(crate) hedges: HedgeBudget,
-    hedge_after: Duration,
     /// When each node was last reported as failed.
     reported: BTreeMap<NodeId, Duration>,
 }
 
-impl Peers {
-    pub(crate) fn new(hedge_after: Duration) -> Self {
-        let hedges = HedgeBudget::default();
-        Self { latencies: BTreeMap::new(), hedges, hedge_after, reported: BTreeMap::new() }
+/// The rule for leaving a late node, which `kvorum-quorum` defines.
+impl Context {
+    pub(crate) fn is_late(&self, node: NodeId) -> bool {
+        let lateness = self.peers().lateness.get(&node);
+        lateness.is_some_and(|lateness| lateness.is_late(self.now().elapsed))
     }
 
+    /// The time after which a response over this round trip is overdue.
+    pub(crate) fn patience(&self, exchange: Exchange, round_trip: Duration) -> Duration {
+        if self.mutants().awaits_late_nodes {
+            return Duration::MAX;
+        }
+        self.peers().latencies[exchange as usize].patience(round_trip)
+    }
+
+    /// Records the response time of a request from the time `sent`.
+    pub(crate) fn sample(&mut self, exchange: Exchange, node: NodeId, sent: Duration) {
+        let took = self.now().elapsed.saturating_sub(sent + self.view().round_trip(node));
+        self.peers_mut().latencies[exchange as usize].sample(took);
+    }
+
+    /// Notes that a request is unanswered at a wake-up, and returns whether its node is to blame.
+    pub(crate) fn note_wait(&mut self, node: NodeId, sent: Duration, patience: Duration) -> bool {
+        let now = self.now().elapsed;
+        // After a late wake-up, this shard was busy or paused, and the response may only be unread.
+        let excess = now.checked_sub(sent.saturating_add(patience));
+        let is_overdue = excess.is_some_and(|excess| excess <= patience / 2);
+        if is_overdue {
+            self.peers_mut().lateness.entry(node).or_default().on_overdue(sent, now, patience);
+        }
+        is_overdue
+    }
+
+    pub(crate) fn note_answer(&mut self, node: NodeId) {
+        let now = self.now().elapsed;
+        if let Some(lateness) = self.peers_mut().lateness.get_mut(&node) {
+            lateness.on_answer(now);
+        }
+    }
+
+    /// Notes that a node is not ready for requests.
+    pub(crate) fn note_refusal(&mut self, node: NodeId) {
+        let now = self.now().elapsed;
+        self.peers_mut().lateness.entry(node).or_default().on_refusal(now);
+    }
+}
+
+impl Peers {
     /// Drops the state of former members.
     pub(crate) fn retain_members(&mut self, view: &View) {
-        self.latencies.retain(|id, _| view.members.contains_key(id));
+        self.lateness.retain(|id, _| view.members.contains_key(id));
         self.reported.retain(|id, _| view.members.contains_key(id));
-    }
-
-    /// The log2 of a node's p95 latency, so that small differences do not affect the ranking.
-    pub(crate) fn slowness(&self, node: NodeId) -> u32 {
-        self.latencies.get(&node).map_or(0, |latency| latency.p95().as_millis().max(1).ilog2())
-    }
-
-    pub(crate) fn latency_of(&mut self, node: NodeId) -> &mut Latency {
-        self.latencies.entry(node).or_insert_with(|| Latency::new(FIRST_LATENCY))
-    }
-
-    /// The hedging delays for a read that first queries the nodes in `asked`.
-    pub(crate) fn hedge(&self, asked: impl Iterator<Item = NodeId>) -> Hedge {
-        let slowest = asked.filter_map(|node| self.latencies.get(&node)).map(Latency::p95).max();
-        let early = slowest.unwrap_or(self.hedge_after).min(self.hedge_after);
-        Hedge { early, late: self.hedge_after }
     }
 
     /// Returns whether a failure of `node` should be reported now, and if so records the time.

@@ -190,8 +190,8 @@ impl Copier {
                 .filter(|_| !catalog.is_strong(keyspace)),
             ..RangeRead::default()
         }));
-        let slowness = |node| env.cx.peers().slowness(node);
-        let preference = Preference::new(Arc::clone(env.cx.view()), partition, 0, slowness);
+        let is_late = |node| env.cx.is_late(node);
+        let preference = Preference::new(Arc::clone(env.cx.view()), partition, 0, is_late);
         let deadline = env.cx.now().elapsed.saturating_add(TIMEOUT);
         match Scan::new(
             env,

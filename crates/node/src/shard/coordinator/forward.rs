@@ -1,6 +1,6 @@
 //! Forwarding: a node that is not a replica of the key forwards the request to a replica, for at
 //! most one hop. If no replica is reachable and the request is `sloppy`, the node coordinates
-//! it itself with a sloppy quorum.
+//! it itself with a sloppy quorum. A read whose response is overdue goes to the next replica too.
 
 use core::time::Duration;
 
@@ -9,6 +9,7 @@ use kvorum_quorum::{Level, ReplicaSet};
 use super::preference::Preference;
 use super::{Coordinated, Coordinator, CoordinatorEvent, Env, reroute};
 use crate::shard::context::errors::{READ_FIRST, shorten_timeout};
+use crate::shard::context::peers::Exchange;
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
 use crate::{
@@ -25,8 +26,13 @@ pub(crate) struct Forward {
     deadline: Duration,
     /// Positions of the replicas that may coordinate the request.
     able: ReplicaSet,
-    /// Position of the replica that the request was sent to.
+    /// Position of the replica that the request was sent to last, and when.
     asked: usize,
+    asked_at: Duration,
+    /// When its response is overdue, until that has happened.
+    patience: Option<Duration>,
+    /// The replicas that have not responded. Only a read has several.
+    awaited: ReplicaSet,
 }
 
 impl Forward {
@@ -36,8 +42,48 @@ impl Forward {
         request: ClientRequest,
         deadline: Duration,
     ) -> Self {
-        let able = ReplicaSet::EMPTY;
-        Self { op: Op::UNNAMED, origin, preference, request, deadline, able, asked: 0 }
+        Self {
+            op: Op::UNNAMED,
+            origin,
+            preference,
+            request,
+            deadline,
+            able: ReplicaSet::EMPTY,
+            asked: 0,
+            asked_at: Duration::ZERO,
+            patience: None,
+            awaited: ReplicaSet::EMPTY,
+        }
+    }
+
+    fn exchange(&self) -> Exchange {
+        if self.request.operation.is_write() {
+            Exchange::ForwardedWrite
+        } else {
+            Exchange::ForwardedRead
+        }
+    }
+
+    /// Ends the wait for a node, and returns whether there was one.
+    fn stop_waiting_for(&mut self, node: NodeId) -> bool {
+        self.preference.position_of(node).is_some_and(|position| self.awaited.remove(position))
+    }
+
+    /// Notes an overdue response, and has a prompt replica coordinate a read as well.
+    fn on_overdue(&mut self, cx: &mut Context, patience: Duration) {
+        if !self.awaited.contains(self.asked) {
+            return;
+        }
+        cx.note_wait(self.preference.replica(self.asked).id, self.asked_at, patience);
+        // A write is never sent twice, because each coordinator would give it a version.
+        if self.request.operation.is_write() {
+            return;
+        }
+        let up = self.able.difference(self.preference.down());
+        let mut untried = up.iter().filter(|position| *position > self.asked);
+        if let Some(prompt) = untried.find(|it| !cx.is_late(self.preference.replica(*it).id)) {
+            self.send(cx, prompt);
+        }
     }
 
     /// Selects the replicas that may coordinate, excluding pending ones. In another data centre
@@ -79,11 +125,20 @@ impl Forward {
         let up = self.able.difference(self.preference.down());
         let Some(asked) = up.iter().find(|position| *position >= from) else { return false };
         self.asked = asked;
+        self.asked_at = cx.now().elapsed;
+        self.awaited.insert(asked);
+        assert!(
+            self.awaited.len() == 1 || !self.request.operation.is_write(),
+            "a write has one coordinator at a time"
+        );
         let left = self.deadline.saturating_sub(cx.now().elapsed);
         let (node, row) = self.preference.address(asked);
         let travel = cx.view().round_trip(node).min(left / 2);
         let request =
             ClientRequest { timeout: shorten_timeout(left - travel), ..self.request.clone() };
+        let patience = cx.patience(self.exchange(), cx.view().round_trip(node));
+        self.patience = Some(patience);
+        cx.wake_at(self.deadline.min(self.asked_at.saturating_add(patience)), self.op);
         cx.trace(Some(self.origin), TraceEvent::HandedOn, node);
         cx.ask(node, row, self.deadline, Body::Forward { op: self.op, request: Box::new(request) });
         true
@@ -91,7 +146,7 @@ impl Forward {
 
     /// Tries the next replica. Only call this if the previous attempt certainly had no effect.
     fn send_elsewhere(&mut self, env: &mut Env<'_>, cause: &str) {
-        if !self.send(env.cx, self.asked + 1) {
+        if !self.send(env.cx, self.asked + 1) && self.awaited.is_empty() {
             env.state.started_writes.undo(self.request.operation.attempt());
             let name = env.cx.view().name_of(self.preference.replica(self.asked).id);
             let why = format!("{name}, a replica of that key, {cause}. Try again");
@@ -162,7 +217,6 @@ impl InFlight<Coordinator> for Forward {
         if let Err(failure) = env.state.started_writes.start(attempt, env.cx.now().elapsed) {
             return self.respond(env.cx, ClientResponse::Failed(failure));
         }
-        env.cx.wake_at(self.deadline, op);
         self.send(env.cx, 0);
     }
 
@@ -171,12 +225,12 @@ impl InFlight<Coordinator> for Forward {
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
-        self.preference.replica(self.asked).id == node
+        self.preference.position_of(node).is_some_and(|position| self.awaited.contains(position))
     }
 
     fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
         if let Body::ForwardReply { response, .. } = answer
-            && self.waits_for(from)
+            && self.stop_waiting_for(from)
         {
             let kind = match &response {
                 ClientResponse::Failed(failure) => Some(failure.kind),
@@ -185,6 +239,12 @@ impl InFlight<Coordinator> for Forward {
             // That replica may have a bad clock or a full disk, so try the next one.
             if kind == Some(FailureKind::Rejected) && self.send(env.cx, self.asked + 1) {
                 return;
+            }
+            if kind.is_some() && !self.awaited.is_empty() {
+                return; // Another replica may still succeed with this read.
+            }
+            if kind.is_none() && self.awaited.is_empty() {
+                env.cx.sample(self.exchange(), from, self.asked_at);
             }
             if matches!(kind, Some(FailureKind::Rejected | FailureKind::Overloaded)) {
                 env.state.started_writes.undo(self.request.operation.attempt());
@@ -199,11 +259,11 @@ impl InFlight<Coordinator> for Forward {
     fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, why: NoResponse) {
         let is_write = self.request.operation.is_write();
         match why {
-            _ if !self.waits_for(from) => {}
             NoResponse::Rejected(failure) => {
                 let response = ClientResponse::Failed(failure);
                 self.on_response(env, from, Body::ForwardReply { op: self.op, response });
             }
+            _ if !self.stop_waiting_for(from) => {}
             NoResponse::Unsent => self.send_elsewhere(env, "could not be reached"),
             // A read can be retried elsewhere, but a write may have been applied.
             NoResponse::Lost if !is_write => self.send_elsewhere(env, "disconnected"),
@@ -222,6 +282,10 @@ impl InFlight<Coordinator> for Forward {
         let now = env.cx.now().elapsed;
         let deadline = self.deadline;
         if now < deadline {
+            let is_due = |patience: &mut Duration| now - self.asked_at >= *patience;
+            if let Some(patience) = self.patience.take_if(is_due) {
+                self.on_overdue(env.cx, patience);
+            }
             return env.cx.wake_at(deadline, self.op);
         }
         let node = self.preference.replica(self.asked).id;

@@ -1,4 +1,4 @@
-//! Coordinates a read. Queries just enough replicas (this node first, then the fastest) and one
+//! Coordinates a read. Queries just enough replicas (this node first, late ones last) and one
 //! more whenever one fails or is slow. Merges their durable records, and only then applies expiry.
 //!
 //! If the local record is available immediately, requests carry its digest, so that a replica with
@@ -350,7 +350,6 @@ impl Get {
             }
         }
         env.cx.end();
-        self.reading.time_unresponsive(env.cx);
         let found = match outcome {
             Outcome::Reached => Ok(self.merge_and_repair(env)),
             Outcome::Impossible | Outcome::TimedOut => Err(match &self.repair {
@@ -472,6 +471,7 @@ impl InFlight<Coordinator> for Get {
     /// Handles the result of the local read.
     fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         env.cx.trace(Some(self.origin), TraceEvent::Read, env.cx.me().node);
+        env.cx.note_answer(env.cx.me().node);
         if matches!(self.own, Own::Reading) {
             self.own = found.as_ref().map_or(Own::Unknown, |record| Own::Known(record.clone()));
         }
@@ -539,7 +539,7 @@ impl InFlight<Coordinator> for Get {
                 repair.handle_timeout(env.cx.now().elapsed, &mut decisions);
                 decisions
             }
-            None => self.reading.on_timeout(env),
+            None => self.reading.on_timeout_of_get(env),
         };
         self.execute(env, decisions);
     }

@@ -1,10 +1,10 @@
 //! The preference list of one operation: the partition's replicas by position, followed by the
 //! fallback nodes. This node comes first if it is a replica, then the replicas in its data centre,
-//! fastest first. The list keeps its view, so positions are stable until the operation adopts a
+//! late ones last. The list keeps its view, so positions are stable until the operation adopts a
 //! newer view and restarts.
 //!
 //! A pending replica comes last. It receives writes, but is read from only if the others do not
-//! suffice. Before it come the other nodes whose disks are stalled.
+//! suffice. Before it come the other nodes that are stopping, or whose disks are stalled.
 
 use core::num::NonZeroU8;
 use core::time::Duration;
@@ -62,13 +62,13 @@ pub(crate) struct Preference {
 }
 
 impl Preference {
-    /// `spread` picks the first replica for a non-replica node, to balance its requests. `slowness`
-    /// ranks the other nodes: lower is better, and a replica breaks ties by [`View::partner_rank`].
+    /// `spread` picks the first replica for a non-replica node, to balance its requests. Other
+    /// nodes rank by `is_late` and by distance, and a replica breaks ties by [`View::partner_rank`].
     pub(crate) fn new(
         view: Arc<View>,
         partition: PartitionId,
         spread: usize,
-        slowness: impl Fn(NodeId) -> u32,
+        is_late: impl Fn(NodeId) -> bool,
     ) -> Self {
         let len = view.replicas(partition).count();
         let is_mine = |it: &Replica| it.id == view.me && !it.joins && !it.removed;
@@ -76,20 +76,21 @@ impl Preference {
         let first = mine.unwrap_or(spread % len.max(1));
         let mut order = [0; ORDERED];
         if len <= ORDERED {
-            let mut ranked = [(false, false, false, false, 0, 0, 0, 0); ORDERED];
+            let mut ranked = [(false, false, false, false, (false, 0), 0, 0, 0); ORDERED];
             for (index, replica) in view.replicas(partition).enumerate() {
                 let turn = (index + len - first) % len;
                 let (is_other, is_far) =
                     (!is_mine(&replica), replica.centre != view.local_centre());
-                let slow = if is_other { slowness(replica.id) } else { 0 };
-                let is_stalled = view.is_disk_stalled(replica.id);
+                let distance_ms = view.round_trip(replica.id).as_millis() as u32;
+                let slowness = (is_other && is_late(replica.id), distance_ms);
+                let is_impaired = view.is_impaired(replica.id);
                 let rank = if mine.is_some() { view.partner_rank(&replica) } else { 0 };
                 ranked[index] = (
                     is_other,
                     replica.joins,
-                    is_stalled,
+                    is_impaired,
                     is_far,
-                    slow,
+                    slowness,
                     rank,
                     turn as u8,
                     index as u8,
@@ -202,8 +203,7 @@ impl Preference {
             self.update_states();
             return true;
         }
-        let slowness = |node| cx.peers().slowness(node);
-        *self = Self::new(Arc::clone(view), self.partition, self.first, slowness);
+        *self = Self::new(Arc::clone(view), self.partition, self.first, |node| cx.is_late(node));
         true
     }
 
@@ -213,12 +213,12 @@ impl Preference {
     }
 
     /// The live fallbacks for a replica: this node if it is not a replica, then the next nodes
-    /// clockwise on the ring. Those in the replica's data centre come first, and those with
-    /// stalled disks last.
+    /// clockwise on the ring. Those in the replica's data centre come first, and impaired
+    /// ones last.
     pub(crate) fn fallbacks(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
         let centre = self.replica(position).centre;
         let mut ranked: Vec<Replica> = self.candidates().collect();
-        ranked.sort_by_key(|node| (self.view.is_disk_stalled(node.id), node.centre != centre));
+        ranked.sort_by_key(|node| (self.view.is_impaired(node.id), node.centre != centre));
         ranked.into_iter().map(|candidate| candidate.id)
     }
 

@@ -361,6 +361,10 @@ impl Put {
 }
 
 impl InFlight<Coordinator> for Put {
+    fn is_forwarded_write(&self) -> bool {
+        matches!(self.origin, Some(Origin::Peer(_)))
+    }
+
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         (self.op, self.wake) = (op, Duration::MAX);
         match (&self.stage, self.intent.attempt) {

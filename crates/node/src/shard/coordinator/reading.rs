@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
-use kvorum_quorum::{self as quorum, Level, Outcome, Requirement};
+use kvorum_quorum::{self as quorum, Hedge, HedgeBudget, Level, Outcome, ReplicaSet, Requirement};
 
 use super::preference::{Preference, RequestedLevel};
 use super::shortage::{Standing, lower_level};
 use super::{Env, report_unresponsive};
 use crate::shard::context::Context;
+use crate::shard::context::peers::Exchange;
 use crate::{FailureKind, NodeId, Op, Replicas, RequestError, RequestPhase};
 
 /// The replicas that must respond.
@@ -39,8 +40,15 @@ pub(crate) struct Reading {
     /// Number of usable fallbacks.
     fallbacks: usize,
     pub(crate) asked_at: Duration,
+    /// When the first responses to a get are overdue.
+    patience: Duration,
     /// The next scheduled wake-up.
     pub(crate) wake: Duration,
+}
+
+/// Those of the replicas that are not late.
+fn prompt_among(cx: &Context, preference: &Preference, replicas: ReplicaSet) -> ReplicaSet {
+    replicas.iter().filter(|position| !cx.is_late(preference.replica(*position).id)).collect()
 }
 
 impl Reading {
@@ -57,17 +65,25 @@ impl Reading {
     ) -> Result<(Self, Vec<quorum::Effect>), RequestError> {
         let requirement = need.of(&preference)?;
         preference.enough_are_up(&requirement, fallbacks, min_replicas)?;
-        let first = 0..requirement.minimum().min(preference.len());
-        let others = first.filter(|position| !preference.is_me(*position));
-        let mut hedge =
-            env.cx.peers().hedge(others.map(|position| preference.replica(position).id));
+        let mut avoided = preference.unreadable();
+        let readable = preference.all().difference(avoided);
+        if preference.contains_me() && env.cx.is_late(env.cx.me().node) {
+            // This node's disk is left like any late node, if nearby prompt replicas suffice.
+            let prompt = prompt_among(env.cx, &preference, readable);
+            if requirement.is_met(prompt.iter().filter(|it| preference.is_local(*it)).collect()) {
+                avoided.insert(0);
+            }
+        }
         // A distant replica is not late, or a nearby fallback would respond in its place.
-        let readable = preference.all().difference(preference.unreadable());
-        hedge.late += preference.round_trip(readable.iter().take(requirement.minimum()).collect());
+        let first = preference.all().difference(avoided).iter().take(requirement.minimum());
+        let round_trip = preference.round_trip(first.collect());
+        let late = env.cx.config().hedge_after + round_trip;
+        let patience = env.cx.patience(Exchange::ReplicaRead, round_trip);
+        let hedge = Hedge { early: patience.min(late), late };
         let config = quorum::ReadConfig {
             requirement,
             replicas: preference.all(),
-            down: preference.unreadable(),
+            down: avoided,
             stand_ins: fallbacks,
             deadline,
             hedge: Some(hedge),
@@ -78,7 +94,17 @@ impl Reading {
         let tally = quorum::Read::start(asked_at, config, &mut decisions);
         let wake = Duration::MAX;
         Ok((
-            Self { preference, tally, deadline, need, min_replicas, fallbacks, asked_at, wake },
+            Self {
+                preference,
+                tally,
+                deadline,
+                need,
+                min_replicas,
+                fallbacks,
+                asked_at,
+                patience,
+                wake,
+            },
             decisions,
         ))
     }
@@ -136,6 +162,26 @@ impl Reading {
         decisions
     }
 
+    /// Like [`Self::on_timeout`] for a get, whose work has a usual size. It notes the overdue
+    /// replicas, and turns to a prompt one without drawing on the budget for hedges.
+    pub(crate) fn on_timeout_of_get(&mut self, env: &mut Env<'_>) -> Vec<quorum::Effect> {
+        let mut is_overdue = false;
+        for replica in self.tally.open().difference(self.tally.hedged()).iter() {
+            let node = self.preference.replica(replica).id;
+            is_overdue |= env.cx.note_wait(node, self.asked_at, self.patience);
+        }
+        let readable = self.preference.all().difference(self.preference.unreadable());
+        let unasked = readable.difference(self.tally.asked());
+        if !is_overdue || prompt_among(env.cx, &self.preference, unasked).is_empty() {
+            return self.on_timeout(env);
+        }
+        self.wake = Duration::MAX;
+        let mut decisions = env.state.decisions();
+        let mut free = HedgeBudget::default();
+        self.tally.handle_timeout(env.cx.now().elapsed, &mut free, &mut decisions);
+        decisions
+    }
+
     /// Schedules the operation's next wake-up.
     pub(crate) fn watch(&mut self, cx: &mut Context, op: Op, next: Option<Duration>) {
         cx.watch(next, &mut self.wake, op);
@@ -145,19 +191,8 @@ impl Reading {
     pub(crate) fn time(&self, cx: &mut Context, replica: usize) {
         if self.tally.open().contains(replica) && !self.tally.hedged().contains(replica) {
             let took = cx.now().elapsed.saturating_sub(self.asked_at);
-            cx.peers_mut().latency_of(self.preference.replica(replica).id).sample(took);
+            cx.sample(Exchange::ReplicaRead, self.preference.replica(replica).id, self.asked_at);
             cx.phases().add(RequestPhase::PeerRead, took);
-        }
-    }
-
-    /// Records a lower bound on the latency of replicas that have not responded, excluding hedged
-    /// requests.
-    pub(crate) fn time_unresponsive(&self, cx: &mut Context) {
-        let waited = cx.now().elapsed.saturating_sub(self.asked_at);
-        for replica in self.tally.open().difference(self.tally.hedged()).iter() {
-            if !self.preference.is_me(replica) {
-                cx.peers_mut().latency_of(self.preference.replica(replica).id).waited(waited);
-            }
         }
     }
 

@@ -185,6 +185,10 @@ impl Operations {
         self.slab.iter_mut().filter(|(_, pending)| test(pending)).map(|(op, _)| op).collect()
     }
 
+    pub(crate) fn has_forwarded_writes(&mut self) -> bool {
+        !self.select(|pending| call!(pending, is_forwarded_write())).is_empty()
+    }
+
     /// Checks that a new operation may hold `bytes`.
     pub(super) fn admit(&self, cx: &Context, bytes: usize) -> Result<(), RequestError> {
         admit_bytes(cx, self.held_bytes, bytes)

@@ -71,7 +71,14 @@ impl Shard {
             Body::Broadcast { .. } => return self.receive(from, until, message),
             Body::Relayed { coordinator, .. } => coordinator,
             _ if message.is_request() => from,
-            _ => return self.receive_response(from.node, message),
+            Body::Refused { ref failure, .. } if failure.kind == FailureKind::Rejected => {
+                self.parts.cx.note_refusal(from.node);
+                return self.receive_response(from.node, message);
+            }
+            _ => {
+                self.parts.cx.note_answer(from.node);
+                return self.receive_response(from.node, message);
+            }
         };
         if let Err(failure) = self.admit_peer(&message) {
             return self.parts.cx.send(coordinator, Body::Refused { op: message.op(), failure });

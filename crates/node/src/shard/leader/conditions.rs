@@ -1,4 +1,4 @@
-//! What the measured round trips and the disks of its replicas mean for a partition.
+//! What the round trips and the condition of its replicas mean for a partition.
 
 use core::time::Duration;
 
@@ -26,16 +26,26 @@ pub(super) fn allowance(cx: &Context, partition: PartitionId) -> Duration {
     up.map(|replica| allowance_for(cx, replica.id)).max().unwrap_or_default()
 }
 
-pub(super) fn is_stalled(cx: &Context, node: NodeId) -> bool {
-    cx.view().conditions.stalled_disks.contains(&node) && !cx.omits(StrongMutant::StalledDiskLeads)
+/// Whether a node is stopping, or its disk is stalled.
+pub(super) fn is_impaired(cx: &Context, node: NodeId) -> bool {
+    cx.view().is_impaired(node) && !cx.omits(StrongMutant::StalledDiskLeads)
 }
 
-/// Whether a node's disk is stalled, and there is a quorum without such disks. If there is
-/// none, a slow leader is better than no leader.
+/// Whether a node should not lead: it is impaired, or has long been much slower than the others,
+/// and better replicas have a quorum. If they have none, a slow leader is better than no leader.
 pub(super) fn is_bypassed(env: &Env<'_>, partition: PartitionId, node: NodeId) -> bool {
-    let is_intact = |replica: &Replica| responds(env, replica) && !is_stalled(env.cx, replica.id);
-    is_stalled(env.cx, node)
-        && group(env.cx.view(), partition).is_quorum(places(env.cx.view(), partition, is_intact))
+    let view = env.cx.view();
+    let is_node_impaired = is_impaired(env.cx, node);
+    if !is_node_impaired && !view.conditions.delays.contains_key(&node) {
+        return false;
+    }
+    let is_better = |replica: &Replica| {
+        responds(env, replica)
+            && !is_impaired(env.cx, replica.id)
+            && (is_node_impaired || view.conditions.is_much_slower(node, replica.id))
+    };
+    !env.cx.omits(StrongMutant::StalledDiskLeads)
+        && group(view, partition).is_quorum(places(view, partition, is_better))
 }
 
 /// Why this replica must not depose a leader that responds, if its own clock is no better.
@@ -45,6 +55,6 @@ pub(super) fn obstacle_to_deposing(env: &Env<'_>, partition: PartitionId) -> Opt
         && leader.is_complete()
         && !is_clock_confirmed(env.cx, env.store, partition)
         && responds(env, &leader)
-        && !is_stalled(env.cx, leader.id);
+        && !is_impaired(env.cx, leader.id);
     defers.then(|| unconfirmed_clock(env.cx, partition))
 }

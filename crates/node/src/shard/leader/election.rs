@@ -241,6 +241,16 @@ pub(super) fn hand_over_if_lagging(env: &mut Env<'_>, partition: PartitionId) {
     }
 }
 
+/// On a leader that is about to stop: asks the next replica to take over, without waiting for a
+/// command that needs it.
+pub(super) fn hand_over(env: &mut Env<'_>, partition: PartitionId) {
+    if env.store.register(partition).is_some_and(|register| register.term().is_some())
+        && let Some(Destination::Node(successor)) = destination(env, partition, false, |_| false)
+    {
+        tell(env.cx, successor, partition, Leadership::TakeOver);
+    }
+}
+
 fn take_over(env: &mut Env<'_>, partition: PartitionId) {
     let now = env.cx.now().elapsed;
     if let Some(state) = env.state.partitions.get_mut(partition)

@@ -7,7 +7,7 @@ use kvorum_register::{Ballot, Effect, Message, Replica};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
-use super::election::{Election, ask_leader_to_collect, is_polite, yield_if_outbid};
+use super::election::{Election, ask_leader_to_collect, hand_over, is_polite, yield_if_outbid};
 use super::round::Queue;
 use super::{ChildResult, Env, journals};
 use crate::message::strong::Leadership;
@@ -100,6 +100,12 @@ pub(super) fn call_register<T>(
 /// Applies a new view. A replica set change ends the partition's term.
 pub(crate) fn adopt_strong_view(env: &mut Env<'_>, before: &View) {
     env.state.suspects.retain_members(env.cx.view());
+    let me = env.cx.me().node;
+    if env.cx.view().is_stopping(me) && !before.is_stopping(me) {
+        for partition in env.state.partitions.loaded() {
+            hand_over(env, partition);
+        }
+    }
     if before.has_same_layout(env.cx.view()) {
         return;
     }

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use kvorum_register::{Ballot, Group, Place, Places, Term};
 
-use super::conditions::{allowance, is_stalled};
+use super::conditions::{allowance, is_impaired};
 use super::election::has_quorum_up;
 use super::partitions::call_register;
 use super::probe::{probe, responds};
@@ -16,6 +16,7 @@ use super::route::Route;
 use super::{Env, Leader, StrongRequest};
 use crate::message::strong::{KeyRequest, Reply, Vote};
 use crate::shard::context::NoResponse;
+use crate::shard::context::peers::Exchange;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::acceptor::Voter;
 use crate::shard::replica::clocks::is_surely_live;
@@ -26,8 +27,8 @@ use crate::{
     Body, KeyspaceId, NodeId, Op, Record, Replicas, RequestError, StoreError, StoredKey, TraceEvent,
 };
 
-/// How long the first quorum has before all other replicas are asked. After [`GIVE_UP_AFTER`], the
-/// leader is.
+/// The longest time that the first quorum has before all other replicas are asked. After
+/// [`GIVE_UP_AFTER`], the leader is.
 const HEDGE_AFTER: Duration = Duration::from_millis(20);
 const GIVE_UP_AFTER: Duration = Duration::from_millis(500);
 
@@ -48,6 +49,8 @@ struct Poll {
     /// This node's term, if the others confirm that instead of voting.
     term: Option<Term>,
     started_at: Duration,
+    /// When the first votes are overdue.
+    patience: Duration,
     /// The replicas that were asked, by place.
     asked: Vec<(Place, NodeId)>,
     /// The ballot that all votes so far are for.
@@ -132,7 +135,7 @@ pub(super) fn counted(group: &Group, agreed: Places) -> Replicas {
 }
 
 impl Poll {
-    /// Asks further replicas, nearest and fastest first, until `is_enough`.
+    /// Asks further replicas, nearest first and late ones last, until `is_enough`.
     fn ask(&mut self, env: &mut Env<'_>, until: Duration, is_enough: impl Fn(Places) -> bool) {
         let partition = self.key.partition();
         let mut asked: Places = self.asked.iter().map(|(at, _)| *at).chain(self.group.me).collect();
@@ -142,9 +145,10 @@ impl Poll {
             let best = voters.filter(|(_, voter)| voter.up).min_by_key(|(place, voter)| {
                 let is_far = voter.centre != env.cx.view().local_centre();
                 let turn = place.wrapping_sub(self.group.me.unwrap_or(0));
-                let is_impaired = !responds(env, voter) || is_stalled(env.cx, voter.id);
+                let is_unfit = !responds(env, voter) || is_impaired(env.cx, voter.id);
+                let slowness = (env.cx.is_late(voter.id), env.cx.view().round_trip(voter.id));
                 let rank = self.group.me.map(|_| env.cx.view().partner_rank(voter));
-                (is_impaired, voter.joins, is_far, env.cx.peers().slowness(voter.id), rank, turn)
+                (is_unfit, voter.joins, is_far, slowness, rank, turn)
             });
             let Some((place, replica)) = best else { return };
             asked = asked.with(place);
@@ -196,13 +200,17 @@ impl InFlight<Leader> for Read {
             voter: Voter::new(env.cx, env.store, (storage_id, partition)),
             term: quiet_term(env, &key).filter(|_| env.cx.is_batching() && !self.needs_votes),
             started_at: now,
+            patience: Duration::MAX,
             asked: Vec::new(),
             ballot: None,
             agreed: Places::EMPTY,
             own: None,
         });
         poll.ask(env, deadline, |asked| group.is_quorum(asked));
-        env.cx.wake_at(deadline.min(now.saturating_add(HEDGE_AFTER)), op);
+        let round_trips = poll.asked.iter().map(|(_, node)| env.cx.view().round_trip(*node));
+        let round_trip = round_trips.max().unwrap_or_default();
+        poll.patience = env.cx.patience(Exchange::ReplicaRead, round_trip);
+        env.cx.wake_at(deadline.min(now.saturating_add(poll.patience.min(HEDGE_AFTER))), op);
         if env.store.load(env.cx, op, key, deadline).is_err() {
             self.ask_leader(env);
         }
@@ -232,8 +240,7 @@ impl InFlight<Leader> for Read {
     fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
         let Some(poll) = &self.poll else { return };
         let Some(place) = poll.place_of(from) else { return };
-        let took = env.cx.now().elapsed.saturating_sub(poll.started_at);
-        env.cx.peers_mut().latency_of(from).sample(took);
+        env.cx.sample(Exchange::ReplicaRead, from, poll.started_at);
         env.cx.trace(Some(self.request.origin), TraceEvent::Answered, from);
         match (poll.term, response) {
             (Some(_), Body::ReadSame { .. }) => self.agree(env, place),
@@ -292,6 +299,7 @@ impl InFlight<Leader> for Read {
             return self.ask_leader(env);
         }
         for (_, node) in poll.asked.iter().filter(|(place, _)| !poll.agreed.contains(*place)) {
+            env.cx.note_wait(*node, poll.started_at, poll.patience);
             probe(env, *node, self.request.partition);
         }
         poll.ask(env, self.request.deadline, |_| false);

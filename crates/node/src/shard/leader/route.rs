@@ -501,6 +501,10 @@ impl InFlight<Leader> for Route {
         }
     }
 
+    fn is_forwarded_write(&self) -> bool {
+        matches!(self.request.origin, Origin::Peer(_)) && self.request.command.update().is_some()
+    }
+
     fn held_bytes(&self) -> usize {
         self.request.key.len() + self.request.command.bytes()
     }

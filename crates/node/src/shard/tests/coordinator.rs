@@ -7,6 +7,7 @@ mod data_centres;
 mod defaults;
 mod forward;
 mod get;
+mod late_nodes;
 mod put;
 mod read_repair;
 mod remint;

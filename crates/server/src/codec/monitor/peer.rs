@@ -10,8 +10,8 @@ use v1::node_report_request::Topic as Requested;
 
 use super::{each, node_diagnostics, non_empty};
 use crate::report::{
-    ClusterEvent, Content, HotKeysReport, KeyId, KeyLabel, KeySummary, MAX_STEPS, NodeDiagnostics,
-    NodeReport, SUMMARY_KEYS, Sample, StatsReport, Topic,
+    ClusterEvent, ContactsReport, Content, HotKeysReport, KeyId, KeyLabel, KeySummary, MAX_STEPS,
+    NodeDiagnostics, NodeReport, SUMMARY_KEYS, Sample, StatsReport, Topic,
 };
 
 pub(crate) fn encode_request(topic: Topic) -> v1::NodeReportRequest {
@@ -25,6 +25,7 @@ pub(crate) fn encode_request(topic: Topic) -> v1::NodeReportRequest {
             Requested::SlowCommands(v1::SlowCommandsRequest { forget })
         }
         Topic::Disk { keyspace } => Requested::Disk(keyspace.unwrap_or_default()),
+        Topic::Contacts => Requested::Contacts(v1::Nothing {}),
     };
     v1::NodeReportRequest { topic: Some(topic) }
 }
@@ -39,6 +40,7 @@ pub(crate) fn decode_request(request: v1::NodeReportRequest) -> Option<Topic> {
         Requested::Clients(limit) => Topic::Clients { limit: limit as usize },
         Requested::SlowCommands(request) => Topic::SlowCommands { forget: request.forget },
         Requested::Disk(keyspace) => Topic::Disk { keyspace: non_empty(keyspace) },
+        Requested::Contacts(_) => Topic::Contacts,
     })
 }
 
@@ -62,6 +64,11 @@ pub(crate) fn encode_report(report: NodeReport) -> v1::NodeReport {
         }
         Content::Clients(clients) => Reported::Clients(clients.into()),
         Content::Disk(disk) => Reported::Disk(disk.into()),
+        Content::Contacts(contacts) => Reported::Contacts(v1::ContactsReport {
+            not_ready: contacts.not_ready.unwrap_or_default(),
+            stopping: each(contacts.stopping, |id| id.0),
+            unreachable: each(contacts.unreachable, |id| id.0),
+        }),
     };
     let NodeReport { node, version, http, .. } = report;
     v1::NodeReport { node: node.0, version, http, topic: Some(topic) }
@@ -85,6 +92,12 @@ pub(crate) fn decode_report(report: v1::NodeReport) -> Option<NodeReport> {
         Reported::BigKeys(big) => Content::BigKeys(each(big.keys, Into::into)),
         Reported::Clients(clients) => Content::Clients(clients.into()),
         Reported::Disk(disk) => Content::Disk(disk.into()),
+        Reported::Contacts(contacts) => Content::Contacts(ContactsReport {
+            node: NodeId(report.node),
+            not_ready: non_empty(contacts.not_ready),
+            stopping: each(contacts.stopping, NodeId),
+            unreachable: each(contacts.unreachable, NodeId),
+        }),
         Reported::Diagnostics(it) => Content::Diagnostics(NodeDiagnostics {
             settings: it.settings,
             metrics: it.metrics,

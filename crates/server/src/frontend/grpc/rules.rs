@@ -68,6 +68,7 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Cluster/ShowCluster" => ("cluster.show", Monitor),
         "/kvorum.v1.Cluster/ShowLayout" => ("layout.show", Monitor),
         "/kvorum.v1.Cluster/ShowHealth" => ("health", Monitor),
+        "/kvorum.v1.Cluster/CheckStop" => ("node.ok_to_stop", Monitor),
         "/kvorum.v1.Monitor/Stats" => ("stats", Monitor),
         "/kvorum.v1.Monitor/HotKeys" => ("hotkeys", Monitor),
         "/kvorum.v1.Monitor/BigKeys" => ("bigkeys", Monitor),

@@ -66,6 +66,15 @@ const ANCHOR_HEADER: &str = "kvorum-anchor";
 /// An anchor is offered again once the clock has moved this far, in versions: a second.
 const ANCHOR_INTERVAL: u64 = 1000 << 16;
 
+/// A request without an operation is a client's probe. Its answer says whether requests are welcome.
+fn answer_to_probe(is_ready: bool) -> RequestError {
+    if is_ready {
+        RequestError::new(FailureKind::Invalid, "the request has no operation")
+    } else {
+        RequestError::new(FailureKind::Rejected, "this node is not ready; try another node")
+    }
+}
+
 /// Encodes replies into the session's outbox.
 struct OutboxSink(Arc<Outbox<v1::Response>>);
 
@@ -187,11 +196,11 @@ impl SessionStream {
                 let kind = operation.as_ref().map_or(RequestKind::Get, convert::kind_of);
                 let bytes = operation.as_ref().map_or(0, |it| convert::reserved_bytes(it, turn));
                 let keyspace = operation.as_ref().map(convert::keyspace_of);
-                let counted = keyspace.map_or(Counted::In(None), |name| turn.counted_in(name));
+                let counted = keyspace.map_or(Counted::No, |name| turn.counted_in(name));
                 let Some(ticket) = turn.reserve(id, kind, bytes, counted) else { continue };
                 let Some(operation) = operation else {
-                    let why = "the request has no operation";
-                    turn.fail(ticket, RequestError::new(FailureKind::Invalid, why));
+                    let failure = answer_to_probe(turn.is_ready());
+                    turn.fail(ticket, failure);
                     continue;
                 };
                 let timeout_start =

@@ -23,6 +23,8 @@ use crate::report::{
 
 /// How long members have to answer. The rest of the second is for merging and responding.
 const TIMEOUT: Duration = Duration::from_millis(900);
+/// The same for `health`, where a missing answer fails the check.
+const CONTACTS_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The same for a member that is down according to gossip, and would slow down every call.
 const TIMEOUT_IF_DOWN: Duration = Duration::from_millis(300);
 /// The number of members that one query asks at a time.
@@ -128,8 +130,9 @@ impl Gatherer {
             let content = reports.into_iter().flatten().collect();
             Some(Gathered { answered_by: self.local.sources.name.clone(), members, content })
         };
-        // A client expects its own slow command, or its own reset, in the next `SLOWLOG`.
-        if matches!(topic, Topic::SlowCommands { .. }) {
+        // A client expects its own slow command, or its own reset, in the next `SLOWLOG`. And a
+        // script that has just stopped a node must not get an answer from before that.
+        if matches!(topic, Topic::SlowCommands { .. } | Topic::Contacts) {
             return self.shared_reports(&topic).get_fresh(compute).await;
         }
         self.shared_reports(&topic).get(compute).await
@@ -168,11 +171,12 @@ impl Gatherer {
         // Members that are down go last, so that they do not take the turns of the others.
         let (down, up): (Vec<_>, Vec<_>) = members.iter().partition(|member| is_down(member));
         let (turns, began) = (Arc::new(Semaphore::new(CONCURRENCY)), Instant::now());
+        let timeout = if topic == Topic::Contacts { CONTACTS_TIMEOUT } else { TIMEOUT };
         let mut calls = JoinSet::new();
         for member in up.into_iter().chain(down) {
             // One round trip each for TCP, TLS and the call.
             let travel = 3 * self.local.view().round_trip(member.id);
-            let deadline = began + if is_down(member) { TIMEOUT_IF_DOWN } else { TIMEOUT + travel };
+            let deadline = began + if is_down(member) { TIMEOUT_IF_DOWN } else { timeout + travel };
             let (id, turns) = (member.id, Arc::clone(&turns));
             let call = self.call(id, Arc::clone(&member.peer), topic.clone());
             let call = async move {

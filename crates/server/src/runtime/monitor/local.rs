@@ -20,8 +20,9 @@ use crate::host::clock::Clock;
 use crate::host::resident::resident_bytes;
 use crate::peer::credentials::PeerCredentials;
 use crate::report::{
-    ClientsReport, ClusterEvent, Content, HotKeysReport, NodeDiagnostics, NodeGauges, NodeReport,
-    PartitionSummary, SAMPLE_ONE_IN, SUMMARY_KEYS, SeenMember, StatsReport, Topic,
+    ClientsReport, ClusterEvent, ContactsReport, Content, HotKeysReport, NodeDiagnostics,
+    NodeGauges, NodeReport, PartitionSummary, SAMPLE_ONE_IN, SUMMARY_KEYS, SeenMember, StatsReport,
+    Topic,
 };
 use crate::runtime::big_keys::BigKeys;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, Snapshot};
@@ -66,6 +67,20 @@ pub(super) struct Local {
     cores: u32,
     sampler: Mutex<Sampler>,
     events: Mutex<Events>,
+}
+
+fn contacts(snapshot: &Snapshot) -> ContactsReport {
+    let view = &snapshot.view;
+    let why = snapshot.not_ready_because.as_deref().unwrap_or("it is starting");
+    let peers = view.members.iter().filter(|(id, _)| **id != view.me);
+    let unreachable = peers
+        .filter(|(_, peer)| !peer.state.is_live() || snapshot.disconnected.contains(&peer.peer));
+    ContactsReport {
+        node: view.me,
+        not_ready: if snapshot.ready { None } else { Some(why.to_owned()) },
+        stopping: view.members.keys().copied().filter(|id| view.is_stopping(*id)).collect(),
+        unreachable: unreachable.map(|(id, _)| *id).collect(),
+    }
 }
 
 impl Local {
@@ -128,6 +143,7 @@ impl Local {
                 let now = self.sources.clock.elapsed();
                 Content::Disk(self.sources.disk_usage.report(keyspace.as_deref(), now))
             }
+            Topic::Contacts => Content::Contacts(contacts(&self.sources.snapshot.borrow())),
         };
         let (version, http) = (VERSION.to_owned(), self.sources.http.clone());
         Some(NodeReport { node: self.view().me, version, http, content })

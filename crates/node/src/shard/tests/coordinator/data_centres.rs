@@ -183,20 +183,19 @@ fn each_quorum_needs_both_data_centres_and_names_missing_replicas() {
 }
 
 #[test]
-fn reads_ask_their_own_data_centre_first_however_fast_the_other_is() {
+fn reads_ask_their_own_data_centre_first_even_if_it_is_late() {
     for (level, far) in
         [(Level::LocalQuorum, 0), (Level::Three, 0), (Level::Quorum, 1), (Level::EachQuorum, 2)]
     {
         let mut bench = node(1, &[]);
-        for (node, latency) in [(2, 80), (3, 90), (4, 9), (5, 4), (6, 1)] {
-            *bench.shard.parts.cx.peers_mut().latency_of(NodeId(node)) =
-                kvorum_quorum::Latency::new(ms(latency));
+        for late in [2, 3, 4] {
+            bench.shard.parts.cx.note_refusal(NodeId(late));
         }
         bench.ask(get("k", level));
         let (to, _) = bench.asked();
         let (near, others): (Vec<u64>, Vec<u64>) = to.into_iter().partition(|node| *node <= 3);
         assert_eq!(others.len(), far, "{level}");
-        assert_eq!(others, [6, 5][..far], "{level}: the fastest remote replicas");
+        assert!(!others.contains(&4), "{level}: a late remote replica");
         assert_eq!(
             near.len(),
             if matches!(level, Level::Three | Level::Quorum) { 2 } else { 1 },

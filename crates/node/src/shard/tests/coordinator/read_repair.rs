@@ -1,10 +1,10 @@
-//! Read repair, digest reads and hedging.
+//! Read repair and digest reads.
 
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
 use crate::shard::{Report, ShardInput};
-use crate::{Body, ClientResponse, FailureKind, NodeId, Op, Record, Replicas};
+use crate::{Body, FailureKind, NodeId, Op, Record, Replicas};
 
 const LONG: &str = "a value that is longer than the sixty-four bytes up to which a record is sent \
                     rather than compared";
@@ -255,61 +255,4 @@ fn an_absent_key_needs_no_repair() {
     assert_eq!((sent, bench.replies()), (vec![(2, gone.clone())], vec![]));
     bench.peer(2, Body::WriteReply { op: op.unwrap(), newest: gone.dot() });
     assert_eq!(value(&bench.reply()).0, None);
-}
-
-/// Trains the latency estimates: 40 ms for node 2 and 4 ms for node 3.
-fn measured() -> Bench {
-    let mut bench = Bench::new(Setup { hedge_after: ms(500), ..Setup::default() });
-    for _ in 0..300 {
-        bench.ask(get("k", Level::All));
-        let (_, op) = bench.asked();
-        bench.wait(ms(4));
-        bench.peer(3, holds(op, None));
-        bench.wait(ms(36));
-        bench.peer(2, holds(op, None));
-        assert!(matches!(bench.reply(), ClientResponse::Value { .. }));
-    }
-    bench
-}
-
-#[test]
-fn reads_prefer_the_fastest_replica_and_hedge_within_a_budget() {
-    let mut bench = measured();
-    let mut hedged = Vec::new();
-    for _ in 0..200 {
-        bench.ask(get("k", Level::Quorum));
-        let (to, op) = bench.asked();
-        assert_eq!(to, [3]);
-        bench.wait(ms(499));
-        let others = bench.sent();
-        assert!(others.iter().all(|(node, _)| *node == 2), "{others:?}");
-        hedged.push(others.len());
-        bench.peer(3, holds(op, None));
-        bench.reply();
-        // Keep the slow response from raising the estimate.
-        *bench.shard.parts.cx.peers_mut().latency_of(NodeId(3)) =
-            kvorum_quorum::Latency::new(ms(4));
-    }
-    let count = |reads: &[usize]| reads.iter().sum::<usize>();
-    assert_eq!(count(&hedged[..16]), 16, "the saved budget is spent first");
-    let later = count(&hedged[40..]);
-    assert!((7..=9).contains(&later), "{later} of 160");
-}
-
-#[test]
-fn hedged_requests_are_not_latency_samples() {
-    let mut bench = measured();
-    let before = *bench.shard.parts.cx.peers_mut().latency_of(NodeId(2));
-    bench.ask(get("k", Level::Quorum));
-    let (_, op) = bench.asked();
-    bench.wait(ms(100));
-    assert_eq!(bench.asked(), (vec![2], op));
-    bench.wait(ms(100));
-    bench.peer(2, holds(op, None));
-    bench.reply();
-    assert_eq!(*bench.shard.parts.cx.peers_mut().latency_of(NodeId(2)), before);
-    assert!(
-        bench.shard.parts.cx.peers_mut().latency_of(NodeId(3)).p95() >= ms(200),
-        "the unresponsive replica is now known to be slow"
-    );
 }

@@ -59,6 +59,20 @@ impl v1::cluster_server::Cluster for AdminService {
         Ok(Response::new(health_to_wire(&admin, admin.health().await?)))
     }
 
+    async fn check_stop(
+        &self,
+        request: Request<v1::CheckStopRequest>,
+    ) -> Result<Response<v1::CheckStopResponse>, Status> {
+        let admin = self.admin(&request);
+        let check = admin.check_stop(&request.get_ref().nodes).await?;
+        let counts = check.without_quorum.into_iter().map(|(name, count)| (name, count as u32));
+        Ok(Response::new(v1::CheckStopResponse {
+            without_quorum: counts.collect(),
+            problems: check.problems.into_iter().map(problem_to_wire).collect(),
+            answered_by: admin.node_name(),
+        }))
+    }
+
     async fn change_nodes(
         &self,
         request: Request<v1::ChangeNodesRequest>,
@@ -76,13 +90,16 @@ impl v1::cluster_server::Cluster for AdminService {
     }
 }
 
-fn health_to_wire(admin: &Admin, health: Health) -> v1::ShowHealthResponse {
-    let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    let problem = |problem: Problem| v1::Problem {
+fn problem_to_wire(problem: Problem) -> v1::Problem {
+    v1::Problem {
         kind: problem.kind.name().to_owned(),
         node: problem.node.unwrap_or_default(),
         message: problem.message,
-    };
+    }
+}
+
+fn health_to_wire(admin: &Admin, health: Health) -> v1::ShowHealthResponse {
+    let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     let hotspot = |hotspot: Hotspot| v1::Hotspot {
         node: hotspot.node,
         is_data: hotspot.unit == UsageUnit::Bytes,
@@ -93,7 +110,7 @@ fn health_to_wire(admin: &Admin, health: Health) -> v1::ShowHealthResponse {
     };
     v1::ShowHealthResponse {
         hotspots: health.hotspots.into_iter().map(hotspot).collect(),
-        problems: health.problems.into_iter().map(problem).collect(),
+        problems: health.problems.into_iter().map(problem_to_wire).collect(),
         nodes_up: count(health.nodes_up),
         partitions: health.partitions,
         moves: count(health.moves),
