@@ -10,4 +10,6 @@ mod killing;
 mod pausing;
 #[cfg(feature = "slow")]
 mod restarting;
+#[cfg(feature = "slow")]
+mod rolling;
 mod stopping;

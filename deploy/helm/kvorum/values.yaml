@@ -74,6 +74,15 @@ console:
   # Further host names under which browsers reach the console, such as that of an Ingress.
   hosts: []
 
+# A job before each `helm upgrade`, which stops it unless `kvctl health` and `node ok-to-stop` pass.
+# It would also stop an upgrade that repairs a cluster, and any upgrade of one or two nodes.
+upgradeGate:
+  enabled: false
+  # How long the cluster has to become healthy.
+  wait: 2m
+  # The entry of `secrets.tls` that holds the nodes' CA. Empty if a public CA signed for them.
+  tlsCaEntry: ca.crt
+
 # A CronJob that runs `kvctl backup create` and then `prune`. See docs/operating/backup.md.
 backup:
   enabled: false

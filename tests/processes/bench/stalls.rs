@@ -77,6 +77,20 @@ fn check_short_stall() -> Value {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
+fn operations_that_never_start_count_as_failed() {
+    let mut cluster = loaded();
+    let run = Run::start(&cluster, "stalled", "--clients 2 --rate 200 --timeout 3s");
+    run.wait_until_above("/ops", 0.0);
+    cluster.node_mut("n1").process().signal(Signal::STOP);
+    run.wait_until_above(OUTAGE, 1.0);
+    let report = run.stop();
+    let unstarted = number(&report, "/open_loop/not_begun");
+    assert!(unstarted > 100.0 && number(&report, "/errors") >= unstarted, "{report:#}");
+    assert_eq!(number(&report, "/overall_latency_us/p99"), 3_600_000_000.0, "{report:#}");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
 fn short_timeouts_do_not_hide_a_long_stall() {
     check_long_stall();
 }

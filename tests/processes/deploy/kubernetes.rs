@@ -198,6 +198,10 @@ fn two_pods_and_their_backups_are_secured_by_their_secrets() {
         assert!(pods.passes(1, probe), "{probe}");
     }
 
+    // It gets as far as its second check, which two nodes cannot pass.
+    let refusal = pods.run_job(&chart::upgrade_gate(SECURED)).unwrap_err();
+    assert!(refusal.contains("do not stop kvorum-0"), "{refusal}");
+
     let job = chart::cron_job(&format!(
         "{SECURED},backup.location=/backups,backup.claim=disk,backup.keySecret=backup-key,\
          backup.credentialsSecret=backup,backup.keepWithin=1ms,backup.keepDaily=0,\

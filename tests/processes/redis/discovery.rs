@@ -32,6 +32,29 @@ fn settled_master(cluster: &Cluster) -> usize {
     })
 }
 
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_stopping_master_replies_before_clients_are_sent_elsewhere() {
+    let mut cluster = start(3, &DISCOVERY);
+    let first = settled_master(&cluster);
+    let mut writer = Raw::connect(&cluster.nodes[first].redis);
+    assert_eq!(writer.run("DEL counter"), Value::Integer(0));
+    let mut sentinel = Raw::connect(cluster.nodes[(first + 1) % 3].sentinel());
+    sentinel.run("SUBSCRIBE +switch-master");
+    let script = "for i = 1, 2e7 do end return redis.call('incr', KEYS[1])";
+    writer.send(&["EVAL", script, "1", "counter"]);
+    let idle = cluster.nodes[first].process().cpu_time();
+    wait_for("the script runs", || {
+        let busy = cluster.nodes[first].process().cpu_time() - idle;
+        (busy.as_millis() >= 30 || writer.has_input()).then_some(())
+    });
+    cluster.nodes[first].process().signal(rustix::process::Signal::TERM);
+    sentinel.read();
+    assert!(writer.has_input(), "a client would now repeat its write on the new master");
+    assert_eq!(writer.read(), Value::Integer(1));
+}
+
 #[test]
 fn clients_find_the_leader_and_then_its_successor() {
     let mut cluster = start(3, &DISCOVERY);

@@ -29,18 +29,30 @@ async fn retries_are_limited_to_the_reserve_plus_a_tenth_of_calls() {
 }
 
 #[tokio::test]
-async fn failover_and_read_retries_are_charged_too() {
+async fn read_retries_after_timeouts_are_charged_too() {
+    let fakes = [
+        Fake::start(|_| error(Kind::TimedOut)).await,
+        Fake::start(|_| error(Kind::TimedOut)).await,
+    ];
+    let client = client(fakes.iter().map(|fake| &fake.address));
+    for _ in 0..20 {
+        client.get("key").await.unwrap_err();
+    }
+    let asked: usize = fakes.iter().map(|fake| fake.log().count()).sum();
+    assert_eq!(asked, 20 + 10 + 1);
+}
+
+#[tokio::test]
+async fn a_rejected_request_moves_to_each_other_node_for_free() {
     let fakes = [
         Fake::start(|_| error(Kind::Rejected)).await,
         Fake::start(|_| error(Kind::Rejected)).await,
     ];
     let client = client(fakes.iter().map(|fake| &fake.address));
-    for _ in 0..10 {
+    for _ in 0..30 {
         client.put("key", "value").await.unwrap_err();
-        client.get("key").await.unwrap_err();
     }
-    let asked: usize = fakes.iter().map(|fake| fake.log().count()).sum();
-    assert_eq!(asked, 20 + 10 + 1);
+    assert_eq!(fakes.map(|fake| fake.log().count()), [30, 30]);
 }
 
 #[tokio::test]

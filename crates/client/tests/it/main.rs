@@ -9,6 +9,7 @@ mod data;
 mod fake;
 mod hints;
 mod keyspaces;
+mod late_nodes;
 mod retries;
 mod routing;
 mod scans;

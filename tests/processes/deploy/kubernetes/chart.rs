@@ -40,6 +40,11 @@ pub(super) fn cron_job(values: &str) -> Value {
     of_kind(&render(&["--set", &format!("backup.enabled=true,{values}")]), "CronJob").remove(0)
 }
 
+/// The Job that runs before an upgrade.
+pub(super) fn upgrade_gate(values: &str) -> Value {
+    of_kind(&render(&["--set", &format!("upgradeGate.enabled=true,{values}")]), "Job").remove(0)
+}
+
 /// The CronJob of the plain manifest.
 pub(super) fn plain_cron_job() -> Value {
     objects(&std::fs::read_to_string(format!("{ROOT}/{BACKUP_MANIFEST}")).unwrap()).remove(0)

@@ -18,6 +18,16 @@ impl Raw {
         Self::over(stream)
     }
 
+    /// Whether a reply has arrived, without waiting for one.
+    #[cfg(feature = "slow")]
+    pub(crate) fn has_input(&self) -> bool {
+        let stream = self.0.get_ref();
+        stream.set_nonblocking(true).unwrap();
+        let has_arrived = stream.peek(&mut [0]).is_ok_and(|bytes| bytes > 0);
+        stream.set_nonblocking(false).unwrap();
+        has_arrived || !self.0.buffer().is_empty()
+    }
+
     /// Connects, and switches to RESP3.
     pub(crate) fn resp3(address: &str) -> Self {
         let mut raw = Self::connect(address);

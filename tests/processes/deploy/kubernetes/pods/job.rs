@@ -13,9 +13,10 @@ use crate::harness::{binaries, finish};
 const NEIGHBOUR: usize = 0;
 
 impl Pods {
-    /// Runs one job of a CronJob. Returns the standard error of the container that failed.
-    pub(crate) fn run_job(&self, cron_job: &Value) -> Result<(), String> {
-        let pod = &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"];
+    /// Runs a Job, or one job of a CronJob. Returns the standard error of the container that failed.
+    pub(crate) fn run_job(&self, object: &Value) -> Result<(), String> {
+        let job = object["spec"].get("jobTemplate").unwrap_or(object);
+        let pod = &job["spec"]["template"]["spec"];
         for container in items(&pod["initContainers"]).chain(items(&pod["containers"])) {
             let variables = self.job_variables(pod, container);
             let words = items(&container["command"]).chain(items(&container["args"]));

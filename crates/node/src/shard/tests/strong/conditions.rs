@@ -1,6 +1,7 @@
-//! Slow links, stalled disks and wrong clocks.
+//! Slow links, slow or stopping leaders, stalled disks and wrong clocks.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::cluster::*;
 use crate::strong::{Condition, Expiry, Update};
@@ -75,6 +76,31 @@ fn a_leader_with_a_stalled_disk_hands_over_unless_a_quorum_needs_it() {
             assert_eq!(sum(cluster.call(node, increment("k"))), 1);
             assert_eq!(cluster.leaders() == [A], keeps_leading);
         }
+    }
+}
+
+#[test]
+fn a_stopping_leader_hands_over_without_a_command_unless_a_quorum_needs_it() {
+    for (stopping, leader) in [(&[A][..], B), (&[A, B], A)] {
+        let mut cluster = Cluster::led();
+        cluster.conditions.stopping = stopping.iter().copied().map(NodeId).collect();
+        cluster.publish();
+        cluster.wait(Duration::from_millis(10));
+        assert_eq!(cluster.leaders(), [leader]);
+        assert_eq!(sum(cluster.call(A, increment("k"))), 1);
+        assert_eq!(cluster.leaders(), [leader]);
+    }
+}
+
+#[test]
+fn a_leader_that_stays_much_slower_than_a_quorum_hands_over() {
+    for (delays_ms, keeps_leading) in [([8, 0, 0], false), ([4, 0, 0], true), ([16, 8, 0], true)] {
+        let mut cluster = Cluster::led();
+        let delays = delays_ms.map(Duration::from_millis);
+        cluster.conditions.delays = [A, B, C].map(NodeId).into_iter().zip(delays).collect();
+        cluster.publish();
+        assert_eq!(sum(cluster.call(A, increment("k"))), 1);
+        assert_eq!(cluster.leaders() == [A], keeps_leading, "{delays_ms:?}");
     }
 }
 
