@@ -341,7 +341,8 @@ async fn attempt(
             if matches!(answer, Err(Lost::Unsent(Failure::Unaccepted))) {
                 opening.add(Arc::clone(node), Arc::clone(&session));
             }
-            // A read that leaves early shows only that the node is slow, which the session has noted.
+            // A read that leaves early shows only that the node is slow, which the session has
+            // noted.
             if matches!(
                 answer,
                 Err(Lost::Broken(Failure::Stalled) | Lost::Unsent(Failure::Stalled))

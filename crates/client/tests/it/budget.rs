@@ -52,7 +52,8 @@ async fn a_rejected_request_moves_to_each_other_node_for_free() {
     for _ in 0..30 {
         client.put("key", "value").await.unwrap_err();
     }
-    assert_eq!(fakes.map(|fake| fake.log().count()), [30, 30]);
+    // The budget has paid for 12 attempts in further rounds.
+    assert_eq!(fakes.map(|fake| fake.log().count()), [36, 36]);
 }
 
 #[tokio::test]

@@ -125,8 +125,8 @@ impl<'a> Call<'a> {
         let exchange = self.principal.exchange(kind, request, self.arrived);
         async move {
             let reply = exchange.await?;
-            if let ClientResponse::Value { replicas, .. } | ClientResponse::Written { replicas, .. } =
-                &reply.response
+            use ClientResponse::{Value, Written};
+            if let Value { replicas, .. } | Written { replicas, .. } = &reply.response
                 && replicas.sloppy
             {
                 self.has_counted_fallback.store(true, Ordering::Relaxed);

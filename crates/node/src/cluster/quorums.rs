@@ -16,8 +16,8 @@ struct Need {
 }
 
 impl View {
-    /// The keyspaces whose default reads or writes would fail without the `absent` members and those
-    /// that are down, each with the number of its partitions that are affected.
+    /// The keyspaces whose default reads or writes would fail without the `absent` members and
+    /// those that are down, each with the number of its partitions that are affected.
     #[must_use]
     pub fn keyspaces_without_quorum(&self, absent: &BTreeSet<NodeId>) -> BTreeMap<&str, usize> {
         let Some(layout) = &self.layout else { return BTreeMap::new() };

@@ -9,7 +9,7 @@ use super::Context;
 use crate::Op;
 
 const TICK_MS: u64 = 8;
-const TICK: Duration = Duration::from_millis(TICK_MS);
+pub(super) const TICK: Duration = Duration::from_millis(TICK_MS);
 /// Maximum timer length. An operation with a later deadline is woken early and re-arms its timer.
 /// This keeps timers of finished operations from occupying memory for long.
 const HORIZON: Duration = Duration::from_secs(1);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use kvorum_quorum::{HedgeBudget, Latency, Lateness};
 
 use super::Context;
+use super::deadlines::TICK;
 use crate::{NodeId, View};
 
 /// Minimum interval between failure reports about one node: about one gossip round.
@@ -40,10 +41,16 @@ impl Context {
 
     /// The time after which a response over this round trip is overdue.
     pub(crate) fn patience(&self, exchange: Exchange, round_trip: Duration) -> Duration {
+        let latency = self.peers().latencies[exchange as usize];
         if self.mutants().awaits_late_nodes {
             return Duration::MAX;
         }
-        self.peers().latencies[exchange as usize].patience(round_trip)
+        if matches!(exchange, Exchange::ReplicaRead) {
+            // A replica's read is never awaited for longer than the setting says.
+            let longest = self.config().hedge_after + round_trip;
+            return latency.median().map_or(longest, |_| latency.patience(round_trip).min(longest));
+        }
+        latency.patience(round_trip)
     }
 
     /// Records the response time of a request from the time `sent`.
@@ -57,7 +64,7 @@ impl Context {
         let now = self.now().elapsed;
         // After a late wake-up, this shard was busy or paused, and the response may only be unread.
         let excess = now.checked_sub(sent.saturating_add(patience));
-        let is_overdue = excess.is_some_and(|excess| excess <= patience / 2);
+        let is_overdue = excess.is_some_and(|excess| excess <= TICK + patience / 2);
         if is_overdue {
             self.peers_mut().lateness.entry(node).or_default().on_overdue(sent, now, patience);
         }

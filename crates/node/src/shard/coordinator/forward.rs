@@ -288,9 +288,10 @@ impl InFlight<Coordinator> for Forward {
             }
             return env.cx.wake_at(deadline, self.op);
         }
-        let node = self.preference.replica(self.asked).id;
-        env.cx.report_failed(node);
-        let name = env.cx.view().name_of(node);
+        for position in self.awaited.iter() {
+            env.cx.report_failed(self.preference.replica(position).id);
+        }
+        let name = self.preference.name(self.awaited.iter().next().unwrap_or(self.asked));
         if self.request.operation.is_write() {
             let why = format!(
                 "indeterminate: {name}, which coordinates the write, did not respond in time. \

@@ -63,7 +63,8 @@ pub(crate) struct Preference {
 
 impl Preference {
     /// `spread` picks the first replica for a non-replica node, to balance its requests. Other
-    /// nodes rank by `is_late` and by distance, and a replica breaks ties by [`View::partner_rank`].
+    /// nodes rank by `is_late` and by distance, and a replica breaks ties by
+    /// [`View::partner_rank`].
     pub(crate) fn new(
         view: Arc<View>,
         partition: PartitionId,

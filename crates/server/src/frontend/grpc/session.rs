@@ -66,7 +66,8 @@ const ANCHOR_HEADER: &str = "kvorum-anchor";
 /// An anchor is offered again once the clock has moved this far, in versions: a second.
 const ANCHOR_INTERVAL: u64 = 1000 << 16;
 
-/// A request without an operation is a client's probe. Its answer says whether requests are welcome.
+/// A request without an operation is a client's probe. Its answer says whether requests are
+/// welcome.
 fn answer_to_probe(is_ready: bool) -> RequestError {
     if is_ready {
         RequestError::new(FailureKind::Invalid, "the request has no operation")

@@ -13,7 +13,8 @@ use crate::harness::{binaries, finish};
 const NEIGHBOUR: usize = 0;
 
 impl Pods {
-    /// Runs a Job, or one job of a CronJob. Returns the standard error of the container that failed.
+    /// Runs a Job, or one job of a CronJob. Returns the standard error of the container that
+    /// failed.
     pub(crate) fn run_job(&self, object: &Value) -> Result<(), String> {
         let job = object["spec"].get("jobTemplate").unwrap_or(object);
         let pod = &job["spec"]["template"]["spec"];

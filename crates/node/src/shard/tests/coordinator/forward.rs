@@ -112,7 +112,12 @@ fn a_timeout_is_indeterminate_only_for_writes() {
         assert_eq!(bench.replies(), []);
         bench.wait(ms(20));
         assert_eq!(failure(&bench.reply()).kind, kind);
-        assert_eq!(bench.reports(), [Report::PeerFailed(NodeId(node))]);
+        // A read has gone to each replica in turn.
+        let asked = bench.sent().into_iter().map(|(other, _)| other).chain([node]);
+        let mut failed: Vec<_> = asked.map(|node| Report::PeerFailed(NodeId(node))).collect();
+        assert_eq!(failed.len(), if kind == FailureKind::TimedOut { 3 } else { 1 });
+        failed.rotate_right(1);
+        assert_eq!(bench.reports(), failed);
         bench.assert_idle();
     }
 }

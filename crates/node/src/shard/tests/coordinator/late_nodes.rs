@@ -1,9 +1,14 @@
 //! The rule for leaving a late node, in reads and in forwarded requests.
 
+use std::time::Duration;
+
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
 use crate::{Body, ClientResponse, FailureKind, NodeId, Op, RequestError};
+
+/// The least patience, up to the next tick of the timers.
+const OVERDUE: Duration = Duration::from_millis(8);
 
 fn absent(op: Op) -> Body {
     Body::ReadReply { op, record: None }
@@ -39,7 +44,7 @@ fn all_waiting_reads_leave_a_late_replica_and_new_ones_avoid_it_until_it_has_rec
     // These are more than the budget for hedges allows.
     let reads: Vec<_> = (0..40).map(|_| read(&mut bench)).collect();
     assert!(reads.iter().all(|(node, _)| *node == 2));
-    bench.wait(ms(5));
+    bench.wait(OVERDUE);
     let hedges = bench.sent();
     assert_eq!(hedges.iter().filter(|(node, _)| *node == 3).count(), 40);
     for (_, op) in &reads {
@@ -65,7 +70,7 @@ fn if_all_replicas_are_late_hedges_keep_to_their_budget() {
         bench.shard.parts.cx.note_refusal(NodeId(node));
     }
     assert!((0..40).all(|_| read(&mut bench).0 == 2), "the usual order applies");
-    bench.wait(ms(5));
+    bench.wait(OVERDUE);
     let hedges = bench.sent().len();
     assert!((16..20).contains(&hedges), "{hedges}");
 }
@@ -95,7 +100,7 @@ fn an_overdue_forwarded_read_goes_to_a_second_replica_and_either_may_answer() {
     for is_first_faster in [true, false] {
         let mut bench = trained(4, forward_reply);
         let (first, op) = read(&mut bench);
-        bench.wait(ms(5));
+        bench.wait(OVERDUE);
         let second = bench.asked().0[0];
         assert_ne!(first, second);
         assert_ne!(read(&mut bench).0, first, "a new read avoids the late replica");

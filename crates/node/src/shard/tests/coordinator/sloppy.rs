@@ -380,9 +380,11 @@ fn a_distant_replica_gets_its_round_trip_and_a_stalled_fallback_comes_last() {
         view.conditions.round_trips = [2, 3].map(|node| (NodeId(node), ms(400))).into();
         view.conditions.stalled_disks.insert(NodeId(4));
         bench.handle(ShardInput::View(view.into()));
+        // A read first waits for the third replica too.
+        let patience = if operation.is_write() { ms(400) } else { ms(850) };
         bench.ask(operation);
         bench.sync();
-        bench.wait(ms(400));
+        bench.wait(patience);
         assert_eq!(fallback_requests(&mut bench), []);
         bench.wait(ms(400));
         assert_eq!(fallback_requests(&mut bench).first().map(|(node, ..)| *node), Some(5));
