@@ -24,7 +24,7 @@ fn the_gates_close_as_soon_as_a_node_has_stopped_or_frozen() {
     };
     cluster.run("n1", &["node", "ok-to-stop", "n2", "--wait"]);
     assert_fails(&ok_to_stop(&cluster, &["n2", "n3"]), 1, "no quorum (8 of default)");
-    assert_fails(&ok_to_stop(&cluster, &["n9"]), 2, "no node is called n9");
+    assert_fails(&ok_to_stop(&cluster, &["n9"]), 4, "no node is called n9");
 
     cluster.node_mut("n3").stop();
     assert_fails(&cluster.kvctl("n1", &["health"]), 1, "n3 ");

@@ -27,6 +27,11 @@ impl Budget {
         Budget { tenths: AtomicU32::new(full), full }
     }
 
+    /// Whether the application wants any request sent again that a node has answered.
+    pub(crate) fn allows_retries(&self) -> bool {
+        self.full > 0
+    }
+
     /// Credits a call's first attempt.
     pub(crate) fn earn(&self) {
         // Skip the write while the bucket is full, so that threads can share the cache line.

@@ -185,7 +185,8 @@ pub(crate) async fn perform(
             _ => is_around && !overloaded,
         };
         let pause = if backs_off { delays.next() } else { Some(Duration::ZERO) };
-        let is_free = is_unrun || is_rejected && is_first_round && !is_around;
+        let is_first_move = is_first_round && !is_around;
+        let is_free = is_unrun || is_rejected && is_first_move && core.budget.allows_retries();
         let affordable = pause.filter(|_| is_free || core.budget.pay());
         let Some(pause) = affordable else { return Err(failures.into_error()) };
         if !pause.is_zero() {

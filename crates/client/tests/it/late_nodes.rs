@@ -9,11 +9,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::fake::{Fake, Reply, done, error};
 
-/// A client without a retry budget, which has learned how quickly two healthy nodes respond.
+/// A client with next to no retry budget, which has learned how quickly two healthy nodes respond.
 async fn trained() -> (Client, [Fake; 2]) {
     let fakes = [Fake::healthy().await, Fake::healthy().await];
     let config = Config::new(fakes.iter().map(|fake| &fake.address)).route(Route::Endpoints);
-    let client = Client::lazy(config.retry_reserve(0)).unwrap();
+    let client = Client::lazy(config.retry_reserve(1)).unwrap();
     for _ in 0..20 {
         client.get("key").await.unwrap();
     }
