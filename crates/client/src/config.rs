@@ -137,8 +137,8 @@ impl Config {
     }
 
     /// Sets the capacity of the retry budget that all calls share; 64 by default. Once it is spent,
-    /// ten calls earn one retry. A node that stops responding costs one retry for each call in
-    /// flight to it.
+    /// ten calls earn one retry. Moving a rejected request to the next node is free. With 0, no
+    /// request that a node has answered is sent again.
     #[must_use]
     pub fn retry_reserve(mut self, retry_reserve: u16) -> Config {
         self.retry_reserve = retry_reserve;

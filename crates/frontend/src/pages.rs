@@ -33,10 +33,7 @@ impl Transfer<'_> {
     pub async fn stage(self, pages: &[Bytes]) -> Result<Extent, Failure> {
         let mut extent = Extent::new(u128::from(random()) << 64 | u128::from(random()), 0);
         for step in pages.chunks(PAGES_PER_REQUEST) {
-            let mut staging = Staging::default();
-            staging.staged = extent;
-            staging.pages = step.to_vec();
-            staging.keep_ms = Some(KEEP_MS);
+            let staging = Staging { staged: extent, pages: step.to_vec(), keep_ms: Some(KEEP_MS) };
             let stage = || {
                 let attempt = Attempt { id: random(), retried_after_ms: None, first_asked: None };
                 ClientOperation::stage(self.key.clone(), staging.clone(), Some(attempt))
@@ -61,14 +58,16 @@ impl Transfer<'_> {
         let id = extent.id().to_be_bytes();
         let key_of = |number: u32| Bytes::from([&id[..], &number.to_be_bytes()].concat());
         let end = extent.count.min(start + PAGES_PER_REQUEST as u32);
-        let mut read = RangeRead::default();
-        read.of_pages = true;
-        read.start = key_of(start);
-        read.end = Some(key_of(end));
-        read.partition = self.host.with_view(|view| {
-            let keyspace = view.catalog.by_name(self.target.storage())?.id;
-            Some((view.catalog.placement(keyspace), view.partition_in(keyspace, self.key)?))
-        });
+        let mut read = RangeRead {
+            of_pages: true,
+            start: key_of(start),
+            end: Some(key_of(end)),
+            partition: self.host.with_view(|view| {
+                let keyspace = view.catalog.by_name(self.target.storage())?.id;
+                Some((view.catalog.placement(keyspace), view.partition_in(keyspace, self.key)?))
+            }),
+            ..RangeRead::default()
+        };
         let mut pages = Vec::new();
         while pages.len() < (end - start) as usize {
             let range = || ClientOperation::Range(Box::new(read.clone()));

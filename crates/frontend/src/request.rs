@@ -115,13 +115,15 @@ pub fn scan_in(placement: Placement, page: request::Scan) -> ClientOperation {
     if placement == Placement::Key {
         return ClientOperation::Scan(page);
     }
-    let mut range = RangeRead::default();
-    range.partition = Some((placement, page.partition));
-    range.prefix = page.prefix;
-    range.after = page.after;
-    range.limit_rows = page.limit_rows;
-    range.keys_only = page.keys_only;
-    range.level = page.level;
+    let range = RangeRead {
+        partition: Some((placement, page.partition)),
+        prefix: page.prefix,
+        after: page.after,
+        limit_rows: page.limit_rows,
+        keys_only: page.keys_only,
+        level: page.level,
+        ..RangeRead::default()
+    };
     ClientOperation::Range(Box::new(range))
 }
 

@@ -26,15 +26,17 @@ const MAX_ROWS: u32 = 10_000;
 const PAGE_BYTES: usize = 1 << 20;
 
 pub(crate) async fn range(call: &Call<'_>) -> Result<Answer, ApiError> {
-    let mut range = RangeRead::default();
-    range.prefix = call.parameters.key(&PREFIX)?.unwrap_or_default();
-    range.start = call.parameters.key(&START)?.unwrap_or_default();
-    range.end = call.parameters.key(&END)?;
-    // No key is empty, so that is the first round of a loop.
-    range.after = call.parameters.key(&AFTER)?.filter(|key| !key.is_empty());
-    range.reverse = call.parameters.flag(&REVERSE)?;
-    range.keys_only = call.parameters.flag(&KEYS_ONLY)?;
-    range.level = call.read_level;
+    let range = RangeRead {
+        prefix: call.parameters.key(&PREFIX)?.unwrap_or_default(),
+        start: call.parameters.key(&START)?.unwrap_or_default(),
+        end: call.parameters.key(&END)?,
+        // No key is empty, so that is the first round of a loop.
+        after: call.parameters.key(&AFTER)?.filter(|key| !key.is_empty()),
+        reverse: call.parameters.flag(&REVERSE)?,
+        keys_only: call.parameters.flag(&KEYS_ONLY)?,
+        level: call.read_level,
+        ..RangeRead::default()
+    };
     let request = |from: Option<&Position>, rows| {
         let mut read = Box::new(range.clone());
         read.limit_rows = Some(rows);

@@ -78,11 +78,11 @@ impl Port {
         if let Some(id) = self.id() {
             return self.host.with_view(|view| view.catalog.cache(id));
         }
-        let mut settings = CacheSettings::default();
-        settings.max_size_bytes = Some(DEFAULT_SIZE_BYTES);
-        settings.eviction = Some(Eviction::Lru);
-        settings.max_value_bytes = Some(CacheSettings::MAX_VALUE_BYTES);
-        settings
+        CacheSettings {
+            max_size_bytes: Some(DEFAULT_SIZE_BYTES),
+            eviction: Some(Eviction::Lru),
+            max_value_bytes: Some(CacheSettings::MAX_VALUE_BYTES),
+        }
     }
 }
 

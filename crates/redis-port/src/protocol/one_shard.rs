@@ -150,8 +150,7 @@ impl Node {
                 result: Ok(Page { rows: self.rows(&range), more: false }),
             }),
             ShardEffect::ScanSince { op, scan, .. } => {
-                let mut page = ScanPage::default();
-                page.rows = self.rows(&scan.range);
+                let mut page = ScanPage { rows: self.rows(&scan.range), ..ScanPage::default() };
                 if scan.reverse {
                     page.rows.reverse();
                 }

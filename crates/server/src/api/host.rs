@@ -86,7 +86,7 @@ impl Host for ProtocolHost {
     fn announce_label(&self, name: &'static str, text: String) -> BoxFuture<'_, ()> {
         // Sending fails only when the node is stopping.
         Box::pin(async move {
-            drop(self.node.control.send(ControlInput::Label(name, text).into()).await)
+            drop(self.node.control.send(ControlInput::Label(name, text).into()).await);
         })
     }
 

@@ -210,9 +210,11 @@ pub(crate) fn alteration_from_wire(
 }
 
 fn cache_from_wire(keyspace: &v1::Keyspace) -> Result<CacheSettings, BadCatalog> {
-    let mut settings = CacheSettings::default();
-    settings.max_size_bytes = keyspace.max_size_bytes;
-    settings.max_value_bytes = keyspace.max_value_bytes;
+    let mut settings = CacheSettings {
+        max_size_bytes: keyspace.max_size_bytes,
+        max_value_bytes: keyspace.max_value_bytes,
+        ..CacheSettings::default()
+    };
     if let Some(name) = &keyspace.eviction {
         let unknown = || BadCatalog::Eviction(name.chars().take(64).collect());
         settings.eviction = Some(Eviction::from_name(name).ok_or_else(unknown)?);

@@ -225,8 +225,7 @@ mod tests {
     async fn a_gc_report_replaces_the_one_that_was_not_collected() {
         let (senders, mut inbox) = ControlInbox::new(1);
         for purged in 1..=3 {
-            let mut report = GcReport::default();
-            report.purged = purged;
+            let report = GcReport { purged, ..GcReport::default() };
             senders.reports.set_gc(0, report);
         }
         assert!(matches!(inbox.receive().await, Received::GcReport(GcReport { purged: 3, .. })));

@@ -18,8 +18,7 @@ pub(crate) fn partition_usage(
     keyspaces: &BTreeMap<String, u64>,
 ) -> Option<PartitionUsage> {
     let layout = view.layout.as_ref()?;
-    let mut usage = PartitionUsage::default();
-    usage.total = keyspaces.values().sum();
+    let mut usage = PartitionUsage { total: keyspaces.values().sum(), ..PartitionUsage::default() };
     let least = MIN_KEYSPACE_BYTES.max(usage.total / MAX_KEYSPACES);
     let mut measured = BTreeMap::new();
     for (name, _) in keyspaces.iter().filter(|(_, bytes)| **bytes >= least) {

@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::frontend::http::console::Hosts;
 
 pub(super) fn protocols(settings: &Config) -> Vec<Arc<dyn Protocol>> {
-    let hosts = Hosts::of(&settings, &settings.console);
+    let hosts = Hosts::of(settings, &settings.console);
     let http = HttpProtocol::new(move |name| hosts.contains(name));
     vec![
         Arc::new(settings.redis_protocol()),

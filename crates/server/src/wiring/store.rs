@@ -86,9 +86,10 @@ impl Store {
         let mut trees_file = saved_trees::take(data_dir, memory.process);
         let savepoint = trees_file.as_ref().ok().cloned().and_then(Savepoint::from_file);
         let open_tables = descriptors::open_tables(descriptors::limit());
-        let mut lsm = LsmOptions::default();
-        lsm.open_tables = Some(open_tables);
-        lsm.baselines = savepoint.as_ref().map(Savepoint::baselines).unwrap_or_default();
+        let lsm = LsmOptions {
+            open_tables: Some(open_tables),
+            baselines: savepoint.as_ref().map(Savepoint::baselines).unwrap_or_default(),
+        };
         let opening = Opening {
             directory: data_dir.path(),
             durability: config.durability,

@@ -73,9 +73,8 @@ impl Clients {
         env: &mut Environment,
     ) -> usize {
         let session = self.one_shot_session();
-        let mut read = RangeRead::default();
-        read.level = Some(Level::All);
-        read.partition = Some(cursor);
+        let read =
+            RangeRead { level: Some(Level::All), partition: Some(cursor), ..RangeRead::default() };
         self.send_range(session, host, Box::new(read), timeout, env);
         session
     }

@@ -196,9 +196,11 @@ impl Bank {
 }
 
 fn first_page(random: &mut Random) -> RangeRead {
-    let mut read = RangeRead::default();
-    read.prefix = Bytes::from_static(PREFIX);
-    read.reverse = random.permille(500);
+    let mut read = RangeRead {
+        prefix: Bytes::from_static(PREFIX),
+        reverse: random.permille(500),
+        ..RangeRead::default()
+    };
     if random.permille(600) {
         read.limit_rows = Some(1 + random.below(3) as u32);
     }

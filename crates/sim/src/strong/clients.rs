@@ -561,8 +561,7 @@ fn scan_beside_bank(scan: &Scan, placement: Placement) -> ClientOperation {
     if placement == Placement::Key {
         return ClientOperation::Scan(Scan { prefix, ..scan.clone() });
     }
-    let mut read = RangeRead::default();
-    read.prefix = prefix;
+    let mut read = RangeRead { prefix, ..RangeRead::default() };
     read.after.clone_from(&scan.after);
     read.limit_rows = Some(1 + scan.limit_bytes / 100);
     read.partition = Some((placement, scan.partition));

@@ -49,10 +49,11 @@ impl Edit {
     }
 
     fn staging(self, before: u32) -> Staging {
-        let mut staging = Staging::default();
-        staging.staged = self.upload(before);
-        staging.pages = vec![Bytes::copy_from_slice(&self.seed.to_be_bytes()); 2];
-        staging
+        Staging {
+            staged: self.upload(before),
+            pages: vec![Bytes::copy_from_slice(&self.seed.to_be_bytes()); 2],
+            ..Staging::default()
+        }
     }
 }
 

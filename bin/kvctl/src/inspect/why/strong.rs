@@ -42,7 +42,7 @@ pub(super) fn text(report: &Why, unix_ms: u64) -> String {
         ]);
     }
     let agreements: String = report.agreements.iter().map(agreement).collect();
-    format!("{}\n{}{}{agreements}", heading(&report), table.render(false), verdict(report))
+    format!("{}\n{}{}{agreements}", heading(report), table.render(false), verdict(report))
 }
 
 /// Says which replicas have the record with the highest ballot.

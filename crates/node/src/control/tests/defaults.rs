@@ -38,7 +38,7 @@ fn upgrade(bench: &mut Bench, n: u64) {
 
 fn alter(bench: &mut Bench, ticket: u64, options: KeyspaceOptions) -> Result<(), String> {
     let change = KeyspaceChange::Alter { name: "default".into(), options };
-    bench.change_keyspaces(1, ticket, change.into());
+    bench.change_keyspaces(1, ticket, change);
     bench.run(seconds(8));
     bench.at(1).outcomes[&ticket].clone().map(drop).map_err(|error| error.message)
 }

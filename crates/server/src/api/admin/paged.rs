@@ -29,11 +29,13 @@ impl PagedValue {
         let view = reader.admin().view();
         let keyspace = view.catalog.by_name(reader.keyspace())?.id;
         let partition = view.partition_in(keyspace, &key)?;
-        let mut read = RangeRead::default();
-        read.partition = Some((view.catalog.placement(keyspace), partition));
-        read.prefix = key;
-        read.limit_rows = Some(1);
-        read.with_roots = true;
+        let read = RangeRead {
+            partition: Some((view.catalog.placement(keyspace), partition)),
+            prefix: key,
+            limit_rows: Some(1),
+            with_roots: true,
+            ..RangeRead::default()
+        };
         let operation = ClientOperation::Range(Box::new(read.clone()));
         let response = reader.call(RequestKind::Scan, operation, timeout).await.ok()?;
         let mut root = row_of(&response, &read.prefix)?;

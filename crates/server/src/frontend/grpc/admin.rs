@@ -164,7 +164,7 @@ impl v1::admin_server::Admin for AdminService {
         let admin = self.admin(&request);
         let request = request.into_inner();
         let change = KeyspaceChange::Drop { name: request.name.into() };
-        keyspaces::apply(&admin, change.into(), request.timeout_ms).await?;
+        keyspaces::apply(&admin, change, request.timeout_ms).await?;
         Ok(Response::new(v1::DropKeyspaceResponse {}))
     }
 

@@ -193,17 +193,19 @@ fn range_from_wire(range: v1::RangeRequest) -> Result<ApiRequest, RequestError> 
              not {length}"
         )));
     }
-    let mut read = RangeRead::default();
-    read.prefix = range.prefix;
-    read.start = range.start;
-    read.end = range.end;
-    read.reverse = range.reverse;
-    // No key is empty, so this is the first cursor of a loop.
-    read.after = range.after.filter(|key| !key.is_empty());
-    read.limit_rows = limit_rows(range.limit);
-    read.keys_only = range.keys_only;
-    read.with_roots = range.roots;
-    read.level = level_from_wire(range.level)?;
+    let read = RangeRead {
+        prefix: range.prefix,
+        start: range.start,
+        end: range.end,
+        reverse: range.reverse,
+        // No key is empty, so this is the first cursor of a loop.
+        after: range.after.filter(|key| !key.is_empty()),
+        limit_rows: limit_rows(range.limit),
+        keys_only: range.keys_only,
+        with_roots: range.roots,
+        level: level_from_wire(range.level)?,
+        ..RangeRead::default()
+    };
     let operation = ClientOperation::Range(Box::new(read));
     Ok(ApiRequest::new(range.keyspace, timeout(range.timeout_ms), operation))
 }

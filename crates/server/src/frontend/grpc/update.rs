@@ -91,9 +91,11 @@ fn staging_from_wire(staged: v1::StagedPages) -> Result<Staging, RequestError> {
     if staged.pages.iter().map(Bytes::len).sum::<usize>() > MAX_TRANSACTION_BYTES {
         return Err(invalid("the staged pages exceed 2 MiB; send fewer at a time".into()));
     }
-    let mut staging = Staging::default();
-    staging.staged = Extent::new(u128::from_be_bytes(id), staged.first);
-    staging.pages = staged.pages;
+    let staging = Staging {
+        staged: Extent::new(u128::from_be_bytes(id), staged.first),
+        pages: staged.pages,
+        ..Staging::default()
+    };
     Ok(staging)
 }
 

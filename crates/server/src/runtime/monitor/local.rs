@@ -185,8 +185,8 @@ impl Local {
                 window = window.max(covered);
             }
             let rate = |samples: u64| samples * SAMPLE_ONE_IN / window.as_secs();
-            let mut usage = PartitionUsage::default();
-            usage.total = rate(merged.total());
+            let mut usage =
+                PartitionUsage { total: rate(merged.total()), ..PartitionUsage::default() };
             for entry in merged.entries() {
                 usage.amounts.push((entry.key.0, entry.key.1, rate(entry.guaranteed())));
             }

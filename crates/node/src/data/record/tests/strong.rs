@@ -134,7 +134,7 @@ fn a_rewrite_differs_for_repair() {
 
 #[test]
 fn only_the_oldest_receipts_are_evicted() {
-    let mut all = receipts((1..=MAX_ATTEMPTS as u64 + 3).map(|id| receipt(id)));
+    let mut all = receipts((1..=MAX_ATTEMPTS as u64 + 3).map(receipt));
     assert_eq!(all.evict(0, 0), [1, 2, 3].map(receipt));
     assert_eq!([1, 2, 3, 4].map(|id| all.get(id).is_some()), [false, false, false, true]);
     assert_eq!((all.evicted, all.lost), (at(3), Timestamp::MIN));
