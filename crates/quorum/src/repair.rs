@@ -110,6 +110,13 @@ impl Repair {
         self.tally.expire(now, out);
     }
 
+    /// Sends the record to all other replicas that are not down, because a stale one is slow.
+    pub fn hedge(&mut self, out: &mut impl Extend<Effect>) {
+        if !self.tally.is_done() {
+            self.send(self.tally.unsettled().difference(self.asked), out);
+        }
+    }
+
     /// When to call [`handle_timeout`](Repair::handle_timeout); `None` once the repair has ended.
     pub fn next_timeout(&self) -> Option<Duration> {
         (!self.tally.is_done()).then_some(self.tally.deadline)
@@ -151,8 +158,8 @@ impl Repair {
 
     /// Sends to all remaining replicas, unless those already contacted are enough.
     fn widen(&mut self, out: &mut impl Extend<Effect>) {
-        if !self.tally.is_done() && !self.tally.is_met(self.tally.answered.union(self.open())) {
-            self.send(self.tally.unsettled().difference(self.asked), out);
+        if !self.tally.is_met(self.tally.answered.union(self.open())) {
+            self.hedge(out);
         }
     }
 

@@ -31,6 +31,8 @@ pub(crate) struct Forward {
     asked_at: Duration,
     /// When its response is overdue, until that has happened.
     patience: Option<Duration>,
+    /// Whether a read then goes to the next replica even if that is late.
+    insists: bool,
     /// The replicas that have not responded. Only a read has several.
     awaited: ReplicaSet,
 }
@@ -52,6 +54,7 @@ impl Forward {
             asked: 0,
             asked_at: Duration::ZERO,
             patience: None,
+            insists: false,
             awaited: ReplicaSet::EMPTY,
         }
     }
@@ -81,8 +84,17 @@ impl Forward {
         }
         let up = self.able.difference(self.preference.down());
         let mut untried = up.iter().filter(|position| *position > self.asked);
-        if let Some(prompt) = untried.find(|it| !cx.is_late(self.preference.replica(*it).id)) {
-            self.send(cx, prompt);
+        // If the others are late too, all may be busy. They are asked only after a longer wait.
+        let longest = patience.saturating_add(cx.config().hedge_after);
+        let insists = core::mem::take(&mut self.insists);
+        match untried.find(|it| insists || !cx.is_late(self.preference.replica(*it).id)) {
+            Some(next) => drop(self.send(cx, next)),
+            None if !insists => {
+                self.insists = true;
+                self.patience = Some(longest);
+                cx.wake_at(self.asked_at.saturating_add(longest), self.op);
+            }
+            None => {}
         }
     }
 

@@ -57,6 +57,8 @@ pub(crate) struct Get {
     without_hint: ReplicaSet,
     write_back: WriteBack,
     repair: Option<Box<quorum::Repair>>,
+    /// When the write-back goes to all replicas, because a stale one may be sick.
+    widens_at: Option<Duration>,
     /// Whether the read is being repeated because of `Store::has_old_value`.
     is_repeated: bool,
 }
@@ -154,6 +156,7 @@ impl Get {
             without_hint: ReplicaSet::EMPTY,
             write_back,
             repair: None,
+            widens_at: None,
             is_repeated: false,
         }
     }
@@ -190,7 +193,7 @@ impl Get {
         env.state.keep_decisions(decisions);
         if env.cx.continues() {
             let next = match &self.repair {
-                Some(repair) => repair.next_timeout(),
+                Some(repair) => repair.next_timeout().into_iter().chain(self.widens_at).min(),
                 None => self.reading.tally.next_timeout(),
             };
             self.reading.watch(env.cx, self.op, next);
@@ -536,7 +539,11 @@ impl InFlight<Coordinator> for Get {
             Some(repair) => {
                 self.reading.wake = Duration::MAX;
                 let mut decisions = env.state.decisions();
-                repair.handle_timeout(env.cx.now().elapsed, &mut decisions);
+                let now = env.cx.now().elapsed;
+                repair.handle_timeout(now, &mut decisions);
+                if self.widens_at.take_if(|at| *at <= now).is_some() {
+                    repair.hedge(&mut decisions);
+                }
                 decisions
             }
             None => self.reading.on_timeout_of_get(env),

@@ -65,25 +65,22 @@ impl Reading {
     ) -> Result<(Self, Vec<quorum::Effect>), RequestError> {
         let requirement = need.of(&preference)?;
         preference.enough_are_up(&requirement, fallbacks, min_replicas)?;
-        let mut avoided = preference.unreadable();
-        let readable = preference.all().difference(avoided);
-        if preference.contains_me() && env.cx.is_late(env.cx.me().node) {
-            // This node's disk is left like any late node, if nearby prompt replicas suffice.
-            let prompt = prompt_among(env.cx, &preference, readable);
-            if requirement.is_met(prompt.iter().filter(|it| preference.is_local(*it)).collect()) {
-                avoided.insert(0);
-            }
-        }
         // A distant replica is not late, or a nearby fallback would respond in its place.
-        let first = preference.all().difference(avoided).iter().take(requirement.minimum());
-        let round_trip = preference.round_trip(first.collect());
+        let readable = preference.all().difference(preference.unreadable());
+        let first: ReplicaSet = readable.iter().take(requirement.minimum()).collect();
+        let round_trip = preference.round_trip(first);
         let late = env.cx.config().hedge_after + round_trip;
         let patience = env.cx.patience(Exchange::ReplicaRead, round_trip);
-        let hedge = Hedge { early: patience.min(late), late };
+        // This node always reads its own disk. While that is late, another replica is asked at once.
+        let hedges_now = preference.contains_me()
+            && env.cx.is_late(env.cx.me().node)
+            && !prompt_among(env.cx, &preference, readable.difference(first)).is_empty();
+        let early = if hedges_now { Duration::ZERO } else { patience.min(late) };
+        let hedge = Hedge { early, late };
         let config = quorum::ReadConfig {
             requirement,
             replicas: preference.all(),
-            down: avoided,
+            down: preference.unreadable(),
             stand_ins: fallbacks,
             deadline,
             hedge: Some(hedge),
@@ -91,7 +88,10 @@ impl Reading {
         env.cx.peers_mut().hedges.earn();
         let mut decisions = env.state.decisions();
         let asked_at = env.cx.now().elapsed;
-        let tally = quorum::Read::start(asked_at, config, &mut decisions);
+        let mut tally = quorum::Read::start(asked_at, config, &mut decisions);
+        if hedges_now {
+            tally.handle_timeout(asked_at, &mut HedgeBudget::default(), &mut decisions);
+        }
         let wake = Duration::MAX;
         Ok((
             Self {

@@ -84,6 +84,10 @@ impl Get {
             self.reading.deadline,
             &mut self.decided,
         )));
+        let is_late = |stale| cx.is_late(preference.replica(stale).id);
+        let patience = cx.config().hedge_after + preference.round_trip(self.behind);
+        let wait = if self.behind.iter().any(is_late) { Duration::ZERO } else { patience };
+        self.widens_at = Some(cx.now().elapsed.saturating_add(wait));
         // Late responses to the read must not count towards the write-back.
         cx.restart();
     }

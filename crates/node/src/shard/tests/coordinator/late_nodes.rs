@@ -86,7 +86,7 @@ fn a_replica_that_is_not_ready_is_avoided() {
 }
 
 #[test]
-fn the_own_disk_is_left_like_a_late_node() {
+fn a_read_does_not_wait_for_the_own_disk_while_that_is_late() {
     let mut bench = trained(1, absent);
     bench.shard.parts.cx.note_refusal(NodeId(1));
     bench.ask(get("k", Level::Quorum));
