@@ -57,6 +57,8 @@ fn assert_no_request_fails(shards: &str, rounds: u32) {
         wait_for("the load succeeds", || finish(kvbench("load")).status.success().then_some(()));
         let path = cluster.path(&format!("{mode}.json"));
         let mut run = kvbench("run");
+        // `kvbench` sends no contexts, so its updates would pile up siblings. Workload d inserts.
+        run.args(["--workload", if mode == "causal" { "d" } else { "a" }]);
         run.args(["--clients", "4", "--duration", "1h", "--warm-up", "0s", "--report"]).arg(&path);
         (Process::start(mode, run), path)
     });
