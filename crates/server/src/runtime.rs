@@ -13,7 +13,6 @@ pub(crate) mod keyspace_sizes;
 pub(crate) mod load;
 pub(crate) mod mailbox;
 pub(crate) mod monitor;
-pub(crate) mod planned_stop;
 pub(crate) mod readiness;
 pub(crate) mod savepoints;
 pub(crate) mod seed_names;

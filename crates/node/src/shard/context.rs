@@ -302,6 +302,27 @@ impl Context {
         self.mutants().placement == Some(rule)
     }
 
+    /// Wakes `op` at `at`, or earlier if that is far away.
+    pub(crate) fn wake_at(&mut self, at: Duration, op: Op) {
+        self.deadlines.add(self.now.elapsed, at, op);
+    }
+
+    /// Wakes `op` at `next`, unless the wake-up already recorded in `wake` is no later.
+    pub(crate) fn watch(&mut self, next: Option<Duration>, wake: &mut Duration, op: Op) {
+        if let Some(at) = next.filter(|at| at < wake) {
+            *wake = at;
+            self.wake_at(at, op);
+        }
+    }
+
+    pub(crate) fn next_wake(&self) -> Option<Duration> {
+        self.deadlines.next()
+    }
+
+    pub(crate) fn take_woken(&mut self) -> Vec<Op> {
+        self.deadlines.due(self.now.elapsed)
+    }
+
     pub(crate) fn send_local(&mut self, local: Local) {
         self.local.push(&mut self.tickets, local);
     }

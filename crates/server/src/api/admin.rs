@@ -7,7 +7,6 @@ mod changes;
 mod compact;
 mod conversion;
 mod databases;
-mod health;
 mod history;
 mod inspect;
 mod layout;

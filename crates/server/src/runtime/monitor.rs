@@ -8,6 +8,7 @@ pub(crate) mod held_up;
 pub(crate) mod labels;
 mod local;
 pub(crate) mod long_locks;
+pub(crate) mod planned_stop;
 mod reading;
 mod sampler;
 mod shared;

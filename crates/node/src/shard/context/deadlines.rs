@@ -5,7 +5,6 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use super::Context;
 use crate::Op;
 
 const TICK_MS: u64 = 8;
@@ -22,14 +21,14 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     /// Wakes `op` at the first tick at or after `at`. Beyond `HORIZON` it is woken early and must
     /// re-arm the timer.
-    fn add(&mut self, now: Duration, at: Duration, op: Op) {
+    pub(super) fn add(&mut self, now: Duration, at: Duration, op: Op) {
         let nanos = u64::try_from(at.min(now.saturating_add(HORIZON)).as_nanos());
         let tick = nanos.map_or(u64::MAX, |nanos| nanos.div_ceil(TICK_MS * 1_000_000));
         self.ticks.entry(tick).or_default().push(op);
     }
 
     /// Removes and returns the due operations, by tick and then in insertion order.
-    fn due(&mut self, now: Duration) -> Vec<Op> {
+    pub(super) fn due(&mut self, now: Duration) -> Vec<Op> {
         let current = u64::try_from(now.as_nanos() / TICK.as_nanos()).unwrap_or(u64::MAX);
         let mut due = Vec::new();
         while let Some(entry) = self.ticks.first_entry().filter(|entry| *entry.key() <= current) {
@@ -38,32 +37,9 @@ impl Deadlines {
         due
     }
 
-    fn next(&self) -> Option<Duration> {
+    pub(super) fn next(&self) -> Option<Duration> {
         let tick = *self.ticks.first_key_value()?.0;
         Some(Duration::from_millis(tick.saturating_mul(TICK_MS)))
-    }
-}
-
-impl Context {
-    /// Wakes `op` at `at`, or earlier if that is far away.
-    pub(crate) fn wake_at(&mut self, at: Duration, op: Op) {
-        self.deadlines.add(self.now.elapsed, at, op);
-    }
-
-    /// Wakes `op` at `next`, unless the wake-up already recorded in `wake` is no later.
-    pub(crate) fn watch(&mut self, next: Option<Duration>, wake: &mut Duration, op: Op) {
-        if let Some(at) = next.filter(|at| at < wake) {
-            *wake = at;
-            self.wake_at(at, op);
-        }
-    }
-
-    pub(crate) fn next_wake(&self) -> Option<Duration> {
-        self.deadlines.next()
-    }
-
-    pub(crate) fn take_woken(&mut self) -> Vec<Op> {
-        self.deadlines.due(self.now.elapsed)
     }
 }
 

@@ -71,7 +71,8 @@ impl Reading {
         let round_trip = preference.round_trip(first);
         let late = env.cx.config().hedge_after + round_trip;
         let patience = env.cx.patience(Exchange::ReplicaRead, round_trip);
-        // This node always reads its own disk. While that is late, another replica is asked at once.
+        // This node always reads its own disk. While that is late, another replica is asked at
+        // once.
         let hedges_now = preference.contains_me()
             && env.cx.is_late(env.cx.me().node)
             && !prompt_among(env.cx, &preference, readable.difference(first)).is_empty();

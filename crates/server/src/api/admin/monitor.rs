@@ -1,5 +1,7 @@
 //! Statistics of all members. Callers share the results, so each one's rights are applied here.
 
+mod health;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,8 +7,8 @@ use kvorum_gossip::State;
 use kvorum_node::control::{Health, Problem, ProblemKind};
 use kvorum_node::{FailureKind, RequestError};
 
-use super::{Admin, AdminError, NodeHandle};
 use crate::api::Action;
+use crate::api::admin::{Admin, AdminError, NodeHandle};
 use crate::report::{Content, Topic};
 use crate::runtime::control_loop::ControlEvent;
 use crate::runtime::monitor::{held_up, long_locks};
