@@ -115,8 +115,8 @@ pub struct SimConfig {
     pub upgrades: bool,
     /// Whether operators make mistakes in [`Scenario::Growth`]. With `None`, the seed decides.
     pub mistakes: Option<bool>,
-    /// Whether a strong keyspace, or that of a [`GcScenario`], is truncated even if its scenario
-    /// does not need that. With `None`, the seed decides.
+    /// Whether a strong keyspace, or that of a GC scenario, is truncated even if its scenario does
+    /// not need that. With `None`, the seed decides.
     pub truncations: Option<bool>,
     /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
     pub ignores_lost_log_tails: bool,
