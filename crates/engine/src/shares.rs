@@ -82,7 +82,7 @@ impl Shares {
     }
 
     /// The part of [`Self::records`] for the shards' caches of versions; see
-    /// [`Shard::cache_versions`](kvorum_node::Shard::cache_versions).
+    /// [`ShardConfig::version_cache_bytes`](kvorum_node::ShardConfig::version_cache_bytes).
     #[must_use]
     pub fn version_bytes(&self) -> u64 {
         (self.records / 4).min(MAX_VERSION_BYTES)

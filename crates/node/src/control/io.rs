@@ -183,7 +183,7 @@ pub enum ControlInput {
     IdentitySaved(Result<(), String>),
     /// Reports from the shards.
     Reported(Box<MergedReports>),
-    /// The result of [`Shard::take_gc_report`](crate::Shard::take_gc_report).
+    /// The content of a [`ShardEffect::GcReport`](crate::ShardEffect::GcReport).
     GcReport(GcReport),
     /// A [`ShardEffect::ConversionReport`](crate::ShardEffect::ConversionReport).
     ConversionReport(ConversionReport),

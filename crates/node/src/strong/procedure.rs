@@ -35,7 +35,7 @@ impl InterpreterId {
 }
 
 /// Gives procedures and calls their meaning on a leader. All nodes must
-/// [register](crate::ShardConfig::set_interpreter) the same ones, under the same ids.
+/// [register](crate::ShardConfig::interpreters) the same ones, under the same ids.
 pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
     /// Decodes the input of an [`Invocation`]. Also returns the keys to load beforehand.
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)>;

@@ -61,7 +61,7 @@ pub enum NodeChange {
 }
 
 /// An operator's request to change the layout, with its options. See
-/// [`Control::propose`](crate::Control::propose).
+/// [`ControlInput::propose`](crate::ControlInput::propose).
 #[derive(Clone, Debug, PartialEq)]
 pub struct LayoutRequest {
     action: Action,
