@@ -3,7 +3,6 @@
 
 mod access;
 pub mod arrival;
-pub mod combiner;
 mod counts;
 pub mod coverage;
 mod failure;
@@ -12,6 +11,7 @@ mod link;
 mod log_limit;
 pub mod memory;
 pub mod pages;
+pub mod pipeline_collector;
 mod protocol;
 pub mod remote;
 mod request;

@@ -1,10 +1,10 @@
-//! Sends the pipelines that the [combiner](kvorum_frontend::combiner) has collected for a group as
-//! one call, and divides the answers among them.
+//! Sends the pipelines that the [combiner](kvorum_frontend::pipeline_collector) has collected for a
+//! group as one call, and divides the answers among them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_frontend::combiner::{Caller, Member, Size};
+use kvorum_frontend::pipeline_collector::{Caller, Member, Size};
 use kvorum_frontend::{DEFAULT_TIMEOUT, Failure, Host};
 use kvorum_node::{ClientRequest, KeyspaceId};
 use kvorum_ring::Token;

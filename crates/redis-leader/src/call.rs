@@ -1,4 +1,9 @@
-//! What a node sends to a group's leader, and gets back. A journal stores the output for retries.
+//! The protobuf messages between a client's node and the leader that runs its Redis commands.
+//!
+//! A *group* is a set of keys that one command or transaction may use together: a whole database,
+//! or the keys with one hash tag. A *call* takes commands of one group to the leader of the group's
+//! journal (its replicated log). The journal stores the call's [`Output`], and returns it to a
+//! retry.
 
 use bytes::Bytes;
 use kvorum_journal::Row;
@@ -9,11 +14,12 @@ use prost::{Enumeration, Message, Oneof};
 
 use crate::footprint::Footprint;
 
+/// Redis commands for the leader of one group.
 #[derive(Clone, Message)]
 pub struct GroupCall {
     #[prost(uint32, tag = "1")]
     pub database: u32,
-    /// A key of the group.
+    /// Any key of the group. It routes the call, and with placement `tag` it determines the slot.
     #[prost(bytes = "bytes", tag = "2")]
     pub key: Bytes,
     #[prost(enumeration = "Mode", tag = "3")]
@@ -22,42 +28,52 @@ pub struct GroupCall {
     pub commands: Vec<Words>,
     #[prost(message, repeated, tag = "5")]
     pub watched: Vec<Stamp>,
-    /// The scripts, if the leader has asked for them. A command has only the digest.
+    /// The source code of the scripts, sent only after [`Verdict::UnknownScript`]. The commands
+    /// name their scripts by digest.
     #[prost(bytes = "bytes", repeated, tag = "6")]
     pub sources: Vec<Bytes>,
-    /// The replies of a write cannot be dropped, so it does not run if they would exceed this.
+    /// The memory that the caller has reserved for the replies. A unit whose replies would exceed
+    /// it has no effect, because the reply to a committed write, such as a pop, must not be lost.
     #[prost(uint64, tag = "7")]
     pub reply_bytes: u64,
-    /// Whether the caller wants [`Verdict::NeedsTime`] instead of the start of a slow unit.
+    /// Whether the call's timeout is too short for a worker thread. A unit that needs one then
+    /// returns [`Verdict::NeedsTime`], and the caller sends it again with a longer timeout.
     #[prost(bool, tag = "8")]
     pub has_short_timeout: bool,
-    /// Whether the keys are too many or too large to be loaded together beforehand.
+    /// Whether to load each key only when a command reads it. Set if the declared keys are too many
+    /// or too large to be loaded together before the call runs.
     #[prost(bool, tag = "9")]
     pub loads_on_demand: bool,
-    /// Whether the call is admitted like a delete, so that it must not add data.
+    /// Set while disks are full. The call is then admitted like a delete, and a unit that would add
+    /// data has no effect and returns [`Verdict::NeedsSpace`].
     #[prost(bool, tag = "10")]
     pub lacks_space: bool,
-    /// Whether the first unit has proved too slow for a shard thread already.
+    /// Whether to start on a worker at once, because an earlier call has shown that the first unit
+    /// is too slow for a shard thread.
     #[prost(bool, tag = "11")]
     pub starts_on_worker: bool,
     /// With [`Mode::Combined`], divides the commands into consecutive pipelines.
     #[prost(message, repeated, tag = "12")]
     pub parts: Vec<Part>,
-    /// The root of a string whose pages are staged. The only command has an empty one instead.
+    /// For a write of a large string whose pages were uploaded beforehand: the string's root row.
+    /// The call's only command has an empty string in place of the value.
     #[prost(message, optional, boxed, tag = "13")]
     pub staged: Option<Box<Row>>,
-    /// Whether the caller wants [`Verdict::LargeString`].
+    /// Whether the caller can read the pages of a large string itself. A `GET` of one then returns
+    /// [`Verdict::LargeString`] instead of the value.
     #[prost(bool, tag = "14")]
     pub reads_pages: bool,
-    /// Whether it wants a [`Footprint`], and also the reads in that.
+    /// Whether the output should have a [`Footprint`], for client-side caching.
     #[prost(bool, tag = "15")]
     pub wants_footprint: bool,
+    /// Whether the footprint should also list the keys that were read.
     #[prost(bool, tag = "16")]
     pub wants_reads: bool,
-    /// For `CLIENT NO-TOUCH`.
+    /// Whether reads do not count as uses of their keys for eviction (`CLIENT NO-TOUCH`).
     #[prost(bool, tag = "17")]
     pub is_no_use: bool,
-    /// Set if a unit may run on a worker, and so hold its database up.
+    /// The client, for the slow log. Set if a unit may run on a worker, and so delay all other
+    /// commands of its journal.
     #[prost(message, optional, boxed, tag = "18")]
     pub sender: Option<Box<Sender>>,
 }
@@ -81,22 +97,24 @@ pub struct Sender {
 pub struct Part {
     #[prost(uint32, tag = "1")]
     pub commands: u32,
-    /// As for a whole call.
+    /// Like [`GroupCall::reply_bytes`], for this pipeline alone.
     #[prost(uint64, tag = "2")]
     pub reply_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum Mode {
-    /// The commands are independent, and at least the first one runs.
+    /// The commands are independent, and run in order. The leader may stop after any of them, and
+    /// the caller then sends the rest again.
     Pipeline = 0,
     /// All commands run or none, and only if the watched keys are unchanged.
     Transaction = 1,
-    /// A blocking command that has waited.
+    /// A further attempt of a blocking command, such as `BLPOP`, that has been waiting.
     Resumed = 2,
-    /// Returns the stamps of the watched keys.
+    /// `WATCH`: runs no command, and returns the current [`Stamp`] of each watched key.
     Watch = 3,
-    /// Several pipelines, each of which runs as far as it can without delaying the others.
+    /// The pipelines of several connections. Each runs until one of its commands would delay the
+    /// other pipelines.
     Combined = 4,
 }
 
@@ -106,56 +124,61 @@ pub struct Words {
     pub args: Vec<Bytes>,
 }
 
-/// A key as `WATCH` has found it.
+/// The state of a key at the time of `WATCH`. `EXEC` sends it back, and the leader compares it with
+/// the key's current state.
 #[derive(Clone, Message)]
 pub struct Stamp {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
     #[prost(bool, tag = "2")]
     pub exists: bool,
-    /// The version of the key if it exists, or else the last version of its journal.
+    /// The key's version if the key exists. Otherwise the journal's highest version at that time,
+    /// so that a later delete of the key can be recognised.
     #[prost(fixed64, tag = "3")]
     pub version: u64,
 }
 
 #[derive(Clone, Message)]
 pub struct Output {
-    /// Without one, nothing has run, because the replies need more memory.
+    /// `None` if nothing has run because the replies need more memory than the caller has reserved.
     #[prost(oneof = "Verdict", tags = "1, 2, 3, 4, 5, 6, 11, 12, 14")]
     pub verdict: Option<Verdict>,
-    /// The memory of the replies, including one that did not fit.
+    /// The memory that the replies need, including any that exceeded the caller's reservation.
     #[prost(uint64, tag = "7")]
     pub reply_bytes: u64,
     #[prost(bool, tag = "8")]
     pub has_messages: bool,
-    /// With ranges, the partition that has run the call. The caller's map may name another.
+    /// With placement `range`, the partition whose journal has run the call. The caller's range map
+    /// may be stale, and name another.
     #[prost(uint32, optional, tag = "16")]
     pub journal: Option<u32>,
     #[prost(message, repeated, tag = "9")]
     pub stamps: Vec<Stamp>,
-    /// The arguments for the later attempts of a blocking command, if they differ.
+    /// The arguments for later attempts of a blocking command, if they differ from the original
+    /// ones. For example, `XREAD` replaces `$` with the stream's last id.
     #[prost(bytes = "bytes", repeated, tag = "10")]
     pub resolved: Vec<Bytes>,
-    /// For each part, the number of its commands that have run, and have a reply.
+    /// For each [`Part`] of a combined call, the number of its commands that have run.
     #[prost(uint32, repeated, tag = "13")]
     pub answered: Vec<u32>,
     #[prost(message, optional, boxed, tag = "15")]
     pub footprint: Option<Box<Footprint>>,
 }
 
-/// Only the first comes with effects. Replies are encoded as a [`kvorum_redis::Outcome`].
+/// How a call has ended. Only with [`Verdict::Replies`] has it had any effect. Replies are encoded
+/// as a [`kvorum_redis::Outcome`].
 #[derive(Clone, Oneof)]
 pub enum Verdict {
     #[prost(bytes = "bytes", tag = "1")]
     Replies(Bytes),
-    /// One error, for the transaction or the first command.
+    /// A single error reply, for the whole transaction or for the pipeline's first command.
     #[prost(bytes = "bytes", tag = "2")]
     Refused(Bytes),
     #[prost(message, tag = "3")]
     WatchBroken(()),
     #[prost(message, tag = "4")]
     UnknownScript(()),
-    /// This key is in another group.
+    /// A command or script has accessed this key, which belongs to another group than the call.
     #[prost(bytes = "bytes", tag = "5")]
     OtherGroup(Bytes),
     #[prost(message, tag = "6")]
@@ -187,7 +210,7 @@ pub fn decode_replies(encoded: &Bytes) -> Option<Vec<Reply>> {
     }
 }
 
-/// For [`Output::journal`].
+/// The value of [`Output::journal`]: the partition, if the keyspace has placement `range`.
 pub(crate) fn journal_of(input: &ProcedureInput) -> Option<u32> {
     match input.placement {
         Placement::Range(_) => Some(input.partition.0.into()),

@@ -1,4 +1,4 @@
-//! A command on its way to a leader. Each side looks it up in the table once.
+//! A parsed command. The client's node and the leader each look it up in the command table once.
 
 use bytes::Bytes;
 use kvorum_redis::{Command, Error, Reason, number};
@@ -7,7 +7,7 @@ use kvorum_redis::{Command, Error, Reason, number};
 #[derive(Clone, Debug)]
 pub struct Resolved {
     pub command: &'static Command,
-    /// The first is the command's name.
+    /// The arguments, beginning with the command's name.
     pub args: Vec<Bytes>,
 }
 
@@ -25,7 +25,8 @@ pub struct ScriptSource {
     pub source: Bytes,
 }
 
-/// Checks that the store can hold a key. Any other key is simply absent.
+/// Checks that the store can hold a key: it must be neither empty nor too long. A key that fails
+/// this check cannot exist, so reads treat it as absent.
 pub fn check_key(key: &[u8]) -> Result<(), Error> {
     let limit = kvorum_node::Limits::default().key_bytes;
     let error = match key.len() {
@@ -39,7 +40,7 @@ pub fn check_key(key: &[u8]) -> Result<(), Error> {
     Err(error.with_reason(Reason::KeySize))
 }
 
-/// The keys that the steps name, except for those that no database can hold.
+/// The keys in the arguments of these commands, except for those that fail [`check_key`].
 pub fn declared_keys(steps: &[Prepared]) -> impl Iterator<Item = &Bytes> {
     steps.iter().flat_map(|step| step.command.keys(&step.args)).filter(|key| check_key(key).is_ok())
 }

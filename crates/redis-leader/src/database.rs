@@ -27,7 +27,7 @@ const KEYSPACES: [&str; DATABASES as usize + 1] = [
     "redis-scripts",
 ];
 
-/// A database, or the scripts as a client of that database reaches them.
+/// A numbered database, or the keyspace of the scripts as accessed by a client of that database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Database {
     number: u8,
@@ -50,7 +50,8 @@ impl Database {
         self.number
     }
 
-    /// The scripts, which all databases share, under the rights of this one.
+    /// The keyspace of the scripts, which all databases share. Access to it is checked against the
+    /// client's rights on this database.
     pub fn scripts(self) -> Self {
         Self { is_scripts: true, ..self }
     }
@@ -60,7 +61,8 @@ impl Database {
         KEYSPACES[self.index()]
     }
 
-    /// The keyspace whose rights apply.
+    /// The keyspace on which the client needs rights: that of the numbered database, even for
+    /// scripts.
     pub fn authority(self) -> &'static str {
         KEYSPACES[usize::from(self.number)]
     }

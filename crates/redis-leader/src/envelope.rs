@@ -1,4 +1,6 @@
-//! What a node and a key's leader tell each other about memory and work.
+//! The header of a call in a database with placement `key`, which has no journal. The node sends a
+//! *program*, the commands for one key, with the memory that it has reserved for the replies. The
+//! key's leader reports how much the call needs.
 //!
 //! ```text
 //! call    0xff | 1 if contended | memory for the replies (4) | program
@@ -13,9 +15,11 @@ const MARKER: u8 = 0xff;
 
 #[derive(Clone, Copy)]
 pub struct Envelope {
-    /// Other clients keep the program from finishing elsewhere, so it gets a larger budget.
+    /// Whether the program gets a larger budget on the leader. Set if running it on the client's
+    /// node keeps failing, because other clients change the key before the result is stored.
     pub is_contended: bool,
-    /// The replies of a write cannot be dropped, so it does not run if they would exceed this.
+    /// The memory that the caller has reserved for the replies. A program whose replies would
+    /// exceed it has no effect, because the reply to a committed write must not be lost.
     pub reply_bytes: usize,
 }
 
@@ -41,7 +45,8 @@ pub(crate) fn wrap_output(needed_bytes: usize, outcome: &[u8]) -> Bytes {
     [&[MARKER][..], &(needed_bytes as u32).to_be_bytes(), outcome].concat().into()
 }
 
-/// Takes the memory that a call needs from the front of its output.
+/// Removes the header from a call's output, and returns the memory that the call needs. Returns
+/// `None` if the output has no header.
 pub fn take_needed_bytes(output: &mut Bytes) -> Option<usize> {
     let bytes = output.strip_prefix(&[MARKER])?.try_get_u32().ok()?;
     output.advance(1 + size_of_val(&bytes));

@@ -1,4 +1,5 @@
-//! Evaluates a program on the leader of its key, in a database without journals.
+//! Evaluates a *program*, the Redis commands for one key, on that key's leader. This is for
+//! databases with placement `key`, which have no journal.
 
 use bytes::Bytes;
 use kvorum_node::strong::{self, CallInput, Evaluation, MAX_OUTPUT_BYTES};
@@ -7,9 +8,10 @@ use kvorum_redis::{Budget, Context, Entry, Error, Kind, Outcome, Program, Slot};
 use crate::envelope::{Envelope, wrap_output};
 use crate::tier::{SHARD, Tier};
 
-/// What a leader spends on a program that other clients keep from finishing elsewhere: some 50 ms.
+/// The budget for a program that is [contended](Envelope::is_contended): some 50 ms.
 const CONTENDED: Budget = Budget::new(5_000_000).with_memory(8 << 20);
-/// A shard admits every request as if it needed about this much.
+/// A shard's admission control assumes that any request needs about this much memory. Only a call
+/// that needs more reports its need in the output.
 const SMALL_CALL_BYTES: usize = 16 << 10;
 pub(crate) const UNKNOWN_TYPE: Error = Error::fixed(
     "ERR the value has a type that this version of Kvorum does not know; upgrade the node",
@@ -43,7 +45,8 @@ pub fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     let needed = reply_bytes
         + input.current.map_or(0, |entry| entry.value.len())
         + slot.entry().map_or(0, |entry| entry.bytes.len());
-    // The replies of a write cannot be dropped, so it runs only if its caller has room for them.
+    // The reply to a committed write must not be lost. If the caller has not reserved enough memory
+    // for the replies, change nothing, and report how much is needed.
     if outcome.is_ok() && envelope.is_some_and(|envelope| reply_bytes > envelope.reply_bytes) {
         return Evaluation::Keep { output: wrap_output(needed, &[]), steps };
     }

@@ -1,4 +1,7 @@
-//! The keys that a call has read and written, for the client-side caches of its node.
+//! The *footprint* of a call: its read set and write set.
+//!
+//! The client's node needs it for client-side caching (`CLIENT TRACKING`). The node remembers the
+//! keys that were read, and follows the journal's *feed* of changes to invalidate them.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +13,8 @@ use prost::Message;
 
 use crate::unit::Evaluated;
 
-/// A node learns of more writes than this only from the journal's feed.
+/// A footprint lists at most this many written keys. If there are more, it lists none, and the node
+/// learns of them from the journal's feed.
 const MAX_WRITES: usize = 1024;
 
 #[derive(Clone, Message)]
@@ -19,7 +23,7 @@ pub struct Footprint {
     pub storage_id: u32,
     #[prost(uint32, tag = "2")]
     pub partition: u32,
-    /// A feed from here has this call's changes, and all later ones.
+    /// The position in the journal's feed just before this call's changes.
     #[prost(message, required, tag = "3")]
     pub cursor: Cursor,
     /// The journal's version before and after the call.
@@ -27,23 +31,25 @@ pub struct Footprint {
     pub version_before: u64,
     #[prost(fixed64, tag = "5")]
     pub version_after: u64,
-    /// The keys that it has read, and has not changed afterwards.
+    /// The keys that the call has read, and has not changed afterwards.
     #[prost(bytes = "bytes", repeated, tag = "6")]
     pub reads: Vec<Bytes>,
-    /// Those that a script or a transaction has both read and changed, in whichever order.
+    /// The keys that a single unit, such as a script, has both read and changed, in either order.
     #[prost(bytes = "bytes", repeated, tag = "7")]
     pub outdated: Vec<Bytes>,
-    /// All written keys, or none if they are too many.
+    /// All keys that the call has written, or none if they exceed `MAX_WRITES`.
     #[prost(bytes = "bytes", repeated, tag = "8")]
     pub writes: Vec<Bytes>,
-    /// Those that one unit has read, and a later one has changed.
+    /// The keys that one unit has read, and a later unit of the call has changed.
     #[prost(bytes = "bytes", repeated, tag = "9")]
     pub overwritten: Vec<Bytes>,
-    /// Those that it has read in other journals. They are in none of the lists above.
+    /// The keys that the call has read from other journals, whose changes this journal's feed does
+    /// not show. They are left out of `reads`, `outdated` and `overwritten`.
     #[prost(bytes = "bytes", repeated, tag = "10")]
     pub elsewhere: Vec<Bytes>,
-    /// Whether the feed may show other changes with versions between the two above. A transaction
-    /// of another journal brings its own version along.
+    /// Whether changes of other calls may have versions between `version_before` and
+    /// `version_after`. That happens with placement `range`, where a transaction that another
+    /// journal coordinates keeps the version that it got there.
     #[prost(bool, tag = "11")]
     pub shares_versions: bool,
 }
@@ -89,7 +95,8 @@ impl Trail {
             partition: input.partition.0.into(),
             cursor: rows.cursor(),
             version_before: rows.last_version(),
-            // Without a write, the next transaction may get the version that this one has left.
+            // A call without writes does not use up its version, and the next transaction may get
+            // it. So the call must not report that version as its own.
             version_after: if self.writes.is_empty() {
                 rows.last_version()
             } else {

@@ -1,4 +1,4 @@
-//! Evaluates a unit on the shard thread, and hands its effects to the journal.
+//! Evaluates a [unit](crate::unit) on the shard thread, and hands its effects to the journal.
 
 use crate::call::{GroupCall, Mode};
 use crate::command::Prepared;
@@ -14,17 +14,18 @@ use kvorum_node::strong::ProcedureInput;
 use kvorum_redis::database::Settings;
 use kvorum_redis::{Attribute, Budget, Context, Interruption, Notifications};
 
-/// How often a unit may meet a row that is not loaded.
+/// How often a unit may start again because a row was not loaded. After that it has to run on a
+/// worker, since the repeated evaluations take quadratic time.
 pub(crate) const MAX_MISSES: usize = 16;
-/// A unit that reads more pages than this is searching a large value. On the shard thread, it would
-/// start again whenever the journal has to load some.
+/// A unit that reads more pages than this is searching a large value, and has to run on a worker.
+/// On the shard thread, it would start again whenever the journal has to load a page.
 const MAX_PAGES: usize = 1024;
-/// The steps that count like one byte of a journal's batch.
+/// This many steps of a unit's work budget count as one byte towards the size of a journal's batch.
 pub(crate) const STEPS_PER_BYTE: u64 = 8;
-/// A command has the memory for this many of the largest strings.
+/// A command's memory must hold this many copies of a string, which limits the size of strings.
 const STRING_COPIES: usize = 3;
 
-/// Where in its call a unit runs.
+/// The context of a unit: the call that it belongs to, and whether it is the first there.
 #[derive(Clone, Copy)]
 pub(crate) struct Place<'a> {
     pub(crate) scope: Scope,
@@ -48,7 +49,8 @@ pub(crate) fn scope_of(call: &GroupCall, leader: &Leader, input: ProcedureInput)
     Scope { settings, slot }
 }
 
-/// Ends with [`UnitEnd::NoWorker`] if the unit needs one.
+/// Evaluates a unit on the shard thread. Returns [`UnitEnd::NoWorker`] if the unit exceeds
+/// `budget`, or needs something that only a worker can do, such as a scan.
 pub(crate) fn evaluate(
     unit: &[Prepared],
     Place { scope, is_first, call, input }: Place<'_>,
@@ -98,19 +100,21 @@ pub(crate) fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
     }
 }
 
-/// Tells the journal which keys a unit has used together. A script may not have declared all.
+/// Tells the journal which keys a unit has used together, so that a split keeps them in one range.
+/// The written keys are added because a script may not have declared them all.
 pub(crate) fn note_call(unit: &[Prepared], evaluated: &Evaluated, rows: &mut Transaction<'_>) {
     rows.note_call(declared_keys(unit).chain(evaluated.writes.iter().map(|(key, _)| key)));
 }
 
-/// The rows as the shard thread has them.
+/// The [`Source`] of a unit on the shard thread. It never blocks: a row that is not loaded
+/// interrupts the unit, and is recorded in `miss`.
 struct Inline<'a, 'b> {
     rows: &'a mut Transaction<'b>,
     input: &'a ProcedureInput,
     is_first: bool,
-    /// Whether the unit delays the eviction of its keys.
+    /// Whether the unit's reads count as uses of their keys, which delays their eviction.
     is_use: bool,
-    /// The keys that it has looked up.
+    /// The numbers of lookups that have found their key, and that have not, for the statistics.
     found: u64,
     absent: u64,
     pages: usize,
@@ -155,7 +159,8 @@ impl Source for Inline<'_, '_> {
     }
 
     fn count(&mut self) -> Result<u64, Interruption> {
-        // The count lacks the keys that earlier units have added.
+        // The journal's count does not include the writes of this call's earlier units. So the unit
+        // stops here, and is sent again as the first of a new call.
         if !self.is_first {
             return Err(Interruption::Unavailable);
         }

@@ -1,4 +1,5 @@
-//! What a shard calls: it decodes calls, and knows the types of Redis values.
+//! The entry point through which a shard runs Redis: it decodes calls into procedures, and reads
+//! the Redis values that are stored in pages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,15 +13,16 @@ use kvorum_redis::{Attribute, Command, Kind, Notifications, paged};
 use prost::Message;
 
 use crate::call::{GroupCall, Mode, Words};
-use crate::combined::CombinedProcedure;
 use crate::command::{Prepared, ScriptSource, declared_keys};
 use crate::database::Database;
+use crate::pipeline_runner::CombinedProcedure;
 use crate::procedure::CallProcedure;
 use crate::script_cache::Storage;
 use crate::services::Leader;
 use crate::{messages, unit};
 
-/// A value that has shrunk may have far more pages, which are free.
+/// Reading a whole value prefetches one page for this many of its bytes. It does not prefetch all
+/// pages, because a value that has shrunk may own far more than it uses.
 const BYTES_PER_PREFETCH: usize = 512;
 
 #[derive(Debug)]
@@ -30,7 +32,8 @@ impl RedisInterpreter {
     /// Takes the commands out of a call; `None` if this node does not know one of them.
     fn prepare(&self, call: &mut GroupCall) -> Option<Vec<Prepared>> {
         let cache = &self.0.scripts;
-        // The cache may not hold all scripts of one call.
+        // Keep the sent scripts here too. They may not all fit in the cache, which could evict one
+        // before its command is looked up below.
         let mut sent = BTreeMap::new();
         for source in call.sources.drain(..) {
             let digest = kvorum_script::sha1_hex(&source);
@@ -57,7 +60,8 @@ impl Interpreter for RedisInterpreter {
         let mut call = GroupCall::decode(input.clone()).ok()?;
         let steps = self.prepare(&mut call)?;
         if call.mode() == Mode::Combined {
-            // Its rows are usually in memory, and it asks for the others together.
+            // A combined call declares no keys to preload. Its rows are usually in memory, and it
+            // asks for all missing ones together after its first evaluation.
             let procedure = CombinedProcedure::new(Arc::clone(&self.0), call, steps)?;
             return Some((Box::new(procedure), Vec::new()));
         }
@@ -93,7 +97,8 @@ impl Interpreter for RedisInterpreter {
         }
         rows.load_pages(extent.id(), (0..extent.count).take(bytes.div_ceil(BYTES_PER_PREFETCH)))?;
         let mut first_miss = None;
-        // An uploaded root can understate its size.
+        // Bound the bytes that are really read. The size check above trusts the root, and a root
+        // that a client has uploaded can understate the value's size.
         let mut room = 16 * limit_bytes;
         let flat = paged::flatten(&entry, &mut |number| {
             let page = match rows.get_page(extent.id(), number) {
@@ -114,7 +119,8 @@ impl Interpreter for RedisInterpreter {
 
     fn needs_journal(&self, row: &Row) -> bool {
         match (unit::kind_of(row), row.extent) {
-            // A client could not decode the string without its flags.
+            // A paged string with memcached flags needs a journal. Putting its pages together keeps
+            // only the bytes, which a client could not decode without the flags.
             (Some(Kind::String), Some(extent)) => {
                 StringRoot::decode(row.value.clone(), extent.count)
                     .is_none_or(|root| root.metadata.flags != 0)
@@ -132,12 +138,14 @@ impl Interpreter for RedisInterpreter {
     }
 }
 
-/// For [`ShardConfig::paged_bytes`](kvorum_node::ShardConfig::paged_bytes).
+/// The size of the data in a value's pages, according to its root. This is the function for
+/// [`ShardConfig::paged_bytes`](kvorum_node::ShardConfig::paged_bytes).
 pub fn paged_bytes(root: &Row) -> u64 {
     unit::kind_of(root).map_or(0, |kind| paged::stored_bytes(&unit::entry_of(kind, root.clone())))
 }
 
-/// Encodes the messages of an event, if the keyspace is a database.
+/// Encodes the keyspace notifications of an event. Returns none unless `keyspace` is one of the
+/// numbered Redis databases.
 fn announce(keyspace: &str, event: impl Fn(u8) -> Vec<kvorum_redis::Message>) -> Vec<Bytes> {
     let Some(database) = Database::all().find(|database| database.keyspace() == keyspace) else {
         return Vec::new();

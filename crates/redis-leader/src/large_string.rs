@@ -1,4 +1,8 @@
-//! The leader's part in moving a large string, which must not hold up the journal in one piece.
+//! The leader's part in reading and writing a large string.
+//!
+//! Such a string is a *root*, in the key's row, and many *pages*. Moving it in one transaction
+//! would stall the journal. So the client's node reads the pages in separate requests, or uploads
+//! (*stages*) them before it sends the command that stores the root.
 
 use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_redis::{Attribute, Kind};
@@ -6,10 +10,11 @@ use kvorum_redis::{Attribute, Kind};
 use crate::unit::{Evaluated, kind_of};
 use crate::{Prepared, check_key};
 
-/// A string of up to this many pages is read within its transaction.
+/// A string of up to this many pages is returned by the `GET` itself.
 const MAX_INLINE_PAGES: u32 = 16;
 
-/// The root, if the command is a `GET` whose caller should read the pages itself.
+/// Returns the string's root if the command is a `GET` of a string so large that the caller should
+/// read the pages itself.
 pub(crate) fn root_to_read(
     step: &Prepared,
     rows: &mut Transaction<'_>,
@@ -24,8 +29,9 @@ pub(crate) fn root_to_read(
     Ok(rows.get(&step.args[1])?.filter(is_large).cloned())
 }
 
-/// Puts a staged string in the place of the one that a command has stored, or frees its pages if
-/// there is none. Returns false if they are gone.
+/// Finishes a write whose value was staged. If the command has stored its empty placeholder,
+/// replaces that with the root `staged`. If it has stored nothing, as `SET NX` may, has the pages
+/// freed. Returns false if the staged pages no longer exist.
 pub(crate) fn adopt(
     staged: &Row,
     done: &Evaluated,

@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 pub mod call;
-mod combined;
 mod command;
 mod database;
 pub mod envelope;
@@ -13,6 +12,7 @@ mod inline;
 mod interpreter;
 mod large_string;
 pub mod messages;
+mod pipeline_runner;
 mod procedure;
 pub mod script_cache;
 mod services;

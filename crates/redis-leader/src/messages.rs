@@ -1,4 +1,5 @@
-//! Messages and questions as they travel between nodes, and messages as subscribers get them.
+//! Encodes pub/sub messages, for other nodes and for subscribers. Also defines the questions that
+//! nodes ask each other for `PUBSUB` and `SCRIPT KILL`.
 
 use std::io::Write;
 
@@ -7,9 +8,9 @@ use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Attribute, Command, Error, Message, Reason};
 
 const MAX_PAYLOAD_BYTES: usize = 8 << 20;
-/// Enough for the notifications about the longest key.
+/// The limit on a channel or pattern. It fits the keyspace notification channel of the longest key.
 const MAX_NAME_BYTES: usize = 2 << 10;
-/// The names in a question or an answer.
+/// The limit on the total size of the channel names in a [`Question`] or an [`Answer`].
 pub const MAX_LIST_BYTES: usize = 4 << 20;
 
 /// What a client can subscribe to.
@@ -21,7 +22,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// What the names in a command are.
+    /// Whether the arguments of a pub/sub command are channels, patterns or shard channels.
     pub fn named_by(command: &Command) -> Self {
         if command.has(Attribute::OfPatterns) {
             Self::Pattern
@@ -37,7 +38,7 @@ impl Kind {
     }
 }
 
-/// Asks about the subscribers who may read a database.
+/// Asks another node about its subscribers, among the clients that may read `database`.
 #[derive(prost::Message)]
 pub struct Question {
     #[prost(uint32, tag = "1")]
@@ -46,7 +47,7 @@ pub struct Question {
     pub kind: i32,
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub counted: Vec<Bytes>,
-    /// The pattern of the names to list.
+    /// If set, the answer lists the subscribed names that match this pattern.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub listed: Option<Bytes>,
     /// For `SCRIPT KILL`: the numbers of the databases whose scripts the node should stop.
@@ -66,8 +67,8 @@ pub struct Answer {
     pub has_killed: bool,
 }
 
-/// The sender's database, the kind, the channel's length in two bytes, the channel and the payload.
-/// Journals store this.
+/// Encodes a message as the sender's database (1 byte), the kind (1), the channel's length (2), the
+/// channel and the payload. Journals store this format, so it must stay readable.
 pub fn encode(database: u8, message: &Message) -> Result<Bytes, Error> {
     check_name(&message.channel)?;
     if message.payload.len() > MAX_PAYLOAD_BYTES {
@@ -115,7 +116,8 @@ impl<'a> Published<'a> {
     }
 }
 
-/// Messages of one channel in RESP, for its own subscribers or those of a pattern.
+/// Encodes messages of one channel in RESP: for the subscribers of that channel, or with `pattern`
+/// for the subscribers of that pattern.
 pub fn pushes(messages: &[Published<'_>], pattern: Option<&[u8]>, protocol: Protocol) -> Vec<u8> {
     let mut header = vec![if protocol == Protocol::Resp3 { b'>' } else { b'*' }];
     header.extend_from_slice(match pattern {

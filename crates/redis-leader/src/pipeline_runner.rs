@@ -1,7 +1,8 @@
-//! Runs the pipelines of several connections as one procedure.
+//! Runs a *combined* call: the pipelines of several connections, as one transaction of the journal.
 //!
-//! They are concurrent, so their commands may run in any order that keeps each pipeline's own. A
-//! command that cannot run here at once stops its pipeline, whose connection then sends it alone.
+//! The pipelines are concurrent, so their commands may run in any order that keeps the order within
+//! each. A command that cannot run at once, for example because it needs a worker or a lock, stops
+//! its pipeline. The connection then sends the rest in a call of its own.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,9 +21,9 @@ use crate::tier::weight;
 use crate::unit::{Evaluated, Scope};
 use crate::{Leader, Mutant, Prepared, declared_keys};
 
-/// What one pipeline may use of the shard thread: some 2 ms.
+/// The work and memory that one pipeline may use on the shard thread: some 2 ms.
 const PIPELINE_BUDGET: Budget = Budget::new(200_000).with_memory(1 << 20);
-/// No further command starts once all together have used this much.
+/// No further command starts once all pipelines together have used this much work or memory.
 const MAX_STEPS: u64 = 2_000_000;
 const MAX_MEMORY_BYTES: usize = 4 << 20;
 
@@ -34,18 +35,20 @@ pub(crate) struct CombinedProcedure {
     progress: Option<Progress>,
 }
 
-/// The commands that have run in one turn.
+/// The results so far. They are kept while the call waits for rows, and are valid as long as the
+/// journal's read epoch ([`Transaction::turn`]) is unchanged.
 #[derive(Debug)]
 struct Progress {
-    turn: u64,
+    read_epoch: u64,
     scope: Scope,
     input: ProcedureInput,
     pipelines: Vec<Pipeline>,
-    /// By command.
+    /// The reply to each command of the call; `None` for one that has not run.
     replies: Vec<Option<Reply>>,
-    /// Those that have effects, in order, each with the index of its pipeline.
+    /// The commands that have written or published something, in the order in which they ran, each
+    /// with the index of its pipeline.
     done: Vec<(usize, Evaluated)>,
-    /// How often it has waited for rows.
+    /// How often the call has waited for rows to be loaded.
     misses: usize,
     used_steps: u64,
     used_bytes: usize,
@@ -53,29 +56,33 @@ struct Progress {
 
 #[derive(Debug)]
 struct Pipeline {
-    /// The commands that may still run.
+    /// The indexes of the pipeline's commands that may still run.
     rest: Range<usize>,
     answered: u32,
-    /// Of the command that waits for rows. With another, `SPOP` would need other pages each time.
+    /// The random seed of the current command, kept while the command waits for rows. With a new
+    /// seed, `SPOP` would pick other members, and need other pages, on each evaluation.
     seed: Option<u64>,
     budget: Budget,
-    /// The memory that its connection has left for replies.
+    /// What is left of the memory that the pipeline's connection has reserved for replies.
     reply_bytes: u64,
 }
 
 impl Procedure for CombinedProcedure {
     fn run(&mut self, rows: &mut Transaction<'_>, input: ProcedureInput) -> Result<Bytes, Miss> {
-        // In another turn, other transactions may have changed what the commands have read.
+        // If the read epoch has changed, other transactions may have changed the rows that the
+        // commands have read. All commands then run again.
         let is_valid = |progress: &Progress| {
-            progress.turn == rows.turn() || self.leader.omits(Mutant::KeepProgress)
+            progress.read_epoch == rows.turn() || self.leader.omits(Mutant::KeepProgress)
         };
         let earlier = self.progress.take().filter(is_valid);
         let mut progress = earlier.unwrap_or_else(|| self.begin(rows.turn(), input));
-        // The journal has dropped the writes of the last evaluation.
+        // The journal discards the writes of an evaluation that returns a miss, so apply those of
+        // the finished commands again.
         for index in 0..progress.done.len() {
             progress.apply(index, rows);
         }
-        // The other pipelines go on past one that lacks a row, so that all loads run together.
+        // If one pipeline needs a row that is not loaded, the others still run. All missing rows
+        // are then loaded together.
         let mut misses = Vec::new();
         for index in 0..progress.pipelines.len() {
             let Err(miss) = self.advance(index, &mut progress, rows) else { continue };
@@ -113,7 +120,7 @@ impl Procedure for CombinedProcedure {
 }
 
 impl CombinedProcedure {
-    /// `None` if the parts do not add up to the commands.
+    /// Returns `None` if the command counts of the call's parts do not add up to its commands.
     pub(crate) fn new(leader: Arc<Leader>, call: GroupCall, steps: Vec<Prepared>) -> Option<Self> {
         if call.parts.iter().map(|part| part.commands as usize).sum::<usize>() != steps.len() {
             return None;
@@ -121,7 +128,7 @@ impl CombinedProcedure {
         Some(Self { leader, call, steps, progress: None })
     }
 
-    fn begin(&self, turn: u64, input: ProcedureInput) -> Progress {
+    fn begin(&self, read_epoch: u64, input: ProcedureInput) -> Progress {
         let mut pipelines = Vec::with_capacity(self.call.parts.len());
         let mut start = 0;
         for part in &self.call.parts {
@@ -136,7 +143,7 @@ impl CombinedProcedure {
             start = end;
         }
         Progress {
-            turn,
+            read_epoch,
             scope: scope_of(&self.call, &self.leader, input),
             input,
             pipelines,
@@ -148,7 +155,7 @@ impl CombinedProcedure {
         }
     }
 
-    /// Runs a pipeline until it ends, stops, or lacks a row.
+    /// Runs a pipeline until it ends, is stopped, or needs a row that is not loaded.
     fn advance(
         &self,
         index: usize,
@@ -179,8 +186,8 @@ impl CombinedProcedure {
             );
             progress.used_steps += before.remaining() - pipeline.budget.remaining();
             let mut evaluated = match end? {
-                // A reply may hold the only copy of what its command has removed. So the command
-                // takes effect only if its connection has the memory to receive it.
+                // A reply may hold the only copy of what its command has removed, as with `LPOP`.
+                // So the command takes effect only if its connection has the memory for the reply.
                 UnitEnd::Evaluated(evaluated)
                     if weight(&evaluated.replies) as u64 <= pipeline.reply_bytes =>
                 {
@@ -207,7 +214,8 @@ impl CombinedProcedure {
         Ok(())
     }
 
-    /// The connection will send the command again, so neither it nor a later one may take effect.
+    /// Stops a pipeline at its current command. The connection will send that command and the later
+    /// ones again, so none of them may take effect here.
     fn stop(&self, pipeline: &mut Pipeline, end: &UnitEnd, rows: &mut Transaction<'_>) {
         if self.leader.omits(Mutant::KeepStoppedWrites)
             && let UnitEnd::Evaluated(evaluated) = end
@@ -226,7 +234,8 @@ impl CombinedProcedure {
 impl Progress {
     fn apply(&self, index: usize, rows: &mut Transaction<'_>) {
         let (pipeline, evaluated) = &self.done[index];
-        // Watchers see each connection's writes, as if it had sent them alone.
+        // Give each connection's writes a version of their own. If two connections write the same
+        // key, the change feed then shows both writes, as if they had been sent separately.
         if self.done[..index].last().is_some_and(|(previous, _)| previous != pipeline) {
             rows.next_step();
         }

@@ -1,8 +1,12 @@
-//! Runs a call on its group's leader, unit by unit.
+//! Runs a call on its group's leader as one *procedure*: a transaction of the journal.
 //!
-//! A unit starts again whenever it meets a row that is not loaded. One that does so too often, or
-//! is too slow for the shard thread, moves to a worker, as the first of its call. Only the first
-//! unit may also wait for locks or for other journals, and it is then the last.
+//! The call runs [unit](crate::unit) by unit. A unit starts again whenever it needs a row that is
+//! not loaded. If that happens too often, or the unit is too slow for the shard thread, it moves to
+//! a worker thread.
+//!
+//! Only the first unit of a call may move to a worker, or wait for a lock or another journal, and
+//! the call then ends after it. If a later unit needs any of that, the call ends before that unit,
+//! and the caller sends the rest again.
 
 use std::sync::Arc;
 
@@ -22,7 +26,8 @@ use crate::tier::weight;
 use crate::unit::{Evaluated, Scope, Stop};
 use crate::{declared_keys, large_string, watch};
 
-/// What a call may use of the shard thread, with all its repeated work: some 10 ms.
+/// The work and memory that a call may use on the shard thread, including the evaluations that it
+/// has to repeat: some 10 ms.
 const INLINE: Budget = Budget::new(1_000_000).with_memory(4 << 20);
 const PAGES_GONE: Error =
     Error::fixed("TRYAGAIN the database was flushed or stalled while the value was being stored");
@@ -35,10 +40,11 @@ pub(crate) struct CallProcedure {
     progress: Option<Progress>,
 }
 
-/// The units that have run in one turn.
+/// The results so far. They are kept while the call waits, and are valid as long as the journal's
+/// read epoch ([`Transaction::turn`]) is unchanged.
 #[derive(Debug)]
 struct Progress {
-    turn: u64,
+    read_epoch: u64,
     scope: Scope,
     input: ProcedureInput,
     trail: Trail,
@@ -53,10 +59,10 @@ struct Progress {
 
 impl Procedure for CallProcedure {
     fn run(&mut self, rows: &mut Transaction<'_>, input: ProcedureInput) -> Result<Bytes, Miss> {
-        // In another turn, other transactions may have changed what the units have read. Their
-        // results are then void, and so are the worker and the check of the watched keys.
+        // If the read epoch has changed, other transactions may have changed the rows that the
+        // units have read. Discard the results and the worker, and check the watched keys again.
         let is_valid = |progress: &Progress| {
-            progress.turn == rows.turn() || self.leader.omits(Mutant::KeepProgress)
+            progress.read_epoch == rows.turn() || self.leader.omits(Mutant::KeepProgress)
         };
         let mut progress = match self.progress.take() {
             Some(progress) if is_valid(&progress) => progress,
@@ -65,7 +71,8 @@ impl Procedure for CallProcedure {
                 None => self.begin(rows, input, earlier.map(|earlier| earlier.scope)),
             },
         };
-        // The journal has dropped the writes of the last evaluation, and later units must see them.
+        // The journal discards the writes of an evaluation that returns a miss. Apply those of the
+        // finished units again, so that they commit and later units see them.
         apply(&progress.done, rows);
         let mut result = self.advance(&mut progress, rows);
         if result.as_ref().is_err_and(Miss::steps_aside) {
@@ -100,7 +107,8 @@ impl CallProcedure {
         Self { leader, call, steps, progress: None }
     }
 
-    /// The output of a call that runs no command.
+    /// Returns the output if the call ends before any command runs: a script is unknown, a watched
+    /// key has changed, or the call has no commands, as for `WATCH`.
     fn check(&self, rows: &mut Transaction<'_>) -> Result<Option<Output>, Miss> {
         if self
             .steps
@@ -116,7 +124,8 @@ impl CallProcedure {
             let stamps = watch::stamp(&self.call.watched, rows)?;
             return Ok(Some(Output { stamps, ..no_replies() }));
         }
-        // The commands run in the same turn as this check, so no write can come between them.
+        // The commands run in the same read epoch as this check, so no other write can come between
+        // the check and the commands.
         if watch::is_broken(&self.call.watched, rows)? && !self.leader.omits(Mutant::SkipWatchCheck)
         {
             return Ok(Some(Verdict::WatchBroken(()).into()));
@@ -127,7 +136,8 @@ impl CallProcedure {
         Ok(None)
     }
 
-    /// The unit after that many commands.
+    /// The unit that follows the first `commands` commands: the rest of a transaction, or else one
+    /// command.
     fn next_unit(&self, commands: usize) -> &[Prepared] {
         let rest = &self.steps[commands..];
         if self.call.mode() == Mode::Transaction { rest } else { &rest[..rest.len().min(1)] }
@@ -139,10 +149,11 @@ impl CallProcedure {
         input: ProcedureInput,
         earlier: Option<Scope>,
     ) -> Progress {
-        // A script that makes its keys from the time or at random must find them locked now.
+        // A unit that has waited for locks in other journals keeps its time and random seed. A
+        // script that derives keys from those would otherwise ask for new locks without end.
         let continued = earlier.filter(|_| rows.is_continued());
         Progress {
-            turn: rows.turn(),
+            read_epoch: rows.turn(),
             scope: continued.unwrap_or_else(|| scope_of(&self.call, &self.leader, input)),
             input,
             trail: Trail::default(),
@@ -184,14 +195,15 @@ impl CallProcedure {
                 }
             };
             assert_eq!(evaluated.replies.len(), unit.len(), "a unit runs whole or not at all");
-            // Such a call is stored from the replicas' reserve, which new data would use up.
+            // Disks are full, and the call was admitted like a delete. Replicas store its entry in
+            // the space that they reserve for deletes, which new data must not use up.
             if self.call.lacks_space && evaluated.adds_data {
                 progress.finish(Some(Verdict::NeedsSpace(())));
                 break;
             }
             progress.output.reply_bytes += weight(&evaluated.replies) as u64;
-            // A reply may hold the only copy of what its command has removed. So the unit takes
-            // effect only if the caller has the memory to receive it.
+            // A reply may hold the only copy of what its command has removed, as with `LPOP`. So
+            // the unit takes effect only if the caller has reserved the memory for its replies.
             if progress.output.reply_bytes > self.call.reply_bytes {
                 progress.finish(None);
                 break;
@@ -244,7 +256,8 @@ impl CallProcedure {
                 }
             }
         }
-        // A worker's scans and counts would miss the writes of the earlier units.
+        // Only the first unit may run on a worker, whose snapshot, scans and counts would miss the
+        // writes of earlier units. It also needs a long timeout.
         if !is_first || self.call.has_short_timeout {
             return Ok(UnitEnd::NoWorker);
         }
@@ -273,13 +286,14 @@ impl Progress {
         self.misses = 0;
     }
 
-    /// Ends the call. Whatever has stopped a later unit, it meets again as the first of its call,
-    /// so `verdict` counts only if no unit has run.
+    /// Ends the call. `verdict` is returned only if no unit has run. Otherwise the call returns the
+    /// replies so far. The caller then sends the stopped unit again as the first of a new call, and
+    /// gets the verdict there.
     fn finish(&mut self, verdict: Option<Verdict>) {
         self.is_finished = true;
         let Evaluated { replies, writes, messages, pages, .. } = &mut self.done;
         if replies.is_empty() {
-            // The caller sends the commands again after such a verdict.
+            // Without replies, the caller may send all commands again, so none may have an effect.
             let has_effects = !(writes.is_empty() && messages.is_empty() && pages.is_empty());
             assert!(!has_effects, "a call without replies has no effects");
             self.output.verdict = verdict;
@@ -289,7 +303,7 @@ impl Progress {
     }
 }
 
-/// Most calls have one unit, which then needs no allocation.
+/// Appends `more` to `all`. If `all` is empty, as for the first unit, this reuses the allocation.
 fn append<T>(all: &mut Vec<T>, more: Vec<T>) {
     if all.is_empty() {
         *all = more;

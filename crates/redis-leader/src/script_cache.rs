@@ -7,13 +7,14 @@ use moka::sync::Cache;
 
 use crate::database::Database;
 
-/// What a script counts for at least.
+/// A script counts as at least this large towards the capacity, which bounds the number of scripts.
 const MIN_SCRIPT_BYTES: usize = 4 << 10;
 
-/// The state of the keyspace of the scripts.
+/// The generation of the keyspace that stores scripts. `SCRIPT FLUSH` truncates that keyspace, and
+/// so changes the generation, which invalidates the cached scripts on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Storage {
-    /// The storage id that the last `SCRIPT FLUSH` has given it.
+    /// The keyspace's storage id since the last `SCRIPT FLUSH`; `None` if there has been none.
     flushed: Option<KeyspaceId>,
 }
 
@@ -26,13 +27,13 @@ impl Storage {
     }
 }
 
-/// When it is full, the least recently used scripts leave it.
+/// Script sources by digest. A full cache evicts the least recently used script.
 pub struct ScriptCache(Cache<String, Cached>);
 
 #[derive(Clone)]
 struct Cached {
     source: Bytes,
-    /// The state when the script was cached.
+    /// The generation in which the script was cached. It is not returned in any other.
     storage: Storage,
 }
 
@@ -41,12 +42,13 @@ impl ScriptCache {
         let weight = |_: &String, cached: &Cached| {
             u32::try_from(cached.source.len().max(MIN_SCRIPT_BYTES)).unwrap_or(u32::MAX)
         };
-        // The default policy may reject a new script, and `EVALSHA` would fail right after `EVAL`.
+        // Moka's default policy, TinyLFU, may refuse to admit a new script. `EVALSHA` would then
+        // fail right after `EVAL`.
         let builder = Cache::builder().eviction_policy(EvictionPolicy::lru());
         Self(builder.max_capacity(bytes as u64).weigher(weight).build())
     }
 
-    /// The source of a script, unless it has been flushed.
+    /// The source of a script, unless it is not cached, or was cached before a `SCRIPT FLUSH`.
     pub fn get(&self, digest: &str, storage: Storage) -> Option<Bytes> {
         self.0.get(digest).filter(|cached| cached.storage == storage).map(|cached| cached.source)
     }

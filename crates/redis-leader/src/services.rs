@@ -1,4 +1,5 @@
-//! All that a leader gets from outside: from a node's engine and threads, or from the simulator.
+//! The services that a leader needs from its environment. A node provides them with its storage
+//! engine and threads, and the simulator with deterministic substitutes.
 
 use std::sync::Arc;
 
@@ -13,13 +14,15 @@ use crate::slow_unit::{SlowUnit, Worker};
 
 /// What the evaluation of a unit needs, on any thread.
 pub trait UnitServices {
-    /// For seeds, and for the ids of trees, which must not repeat.
+    /// A random number, for the seeds of commands and for the ids of paged values. Those ids must
+    /// never repeat.
     fn random(&self) -> u64;
 
     /// The number of receivers that a message would have on this node.
     fn subscribers(&self, database: u8, message: &Message, budget: &mut Budget) -> usize;
 
-    /// As for [`Rows::cursor_after`](kvorum_redis::database::Rows::cursor_after).
+    /// The `SCAN` cursor that continues after a key. See
+    /// [`Rows::cursor_after`](kvorum_redis::database::Rows::cursor_after).
     fn cursor_after(&self, _database: u8, _key: &Bytes) -> Option<u64> {
         None
     }
@@ -32,7 +35,8 @@ pub trait UnitServices {
         false
     }
 
-    /// Runs a script, as [`kvorum_script::run_in`] does. Its cost follows the thread's CPU time.
+    /// Runs a script, as [`kvorum_script::run_in`] does. This is a service because the work that is
+    /// charged for a script depends on the thread's CPU time, which is not deterministic.
     fn run_script(
         &self,
         call: kvorum_script::Call<'_>,
@@ -44,23 +48,24 @@ pub trait UnitServices {
 pub trait LeaderServices: Send + Sync {
     fn for_units(&self) -> &dyn UnitServices;
 
-    /// A stored record if it is in memory, as for
+    /// Reads a stored record without blocking; `None` if that would need the disk. See
     /// [`Interpreter::try_load`](kvorum_node::strong::Interpreter::try_load).
     fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
-    /// The same for a worker, which may wait for the disk.
+    /// Like [`Self::try_load`], for a worker thread, which may block on the disk.
     fn load(&self, key: &StoredKey) -> Option<Option<Record>>;
 
-    /// Runs a unit away from the shard. The shard must be resumed whenever the worker has an event.
+    /// Starts a unit on a worker thread. Whenever the worker has an event, the implementation must
+    /// resume the shard, which then polls the worker.
     fn start_worker(&self, unit: SlowUnit) -> Box<dyn Worker>;
 }
 
 /// What the procedures of one shard share.
 pub struct Leader {
     pub services: Arc<dyn LeaderServices>,
-    /// The scripts that calls have brought.
+    /// The scripts whose source earlier calls have sent to this leader.
     pub scripts: Arc<ScriptCache>,
-    /// The memory of one command.
+    /// The most memory that one command may use.
     pub command_bytes: usize,
     mutant: Option<Mutant>,
 }
@@ -74,7 +79,7 @@ impl Leader {
         Self { services, scripts, command_bytes, mutant: None }
     }
 
-    /// Switches off one rule.
+    /// Switches off one safety rule, for a test.
     #[cfg(feature = "mutants")]
     #[must_use]
     pub fn mutated(self, mutant: Option<Mutant>) -> Self {
@@ -91,9 +96,9 @@ impl Leader {
 pub enum Mutant {
     /// A transaction runs although a watched key has changed.
     SkipWatchCheck,
-    /// A call keeps what it has read and computed when the journal's turn changes.
+    /// A call keeps its results although the read epoch has changed, so the rows may have too.
     KeepProgress,
-    /// In a combined call, a pipeline goes on behind a command that has not run.
+    /// In a combined call, a pipeline skips a command that cannot run, and continues with the next.
     SkipStoppedCommand,
     /// In a combined call, a command keeps its writes although its reply does not fit.
     KeepStoppedWrites,
@@ -105,5 +110,6 @@ impl std::fmt::Debug for Leader {
     }
 }
 
-// Its shared state is a cache, queues and subscriptions, which are valid at any point.
+// A panic cannot leave the state behind a `Leader` inconsistent: it consists of a cache, queues and
+// subscriptions, which are valid between any two operations.
 impl std::panic::RefUnwindSafe for Leader {}

@@ -1,5 +1,7 @@
-//! A unit that runs on a worker, and reads from a snapshot. It asks the shard only for ranges, for
-//! the number of keys, and for the rows that the snapshot cannot tell.
+//! Runs a [unit](crate::unit) that is too slow for the shard thread on a worker thread.
+//!
+//! The worker reads from a [`Snapshot`] of the journal. It asks the shard only for scans, for the
+//! number of keys, and for rows that the snapshot cannot return, such as expired ones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +18,7 @@ use crate::tier::{SMALLER, Tier, too_large};
 use crate::unit;
 use crate::unit::{Evaluated, Scope, Source, Stop};
 
-/// The shard's handle on a worker. Once it is dropped, the unit should be killed.
+/// The shard's handle on a worker. Dropping the handle should kill the unit.
 pub trait Worker: std::fmt::Debug + Send {
     /// Returns each event once, and `None` while the unit computes.
     fn poll(&mut self) -> Option<WorkerEvent>;
@@ -52,7 +54,7 @@ pub enum Found {
 pub enum UnitEnd {
     Evaluated(Evaluated),
     Stopped(Stop),
-    /// The unit is too slow for the shard thread, and has got no worker.
+    /// The unit needs a worker, and has not run: it may not use one in this call, or none is free.
     NoWorker,
 }
 
@@ -83,12 +85,12 @@ impl SlowUnit {
         &self.steps
     }
 
-    /// `None` if the call comes from an older node.
+    /// The client that sent the unit; `None` if the call does not name one, as from an older node.
     pub fn sender(&self) -> Option<&Sender> {
         self.sender.as_deref()
     }
 
-    /// The number of its database, if it runs a script.
+    /// The number of the unit's database, if the unit runs a script.
     pub fn script_database(&self) -> Option<u8> {
         self.steps.iter().find(|step| step.script.is_some())?;
         Some(self.scope.settings.number)
@@ -120,8 +122,8 @@ impl SlowUnit {
         result.into()
     }
 
-    /// For a worker without a thread: runs the unit from its start, with the answers to its earlier
-    /// reads, up to the next event.
+    /// Lets the simulator run a worker without a thread. Evaluates the unit from its start with the
+    /// recorded `answers`, and returns the first read that has no answer, or else the unit's end.
     pub fn replay(&self, answers: &[(Read, Found)]) -> WorkerEvent {
         let mut unanswered = None;
         let end = self.run(Limits::WORKER, &Arc::default(), &mut |read| {
@@ -139,7 +141,7 @@ impl SlowUnit {
 #[derive(Debug)]
 pub(crate) struct RunningUnit {
     worker: Box<dyn Worker>,
-    /// A read whose row is being loaded.
+    /// A read of the worker that waits for the journal to load its rows.
     unanswered: Option<Read>,
 }
 
@@ -161,7 +163,8 @@ impl RunningUnit {
         Self { worker: leader.services.start_worker(unit), unanswered: None }
     }
 
-    /// Serves the worker's reads, and returns a miss until it has ended.
+    /// Serves the worker's next read. Returns a [`Miss`] until the unit has ended, so that the
+    /// journal calls again and runs no other transaction meanwhile.
     pub(crate) fn poll(&mut self, rows: &mut Transaction<'_>) -> Result<UnitEnd, Miss> {
         let read = match &self.unanswered {
             Some(read) => read,
@@ -183,7 +186,7 @@ impl RunningUnit {
     }
 }
 
-/// The rows as a worker has them.
+/// The [`Source`] of a unit on a worker: the snapshot, or else a blocking request to the shard.
 struct Remote<'a> {
     unit: &'a SlowUnit,
     kill: &'a AtomicBool,

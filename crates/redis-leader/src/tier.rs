@@ -1,4 +1,5 @@
-//! The budget of one attempt at an evaluation: that of a shard thread, or that of a worker.
+//! The limits on work and memory for an evaluation. There are two *tiers*: commands first run on
+//! the shard thread with a small budget, and if that is not enough, on a worker with a large one.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -17,13 +18,15 @@ pub const SHARD: Budget = Budget::SHARD.with_memory(MAX_OUTPUT_BYTES);
 
 pub const SMALLER: &str = "use smaller values, or ask for less at a time";
 
-/// One reply for each step; `None` if the key does not have the program's version.
+/// One reply for each command of a program. `None` if the program was to run only on a certain
+/// version of its key, and the key has another.
 pub type Replies = Option<Vec<Reply>>;
 
-/// The resources of one attempt to evaluate something.
+/// The limits of one evaluation, and what is left of its budget.
 pub struct Tier {
     pub budget: Budget,
-    /// `None` on a shard thread, where scripts pay from the budget.
+    /// The limits of scripts on a worker. `None` on a shard thread, where a script's steps are
+    /// charged to `budget`.
     worker_scripts: Option<Limits>,
     kill: Option<Arc<AtomicBool>>,
     /// The limit that has stopped a script.
@@ -33,7 +36,7 @@ pub struct Tier {
 /// How a script has ended.
 pub enum Ending {
     Reply(Reply),
-    /// It was run without a key, and touches this one.
+    /// The script was run without a key, and has tried to access this one.
     NeedsKey(Bytes),
 }
 
@@ -43,7 +46,8 @@ impl Tier {
     }
 
     pub fn worker(memory_bytes: usize, mut scripts: Limits, kill: Arc<AtomicBool>) -> Self {
-        // A script's limit applies to its heap, and again to a buffer outside it.
+        // A script gets half of the memory, because its limit applies twice: to the Lua heap, and
+        // to a buffer outside that heap.
         scripts.memory_bytes = scripts.memory_bytes.min(memory_bytes / 2);
         let budget = Budget::FULL.with_memory(memory_bytes);
         Self { budget, worker_scripts: Some(scripts), kill: Some(kill), script_limit: None }
@@ -53,7 +57,8 @@ impl Tier {
         self.worker_scripts.is_some()
     }
 
-    /// Whether the next tier would have the same result.
+    /// Whether the result is final, because a larger budget would not change it. On a worker, only
+    /// a lack of memory makes this false.
     pub fn is_enough(&self) -> bool {
         if self.worker_scripts.is_some() {
             !self.budget.lacks_memory() && self.script_limit != Some(Limit::Memory)
@@ -62,8 +67,9 @@ impl Tier {
         }
     }
 
-    /// Runs a program. After an error, `slot` must not be stored: one step may have deleted what
-    /// another, which a limit has stopped, was to replace or return.
+    /// Runs a program on the value in `slot`. After an error, `slot` must not be stored: one
+    /// command may have deleted a value that a later one, stopped by a limit, was to replace or
+    /// return.
     pub fn run(
         &mut self,
         program: &Program,
@@ -100,7 +106,8 @@ impl Tier {
         limits
     }
 
-    /// Runs a script on any keys. After an error, `database` must not be stored.
+    /// Runs a script that may access any key of `database`. After an error, the script's writes to
+    /// `database` must be discarded.
     pub(crate) fn run_script_in(
         &mut self,
         call: Call<'_>,
@@ -160,7 +167,7 @@ impl Tier {
     }
 }
 
-/// Also names the setting behind the limit.
+/// The error for a script that has exceeded a limit, with the node's setting that raises the limit.
 fn script_error(limit: Limit, limits: &Limits) -> Error {
     let error = limit.error(limits);
     let setting = match limit {
@@ -171,7 +178,8 @@ fn script_error(limit: Limit, limits: &Limits) -> Error {
     error.reworded(format!("{error}. The limit depends on the node's {setting}"))
 }
 
-/// Fails with the first reply that comes from one of our limits, where Redis would have gone on.
+/// Returns the first error reply that is due to a limit of Kvorum, such as the size of a key. Redis
+/// itself would have run that command.
 pub fn within_limits(replies: &[Reply]) -> Result<(), Error> {
     replies.iter().try_for_each(|reply| match reply {
         Reply::Error(error) if error.reason().is_some() => Err(error.clone()),
@@ -179,7 +187,7 @@ pub fn within_limits(replies: &[Reply]) -> Result<(), Error> {
     })
 }
 
-/// The memory of replies.
+/// The memory that these replies take, in bytes.
 pub fn weight(replies: &[Reply]) -> usize {
     replies.iter().map(reply_bytes).sum()
 }

@@ -1,4 +1,5 @@
-//! Evaluates a *unit*: one command, or all of a transaction. It stores nothing.
+//! Evaluates a *unit*, the commands that run atomically: one command or script, or a whole `MULTI`
+//! transaction. The evaluation only returns the writes, and the caller applies them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ use crate::messages;
 use crate::services::UnitServices;
 use crate::tier::{Tier, within_limits};
 
-/// The rows of a journal. After an error, the unit has to start again.
+/// Where a unit reads the journal's rows. An error aborts the evaluation, and the unit has to start
+/// again from its first command.
 pub trait Source {
     fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption>;
     fn scan(&mut self, range: Range) -> Result<Page, Interruption>;
@@ -26,7 +28,7 @@ pub trait Source {
     }
 }
 
-/// A database that does not exist.
+/// The [`Source`] of a database that does not exist yet, and so has no keys.
 pub struct Empty;
 
 impl Source for Empty {
@@ -51,22 +53,25 @@ impl Source for Empty {
 #[derive(Clone, Copy, Debug)]
 pub struct Scope {
     pub settings: Settings,
-    /// With placement `tag`, the slot of its keys.
+    /// With placement `tag`, the hash slot to which all keys of the unit must belong.
     pub slot: Option<Token>,
 }
 
 #[derive(Debug, Default)]
 pub struct Evaluated {
     pub replies: Vec<Reply>,
-    /// The rows are boxed, so that a great many deletes take little memory.
+    /// The new row of each written key; `None` is a delete. Rows are boxed, so that a unit with
+    /// very many deletes takes little memory.
     pub writes: Vec<(Bytes, Option<Box<Row>>)>,
     pub messages: Vec<Bytes>,
     pub pages: BTreeMap<(u128, u32), Bytes>,
-    /// The arguments for the later attempts of a blocking command.
+    /// The arguments for later attempts of a blocking command, if they differ from the original
+    /// ones.
     pub resolved: Option<Vec<Bytes>>,
     pub adds_data: bool,
     pub reads: BTreeSet<Bytes>,
-    /// What the writes replace, if a worker has looked that up.
+    /// What the journal must know of the rows that `writes` replace, if a worker has looked them
+    /// up. The journal then need not load those rows.
     pub replaced: Option<Replaced>,
 }
 
@@ -122,7 +127,8 @@ pub fn evaluate(
     }
     let effects = database.into_effects();
     tier.budget.spend(granted - rows.matching.remaining())?;
-    // The commands have taken a newer node's value for a string, and may have overwritten it.
+    // A row has a type that only a newer version knows. The commands have treated it as a string,
+    // and may have overwritten it, so discard their effects.
     if rows.has_unknown_type {
         return Err(Stop::Refused(UNKNOWN_TYPE));
     }
@@ -134,8 +140,9 @@ pub fn evaluate(
             ..Evaluated::default()
         });
     }
-    // Redis would have run a command that one of our limits has stopped. Without it, the other
-    // writes could leave a state that the application never sees there, so none is kept.
+    // If a limit of Kvorum has failed one command, discard the writes of all. Redis would have run
+    // that command, so keeping the others could leave a state that the application never sees with
+    // Redis.
     within_limits(&replies)?;
     let messages =
         effects.messages.iter().map(|message| messages::encode(scope.settings.number, message));
@@ -176,7 +183,7 @@ struct Group<'a> {
     scope: Scope,
     services: &'a dyn UnitServices,
     has_unknown_type: bool,
-    /// For counting subscribers.
+    /// The budget for matching patterns when `PUBLISH` counts its subscribers.
     matching: Budget,
 }
 
@@ -190,7 +197,8 @@ impl Group<'_> {
 
 impl Rows for Group<'_> {
     fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption> {
-        // A key of another slot may belong to another journal, where its readers look for it.
+        // Refuse a key of another hash slot. It may belong to another journal, so a read here could
+        // miss its value, and a write here would be invisible to its readers.
         if self.scope.slot.is_some() && Placement::Tag.token_of(key) != self.scope.slot {
             return Err(Interruption::OtherKey(key.clone()));
         }
@@ -207,7 +215,8 @@ impl Rows for Group<'_> {
             range.start = [after, &[0][..]].concat().into();
         }
         let page = self.source.scan(range)?;
-        // A key may share its buffer with the values of its page.
+        // Copy each key. It may share a buffer with the values of its page, and would keep them all
+        // in memory.
         let keys = page
             .rows
             .iter()

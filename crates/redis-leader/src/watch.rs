@@ -1,5 +1,5 @@
-//! `WATCH`. A leader keeps nothing for it: the client's node holds a stamp for each key, and sends
-//! them with the transaction. So a watch survives a change of the leader.
+//! Implements `WATCH` without state on the leader. The client's node holds a [`Stamp`], the version
+//! of each watched key, and sends the stamps with `EXEC`. So a watch survives a failover.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use kvorum_journal::{Miss, Transaction};
 
 use crate::call::Stamp;
 
-/// The present stamps of the same keys.
+/// Returns the current stamps of the keys in `watched`.
 pub(crate) fn stamp(watched: &[Stamp], rows: &mut Transaction<'_>) -> Result<Vec<Stamp>, Miss> {
     let mut stamps = Vec::with_capacity(watched.len());
     for Stamp { key, .. } in watched {
@@ -21,12 +21,12 @@ pub(crate) fn stamp(watched: &[Stamp], rows: &mut Transaction<'_>) -> Result<Vec
     Ok(stamps)
 }
 
-/// Whether a key has changed since it was stamped.
+/// Whether any watched key has changed since its stamp was taken.
 pub(crate) fn is_broken(watched: &[Stamp], rows: &mut Transaction<'_>) -> Result<bool, Miss> {
     let mut absent = BTreeMap::new();
     for stamp in watched {
         match rows.get(&stamp.key)? {
-            // Versions never repeat, so even a write of the same value shows.
+            // Versions never repeat, so this also detects a write of the same value.
             Some(row) if stamp.exists && row.version == stamp.version => {}
             None if !stamp.exists => {
                 absent.insert(&stamp.key[..], stamp.version);
@@ -34,7 +34,9 @@ pub(crate) fn is_broken(watched: &[Stamp], rows: &mut Transaction<'_>) -> Result
             _ => return Ok(true),
         }
     }
-    // A key that is absent again has no row to compare, so the recent deletions must tell.
+    // A key that was absent and is still absent may have been created and deleted in between. It
+    // has no row to compare, so search the recent deletes: first in other journals, then in this
+    // one.
     let elsewhere = watched.iter().filter(|stamp| !stamp.exists && !rows.owns(&stamp.key));
     let mut misses = Vec::new();
     for stamp in elsewhere {

@@ -2,7 +2,7 @@
 //! command, script or transaction is atomic. `docs/internals/redis.md` has the rules.
 
 mod blocking;
-pub(crate) mod combined;
+pub(crate) mod joined_pipeline;
 mod large_string;
 mod request;
 mod split;

@@ -16,7 +16,7 @@ use kvorum_redis_leader::tier::weight;
 use kvorum_redis_leader::{Database, Resolved};
 use slab::Slab;
 
-use crate::by_group::combined::{self, Ending, Joined, Pipeline};
+use crate::by_group::joined_pipeline::{self, Ending, Joined, Pipeline};
 use crate::db::{Db, JobResult};
 use crate::keyless::pubsub;
 use crate::shared::caching::Caching;
@@ -92,7 +92,7 @@ impl Jobs {
             }),
             Job::Group { db, commands } => {
                 let pipeline = Pipeline { job: id, database: Database::new(db), commands, since };
-                return match combined::join(&client, &mut *self.session, pipeline) {
+                return match joined_pipeline::join(&client, &mut *self.session, pipeline) {
                     Ok(joined) => self.joined.push((index, joined)),
                     Err(pipeline) => self.start_alone(index, pipeline),
                 };

@@ -1,8 +1,8 @@
 //! The state that commands work with: that of the node, and that of one client.
 
 pub(crate) mod caching;
+pub(crate) mod caller;
 pub(crate) mod client;
-pub(crate) mod combiner;
 pub(crate) mod cursor;
 pub(crate) mod kill;
 pub(crate) mod leading;
@@ -17,8 +17,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use kvorum_frontend::combiner::Combiner;
 use kvorum_frontend::memory::Allowance;
+use kvorum_frontend::pipeline_collector::Combiner;
 use kvorum_frontend::{Feed, Host};
 use kvorum_journal::Counts;
 use kvorum_node::KeyspaceId;
@@ -32,7 +32,7 @@ use crate::settings::Settings;
 use crate::shared::leading::Leading;
 use crate::shared::waiters::Waiters;
 use crate::usage::RedisUsage;
-use combiner::RedisCaller;
+use caller::RedisCaller;
 use tracking::Tracker;
 
 pub(crate) type Key = (Database, Bytes);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvorum_frontend::combiner::Combiner;
+use kvorum_frontend::pipeline_collector::Combiner;
 use kvorum_frontend::{Failure, Host, Retry, Right, Target, count};
 use kvorum_journal::{Eviction, RangeMap};
 use kvorum_node::KeyspaceId;

@@ -15,6 +15,29 @@
 //! | `partitions` | each partition's elections, queues and checkpoints |
 //!
 //! This file starts requests. The replicas answer in `replica/acceptor.rs`.
+//!
+//! # Terms
+//!
+//! - A *partition* is a part of the key space with its own replica set and leader. A *shard* is the
+//!   thread that serves some of a node's partitions.
+//! - A keyspace's *placement* says how its keys are grouped. With `key`, each key is a Paxos
+//!   register of its own. With any other, the keys of a partition go through a *journal*, a
+//!   replicated log whose entries and rows are stored in such registers.
+//! - A *storage id* names a keyspace's data on disk. A truncation, or a *conversion* to another
+//!   placement, gives the keyspace a new one.
+//! - A *ballot* is a term and a counter, and orders the records of a register. A *version* is the
+//!   timestamp of a value, which clients compare and use as a fencing token.
+//! - The *floor* of a partition is a ballot: all records up to it are committed on all complete
+//!   replicas. A *checkpoint* raises it. The *version floor* of a keyspace is unrelated: a restore
+//!   sets it, and all new versions must exceed it.
+//! - A replica is *complete* if it has all data of the partition. A *pending* one is still joining.
+//! - A leader has *caught up* once it has pulled the partition's records from a quorum.
+//! - A *place* is a replica's index in its replica set.
+//! - A *receipt* is the stored id and result of an update. An *anchor* is a storage id and a
+//!   version that all attempts of an update carry. `retries` explains both.
+//! - A *call* is an update that an interpreter, such as Redis, evaluates on one key. A *procedure*
+//!   is the same for several keys of a journal.
+//! - A *mutant* switches one rule off, so that a test can show that the rule is needed.
 
 pub(crate) mod admission;
 mod batch;
@@ -65,7 +88,7 @@ impl Layer for Leader {
 
 #[derive(Debug)]
 pub(crate) enum ChildResult {
-    /// For a command: the result of its round.
+    /// For a [`Route`]: the result of the command that it has queued on this leader.
     Job(JobResult),
     /// The partition's leader has changed.
     LeaderChanged,
@@ -78,7 +101,7 @@ struct StrongRequest {
     /// Converts the outcome into the response that the origin expects.
     respond: fn(Outcome) -> ClientResponse,
     keyspace: KeyspaceId,
-    /// The placement that `partition` was chosen by.
+    /// The keyspace's placement when `partition` was computed. A conversion may change it later.
     placement: Placement,
     partition: PartitionId,
     key: Bytes,
@@ -179,7 +202,8 @@ pub(crate) fn start_strong(
         Some(_) => {}
     }
     if placement != Placement::Key && command.update().is_some() {
-        // With an id, the next leader can tell what became of it.
+        // An update in a journal always gets an id. If this leader fails, a retry finds the receipt
+        // with that id at the next leader, and so learns whether the update has run.
         attempt.get_or_insert_with(|| Attempt {
             id: env.cx.draw(),
             retried_after_ms: None,
@@ -202,7 +226,8 @@ pub(crate) fn start_strong(
     Ok(())
 }
 
-/// The operation for a [`Local::Settle`].
+/// Creates the operation for a [`Local::Settle`]: a read of `key` through its leader, which deletes
+/// the value if it has expired. The result goes to the operation `parent`.
 pub(crate) fn settle(
     cx: &Context,
     parent: Op,

@@ -1,5 +1,6 @@
-//! One connection's side of a [combined procedure](crate::shared::combiner). Whatever that cannot
-//! do for a pipeline, a request of its own does afterwards.
+//! One connection's side of a [combined procedure](crate::shared::caller): admits its pipeline, and
+//! waits for the replies. Commands that the procedure cannot run are sent again in a separate
+//! request.
 
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -17,8 +18,8 @@ use tokio::sync::oneshot;
 
 use crate::db::{JobResult, target_of};
 use crate::fault::Fault;
+use crate::shared::caller::{Admitted, Group, Returned};
 use crate::shared::client::ClientState;
-use crate::shared::combiner::{Admitted, Group, Returned};
 
 /// A larger pipeline gains little, and would hold up the others.
 const MAX_ARGUMENTS: usize = 512;

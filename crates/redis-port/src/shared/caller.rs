@@ -1,11 +1,11 @@
-//! Sends the pipelines that the [combiner](kvorum_frontend::combiner) has collected for a group as
-//! one procedure, and divides the replies among them.
+//! Sends the pipelines that the [combiner](kvorum_frontend::pipeline_collector) has collected for a
+//! group as one procedure, and divides the replies among them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_frontend::combiner::{Caller, Member, Size};
+use kvorum_frontend::pipeline_collector::{Caller, Member, Size};
 use kvorum_frontend::{DEFAULT_TIMEOUT, Host, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{

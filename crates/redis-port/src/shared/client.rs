@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
-use kvorum_frontend::combiner::Combiner;
 use kvorum_frontend::memory::{Account, Reservation};
+use kvorum_frontend::pipeline_collector::Combiner;
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Feed, Link, Principal, Session, lock};
 use kvorum_redis::{Error, Reply};
@@ -15,7 +15,7 @@ use kvorum_ring::PartitionId;
 use tokio::sync::{Notify, oneshot};
 
 use super::caching::Caching;
-use super::combiner::RedisCaller;
+use super::caller::RedisCaller;
 use crate::discovery::Discovery;
 use crate::shared::Shared;
 use crate::usage::RedisCounters;

@@ -87,7 +87,8 @@ fn check(
     }
 }
 
-/// What a journal does for a scan or a range read.
+/// Translates a scan or a range read into a journal's request for one page of rows. Returns `None`
+/// for any other operation.
 pub(super) fn page_request(operation: &ClientOperation) -> Option<Action> {
     let request = match operation {
         ClientOperation::Scan(scan) => PageRequest {

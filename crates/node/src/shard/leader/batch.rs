@@ -18,12 +18,12 @@ use crate::strong::update::{Decision, Entry, Environment, Status, Unapplied};
 use crate::strong::{CallInput, Evaluation, Interpreter, InterpreterId, StrongMutant, Update};
 use crate::{FailureKind, KeyspaceId, Record, RequestError, StoredKey};
 
-/// A batch takes no more commands once its calls have handled this many bytes, or taken this many
-/// steps.
+/// A batch takes no more commands once its calls have handled this many bytes, or have used this
+/// many steps of their interpreter's work budget.
 const FULL_BYTES: usize = 8 << 20;
 const FULL_STEPS: u64 = 1_000_000;
 
-/// The state of a key between two commands.
+/// The state of one key while the leader evaluates a batch of commands on it, one after another.
 #[derive(Debug)]
 pub(super) struct Batch {
     key: StoredKey,
@@ -34,22 +34,24 @@ pub(super) struct Batch {
     /// The lowest version that the next change can have.
     next_version: Timestamp,
     history: History,
-    /// A record with `entry` and `version`, if one is at hand.
+    /// The current `entry` and `version` as a record, cached for replies. A change clears it.
     record: Option<Record>,
     must_write: bool,
-    /// Whether a quorum confirms the time in `given`. If not, no expiry is set or acted on.
+    /// Whether the clocks of a quorum agree with the time in `given`. If not, the batch neither
+    /// sets an expiry nor deletes an expired value.
     is_clock_confirmed: bool,
     expired_ms: Option<u64>,
-    /// The number of receipts in the base.
+    /// The number of receipts in the record from which the batch started.
     receipts_before: usize,
     receipts_added: usize,
     calls: usize,
-    /// The size of the values that calls have worked on, and of their outputs.
+    /// The total size of the values that the batch's calls have read, and of their outputs.
     call_bytes: usize,
     call_steps: u64,
 }
 
-/// The result of a command, which holds once its batch is committed or verified.
+/// The result of a command. It may be sent only once a quorum has accepted the batch's record, or
+/// has confirmed by votes that the unchanged record is the committed one.
 #[derive(Debug)]
 pub(super) struct Evaluated {
     pub(super) result: Result<Outcome, RequestError>,
@@ -77,10 +79,12 @@ impl Batch {
         if let Some((ballot, known)) = base.and_then(|base| base.ballot().zip(base.history())) {
             history = History { lineage: known.lineage.extended(ballot, term), ..known };
             if ballot.term != term {
-                // The evicted receipts were in the memory of an earlier leader.
+                // A leader keeps the receipts that do not fit in the record in its memory. This
+                // record is from an earlier term, so the receipts that it has evicted are lost.
                 history.receipts.lost = history.receipts.evicted;
             }
-            // A version floor, even another keyspace's, can make the versions jump ahead.
+            // Receipts expire by the clock, not by the next version alone. Raising a version floor,
+            // even another keyspace's, makes versions jump ahead, and would expire them all.
             history.receipts.expire(next_version.min(Timestamp::from_parts(unix_ms, 0)));
         } else if let Some(register) = env.store.register(key.partition()) {
             history.lineage = Lineage::first(register.floor());
@@ -108,7 +112,7 @@ impl Batch {
         batch
     }
 
-    /// Whether the results hold only once a new record is committed.
+    /// Whether the batch has to commit a new record before its results may be sent.
     pub(super) fn must_write(&self) -> bool {
         self.must_write
     }
@@ -118,17 +122,21 @@ impl Batch {
         self.call_bytes >= FULL_BYTES || self.call_steps >= FULL_STEPS
     }
 
-    /// Runs a command. A rejection means that this node cannot run it, but another one may.
+    /// Runs a command. An error of kind `Rejected` means that this node cannot run the command, but
+    /// another replica may.
     pub(super) fn run(&mut self, env: &Env<'_>, job: &LeaderJob) -> Evaluated {
         let unchanged = |result| Evaluated { result, is_change: false };
         match &job.command {
             Command::Resolve { storage_id, proposal } => {
-                // Only a committed record of this term rules the proposal out.
+                // A deposed leader asks whether its proposal has taken effect. The proposal may
+                // still be on a minority, where a later leader could find it. The answer "lost" is
+                // final only once this term has committed a record with a higher ballot.
                 self.must_write = true;
                 let fate = self.history.lineage.fate(self.term, *proposal);
                 unchanged(match (*storage_id == self.key.keyspace()).then_some(fate) {
                     Some(Fate::Applied) => {
-                        // The deposed leader may not have heard of the floor.
+                        // Return the version floor too. The deposed leader may not have heard of
+                        // it, and must not acknowledge a version at or below it.
                         let version = highest_unacknowledged(env.cx, self.key.keyspace());
                         Ok(Outcome { version, ..Outcome::unchanged(Status::Applied, None) })
                     }
@@ -178,8 +186,8 @@ impl Batch {
                             && receipt.version
                                 <= highest_unacknowledged(env.cx, self.key.keyspace()) =>
                     {
-                        // A leader that had not heard of the floor may have left this receipt. Its
-                        // version must not become a fencing token.
+                        // The first attempt may have run on a leader that had not heard of the
+                        // version floor. A client must not get so low a version as a fencing token.
                         unchanged(Err(below_floor()))
                     }
                     Seen::Before(receipt) => unchanged(Ok(self.replay(update, receipt))),
@@ -215,8 +223,8 @@ impl Batch {
 
     fn update(&mut self, decision: Decision, job: &LeaderJob) -> Evaluated {
         let anchor = job.command.anchor();
-        // The receipt gets a version above the anchor, because later attempts check only that no
-        // receipt above it is lost.
+        // Give the update a version above its anchor. A later attempt runs unless a receipt above
+        // the anchor is lost, so it would not notice the loss of a lower receipt.
         if let Some(anchor) = anchor {
             self.next_version = self.next_version.max(anchor.version.next());
         }
@@ -236,8 +244,9 @@ impl Batch {
             }
         };
         let is_change = outcome.status == Status::Applied;
-        // A retry is written even if it changes nothing. That rules out a first attempt that is
-        // uncommitted or late, which could take effect after the client was told otherwise.
+        // A retry leaves a receipt even if it changes nothing. Otherwise: a retried compare-and-set
+        // fails, the client is told so, the value changes, and the delayed first attempt arrives
+        // and succeeds. With the receipt, that attempt returns the same failure.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
         if let Some(attempt) = job.attempt.filter(|_| is_change || is_retry) {
             self.receipts_added += 1;
@@ -252,11 +261,11 @@ impl Batch {
         Evaluated { result: Ok(outcome), is_change }
     }
 
-    /// The first result of an update that has run before. It may be uncommitted.
+    /// Rebuilds from its receipt the outcome of an update that has already run.
     fn replay(&mut self, update: &Update, receipt: Receipt) -> Outcome {
         let Receipt { version, status, output, .. } = receipt;
-        // The first attempt may be on a minority. Its result counts only once the record with its
-        // receipt is committed again.
+        // The record with the receipt may be on a minority only, and could still be lost. Commit it
+        // again before the client gets the result.
         self.must_write = true;
         if status != Status::Applied {
             let found = if update.is_call() { None } else { self.found() };
@@ -295,7 +304,7 @@ impl Batch {
     }
 }
 
-/// The failure of an update whose version is not above the keyspace's floor.
+/// The error for an update whose version is not above the keyspace's version floor.
 pub(super) fn below_floor() -> RequestError {
     indeterminate("the keyspace's version floor was raised during the update")
 }
@@ -304,8 +313,11 @@ pub(super) fn indeterminate(why: &str) -> RequestError {
     RequestError::new(FailureKind::Indeterminate, format!("indeterminate: {why}. {READ_FIRST}"))
 }
 
-/// The version floor. A leader that had not heard of it may have proposed a lower version since,
-/// which no client must get as a fencing token.
+/// The highest version that must not be acknowledged to a client: the keyspace's version floor.
+///
+/// A restore raises the floor above all old fencing tokens. A leader that has not heard of that may
+/// still propose a lower version, and its successor may commit the proposal. A client that got this
+/// version would hold a token below the old ones.
 pub(super) fn highest_unacknowledged(cx: &Context, storage_id: KeyspaceId) -> Timestamp {
     if cx.omits(StrongMutant::AcknowledgeBelowFloor) {
         Timestamp::MIN
@@ -314,8 +326,8 @@ pub(super) fn highest_unacknowledged(cx: &Context, storage_id: KeyspaceId) -> Ti
     }
 }
 
-/// The leader's interpreter with this id. Its absence is not `Rejected`, which would make the other
-/// replicas campaign.
+/// Looks up an interpreter on this leader. A missing one is `Invalid`, because `Rejected` would
+/// make the other replicas campaign in order to run the command.
 pub(super) fn require_interpreter(
     cx: &Context,
     id: InterpreterId,
@@ -331,7 +343,7 @@ pub(super) fn require_interpreter(
     Err(RequestError::new(FailureKind::Invalid, why))
 }
 
-/// Evaluates an update of one key, and also returns the steps that it took.
+/// Evaluates an update of one key. Also returns the steps of work that an interpreter has spent.
 pub(super) fn decide(
     cx: &Context,
     (storage_id, key): (KeyspaceId, &[u8]),

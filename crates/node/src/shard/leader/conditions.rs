@@ -1,4 +1,4 @@
-//! What the round trips and the condition of its replicas mean for a partition.
+//! Adapts timeouts to slow links, and keeps replicas that are stopping or slow from leading.
 
 use core::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::shard::store::registers::{group, places};
 use crate::strong::StrongMutant;
 use crate::{NodeId, Replica, RequestError};
 
-/// What a timeout for a node's response needs on top of that for a LAN.
+/// The time to add to a timeout that suits a LAN: one and a half measured round trips to `node`.
 pub(super) fn allowance_for(cx: &Context, node: NodeId) -> Duration {
     if cx.omits(StrongMutant::FixedTimeouts) {
         return Duration::ZERO;
@@ -20,7 +20,7 @@ pub(super) fn allowance_for(cx: &Context, node: NodeId) -> Duration {
     cx.view().conditions.round_trip(node) * 3 / 2
 }
 
-/// The same for the responses of all replicas.
+/// The largest [`allowance_for`] among a partition's replicas that are up.
 pub(super) fn allowance(cx: &Context, partition: PartitionId) -> Duration {
     let up = cx.view().replicas(partition).filter(|replica| replica.up);
     up.map(|replica| allowance_for(cx, replica.id)).max().unwrap_or_default()
@@ -48,7 +48,8 @@ pub(super) fn is_bypassed(env: &Env<'_>, partition: PartitionId, node: NodeId) -
         && group(view, partition).is_quorum(places(view, partition, is_better))
 }
 
-/// Why this replica must not depose a leader that responds, if its own clock is no better.
+/// Returns an error if this replica must not replace the current leader: the leader responds, and
+/// no quorum confirms this replica's clock, so it could not run commands with an expiry either.
 pub(super) fn obstacle_to_deposing(env: &Env<'_>, partition: PartitionId) -> Option<RequestError> {
     let leader = env.cx.node_at(partition, env.store.register(partition)?.presumed_leader()?)?;
     let defers = leader.id != env.cx.me().node

@@ -23,11 +23,12 @@ use crate::{FailureKind, NodeId, Op, Replica, RequestError, Situation};
 /// The least interval between the campaign requests of a replica. A random part of the same length
 /// is added, so that rivals do not outbid each other forever.
 const CAMPAIGN_INTERVAL: Duration = Duration::from_millis(40);
-/// How long commands go through a replica that has refused a campaign.
+/// After a replica has refused this node's campaign because it still reaches the leader, this node
+/// sends its commands through that replica for this long.
 const RELAY_PERIOD: Duration = Duration::from_secs(1);
 /// How long the preferred replica follows another leader before it takes the partition back.
 const TAKE_BACK_AFTER: Duration = Duration::from_secs(30);
-/// How long it tries to.
+/// How long one attempt to depose a working leader lasts, on a LAN.
 const TAKE_BACK_PERIOD: Duration = Duration::from_millis(500);
 const TAKE_OVER_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -37,13 +38,16 @@ pub(super) struct Election {
     /// The operations that wait for the result of a campaign.
     waiting: Vec<Op>,
     campaign_at: Duration,
-    /// A replica that reaches the leader, and until when to rely on that.
+    /// A replica that has refused this node's campaign because it reaches the leader, and the time
+    /// until which commands are sent through that replica.
     relay: Option<(NodeId, Duration)>,
     /// When the leader last changed, or was last challenged.
     pub(super) stable_since: Duration,
-    /// Until when the campaign is meant to depose a working leader.
+    /// Until this time, this replica campaigns to depose a working leader, and the others may not
+    /// refuse it in favour of that leader.
     takes_back_until: Duration,
-    /// When this replica may next replace a leader that lags, so that two do not take turns.
+    /// The earliest time at which this replica follows another request to take over. The pause
+    /// keeps two replicas from handing the partition back and forth.
     takes_over_at: Duration,
 }
 
@@ -77,8 +81,10 @@ impl Election {
     }
 }
 
-/// Chooses the next step for a command, among the replicas that are not `excluded`. A node that
-/// another has chosen (`is_chosen`) campaigns itself if it knows no usable leader.
+/// Chooses where a command goes next, among the replicas that are not `excluded`.
+///
+/// `is_chosen` means that another node has sent the command here. If this node then knows no usable
+/// leader, it campaigns instead of forwarding the command to the preferred replica.
 pub(super) fn destination(
     env: &Env<'_>,
     partition: PartitionId,
@@ -108,7 +114,8 @@ pub(super) fn destination(
     if let Some(term) = register.term().filter(|_| has(&me)) {
         return Some(Destination::Here(term));
     }
-    // A command from its successor would make the deposed leader campaign again.
+    // This replica is taking the partition back. If it forwarded a command to the leader that it is
+    // deposing, that node would campaign again in order to run the command.
     if env.cx.now().elapsed < state.election.takes_back_until && has(&me) {
         return Some(Destination::Campaign);
     }
@@ -195,7 +202,8 @@ pub(super) fn yield_if_outbid(env: &mut Env<'_>, partition: PartitionId) {
     if promised.is_none_or(|replica| replica.id == env.cx.me().node) {
         return;
     }
-    // The rival needs one round trip, and the others another to probe the previous leader.
+    // The rival needs one round trip for its promises. The other replicas need another before that,
+    // to probe the previous leader.
     let until = env.cx.now().elapsed + 2 * allowance(env.cx, partition);
     if let Some(state) = env.state.partitions.get_mut(partition)
         && !state.election.waiting.is_empty()
@@ -212,7 +220,7 @@ pub(super) fn stop_waiting(env: &mut Env<'_>, partition: PartitionId, waiter: Op
     }
 }
 
-/// On the preferred replica: takes the partition back from a leader that has stood in for long.
+/// On the preferred replica: deposes another leader that has led for [`TAKE_BACK_AFTER`].
 pub(super) fn take_back(env: &mut Env<'_>, partition: PartitionId) {
     if is_due_to_take_back(env, partition) {
         depose_leader(env, partition);
@@ -228,8 +236,8 @@ pub(super) fn is_due_to_take_back(env: &Env<'_>, partition: PartitionId) -> bool
         && env.state.partitions.get(partition).is_some_and(|state| is_due(&state.election))
 }
 
-/// On a journal's leader: asks the replica that it is far behind to replace it. Until it has caught
-/// up, each of its reads takes a round trip.
+/// On a journal's leader whose own copy is far behind another replica's: asks that replica to take
+/// over. Until a leader has caught up, each of its reads takes a round trip to a quorum.
 pub(super) fn hand_over_if_lagging(env: &mut Env<'_>, partition: PartitionId) {
     let Some(register) = env.store.register(partition) else { return };
     if register.term().is_some()
@@ -261,7 +269,7 @@ fn take_over(env: &mut Env<'_>, partition: PartitionId) {
     }
 }
 
-/// Campaigns against a working leader, unless this replica would be a poor one.
+/// Campaigns against a working leader, unless this replica is unfit to lead or far behind.
 fn depose_leader(env: &mut Env<'_>, partition: PartitionId) {
     if !is_fit_to_lead(env, partition)
         || env.store.cursors().far_behind(env.cx, partition).is_some()
@@ -276,14 +284,16 @@ fn depose_leader(env: &mut Env<'_>, partition: PartitionId) {
     campaign(env, partition, None);
 }
 
-/// Whether this node's requests for promises may be refused in favour of a working leader.
+/// Whether this node's campaign is *polite*: a replica that still reaches a working leader may
+/// refuse it, as with Raft's pre-vote. A campaign that is meant to depose the leader is not.
 pub(super) fn is_polite(env: &Env<'_>, partition: PartitionId) -> bool {
     let state = env.state.partitions.get(partition);
     env.store.register(partition).is_some_and(|register| register.term().is_none())
         && state.is_some_and(|state| env.cx.now().elapsed >= state.election.takes_back_until)
 }
 
-/// Handles a request that was sent under this node's replica set version.
+/// Handles a message about leadership. The caller has checked that the sender has the same version
+/// of the replica set as this node.
 pub(crate) fn on_leadership(
     env: &mut Env<'_>,
     requester: Requester,
@@ -320,7 +330,8 @@ pub(crate) fn on_leadership(
     }
 }
 
-/// Handles a campaign: promises the term, unless the presumed leader turns out to work.
+/// Handles a polite campaign: promises the term, unless the presumed leader still works. If that
+/// leader is another node, a probe finds out first.
 pub(super) fn on_campaign(
     env: &mut Env<'_>,
     candidate: NodeId,
@@ -360,7 +371,8 @@ pub(super) fn decide_campaign(
     });
 }
 
-/// Ends a campaign that `relay` has refused.
+/// Ends this node's campaign, which `relay` has refused because it reaches a working leader.
+/// Commands go through `relay` for a while.
 pub(super) fn on_leader_alive(
     env: &mut Env<'_>,
     relay: NodeId,
@@ -376,7 +388,7 @@ pub(super) fn on_leader_alive(
     }
 }
 
-/// Passes on a request for a checkpoint. Without a leader, it takes an election.
+/// Asks the partition's leader for a checkpoint. If this node should lead, it campaigns instead.
 pub(super) fn ask_leader_to_collect(env: &mut Env<'_>, partition: PartitionId) {
     match destination(env, partition, false, |_| false) {
         Some(Destination::Node(leader)) => tell(env.cx, leader, partition, Leadership::Collect),

@@ -1,5 +1,10 @@
 //! The journals that a shard leads: one for each partition of a strong keyspace with a placement.
 //! `kvorum-journal` has the rules, and `docs/internals/journal.md` explains them.
+//!
+//! A journal is a replicated log, and a pure state machine. This module opens one for each term,
+//! feeds it commands, and carries out the I/O that it asks for. The log's *entries*, the *rows*
+//! (the value of each key as of the last *flush*) and the *head* (how far the rows are flushed) are
+//! all stored in Paxos registers.
 
 mod announce;
 mod cache;
@@ -51,63 +56,76 @@ const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 pub(super) struct Journals {
-    open: BTreeMap<Name, Box<Led>>,
-    /// Those that were closed in this term while they slept.
+    open: BTreeMap<Name, Box<OpenJournal>>,
+    /// The journals that were closed in this term because they were idle, each with the time at
+    /// which it has work again.
     asleep: BTreeMap<Name, Sleep>,
-    /// Those with new input.
+    /// The journals that have new input, and need to be advanced.
     scheduled: BTreeSet<Name>,
-    /// Those whose last evaluation has not finished.
+    /// The journals whose last evaluation returned a miss, for example because it waits for a
+    /// worker thread. [`resume`] advances them.
     unfinished: BTreeSet<Name>,
-    /// Until when the commit of a slow procedure may hold up this shard.
+    /// Until this time, committing a slow procedure may stall the shard. Answers to probes announce
+    /// that, so that the other replicas do not depose this leader.
     pub(super) busy_until: Duration,
-    /// Those with rows to expire or to count. The first one works on that, until the next tick.
+    /// The journals with a backlog of background work, such as expired rows to delete. Only the
+    /// first may work on its backlog, and each tick rotates the queue.
     sweepers: VecDeque<Name>,
-    /// The id of the last link that this process has added to each journal.
+    /// For each journal, the id of the last link that this process has added to its [`Chain`].
     links: BTreeMap<Name, u64>,
-    openings: u64,
+    incarnations: u64,
     stats: JournalStats,
-    /// For the keyspaces with a size limit.
+    /// The hits, misses and evictions of each keyspace that has a size limit.
     activity: BTreeMap<KeyspaceId, Activity>,
     sketch_bytes: u64,
     next_tick: Option<Duration>,
     next_survey: Duration,
-    /// The partition at which the last survey reached its limit. The next starts after it.
+    /// The partition at which the last search for journals without a leader stopped, because it had
+    /// found as many as it may open. The next search starts after this partition.
     surveyed: Option<PartitionId>,
 }
 
+/// A journal that this shard leads, with the shard's bookkeeping for it.
 #[derive(Debug)]
-struct Led {
+struct OpenJournal {
     journal: Journal<JournalCall>,
     handle: Handle,
-    /// Its keyspace and placement, which the catalog forgets with the storage id.
+    /// The journal's keyspace and placement. They are kept here because, after a truncation, the
+    /// catalog can no longer look them up by the old storage id.
     owner: Option<(KeyspaceId, Placement)>,
     chain: Chain,
-    /// What it counts in the shard's total.
+    /// The journal's memory and disk use, as last added to the shard's total.
     usage: Usage,
     used_at: Duration,
-    /// Set if it has been at rest since the last tick.
+    /// When the journal has work again, if it has been idle since the last tick.
     sleep: Option<Sleep>,
-    /// Whether it has started any I/O.
+    /// Whether the journal has been advanced before. Its first read waits for this replica's log,
+    /// so that it sees the writes of an earlier incarnation.
     has_started: bool,
-    /// The quorum of its last commit or confirmation.
+    /// The replica counts of the last commit or confirmation, which replies report to clients.
     replicas: Replicas,
-    /// The first quorum that has confirmed its term since the last tick.
+    /// The quorum that was first to confirm the term since the last tick. Further confirmations ask
+    /// only these replicas at first.
     fastest: Option<Fastest>,
     spare_bytes: u64,
 }
 
-/// One opening of a journal.
+/// Identifies one incarnation of a journal, from its opening to its closing. A journal can be
+/// opened several times in a term, and I/O of an earlier incarnation must not reach a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Handle {
     name: Name,
     term: Term,
-    opening: u64,
+    incarnation: u64,
 }
 
 impl Handle {
-    /// Whether it may still read and write. An old row must never get a new ballot.
+    /// Whether this incarnation is still open, and this node still leads in its term.
+    ///
+    /// Every read and write checks this. Otherwise: a flush stalls, another leader commits a newer
+    /// row, this node is elected again, and the flush writes its old row with a winning ballot.
     fn is_current(self, env: &Env<'_>) -> bool {
-        env.state.journals.open.get(&self.name).is_some_and(|led| led.handle == self)
+        env.state.journals.open.get(&self.name).is_some_and(|opened| opened.handle == self)
             && env
                 .store
                 .register(self.name.0)
@@ -127,10 +145,12 @@ impl Leader {
         !self.journals.scheduled.is_empty()
     }
 
-    /// The open journal that is adopting a copy.
+    /// The open journal that is importing the values of the abandoned copy `copy_id`, which a
+    /// replica has set aside after a rollback.
     pub(crate) fn adopter_of(&self, copy_id: u64) -> Option<Name> {
         let mut open = self.journals.open.values();
-        open.find(|led| led.journal.adoption() == Some(copy_id)).map(|led| led.handle.name)
+        open.find(|opened| opened.journal.adoption() == Some(copy_id))
+            .map(|opened| opened.handle.name)
     }
 
     pub(crate) fn cache_stats(&self) -> BTreeMap<KeyspaceId, CacheStats> {
@@ -139,7 +159,7 @@ impl Leader {
 
     pub(crate) fn journal_stats(&self) -> JournalStats {
         let open = &self.journals.open;
-        let intents = open.values().map(|led| led.journal.intents().count() as u64).sum();
+        let intents = open.values().map(|opened| opened.journal.intents().count() as u64).sum();
         JournalStats { open: open.len() as u64, intents, ..self.journals.stats }
     }
 }
@@ -156,23 +176,23 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Leade
         Some(invocation) => env.cx.config().interpreter_by_id(invocation.interpreter()).cloned(),
         None => None,
     };
-    let led = open(env, name, term);
-    led.used_at = now;
+    let opened = open(env, name, term);
+    opened.used_at = now;
     if let Some(Action::Fill(request)) = job.command.action() {
-        led.journal.set_quota(request.quota, now);
-        let output = led.journal.fill().unwrap_or_default().encode_to_vec();
+        opened.journal.set_quota(request.quota, now);
+        let output = opened.journal.fill().unwrap_or_default().encode_to_vec();
         let outcome = call::Receipt::new(Status::Applied, output).into_outcome(0);
         env.notify(job.op, ChildResult::Job(JobResult::Done(Ok(outcome))));
     } else {
-        call::submit(&mut led.journal, key.key(), job, now, interpreter.as_deref());
+        call::submit(&mut opened.journal, key.key(), job, now, interpreter.as_deref());
     }
     schedule(env, name);
 }
 
 /// Advances a journal once no further input is ready, so that the inputs share an entry and a sync.
 fn schedule(env: &mut Env<'_>, name: Name) {
-    if let Some(led) = env.state.journals.open.get_mut(&name) {
-        led.sleep = None;
+    if let Some(opened) = env.state.journals.open.get_mut(&name) {
+        opened.sleep = None;
     }
     env.state.journals.scheduled.insert(name);
     if !env.cx.config().batches {
@@ -192,21 +212,21 @@ pub(crate) fn run_scheduled(env: &mut Env<'_>) {
     }
 }
 
-/// Removes a command. Returns false if it has been evaluated already.
+/// Removes a queued command. Returns false if the journal has evaluated it already.
 pub(super) fn withdraw(env: &mut Env<'_>, key: &StoredKey, op: Op) -> bool {
-    let led = env.state.journals.open.get_mut(&(key.partition(), key.keyspace()));
-    led.is_some_and(|led| led.journal.withdraw(|call| call.job.op == op))
+    let opened = env.state.journals.open.get_mut(&(key.partition(), key.keyspace()));
+    opened.is_some_and(|opened| opened.journal.withdraw(|call| call.job.op == op))
 }
 
-fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
-    if env.state.journals.open.get(&name).is_some_and(|led| led.handle.term != term) {
+fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut OpenJournal {
+    if env.state.journals.open.get(&name).is_some_and(|opened| opened.handle.term != term) {
         close(env, name, None);
     }
-    let Journals { open, openings, next_tick, asleep, .. } = &mut env.state.journals;
+    let Journals { open, incarnations, next_tick, asleep, .. } = &mut env.state.journals;
     open.entry(name).or_insert_with(|| {
         let soon = env.cx.now().elapsed + TICK;
         *next_tick = Some(next_tick.map_or(soon, |at| at.min(soon)));
-        *openings += 1;
+        *incarnations += 1;
         let catalog = &env.cx.view().catalog;
         let keyspace = catalog.by_storage_id(name.1).map(|keyspace| keyspace.id);
         let mut journal = match asleep.remove(&name) {
@@ -216,10 +236,10 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
         if let Some(ranges) = catalog.ranges(name.1) {
             journal.share_keys(name.0.0.into(), Arc::clone(ranges));
         }
-        Box::new(Led {
+        Box::new(OpenJournal {
             journal,
             sleep: None,
-            handle: Handle { name, term, opening: *openings },
+            handle: Handle { name, term, incarnation: *incarnations },
             owner: keyspace.map(|id| (id, catalog.placement_of_storage(name.1))),
             chain: Chain::Unread,
             usage: Usage::default(),
@@ -236,29 +256,31 @@ fn omits(cx: &Context, rule: Mutant) -> bool {
     mutant(cx) == Some(rule)
 }
 
-/// Ends a journal, and hands its commands back. With a `failure`, this node cannot run them.
+/// Closes a journal, and returns each of its commands to its route. With a `failure`, commands that
+/// have not run are declined with that error, so that another replica is tried.
 fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
-    let Some(led) = env.state.journals.open.remove(&name) else { return };
-    account(&mut env.state.journals.stats.usage, led.usage, Usage::default());
+    let Some(opened) = env.state.journals.open.remove(&name) else { return };
+    account(&mut env.state.journals.stats.usage, opened.usage, Usage::default());
     env.state.journals.unfinished.remove(&name);
     env.state.journals.sweepers.retain(|other| *other != name);
     assert!(
         !env.state.journals.open.is_empty() || env.state.journals.stats.usage == Usage::default(),
         "only open journals count towards the shard's usage"
     );
-    let successor = successor_after_truncation(env, &led);
-    for (call, reply) in led.journal.close() {
+    let successor = successor_after_truncation(env, &opened);
+    for (call, reply) in opened.journal.close() {
         if let Some(successor) = successor
             && (reply == Reply::InDoubt || call.is_truncated)
         {
-            // A write in flight at a truncation may run again only if a quorum confirms the same
-            // term in the new journal. No other leader can then have shown it.
-            call::submit_truncated(&mut open(env, successor, led.handle.term).journal, call);
+            // The keyspace was truncated while this write was in flight. It may run again in the
+            // new journal, but only once a quorum confirms the same term there. Otherwise a later
+            // leader may have committed the write and shown it before the truncation.
+            call::submit_truncated(&mut open(env, successor, opened.handle.term).journal, call);
             schedule(env, successor);
             continue;
         }
         let op = call.job.op;
-        let result = match (call.finish(env.cx, name.1, reply, led.replicas), failure) {
+        let result = match (call.finish(env.cx, name.1, reply, opened.replicas), failure) {
             (JobResult::NotRun, Some(failure)) => JobResult::Declined(failure.clone()),
             (result, _) => result,
         };
@@ -267,9 +289,9 @@ fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
 }
 
 /// The journal that replaces a truncated one, if this node leads it in the same term.
-fn successor_after_truncation(env: &Env<'_>, led: &Led) -> Option<Name> {
-    let (keyspace, placement) = led.owner?;
-    let Handle { name: (partition, storage_id), term, .. } = led.handle;
+fn successor_after_truncation(env: &Env<'_>, opened: &OpenJournal) -> Option<Name> {
+    let (keyspace, placement) = opened.owner?;
+    let Handle { name: (partition, storage_id), term, .. } = opened.handle;
     let catalog = &env.cx.view().catalog;
     let successor = catalog.storage_id(keyspace)?;
     if !catalog.is_retired(storage_id)
@@ -299,7 +321,7 @@ fn has_space(cx: &Context, store: &Store, partition: PartitionId) -> bool {
 }
 
 fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
-    let Some(&Led { handle, usage, spare_bytes, .. }) =
+    let Some(&OpenJournal { handle, usage, spare_bytes, .. }) =
         env.state.journals.open.get(&name).map(Box::as_ref)
     else {
         return;
@@ -327,18 +349,18 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.move_bytes_per_second = if evaluator.has_space { move_rate(env.cx) } else { 0 };
     let Journals { open, stats, unfinished, sweepers, busy_until, activity, .. } =
         &mut env.state.journals;
-    let Some(led) = open.get_mut(&name) else { return };
+    let Some(opened) = open.get_mut(&name) else { return };
     let has_caught_up =
         env.store.register(partition).is_some_and(|register| register.is_up_to_date(None));
-    // Transactions read this replica's engine directly only once it has caught up. Before that, it
-    // may lack committed rows.
-    if has_caught_up != led.journal.cache().is_some() {
+    // Let transactions read this replica's storage engine directly only once the replica has caught
+    // up. Before that, the engine may lack committed rows.
+    if has_caught_up != opened.journal.cache().is_some() {
         let interpreter = env.cx.config().first_interpreter().filter(|_| has_caught_up).cloned();
-        *led.journal.cache() =
+        *opened.journal.cache() =
             interpreter.map(|interpreter| Box::new(cache::LocalRows { name, interpreter }) as _);
     }
     let mut effects = Vec::new();
-    led.journal.advance(
+    opened.journal.advance(
         conditions,
         |call, transaction| {
             if call.procedure.is_some() {
@@ -356,22 +378,22 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         },
         &mut effects,
     );
-    let recent = led.journal.take_activity();
-    if let Some((keyspace, _)) = led.owner.filter(|_| capacity::has_limit(env.cx, storage_id)) {
+    let recent = opened.journal.take_activity();
+    if let Some((keyspace, _)) = opened.owner.filter(|_| capacity::has_limit(env.cx, storage_id)) {
         capacity::add_activity(activity.entry(keyspace).or_default(), recent);
     }
-    stats.commits += led.journal.take_commit_stats();
-    if !led.journal.has_backlog() {
+    stats.commits += opened.journal.take_commit_stats();
+    if !opened.journal.has_backlog() {
         sweepers.retain(|other| *other != name);
     } else if !sweepers.contains(&name) {
         sweepers.push_back(name);
     }
     let next_sweeper =
         sweepers.front().copied().filter(|next| conditions.may_sweep_backlog && *next != name);
-    led.usage = led.journal.usage();
-    account(&mut stats.usage, usage, led.usage);
-    let is_first = !core::mem::replace(&mut led.has_started, true);
-    let replicas = led.replicas;
+    opened.usage = opened.journal.usage();
+    account(&mut stats.usage, usage, opened.usage);
+    let is_first = !core::mem::replace(&mut opened.has_started, true);
+    let replicas = opened.replicas;
     for effect in effects {
         match effect {
             Effect::Io(ticket, Io::Announce { number, notices, .. }) => {
@@ -411,10 +433,10 @@ fn complete(
     found: Found,
     replicas: Option<Replicas>,
 ) {
-    let led = env.state.journals.open.get_mut(&handle.name);
-    let Some(led) = led.filter(|led| led.handle == handle) else { return };
-    led.replicas = replicas.unwrap_or(led.replicas);
-    match led.journal.complete(ticket, found) {
+    let opened = env.state.journals.open.get_mut(&handle.name);
+    let Some(opened) = opened.filter(|opened| opened.handle == handle) else { return };
+    opened.replicas = replicas.unwrap_or(opened.replicas);
+    match opened.journal.complete(ticket, found) {
         Ok(()) => schedule(env, handle.name),
         Err(corrupt) => fail(env, handle.name, &corrupt),
     }
@@ -428,7 +450,8 @@ pub(super) fn on_new_leader(env: &mut Env<'_>, partition: PartitionId) {
         asleep.remove(&name);
     }
     env.store.histories.torn.retain(|name, _| name.0 != partition);
-    let ended = env.state.journals.open.range(all).filter(|(_, led)| !led.handle.is_current(env));
+    let ended =
+        env.state.journals.open.range(all).filter(|(_, opened)| !opened.handle.is_current(env));
     for name in ended.map(|(name, _)| *name).collect::<Vec<_>>() {
         close(env, name, None);
     }

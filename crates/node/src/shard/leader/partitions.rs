@@ -1,4 +1,7 @@
 //! What a leader or a candidate keeps in memory for each partition, and its checkpoints.
+//!
+//! A checkpoint brings all replicas in sync with the leader, and then raises the partition's
+//! *floor*: the ballot up to which all records are committed on all complete replicas.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -26,11 +29,14 @@ pub(super) struct Partition {
     pub(super) election: Election,
     /// On the leader: the keys with commands in progress.
     pub(super) queues: BTreeMap<StoredKey, Queue>,
-    /// The storage ids from truncations that this node, as the leader, has prepared a key under.
+    /// The storage ids, each created by a truncation, under which this node as the leader has read
+    /// a key from a quorum. See `knows_old_versions` in `round.rs`.
     pub(super) confirmed: Vec<KeyspaceId>,
-    /// The version of the newest evicted receipt that this node no longer has in memory.
+    /// The highest version among the receipts that this node has dropped from its memory, after
+    /// their records had evicted them. An update with a lower anchor may have lost its receipt.
     pub(super) forgotten_receipt: Timestamp,
-    /// The highest proposal for which this node has stopped waiting. It may be uncommitted.
+    /// The highest ballot of a proposal whose quorum this node has stopped waiting for. A stored
+    /// record up to this ballot may be uncommitted, so a read cannot trust it without votes.
     pub(super) abandoned: Ballot,
     /// Whether a tombstone on some replica waits for a checkpoint.
     needs_checkpoint: bool,
@@ -53,7 +59,7 @@ impl Partitions {
     }
 }
 
-/// Starts a partition's state, once its register is loaded.
+/// Creates a partition's state. Call it once the partition's promise and floor are loaded.
 pub(crate) fn open_partition(env: &mut Env<'_>, partition: PartitionId) {
     let state = Partition {
         election: Election::new(env.cx.now().elapsed),
@@ -71,8 +77,8 @@ pub(crate) fn open_partition(env: &mut Env<'_>, partition: PartitionId) {
     states[at] = Some(Box::new(state));
 }
 
-/// Calls a partition's register, if it is loaded. The store executes the effects that do not
-/// concern elections.
+/// Runs `call` on the partition's Paxos state, and executes the effects. Those of elections are
+/// handled here, and the store handles the others. Returns `None` if the state is not loaded yet.
 pub(super) fn call_register<T>(
     env: &mut Env<'_>,
     partition: PartitionId,
@@ -115,7 +121,7 @@ pub(crate) fn adopt_strong_view(env: &mut Env<'_>, before: &View) {
     }
 }
 
-/// Sends a request about a partition that has no response.
+/// Sends a one-way message about a partition's leadership.
 pub(super) fn tell(cx: &mut Context, to: NodeId, partition: PartitionId, request: Leadership) {
     let message = Body::Leadership { op: Op::UNNAMED, partition, request };
     cx.ask(to, cx.view().row_version(partition), Duration::MAX, message);
@@ -186,8 +192,9 @@ pub(crate) fn run_strong_checkpoints(env: &mut Env<'_>, interval: Duration) {
     }
 }
 
-/// Whether no proposal from before a replica set version can still take effect on this shard's
-/// partitions. Asks for the checkpoints that are missing.
+/// Whether no proposal from before the replica set version `epoch` can still take effect in any of
+/// this shard's partitions. That holds once each floor has reached that version. Requests a
+/// checkpoint for each partition whose floor has not.
 pub(crate) fn has_settled(env: &mut Env<'_>, epoch: u64) -> bool {
     let is_open = |id: &PartitionId| {
         env.store.register(*id).is_none_or(|register| register.floor().term.epoch < epoch)

@@ -25,18 +25,19 @@ use crate::{Body, FailureKind, NodeId, Op, Replica, View};
 
 /// How long an operation waits for a node before it probes it. Also the interval between probes.
 pub(super) const PROBE_AFTER: Duration = Duration::from_millis(100);
-/// The timeout on a LAN.
+/// The timeout of a probe on a LAN.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 /// A suspicion ends after this long, unless another probe fails.
 const SUSPICION: Duration = Duration::from_secs(1);
-/// The longest timeout for a busy node, and how long a slow answer is remembered.
+/// The longest probe timeout for a busy node, and for how long a slow answer extends the timeout.
 const MAX_PATIENCE: Duration = Duration::from_secs(4);
 const PATIENCE_LASTS: Duration = Duration::from_secs(30);
-/// The longest stall that a leader announces. Gossip notices a process that hangs before that.
+/// The longest stall that a leader may announce. If the process really hangs, gossip reports it as
+/// down sooner than this.
 const MAX_STALL: Duration = Duration::from_secs(30);
 
-/// For how long committing the writes of a procedure may hold up its shard. They cannot be many
-/// more than it has had the time to make.
+/// Estimates for how long committing a procedure may stall its shard, from the time `work` for
+/// which the procedure has run. That time bounds the number of writes that it can have made.
 pub(super) fn stall_after(work: Duration) -> Duration {
     if work < PROBE_AFTER { Duration::ZERO } else { MAX_STALL.min(3 * work) }
 }
@@ -49,12 +50,14 @@ struct Contact {
     suspected_until: Duration,
     heard_at: Duration,
     next_probe: Duration,
-    /// Twice the time of its slowest recent answer, and until when that counts.
+    /// The probe timeout that the node has earned by answering slowly: twice its slowest recent
+    /// response time. It applies until `patient_until`.
     patience: Duration,
     patient_until: Duration,
-    /// The end of the stall that it has announced.
+    /// The end of the stall that the node has announced in an answer to a probe.
     busy_until: Duration,
-    /// Until when a probe that has timed out still waits for its answer. One at a time does.
+    /// Until this time, a probe that has timed out keeps waiting, to measure how late the answer
+    /// is. Only one probe of a node does so at a time.
     overdue_until: Duration,
 }
 
@@ -63,7 +66,8 @@ impl Contact {
         if time < self.patient_until { self.patience } else { Duration::ZERO }
     }
 
-    /// The same, or what is left of an announced stall.
+    /// The extended timeout of a probe that is sent at `time`: the node's patience, or the rest of
+    /// its announced stall if that is longer.
     fn timeout_at(&self, time: Duration) -> Duration {
         self.patience_at(time).max(self.busy_until.saturating_sub(time))
     }
@@ -102,7 +106,7 @@ pub(crate) fn suspect(env: &mut Env<'_>, node: NodeId) {
     }
 }
 
-/// Probes a node, unless that was just done.
+/// Probes a node, unless it was probed within the last [`PROBE_AFTER`].
 pub(super) fn probe(env: &mut Env<'_>, node: NodeId, partition: PartitionId) {
     let now = env.cx.now().elapsed;
     let contact = env.state.suspects.0.entry(node).or_default();
@@ -125,11 +129,12 @@ pub(crate) struct Probe {
     op: Op,
     node: NodeId,
     partition: PartitionId,
-    /// The campaign that succeeds unless the node is a working leader.
+    /// The term of a candidate that waits for this probe. This replica promises the term unless the
+    /// probed node answers that it is a working leader.
     campaign: Option<Term>,
     sent_at: Duration,
     has_restarted: bool,
-    /// Whether it has timed out, and only waits to learn how late the answer is.
+    /// Whether the probe has timed out, and only waits to measure how late the answer is.
     is_overdue: bool,
 }
 
@@ -173,7 +178,7 @@ impl Probe {
     }
 
     fn on_silence(&mut self, env: &mut Env<'_>) {
-        // A later probe may have succeeded.
+        // Do not suspect a node that has answered another probe since this one was sent.
         let contact = env.state.suspects.0.get(&self.node);
         if contact.is_none_or(|contact| contact.heard_at <= self.sent_at) {
             suspect(env, self.node);
@@ -236,7 +241,8 @@ impl InFlight<Leader> for Probe {
 
     fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, why: NoResponse) {
         match why {
-            // Another leader would be just as busy.
+            // An overloaded node counts as a working leader, because a successor would get the same
+            // load.
             NoResponse::Rejected(error) => {
                 self.on_alive(env, error.kind == FailureKind::Overloaded);
             }
@@ -254,7 +260,8 @@ impl InFlight<Leader> for Probe {
         } else if self.is_overdue {
             env.cx.end();
         } else if env.cx.now().elapsed > until + PROBE_TIMEOUT && !self.has_restarted {
-            // This shard was too busy to notice the timeout, so the response may be unread too.
+            // The timer has fired far too late, so this shard was itself stalled, and the response
+            // may be waiting unread. Probe once more before suspecting the node.
             self.has_restarted = true;
             env.cx.restart();
         } else {

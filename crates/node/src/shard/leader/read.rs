@@ -1,8 +1,12 @@
-//! Serves a get on any complete replica, in one round trip and without a leader: if a quorum votes
-//! for this replica's record, that record is the committed one. Otherwise the leader decides.
+//! Serves a get on any complete replica, in one round trip and without a leader.
 //!
-//! A leader that has caught up knows which of its records are committed. It only asks whether its
-//! term is still current, once for all reads of a partition that leave together.
+//! Each replica that is asked *votes* with the ballot of its record, or abstains if the record is
+//! from an earlier term and above the floor. If a quorum votes for this replica's record, that
+//! record is the committed one. Otherwise the read goes to the leader.
+//!
+//! A leader that has caught up knows which of its records are committed, and needs no votes. It
+//! only asks a quorum whether its term is still current, like Raft's read index. The reads of a
+//! partition that are sent in one batch share that question.
 
 use core::time::Duration;
 
@@ -27,8 +31,8 @@ use crate::{
     Body, KeyspaceId, NodeId, Op, Record, Replicas, RequestError, StoreError, StoredKey, TraceEvent,
 };
 
-/// The longest time that the first quorum has before all other replicas are asked. After
-/// [`GIVE_UP_AFTER`], the leader is.
+/// A read first asks just enough replicas for a quorum. It asks all others after at most this time,
+/// and goes to the leader after [`GIVE_UP_AFTER`].
 const HEDGE_AFTER: Duration = Duration::from_millis(20);
 const GIVE_UP_AFTER: Duration = Duration::from_millis(500);
 
@@ -36,7 +40,8 @@ const GIVE_UP_AFTER: Duration = Duration::from_millis(500);
 pub(crate) struct Read {
     request: StrongRequest,
     poll: Option<Poll>,
-    /// Whether the leader's record has turned out to need votes.
+    /// Set if this node leads, but could not tell that its record is committed. The read has then
+    /// started again, and asks for votes.
     needs_votes: bool,
 }
 
@@ -46,12 +51,12 @@ struct Poll {
     key: StoredKey,
     group: Group,
     voter: Voter,
-    /// This node's term, if the others confirm that instead of voting.
+    /// Set if this node leads in this term, and asks the others to confirm the term, not to vote.
     term: Option<Term>,
     started_at: Duration,
-    /// When the first votes are overdue.
+    /// The time after `started_at` at which the replicas that were asked first count as late.
     patience: Duration,
-    /// The replicas that were asked, by place.
+    /// The replicas that were asked, each with its index in the replica set.
     asked: Vec<(Place, NodeId)>,
     /// The ballot that all votes so far are for.
     ballot: Option<Ballot>,
@@ -68,8 +73,8 @@ impl Read {
 
     fn count(&mut self, env: &mut Env<'_>, place: Place, vote: Vote) {
         let Some(poll) = &mut self.poll else { return };
-        // Only a quorum of equal votes shows that a record is committed. A replica repairs no
-        // difference itself, because only a leader may decide between records.
+        // Only a quorum of equal votes shows that a record is committed. If votes differ, this
+        // replica does no read repair, because only a leader may choose between records.
         match vote {
             Vote::For(ballot) if *poll.ballot.get_or_insert(ballot) == ballot => {
                 self.agree(env, place);
@@ -83,7 +88,8 @@ impl Read {
         poll.agreed = poll.agreed.with(place);
         let Some(own) = poll.own.take_if(|_| poll.group.is_quorum(poll.agreed)) else { return };
         let found = own.filter(|record| !record.has_tombstone());
-        // A value is gone only once the leader has committed its end.
+        // The value may have expired. Only the leader may decide that, by committing a delete.
+        // Otherwise one read could miss the value, and a later one on a slower clock return it.
         if let Some(record) = &found
             && !is_surely_live(
                 env.cx,
@@ -107,27 +113,29 @@ impl Read {
     }
 }
 
-/// This node's term, if it leads, has caught up, and is not writing the key.
+/// This node's term, if it leads, has caught up, and has no command queued or in flight for `key`.
 fn quiet_term(env: &Env<'_>, key: &StoredKey) -> Option<Term> {
     let register = env.store.register(key.partition())?;
     let state = env.state.partitions.get(key.partition())?;
     register.term().filter(|_| register.is_up_to_date(None) && !state.queues.contains_key(key))
 }
 
-/// Whether the leader of `term` knows that the record for which it votes is committed.
+/// Whether this node, as the leader of `term`, knows that its own record is committed. `vote` has
+/// the ballot of that record.
 fn is_committed(env: &Env<'_>, poll: &Poll, term: Term, vote: Vote) -> bool {
     let Vote::For(ballot) = vote else { return false };
     let state = env.state.partitions.get(poll.key.partition());
     let is_finished = state.is_some_and(|state| ballot > state.abandoned)
         || env.cx.omits(StrongMutant::ReadAbandoned);
-    // A leader stores its proposals before they are committed. So the key must still have no write
-    // in progress, and a record above the floor must be from this term, and later than all
-    // proposals that the leader has abandoned.
+    // A leader stores its proposals before they are committed, and a read must not return one that
+    // may still be lost. So the key must still have no write in progress. A record above the floor
+    // must also be from this term, and newer than every proposal whose quorum the leader has
+    // stopped waiting for.
     quiet_term(env, &poll.key) == Some(term)
         && (ballot <= poll.voter.floor() || ballot.term == term && is_finished)
 }
 
-/// The counts of a quorum, for the client.
+/// The numbers of required and of answering replicas, as a response reports them to the client.
 pub(super) fn counted(group: &Group, agreed: Places) -> Replicas {
     let wanted = (group.old.len() / 2 + 1) as u8;
     let answered = agreed.len() as u8;
@@ -135,7 +143,8 @@ pub(super) fn counted(group: &Group, agreed: Places) -> Replicas {
 }
 
 impl Poll {
-    /// Asks further replicas, nearest first and late ones last, until `is_enough`.
+    /// Asks further replicas, healthy and near ones first, until `is_enough` accepts the set of
+    /// those that were asked, or none is left.
     fn ask(&mut self, env: &mut Env<'_>, until: Duration, is_enough: impl Fn(Places) -> bool) {
         let partition = self.key.partition();
         let mut asked: Places = self.asked.iter().map(|(at, _)| *at).chain(self.group.me).collect();
@@ -156,7 +165,8 @@ impl Poll {
             let row = env.cx.view().row_version(partition);
             let op = self.op;
             if let Some(term) = self.term {
-                // Without the key and the deadline, the requests of a partition's reads are equal.
+                // A confirmation names neither the real key nor a deadline. The requests of all
+                // reads of the partition are then equal, so a batch of messages carries only one.
                 let key = StoredKey::new(self.key.keyspace(), partition, &[0]);
                 let message = Body::StrongKey { op, key, request: KeyRequest::Confirm(term) };
                 env.cx.ask_batched((replica.id, row), partition, Duration::MAX, message);
@@ -180,8 +190,9 @@ impl InFlight<Leader> for Read {
         let (Ok(storage_id), Some(mut group)) = (env.cx.storage_id(keyspace), group) else {
             return self.ask_leader(env);
         };
-        // A read that starts again after a conversion's switch would look for the key in its old
-        // partition under the new storage id, and report it as absent.
+        // The keyspace was converted to another placement since this read chose its partition.
+        // Reading on would look in the old partition under the new storage id, and report the key
+        // as absent.
         if env.cx.view().catalog.placement(keyspace) != self.request.placement {
             return self.ask_leader(env);
         }

@@ -12,11 +12,12 @@ use super::probe::responds;
 use crate::shard::context::Context;
 use crate::{Body, NodeId, PeerShard, RowVersion};
 
-/// A smaller proposal gains more from sharing a batch.
+/// A smaller proposal is not relayed: it is cheaper to send it in a batch with other messages.
 const MIN_BYTES: usize = 512;
 
-/// Returns the replicas that it has sent the proposal to. Use it only for the first attempt, so
-/// that a repeat gets past a relay that has failed.
+/// Sends a proposal through a relay in each other data centre that has several replicas. Returns
+/// the replicas that it should reach that way; the caller sends to the rest directly. Use this only
+/// for the first attempt, so that a repeat bypasses a relay that has failed.
 pub(super) fn send(env: &mut Env<'_>, partition: PartitionId, proposal: &Body) -> Places {
     let view = env.cx.view();
     let mut reached = Places::EMPTY;
@@ -41,7 +42,8 @@ pub(super) fn send(env: &mut Env<'_>, partition: PartitionId, proposal: &Body) -
     reached
 }
 
-/// On the relay. The request keeps the leader's replica set version, whatever this node's is.
+/// On the relay: forwards a proposal to the other replicas of its data centre. It is sent with
+/// `row`, the leader's version of the replica set, even if this node has another version.
 pub(crate) fn pass_on(
     cx: &mut Context,
     leader: PeerShard,

@@ -1,6 +1,12 @@
-//! Decides whether an update with an id has run before. A key's record has the latest receipts, and
-//! the leader keeps in memory those that a busy key has evicted in its term. An id that is in
-//! neither has not run, unless a receipt above its [`Anchor`] is gone.
+//! Decides whether an update with an id has run before, so that a retry never applies it twice.
+//!
+//! An update leaves a *receipt*: its id, version and result. A key's record holds the latest
+//! receipts. When a busy key's record *evicts* older ones, the leader keeps them in memory for a
+//! while. After that they are *lost*.
+//!
+//! All attempts of an update carry the same [`Anchor`], a version that the sender chose before the
+//! first attempt. The update can only run at a higher version. So if its id has no receipt, and no
+//! receipt above the anchor is lost, the update has not run.
 
 use core::hash::BuildHasher;
 use core::time::Duration;
@@ -21,7 +27,7 @@ use crate::{KeyspaceId, MAX_DRIFT, StoredKey};
 /// How many evicted receipts a shard remembers, and for how long.
 const MAX_REMEMBERED: usize = 1 << 16;
 const REMEMBERED_FOR: Duration = Duration::from_secs(5 * 60);
-/// The number of keys whose last version a shard remembers, for anchors.
+/// The number of keys whose last written version a shard remembers, to choose their next anchors.
 const WRITTEN_SLOTS: usize = 1 << 12;
 
 pub(super) const NO_ANCHOR: &str = "the first attempt has no result here, and may still be on its \
@@ -31,12 +37,12 @@ pub(super) const TOO_OLD: &str = "the key has changed too often since the first 
 
 #[derive(Debug, Default)]
 pub(super) struct Retries {
-    /// The receipts that records have evicted, by id and key.
+    /// The receipts that records have evicted, by id and key, each with the term of its eviction.
     evicted: BTreeMap<(u64, StoredKey), (Term, Receipt)>,
-    /// The keys of `evicted` with their times, oldest first.
+    /// The keys of `evicted` with their times of insertion, oldest first.
     order: VecDeque<((u64, StoredKey), Duration)>,
-    /// The last versions that this node's forwarded updates wrote, each in the slot of its key's
-    /// hash.
+    /// The last version that an update forwarded by this node has written to each key. The hash of
+    /// the key selects the slot, and a collision overwrites the older key.
     written: Vec<Option<(StoredKey, Timestamp)>>,
 }
 
@@ -44,10 +50,10 @@ pub(super) struct Retries {
 pub(super) enum Seen {
     Never,
     Before(Receipt),
-    /// This retry must not run, for this reason.
+    /// This retry must not run, because an earlier attempt may have. The text is for the error.
     Unknown(&'static str),
-    /// This first attempt must not run, because a retry may have overtaken it. A sender that has
-    /// made none can send it again, anchored at this version.
+    /// This first attempt must not run: a retry may have overtaken it, and that retry's receipt may
+    /// be lost. If the sender has sent no retry, it can try again with this version as the anchor.
     StaleAnchor(Timestamp),
 }
 
@@ -74,8 +80,8 @@ pub(super) fn seen_before(
     }
     let is_retry = attempt.retried_after_ms.is_some();
     let Some(anchor) = job.command.anchor() else {
-        // A retry without an anchor never runs. Its first attempt could arrive after the receipt of
-        // the retry is gone, and would run too.
+        // A retry without an anchor never runs. Otherwise: the retry runs, its receipt is lost, and
+        // the delayed first attempt arrives and runs too.
         return if is_retry { Seen::Unknown(NO_ANCHOR) } else { Seen::Never };
     };
     let state = env.state.partitions.get(key.partition()).expect("a leader has its marks");
@@ -90,9 +96,9 @@ pub(super) fn seen_before(
         env.store.closed_ms(env.cx, key.partition()).saturating_sub(UNPURGED_RECEIPTS_MS);
     let lost = lost.max(Timestamp::from_parts(purged_ms, u16::MAX));
     let current = lost.max(next_version);
-    // An attempt runs only if no receipt above its anchor is lost, and the anchor is not so far
-    // ahead that it would raise the versions. That includes a first attempt, which a retry may have
-    // overtaken.
+    // An attempt runs only if no receipt above its anchor is lost, since one of those could be its
+    // own. That also holds for a first attempt, which a retry may have overtaken. The anchor must
+    // not be far ahead either, because the update would raise the partition's versions above it.
     if (lost..=current.max(latest_anchor(env.cx, key.keyspace()))).contains(&anchor.version) {
         Seen::Never
     } else if is_retry {
@@ -102,13 +108,15 @@ pub(super) fn seen_before(
     }
 }
 
-/// An anchor raises the versions of its partition, so it must not be far ahead.
+/// The highest anchor that is accepted without being reached by the partition's versions: the clock
+/// or the version floor, plus the tolerated drift. An update gets a version above its anchor, so a
+/// higher anchor would push all later versions far ahead of the clock.
 pub(super) fn latest_anchor(cx: &Context, storage_id: KeyspaceId) -> Timestamp {
     let floor = Timestamp::from_bits(cx.view().catalog.version_floor(storage_id));
     version_before(cx.unix_ms().max(floor.millis()).saturating_add(millis(MAX_DRIFT)))
 }
 
-/// Keeps the receipts that a record has no room for.
+/// Keeps in memory the receipts that a record has evicted, and forgets the oldest ones.
 pub(super) fn remember_receipts(
     env: &mut Env<'_>,
     key: &StoredKey,
@@ -140,7 +148,8 @@ pub(super) fn anchor(env: &Env<'_>, key: &StoredKey) -> Anchor {
     let storage_id = key.keyspace();
     let mut version = env.state.retries.last_version(key).max(version_before(env.cx.unix_ms()));
     if env.cx.view().catalog.has_journals(storage_id) {
-        // A journal's receipts cover all of its keys, whose versions may be ahead of the clock.
+        // A journal forgets the receipts of all its keys together, and their versions may be ahead
+        // of the clock. An anchor from the clock alone could be below the forgotten ones at once.
         version = version.max(highest_version(env, (storage_id, key.partition())));
     }
     Anchor { storage_id, version }

@@ -62,15 +62,17 @@ pub(crate) enum JobResult {
     Done(Result<Outcome, RequestError>),
     /// The command had no effect, and can be routed again.
     NotRun,
-    /// The same, but its key has moved to the journal of this partition.
+    /// The command had no effect, because its key has moved to the journal of this partition.
     Moved(PartitionId),
-    /// It had no effect, and this node cannot run it.
+    /// The command had no effect, and this node cannot run it. Another replica may.
     Declined(RequestError),
-    /// The term ended after the update was proposed.
+    /// The term ended after the update was proposed. The next leader can tell whether the proposal
+    /// has taken effect.
     Unresolved(Box<Unresolved>),
-    /// The same in a journal, where a retry finds out.
+    /// The term ended while a journal was committing the command. A retry finds out whether it ran.
     InDoubt,
-    /// Not the result yet: a replica has rejected the proposal for this reason.
+    /// An interim report, not the result: a replica has rejected the proposal for this reason. The
+    /// route quotes it if the command times out.
     Delayed(String),
 }
 
@@ -87,21 +89,22 @@ pub(crate) struct Round {
     op: Op,
     key: StoredKey,
     term: Term,
-    /// The newest record of a quorum, if the key had to be prepared.
+    /// The newest record that a quorum has returned, once the key has been *prepared*: read from a
+    /// quorum as in phase 1 of Paxos. `Some(None)` means that no replica had a record.
     prepared: Option<Option<Record>>,
     /// Whether the next batch is written even if it changes nothing.
     must_write: bool,
     batch: Vec<(LeaderJob, Evaluated)>,
-    /// `None` while the own record is loaded.
+    /// The request that waits for a quorum; `None` while this replica's record is being loaded.
     poll: Option<Poll>,
 }
 
-/// A request to all replicas.
+/// A request that the leader has sent to all replicas, with the responses so far.
 #[derive(Debug)]
 struct Poll {
     stage: Stage,
     agreed: Places,
-    /// The replicas whose votes do not count.
+    /// The replicas that have voted for another record, abstained, or failed to vote.
     dissenting: Places,
     started_at: Duration,
     resend_after: Duration,
@@ -109,7 +112,7 @@ struct Poll {
 
 #[derive(Debug)]
 enum Stage {
-    /// Holds the newest record so far.
+    /// Reading the key from a quorum. Holds the newest record among the responses so far.
     Preparing(Option<Record>),
     Verifying(Vote),
     Accepting(Record),
@@ -117,14 +120,15 @@ enum Stage {
 
 /// Queues a command on the leader, and starts a round if the key has none.
 pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: LeaderJob) {
-    // Every operation goes through the journal, even a read of one key. The rows alone lack the
-    // unflushed commits, and may show half of one.
+    // In a keyspace with journals, every operation goes through the journal, even a read of one
+    // key. The stored rows alone lack the unflushed commits, and may show half of a transaction.
     if env.cx.view().catalog.has_journals(key.keyspace()) {
         return journals::enqueue(env, key, term, job);
     }
     if let Some(queue) = queue_of(env, key) {
-        // A key has one proposal in flight. Each builds on the record of the one before, and so
-        // keeps its value and receipts.
+        // A key has at most one proposal in flight, so the command waits for the next. Each
+        // proposal is computed from the record of the one before, and so keeps its value and
+        // receipts.
         return queue.jobs.push_back(job);
     }
     let state = env.state.partitions.get_mut(key.partition()).expect("a leader has its marks");
@@ -148,16 +152,20 @@ pub(super) fn withdraw(env: &mut Env<'_>, key: &StoredKey, op: Op) -> bool {
     jobs.iter().position(|job| job.op == op).and_then(|at| jobs.remove(at)).is_some()
 }
 
-/// Whether this leader knows the versions from before the last truncation of a key's keyspace.
-/// It does once a quorum has responded to its term under the new storage id. A deposed leader
-/// does not, and its successor could still commit what it proposes.
+/// Whether this leader knows the highest version from before the last truncation of the keyspace.
+/// It does once a quorum has answered it, in its term, under the new storage id.
+///
+/// Without this check: a leader is deposed unawares, its successor issues higher versions, and the
+/// keyspace is truncated. The old leader then proposes a lower version under the new storage id,
+/// and the successor finds that proposal and commits it. The key's version would have gone back.
 fn knows_old_versions(env: &Env<'_>, key: &StoredKey) -> bool {
     let state = env.state.partitions.get(key.partition());
     !env.cx.view().catalog.is_from_truncation(key.keyspace())
         || state.is_some_and(|state| state.confirmed.contains(&key.keyspace()))
 }
 
-/// What new versions must exceed.
+/// The version that all new ones must exceed: the highest that the partition has had, or the
+/// keyspace's version floor.
 pub(super) fn highest_version(
     env: &Env<'_>,
     (storage_id, partition): (KeyspaceId, PartitionId),
@@ -196,7 +204,8 @@ impl Round {
             && env.cx.view().catalog.by_storage_id(self.key.keyspace()).is_some()
     }
 
-    /// Ends the poll in progress, and returns its proposal, if it has one.
+    /// Stops waiting for the poll in progress. If that was a proposal, notes that it may be
+    /// uncommitted, and returns its ballot.
     fn abandon_poll(&mut self, env: &mut Env<'_>) -> Option<Ballot> {
         let Stage::Accepting(record) = self.poll.take()?.stage else { return None };
         let proposal = record.ballot()?;
@@ -206,14 +215,15 @@ impl Round {
         Some(proposal)
     }
 
-    /// Ends the round, and hands all commands back. With a `failure`, this node cannot run them.
+    /// Ends the round, and returns each command to its route. With a `failure`, commands that have
+    /// not run are declined with that error, so that another replica is tried.
     fn end(&mut self, env: &mut Env<'_>, failure: Option<&RequestError>) {
         let not_run = || failure.cloned().map_or(JobResult::NotRun, JobResult::Declined);
         let proposal = self.abandon_poll(env);
         for (job, Evaluated { result, is_change }) in self.batch.drain(..) {
             let result = match (proposal, result) {
-                // The next leader may still commit this proposal. Running the update again could
-                // apply it twice, so its route asks what became of it.
+                // The next leader may still commit this proposal, so running the update again could
+                // apply it twice. The command's route asks that leader what became of it.
                 (Some(proposal), Ok(outcome)) if is_change => {
                     let storage_id = self.key.keyspace();
                     JobResult::Unresolved(Box::new(Unresolved { storage_id, proposal, outcome }))
@@ -240,7 +250,8 @@ impl Round {
         assert!(self.batch.is_empty(), "a key has one batch in progress");
         let partition = self.key.partition();
         let rules = env.store.rules(env.cx, partition);
-        // A delayed response may hold a value whose tombstone has been purged since.
+        // Ignore another replica's record at or below the floor. This replica has it too, unless
+        // the key was deleted and its tombstone purged while the response was delayed.
         let is_unsettled = |record: &Record| !rules.is_settled_record(record);
         let prepared = self.prepared.clone().map(|newest| newest.filter(is_unsettled));
         let base = merge(stored.clone(), prepared.clone().flatten());
@@ -253,8 +264,9 @@ impl Round {
             return self.end(env, None);
         };
         let is_up_to_date = register.is_up_to_date(stored.as_ref().and_then(Record::ballot));
-        // Until this leader has caught up, a committed record may be missing here, so it reads the
-        // key from a quorum. After a truncation, that also proves that it is not deposed.
+        // Until this leader has caught up, its replica may lack a committed record, so it reads the
+        // key from a quorum first. It also does so for the first key after a truncation, to prove
+        // that it is not deposed.
         if prepared.is_none() && !(is_up_to_date && knows_old_versions(env, &self.key)) {
             if is_up_to_date {
                 env.cx.situations.insert(Situation::LeaderLacksOldVersions);
@@ -262,8 +274,8 @@ impl Round {
             let me = Places::EMPTY.with(self.term.place);
             return self.start_poll(env, Stage::Preparing(None), me);
         }
-        // Versions are fencing tokens. They exceed the partition's highest one and the keyspace's
-        // floor, whatever this node's clock says.
+        // Clients use versions as fencing tokens, so a new one must exceed the partition's highest
+        // version and the keyspace's version floor, whatever this node's clock says.
         let above = highest_version(env, (self.key.keyspace(), partition));
         let version = match env.store.mint(env.cx, partition, Timestamp::MIN, Mode::Strong) {
             Ok(minted) => minted.time.max(above.next()),
@@ -292,8 +304,9 @@ impl Round {
         let voter = Voter::new(env.cx, env.store, (self.key.keyspace(), partition));
         let vote = voter.vote(env.cx, env.store, base.as_ref());
         let is_verifiable = vote != Vote::Abstain && base == stored;
-        // A batch that changes nothing is answered like a read: a quorum must vote for its record.
-        // If that record is no vote, it is committed again under a new ballot.
+        // A batch that changes nothing is answered like a read: a quorum must vote for the record
+        // that it has seen. If this replica cannot vote for that record itself, as for one from an
+        // earlier term, the record is committed again under a new ballot.
         if is_verifiable && !batch.must_write() && !core::mem::take(&mut self.must_write) {
             self.verify(env, vote);
         } else {
@@ -301,7 +314,8 @@ impl Round {
         }
     }
 
-    /// Asks for votes. The own record may be uncommitted, or this leader deposed.
+    /// Asks the replicas to vote for the unchanged record. The leader cannot answer alone: its
+    /// record may be uncommitted, or another leader may have deposed it.
     fn verify(&mut self, env: &mut Env<'_>, vote: Vote) {
         assert!(
             self.batch.iter().all(|(_, evaluated)| !evaluated.is_change),
@@ -409,7 +423,8 @@ impl Round {
         env.cx.restart();
     }
 
-    /// Evaluates a batch again that votes could not confirm, and writes it.
+    /// Handles a batch without changes whose record a quorum has not voted for: queues its commands
+    /// again, and has the next batch commit the record under a new ballot.
     fn write_instead(&mut self, env: &mut Env<'_>) {
         if let Some(queue) = queue_of(env, &self.key) {
             self.batch.drain(..).rev().for_each(|(job, _)| queue.jobs.push_front(job));
@@ -426,12 +441,13 @@ impl Round {
 }
 
 impl InFlight<Leader> for Round {
-    /// Its commands count themselves.
+    /// Exempt from the limit on operations: the commands that wait for this round are counted.
     fn is_background(&self) -> bool {
         true
     }
 
-    /// Starts the next batch. Each poll has its own id, so that late responses are ignored.
+    /// Starts the next batch. Each start gives the round a new operation id, so that late responses
+    /// to an earlier poll are ignored.
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         self.abandon_poll(env);
@@ -478,7 +494,8 @@ impl InFlight<Leader> for Round {
                 return;
             }
             (Some(Reply::Record(record)), Stage::Preparing(newest)) => {
-                // A pending replica's record may be a leftover.
+                // Ignore the record of a replica that is still joining. It may be left over from an
+                // earlier time in the replica set, and hold a value whose tombstone is purged.
                 let is_complete = env.cx.node_at(partition, place).is_some_and(|peer| !peer.joins)
                     || env.cx.omits(StrongMutant::NewcomerAsBase);
                 *newest = merge(newest.take(), record.filter(|_| is_complete));
@@ -492,7 +509,7 @@ impl InFlight<Leader> for Round {
         self.count(env, place, agrees);
     }
 
-    /// A request that has failed is repeated, unless it only asked for a vote.
+    /// A failed request for a vote counts as dissent. Any other request is repeated by the timer.
     fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, why: NoResponse) {
         if let Some(Poll { stage: Stage::Verifying(_), .. }) = self.poll
             && let Some(place) = env.cx.place_of(self.key.partition(), from)
@@ -505,7 +522,8 @@ impl InFlight<Leader> for Round {
         }
     }
 
-    /// The term ends as soon as this node learns of the new replica set too.
+    /// A replica has a newer replica set than this node. There is nothing to do yet: the term, and
+    /// with it this round, ends as soon as this node learns of that set too.
     fn on_newer_replica_set(&mut self, _: &mut Env<'_>, _: NodeId) {}
 
     fn on_child_result(&mut self, env: &mut Env<'_>, _: ChildResult) {
@@ -541,7 +559,8 @@ impl InFlight<Leader> for Round {
         match poll.stage {
             Stage::Verifying(_) if now >= due => return self.write_instead(env),
             Stage::Preparing(_) if is_queue_empty => return self.end(env, None),
-            // The commands have timed out. The next proposal is based on this one.
+            // All commands of this proposal have timed out, so stop waiting for its quorum. The
+            // leader has stored the record, and the next proposal builds on it.
             Stage::Accepting(_) if !is_awaited => {
                 self.batch.clear();
                 return env.cx.restart();

@@ -34,11 +34,13 @@ use crate::{
 
 /// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
 const MAX_HOPS: u8 = 3;
-/// The interval at which a waiting command looks for a leader again, or checks on it.
+/// The interval at which a waiting command looks for a leader again, or checks that the node to
+/// which it was forwarded still responds.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A command fails once all usable replicas have declined it this often.
 const MAX_ROUNDS: u8 = 5;
-/// After this many stale anchors, an update goes without one. It then runs, but no retry of it can.
+/// Once leaders have refused this many anchors as stale, the update is sent without one. It can
+/// then run, but a retry of it can only return its receipt.
 const MAX_ANCHORS: u8 = 2;
 
 #[derive(Debug)]
@@ -48,20 +50,23 @@ pub(crate) struct Route {
     pub(crate) is_background: bool,
     started_at: Duration,
     stage: Stage,
-    /// The nodes that have declined the command in this round, and the last one's reason.
+    /// The nodes that have declined the command in this *round*, one pass over the replicas.
     declined: Vec<NodeId>,
+    /// The error with which the last of those nodes declined.
     reason: Option<RequestError>,
     rounds: u8,
-    /// From this time on, the node that it was forwarded to may have run out of time.
+    /// From this time on, the shortened timeout of the forwarded command may have passed at the
+    /// node that received it.
     forward_expires_at: Duration,
-    /// Why a replica has last rejected the command's proposal.
+    /// The reason that a replica last gave for rejecting the proposal, for the error at a timeout.
     rejection: Option<String>,
     /// Whether an earlier attempt of this operation may take effect.
     may_be_applied: bool,
-    /// How often this node may still give the update an anchor that a leader finds stale. Zero if
-    /// the anchor, or the lack of one, is the sender's.
+    /// How many more of this node's anchors for the update may be refused as stale. Zero if the
+    /// sender has chosen the anchor, or has chosen to send none: only the sender may replace it.
     anchors_left: u8,
-    /// The proposal whose fate is being asked for, instead of running the command.
+    /// Set if this node was deposed while it proposed the update. The route then asks the next
+    /// leader whether that proposal has taken effect, instead of sending the update again.
     unresolved: Option<Box<Unresolved>>,
 }
 
@@ -69,10 +74,11 @@ pub(crate) struct Route {
 enum Stage {
     /// Waiting for a leader.
     Searching,
-    /// In the queue of this key, or in its current round.
+    /// Queued on this node, which leads, or being committed by it.
     Queued(StoredKey),
     Forwarded(NodeId),
-    /// Handed to this node's shard for another journal, which now routes it.
+    /// Sent to the shard of this node that serves another journal, because the key's range belongs
+    /// to that journal. A new route there takes the command to its leader.
     Redirected,
 }
 
@@ -111,8 +117,9 @@ impl Route {
         if let Command::Anchored(update, _) = &self.request.command
             && self.frozen_in_flight(cx).is_some()
         {
-            // The source of a conversion must not change. A journal looks for the receipt of a
-            // retry without an anchor, but never runs it.
+            // A conversion has frozen the journal, so the update must not run there any more. Send
+            // the retry without its anchor: a journal then returns the receipt of an earlier
+            // attempt if there is one, but never runs the update.
             assert!(
                 attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some()),
                 "an update that may have run is sent as a retry"
@@ -122,7 +129,8 @@ impl Route {
         (self.request.command.clone(), attempt)
     }
 
-    /// Checks that no conversion has frozen or moved the keys since the command was admitted.
+    /// Checks that no conversion to another placement has frozen or moved the keys since the
+    /// command was admitted.
     fn check_placement(&self, cx: &Context, storage_id: KeyspaceId) -> Result<(), RequestError> {
         let StrongRequest { keyspace, partition, command, .. } = &self.request;
         let catalog = &cx.view().catalog;
@@ -142,7 +150,8 @@ impl Route {
                 catalog.storage_id(*keyspace) == Some(storage_id)
                     && catalog.has_journals(storage_id)
             }
-            // A conversion to `range` leaves all keys in their journal.
+            // A conversion from `single` to `range` leaves all keys in the same journal, so a
+            // command that was admitted under `single` is still in the right partition.
             _ if let Placement::Range(first) = catalog.placement(*keyspace) => {
                 [Placement::Range(first), Placement::Single(first)]
                     .contains(&self.request.placement)
@@ -158,8 +167,9 @@ impl Route {
         ))
     }
 
-    /// The rejection of an update that was on its way into a journal when a conversion froze that.
-    /// It cannot run any more, but its receipt can still show that it has run.
+    /// Returns the error for writes to a frozen keyspace, if an attempt of this update may have
+    /// reached its journal before a conversion froze the keyspace. Such an update cannot run any
+    /// more, but its receipt can still show that it has run.
     fn frozen_in_flight(&self, cx: &Context) -> Option<RequestError> {
         let keyspace = self.request.keyspace;
         if !self.may_be_applied || !cx.view().catalog.has_journals(cx.storage_id(keyspace).ok()?) {
@@ -172,7 +182,8 @@ impl Route {
         self.may_be_applied || self.unresolved.is_some()
     }
 
-    /// Anchors a client's update, and again after a truncation if no attempt may have run.
+    /// Gives a client's update its anchor. After a truncation it gets a new one, for the new
+    /// storage id, unless an earlier attempt may have run.
     fn anchor(&mut self, env: &Env<'_>, key: &StoredKey) {
         if self.anchors_left > 0
             && !self.is_in_doubt()
@@ -187,8 +198,9 @@ impl Route {
         }
     }
 
-    /// Handles a first attempt that has not run. Only whoever chose its anchor knows that there has
-    /// been no retry, and may choose another.
+    /// Handles a first attempt that the leader has refused because of its anchor. Only the party
+    /// that chose the anchor knows that no retry was sent, and so may choose another. If that was
+    /// not this node, the refusal is passed back to the sender.
     fn on_stale_anchor(&mut self, cx: &mut Context, version: Timestamp) {
         let (Command::Anchored(update, anchor), 1..) = (&self.request.command, self.anchors_left)
         else {
@@ -202,7 +214,7 @@ impl Route {
         cx.restart();
     }
 
-    /// Ends an update whose anchor has a storage id that is not in use any more.
+    /// Ends an update whose anchor names a storage id that a truncation has retired.
     fn on_truncated(&self, cx: &mut Context) {
         let is_retry =
             self.request.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
@@ -219,7 +231,8 @@ impl Route {
         }
     }
 
-    /// Whether the command that was sent last changes nothing.
+    /// Whether the request that was sent last is safe to repeat because it changes no value: a
+    /// read, or a question about an earlier proposal.
     fn is_harmless(&self) -> bool {
         self.unresolved.is_some() || self.request.command.update().is_none()
     }
@@ -229,11 +242,15 @@ impl Route {
         cx.wake_at(self.request.deadline.min(now.saturating_add(after)), self.op);
     }
 
-    /// Handles the lack of a replica to turn to.
+    /// Handles the case that no replica can take the command now. Tries all of them again after a
+    /// pause, or fails if the command was forwarded here or has used up its rounds.
     fn wait_for_leader(&mut self, env: &mut Env<'_>, obstacle: Option<RequestError>) {
         env.store.load_all_marks(env.cx);
         self.reason = self.reason.take().or(obstacle);
-        self.rounds += u8::from(self.reason.is_some());
+        // Only a refusal uses up a round. Waiting for an election does not.
+        if self.reason.is_some() {
+            self.rounds += 1;
+        }
         if self.request.hops > 0 || self.rounds >= MAX_ROUNDS {
             return self.fail_without_leader(env.cx);
         }
@@ -241,8 +258,8 @@ impl Route {
         self.wake(env.cx, POLL_INTERVAL * (1 + u32::from(self.rounds)));
     }
 
-    /// Waits for at most half of the command's time. If it started just before its deadline, its
-    /// outcome would be indeterminate.
+    /// Waits for this leader's disk to catch up, for at most half of the command's timeout, and
+    /// then fails it. An update that started just before its deadline would end as indeterminate.
     fn wait_for_disk(&self, cx: &mut Context) {
         let patience = self.request.deadline.saturating_sub(self.started_at) / 2;
         if cx.now().elapsed < self.started_at + patience {
@@ -262,7 +279,8 @@ impl Route {
         self.fail(cx, failure);
     }
 
-    /// Fails with the error of the last attempt, unless an earlier one may take effect.
+    /// Fails with the error of the last attempt. If an earlier attempt may still take effect, the
+    /// error becomes `Indeterminate`.
     fn fail(&self, cx: &mut Context, mut failure: RequestError) {
         if self.is_in_doubt() && failure.kind != FailureKind::Indeterminate {
             let why = facts(&failure.message);
@@ -284,7 +302,7 @@ impl Route {
         self.request.finish(cx, Err(failure));
     }
 
-    /// Sends a command that may have run again, and returns whether that is safe.
+    /// Sends a command again although it may have run, if that is safe. Returns whether it did.
     fn repeat(&mut self, cx: &mut Context) -> bool {
         // An update without an id is never sent twice. It leaves no receipt, so a leader could not
         // tell that it has run.
@@ -297,7 +315,8 @@ impl Route {
     }
 
     fn decline(&mut self, cx: &mut Context, node: NodeId, reason: RequestError) {
-        // No other node could run it in time, and its error would hide the reason.
+        // The forwarded command has used up its time. No other node could run it before the
+        // deadline, and that node's timeout error would hide the real reason.
         if self.waits_for(node) && cx.now().elapsed >= self.forward_expires_at {
             return self.fail(cx, reason);
         }
@@ -306,8 +325,8 @@ impl Route {
         cx.restart();
     }
 
-    /// Sends a command that has not run to the journal of another partition. It keeps its attempt
-    /// and its anchor, so that journal can tell whether it may run.
+    /// Sends a command that has not run here to the journal of `partition`, which owns its key. The
+    /// command keeps its id and anchor, so that the new owner can tell whether it may run.
     fn redirect(&mut self, cx: &mut Context, partition: PartitionId) {
         let (mut command, attempt) = self.command(cx);
         if let Command::Partition(named) = &mut command {
@@ -325,7 +344,8 @@ impl Route {
     }
 
     fn on_redirected(&mut self, cx: &mut Context, mut result: Result<Outcome, RequestError>) {
-        // After a rejection, another replica would take this journal over, and could do no better.
+        // Do not pass `Rejected` back to the node that forwarded the command. It would try another
+        // replica of this partition, which would depose this leader and fail likewise.
         if let Err(failure) = &mut result
             && failure.kind == FailureKind::Rejected
             && self.request.hops > 0
@@ -373,7 +393,8 @@ impl InFlight<Leader> for Route {
         self.is_background || command.is_watch() || command.is_from_journal()
     }
 
-    /// Takes the next step. Each one has its own id, so that late responses are ignored.
+    /// Takes the next step towards the leader. Each step has a new operation id, so that late
+    /// responses to an earlier one are ignored.
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         assert!(
             !self.may_be_applied || self.request.attempt.is_some(),
@@ -402,20 +423,23 @@ impl InFlight<Leader> for Route {
         }
         let key = StoredKey::new(storage_id, partition, &self.request.key);
         self.anchor(env, &key);
-        // An attempt runs only under its anchor's storage id, where the receipts of all its
-        // attempts are. A truncation thus cannot hide one.
+        // An attempt runs only under the storage id in its anchor. Otherwise: the first attempt
+        // runs, a truncation removes its receipt, and a retry runs again under the new storage id.
         if let Some(Anchor { storage_id: anchored, .. }) = self.request.command.anchor()
             && anchored != storage_id
         {
             if anchored == NO_STORAGE_ID || env.cx.view().catalog.is_retired(anchored) {
                 return self.on_truncated(env.cx);
             }
-            // This node has yet to learn of a truncation.
+            // The anchor names a storage id that this node does not know yet, so the sender has
+            // heard of a truncation first. Wait for the new catalog.
             if env.cx.now().elapsed < deadline {
                 return self.wake(env.cx, POLL_INTERVAL);
             }
         }
-        // Without the new floor, the update could get a version that its key has had before.
+        // After the truncation of a keyspace with ranges, writes wait until its version floor is
+        // above all old versions. A key may now be in another journal, which does not know the
+        // key's last version, and could issue that version again.
         if self.request.command.update().is_some()
             && env.cx.view().catalog.pending_truncation(storage_id).is_some()
         {
@@ -430,7 +454,8 @@ impl InFlight<Leader> for Route {
         if env.cx.now().elapsed >= deadline {
             return self.fail_without_leader(env.cx);
         }
-        // The thread that has chosen this shard had another map.
+        // Another shard serves this partition. The thread that sent the command here had a
+        // different range map.
         if !env.cx.owns(partition) {
             return self.redirect(env.cx, partition);
         }
@@ -440,7 +465,7 @@ impl InFlight<Leader> for Route {
         probe_suspects(env, partition);
         let (command, attempt) = self.command(env.cx);
         let needs_space = command.needs_space();
-        // Only a journal's leader can serve its reads, so it does that even on a full disk.
+        // Only its leader can serve the reads of a journal, so a full disk is no obstacle to those.
         let has_journal = env.cx.view().catalog.has_journals(storage_id);
         let reads_journal = has_journal && !needs_space && command.update().is_none();
         let of_history =
@@ -455,11 +480,13 @@ impl InFlight<Leader> for Route {
                 || hops > 0 && matches!(origin, Origin::Peer(sender) if sender.shard.node == node)
                 || node == env.cx.me().node && obstacle.is_some()
         };
-        // Other journals may hold locks until their requests have run here.
+        // A request from another journal never waits for the disk, because that journal may hold
+        // locks until the request has run here.
         let adds_appends =
             (command.update().is_some() || needs_space) && !command.is_from_journal();
         match destination(env, partition, hops > 0, is_excluded) {
-            // A leader never rejects its own proposal, so this bounds its undurable bytes.
+            // Followers reject proposals while their disks lag, but a leader never rejects its own.
+            // So new writes wait here, which bounds the leader's bytes that are not yet durable.
             Some(Destination::Here(_)) if adds_appends && env.store.is_full(env.cx) => {
                 self.wait_for_disk(env.cx);
             }
@@ -472,13 +499,15 @@ impl InFlight<Leader> for Route {
                 campaign(env, partition, Some(op));
                 self.wake(env.cx, POLL_INTERVAL);
             }
-            // Another node would reject it, or may have switched to the new placement already.
+            // Do not forward a retry into a frozen keyspace. The other node would reject it, or has
+            // already switched to the new placement, which lacks the receipt.
             Some(Destination::Node(_)) if let Some(frozen) = self.frozen_in_flight(env.cx) => {
                 self.fail(env.cx, frozen);
             }
             Some(Destination::Node(node)) if hops < MAX_HOPS => {
                 let timeout = shorten_timeout(deadline.saturating_sub(env.cx.now().elapsed));
-                // The receiver shortens it again, and so may a relay.
+                // The receiver shortens the timeout again, and so may a relay. Allow an eighth for
+                // that.
                 self.forward_expires_at = env.cx.now().elapsed + (timeout - timeout / 8);
                 let journal = env.cx.view().catalog.ranges(storage_id).map(|_| partition);
                 let key = self.request.key.clone();
@@ -489,7 +518,8 @@ impl InFlight<Leader> for Route {
                 env.cx.trace(Some(origin), TraceEvent::HandedOn, node);
                 let row = env.cx.view().row_version(partition);
                 env.cx.ask_batched((node, row), partition, deadline, message);
-                // The sender may have given up on that node already.
+                // This is another node's retry, perhaps because that node found the leader
+                // unresponsive. Probe the leader now, instead of after the usual wait.
                 if hops > 0 && attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some()) {
                     probe(env, node, partition);
                 }
@@ -522,7 +552,8 @@ impl InFlight<Leader> for Route {
         if let ChildResult::Job(JobResult::NotRun | JobResult::Unresolved(_) | JobResult::InDoubt) =
             result
         {
-            // This node is deposed. The next leader may be any other, even the sender.
+            // This node may be deposed. Any other replica may lead next, even the one that
+            // forwarded the command here, so the command may be forwarded afresh.
             self.request.hops = 0;
         }
         match result {

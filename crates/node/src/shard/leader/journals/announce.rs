@@ -1,4 +1,5 @@
-//! Has a commit's notices broadcast, and tells its journal when the live nodes have them.
+//! Broadcasts the *notices* of a commit (pub/sub messages, and expired or evicted keys), and tells
+//! the journal once all live nodes have them.
 
 use kvorum_journal::{Found, Notice, Ticket};
 

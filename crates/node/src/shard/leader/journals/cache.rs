@@ -1,4 +1,4 @@
-//! Lets a journal read this replica's records at once, if they are in memory.
+//! Lets a journal read this replica's records synchronously, if the engine has them in memory.
 
 use std::sync::Arc;
 
@@ -9,14 +9,17 @@ use super::Name;
 use crate::strong::Interpreter;
 use crate::{Record, StoredKey};
 
-/// Valid only once the replica has caught up. A journal keeps a row until it is durable here.
+/// Reads a journal's registers from this replica's storage engine.
+///
+/// Use it only once the replica has caught up. It then returns no stale row, because the journal
+/// keeps each changed row in memory until the row is durable on this replica.
 #[derive(Clone, Debug)]
 pub(super) struct LocalRows {
     pub(super) name: Name,
     pub(super) interpreter: Arc<dyn Interpreter>,
 }
 
-/// The same records for a thread that may wait.
+/// [`LocalRows`] for a worker thread, which may block on the disk.
 #[derive(Debug)]
 struct Detached(LocalRows);
 

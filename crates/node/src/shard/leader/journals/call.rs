@@ -1,4 +1,4 @@
-//! Turns commands into a journal's requests, and its replies into outcomes.
+//! Turns commands into a journal's requests, and the journal's replies into outcomes.
 
 use core::time::Duration;
 use std::sync::Mutex;
@@ -22,22 +22,24 @@ use crate::strong::update::{Status, Unapplied};
 use crate::strong::{Interpreter, Procedure, Update};
 use crate::{FailureKind, KeyspaceId, Replicas, RequestError};
 
-/// A job, as a journal holds it until its reply.
+/// A command while a journal holds it, from its submission until its reply.
 #[derive(Debug)]
 pub(super) struct JournalCall {
     pub(super) job: LeaderJob,
     pub(super) key: Bytes,
     /// The result of the last evaluation.
     pub(super) result: JobResult,
-    /// The lock only makes it `Sync` and unwind safe, as a shard is.
+    /// The decoded procedure, if the command is one. The mutex is never locked: it only makes the
+    /// procedure `Sync` and unwind safe, as a shard must be.
     pub(super) procedure: Option<Mutex<Box<dyn Procedure>>>,
-    /// When its procedure first ran.
+    /// When the procedure was first evaluated.
     pub(super) started_at: Option<Duration>,
-    /// See [`submit_truncated`].
+    /// Whether the command was in flight when its keyspace was truncated. See [`submit_truncated`].
     pub(super) is_truncated: bool,
 }
 
-/// What a retry needs of an outcome, besides the version.
+/// The outcome of a command, without its version. The journal stores it in the entry, and returns
+/// it to a retry instead of running the command again.
 #[derive(Message)]
 pub(super) struct Receipt {
     #[prost(uint32, tag = "1")]
@@ -68,7 +70,9 @@ impl Receipt {
     }
 }
 
-/// The result of an update whose anchor would raise the versions too far.
+/// Refuses an update whose anchor is far ahead of both the clock and the partition's versions. The
+/// update would get a version above its anchor, and so raise all later versions. Returns `None` if
+/// the update may go on.
 pub(super) fn refuse_anchor(
     env: &Env<'_>,
     (partition, storage_id): Name,
@@ -144,7 +148,8 @@ pub(super) fn submit(
         Some(Action::Copy(_)) | None => request.keys.push(key.clone()),
     }
     request.attempt = job.attempt.map(|sent| {
-        // Clients' ids are unique only for a key.
+        // A client's id is unique only for one key, but a journal keeps the receipts of all its
+        // keys together. So the hash of the key becomes a part of the id.
         let id = u128::from(sent.id) << 64 | u128::from(Token::of_whole(key).0);
         let mut attempt =
             Attempt::new(id, job.command.anchor().map(|anchor| anchor.version.to_bits()));
@@ -154,11 +159,13 @@ pub(super) fn submit(
     journal.submit(request);
 }
 
-/// Takes a command whose entry was in flight when its keyspace was truncated. It is not evaluated,
-/// and only waits for the new journal to confirm the term.
+/// Submits a command whose entry was in flight when its keyspace was truncated to the journal that
+/// replaces the old one. The command is not evaluated: it only waits for a quorum to confirm the
+/// term.
 ///
-/// That proves that no later leader has shown the old entry to anyone, and that a quorum has the
-/// truncation, so none ever will. The command has then not run, and its sender can repeat it.
+/// The confirmation proves that no later leader has shown the old entry to a client. It also proves
+/// that a quorum knows of the truncation, so no leader ever will. The command then counts as not
+/// run, and its sender can repeat it.
 pub(super) fn submit_truncated(journal: &mut Journal<JournalCall>, call: JournalCall) {
     let result = JobResult::NotRun;
     journal.submit(Request::new(JournalCall {
@@ -184,8 +191,8 @@ impl JournalCall {
             (Reply::Repeated { version, .. }, _)
                 if version <= highest_unacknowledged(cx, storage_id).to_bits() =>
             {
-                // A leader that had not heard of the floor may have left this receipt. Its version
-                // must not become a fencing token.
+                // The first attempt may have run on a leader that had not heard of the version
+                // floor. A client must not get so low a version as a fencing token.
                 Err(below_floor())
             }
             (Reply::Repeated { version, output, .. }, _) => {

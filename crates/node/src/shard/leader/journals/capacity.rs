@@ -10,7 +10,8 @@ use crate::shard::context::Context;
 use crate::strong::CacheStats;
 use crate::{Cause, FailureKind, KeyspaceId, RequestError};
 
-/// With placement `tag` or `range`, many journals may evict at once.
+/// The most that one step of eviction loads if a keyspace has several journals (placement `tag` or
+/// `range`). It is small because many of them may evict at once.
 const TAG_STEP_BYTES: usize = 64 << 10;
 
 pub(super) fn has_limit(cx: &Context, id: KeyspaceId) -> bool {
@@ -25,14 +26,16 @@ pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
     capacity.max_bytes = settings.limit_bytes();
     capacity.eviction = settings.eviction.unwrap_or_default();
     if capacity.max_bytes.is_none() {
-        // A journal with ranges counts its size, which decides when it is split.
+        // A journal with ranges has to count its size, because the size decides when a range is
+        // split. It counts only under a limit, so it gets one that is never reached.
         if catalog.ranges(storage_id).is_some() {
             capacity.max_bytes = Some(u64::MAX);
             capacity.eviction = Eviction::None;
         }
         return capacity;
     }
-    // The source of a conversion must not change, and its target must take every row.
+    // Evict nothing during a conversion to another placement: the source must not change while it
+    // is copied, and the target must accept every row.
     if catalog.conversion_of(storage_id).is_some() {
         capacity.max_bytes = Some(u64::MAX);
     }
@@ -44,8 +47,9 @@ pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
     capacity
 }
 
-/// This shard's part of the node's memory for sketches. Only the shards that may lead a cache
-/// divide it, so that a lone keyspace with placement `single` gets all of it.
+/// This shard's share of the node's memory for *sketches*, which record when each key was last
+/// used. The memory is divided only among as many shards as may lead a journal with a size limit.
+/// So if the only such keyspace has a single journal, its shard gets all of it.
 pub(super) fn sketch_bytes(cx: &Context) -> u64 {
     let catalog = &cx.view().catalog;
     let shards = cx.config().shards as u64;
@@ -72,10 +76,10 @@ pub(super) fn stats(journals: &Journals) -> BTreeMap<KeyspaceId, CacheStats> {
     for (keyspace, activity) in &journals.activity {
         caches.insert(*keyspace, CacheStats { bytes: 0, activity: *activity });
     }
-    for led in journals.open.values() {
-        if let Some((keyspace, _)) = led.owner
+    for opened in journals.open.values() {
+        if let Some((keyspace, _)) = opened.owner
             && journals.activity.contains_key(&keyspace)
-            && let Some(fill) = led.journal.fill()
+            && let Some(fill) = opened.journal.fill()
         {
             caches.entry(keyspace).or_default().bytes += fill.bytes;
         }

@@ -1,4 +1,7 @@
 //! Runs a command on the rows of a journal.
+//!
+//! A *row* is the value of a key. A large value is a *root* in its row, plus *pages* in registers
+//! of their own. A tool uploads one by *staging* its pages first, and then storing the root.
 
 use std::sync::Mutex;
 
@@ -25,13 +28,13 @@ use crate::strong::update::{Decision, Environment, PLAIN, Status, Unapplied};
 use crate::strong::{MAX_TRANSACTION_BYTES, ProcedureInput, Staging, Transaction, Update};
 use crate::{Cause, DISK_LOW, FailureKind, RequestError};
 
-/// The steps of a call that count like one byte of a batch.
+/// This many steps of an interpreter's work count as one byte towards the size of a batch.
 const STEPS_PER_BYTE: u64 = 4;
 const MAX_FLAT_BYTES: usize = 1 << 20;
-/// For how long staged pages wait for more, or for their root.
+/// Staged pages are freed if neither further pages nor their root arrive within this time.
 const STAGED_MS: u64 = 3_600_000;
 
-/// Why an evaluation has no receipt.
+/// Why an evaluation has stopped without a receipt: it has to wait, or the command has failed.
 enum Stop {
     Miss(Miss),
     Ended(Box<JobResult>),
@@ -54,7 +57,7 @@ pub(super) struct Evaluator<'a> {
     name: Name,
     pub(super) given: Environment,
     pub(super) input: ProcedureInput,
-    /// Whether a quorum confirms the time. If not, no expiry is set or acted on.
+    /// Whether the clocks of a quorum agree with this node's. If not, no expiry is set or acted on.
     is_clock_confirmed: bool,
     pub(super) expired_ms: Option<u64>,
     pub(super) has_space: bool,
@@ -102,8 +105,9 @@ impl<'a> Evaluator<'a> {
         }
         let result = self.evaluate(call, rows);
         call.result = match result {
-            // One wrong clock must neither set an expiry nor judge one. Unless a quorum confirms
-            // the time, another replica has to run the command.
+            // The command has read or written a row with an expiry, but no quorum confirms this
+            // node's clock. A wrong clock would delete live values, or give new ones an expiry in
+            // the past, so another replica has to run the command.
             _ if rows.has_expiry() && !self.is_clock_confirmed => {
                 rows.roll_back();
                 JobResult::Declined(unconfirmed_clock(self.cx, self.name.0))
@@ -137,8 +141,9 @@ impl<'a> Evaluator<'a> {
         if job.deadline <= self.cx.now().elapsed {
             return Err(Stop::Ended(Box::new(JobResult::NotRun)));
         }
-        // An entry that no quorum can store would block all later commands. So only reads and
-        // deletes are admitted, whose entries the replicas store from their reserve.
+        // Entries commit in order, so one that no quorum has the disk space for would block all
+        // later commands. Admit only reads and deletes, whose entries the replicas store in the
+        // space that they have reserved for this.
         if !self.has_space && job.command.needs_space() {
             let why = format!(
                 "too few replicas have room for the write; for each that has none, {DISK_LOW}"
@@ -185,13 +190,15 @@ impl<'a> Evaluator<'a> {
                 let (partition, storage_id) = self.name;
                 let mut cursors = rows.cut()?;
                 if cursors.len() == 1 {
-                    // A journal without ranges does not know its partition.
+                    // A journal without ranges reports its position under the number 0, because it
+                    // does not know its partition. Replace that number with the partition's.
                     cursors = cursors.into_values().map(|at| (partition.0.into(), at)).collect();
                 }
                 let output = CutOutput { storage_id: storage_id.0, cursors };
                 Ok(Receipt::new(Status::Applied, output.encode_to_vec()))
             }
-            // The journal grants the locks, unless one of the checks above has failed.
+            // Another journal asks for locks. This journal grants them by itself, and calls the
+            // evaluator only so that the checks above can refuse the request.
             (_, Some(Action::Peer(_))) => Ok(Receipt::default()),
             (_, Some(Action::Copy(row))) => {
                 self.cx.admit_copy(self.name.1)?;
@@ -214,7 +221,8 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// Puts a value with pages together. Returns false, and empties it, if it is too large.
+    /// Replaces the root of a paged value with the whole value, read from its pages. Returns false,
+    /// and leaves the value empty, if the value exceeds [`MAX_FLAT_BYTES`].
     fn flatten(&self, row: &mut Row, rows: &mut journal::Transaction<'_>) -> Result<bool, Miss> {
         if row.extent.is_none() {
             return Ok(true);
@@ -227,7 +235,8 @@ impl<'a> Evaluator<'a> {
         Ok(flat.is_some())
     }
 
-    /// The same for placement `key`. Returns false if that cannot hold the value.
+    /// Like [`Self::flatten`], for a row that is being converted to placement `key`. Returns false
+    /// if that placement cannot hold the value, because of its type or its size.
     fn flatten_for_key(
         &self,
         PageRow { key, row, .. }: &mut PageRow,
@@ -247,7 +256,8 @@ impl<'a> Evaluator<'a> {
         if self.flatten(&mut row, rows)? { Ok(Some(row)) } else { Err(too_large(key).into()) }
     }
 
-    /// A row whose value is compared. A string that has a root counts as its bytes.
+    /// Reads a row for a comparison of values. A plain string that is stored in pages is put
+    /// together first, so that its bytes are compared and not its root.
     fn comparable(
         &self,
         key: &[u8],
@@ -273,10 +283,13 @@ impl<'a> Evaluator<'a> {
         Ok(Receipt::default())
     }
 
-    /// Takes values of an abandoned copy. A step can be repeated until the last has run.
+    /// Imports one batch of values from an *abandoned copy*: the data that a replica has set aside
+    /// because the other replicas were rolled back. Any step can be repeated until the last has
+    /// run.
     fn adopt(&self, step: &Adoption, rows: &mut journal::Transaction<'_>) -> Result<Receipt, Stop> {
         if rows.adoption() != Some(step.copy_id) {
-            // Old values must not undo any write of this history, not even a delete.
+            // An import may begin only in a journal that has never been written. The copy's values
+            // are old, and would overwrite newer writes, or bring deleted keys back.
             if rows.last_version() > 0 || step.is_last() {
                 return Ok(Receipt::new(
                     Status::Unapplied(Unapplied::AdoptionRefused),
@@ -291,7 +304,8 @@ impl<'a> Evaluator<'a> {
             self.stage(staging, rows)?;
         }
         for PageRow { key, row, .. } in &step.rows {
-            // The copy may be older than a move. The new owner has not lost anything.
+            // Skip a key whose range has moved to another journal since the copy was made. That
+            // journal has lost nothing, and has the current value.
             if rows.owns(key) {
                 require_pages(rows.adopt(key, row.clone())?)?;
             }

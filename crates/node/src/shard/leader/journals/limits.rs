@@ -8,10 +8,12 @@ use crate::shard::context::Context;
 use crate::strong::JournalStats;
 use crate::strong::journal::MEMORY_LABEL;
 
-/// The entries that a shard's journals retain together, and the same on a full disk.
+/// The disk space for the flushed entries that a shard's journals keep for feeds and retries, in
+/// total: normally, and while disks are full.
 pub(super) const RETAINED_BYTES: u64 = 256 << 20;
 const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
-/// The most memory for changed rows without [`spare_bytes`], and again for recent commits.
+/// The upper limit of a shard's memory for unflushed rows, not counting [`spare_bytes`]. The cache
+/// of recent commits may take the same amount again.
 const MAX_MEMORY_BYTES: usize = 64 << 20;
 
 pub(super) fn account(total: &mut Usage, before: Usage, now: Usage) {
@@ -25,7 +27,8 @@ pub(super) fn memory_bytes(cx: &Context) -> u64 {
     (cx.limits().operation_bytes / 8).min(MAX_MEMORY_BYTES) as u64
 }
 
-/// A journal may use what the others leave of the shard's limits, and always an equal share.
+/// The limits of one journal, whose current usage is `own`. It may use all that the shard's other
+/// journals leave free, and at least an equal share of each of the shard's limits.
 pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: bool) -> Usage {
     let Journals { open, stats: JournalStats { usage: total, .. }, .. } = &env.state.journals;
     let share =
@@ -36,7 +39,8 @@ pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: boo
     limits.unflushed_bytes =
         share(memory + spare_bytes, total.unflushed_bytes - own.unflushed_bytes);
     limits.cached_bytes = share(memory, total.cached_bytes - own.cached_bytes);
-    // The commits of a simulated journal are so small that they would never leave memory.
+    // A simulated journal's commits are so small that they would always fit in the cache. Shrink
+    // the cache, so that simulations also read commits back from the registers.
     if let Some(config) = env.cx.journal_override() {
         limits.cached_bytes = limits.cached_bytes.min(4 * config.transaction_bytes as u64);
     }
@@ -46,8 +50,8 @@ pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: boo
     limits
 }
 
-/// The memory that each replica has set aside for changed rows. Any of them may have to replay the
-/// rows, so the one with the least decides.
+/// The extra memory for unflushed rows: the least that any replica of the partition has announced.
+/// Any replica may become the leader, and must then hold those rows after its replay.
 pub(super) fn spare_bytes(cx: &Context, partition: PartitionId) -> u64 {
     let view = cx.view();
     let announced = view
@@ -56,7 +60,7 @@ pub(super) fn spare_bytes(cx: &Context, partition: PartitionId) -> u64 {
     announced.min().flatten().map_or(0, u64::from)
 }
 
-/// A range is copied at the rate of rebalancing.
+/// The bytes per second at which a journal copies a range from another: the rate of rebalancing.
 pub(super) fn move_rate(cx: &Context) -> u64 {
     let limits = cx.limits();
     limits.transfer_rate.or(limits.repair_rate).unwrap_or(limits.pull_bytes_per_second).max(1)

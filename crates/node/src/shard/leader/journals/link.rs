@@ -1,4 +1,12 @@
 //! Adds a leader's link to the chain of its journal, between its replay and its first write.
+//!
+//! Each leader records a *link*: its ballot, a random id, and its *start*, the last log position
+//! that it found. The links form the journal's *chain*, like Kafka's list of leader epochs. Each
+//! replica stores the chain in its *stamp*, with the highest position known to be committed. After
+//! a majority was rolled back, stamps tell copies of the old *history* from those of the new one.
+//! [`kvorum_journal::history`] has the rules.
+//!
+//! A journal is *torn* if its leader's replay ends below the committed position in the stamp.
 
 use core::time::Duration;
 
@@ -20,14 +28,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Chain {
     Unread,
-    /// It ended with this link when the head was read.
+    /// The last link of the chain when the replay began, if there was one.
     Read(Option<Link>),
-    /// It ends with the leader's link, which has this id.
+    /// The chain ends with this leader's link, which has this id.
     Linked(u64),
 }
 
-/// Call when a read is complete. Returns the stamp that tells which entries are superseded, if the
-/// journal is being replayed.
+/// Call when a read of the journal's registers is complete. During the replay, returns this
+/// replica's stamp, which tells the entries that a later leader has replaced. The first call also
+/// notes the chain's last link, so that [`choose`] can detect a change.
 pub(super) fn stamp_for_replay<'a>(env: &'a mut Env<'_>, name: Name) -> Option<&'a Stamp> {
     let chain = &mut env.state.journals.open.get_mut(&name)?.chain;
     if matches!(chain, Chain::Linked(_)) || !is_stamped(env.cx, name) {
@@ -40,33 +49,37 @@ pub(super) fn stamp_for_replay<'a>(env: &'a mut Env<'_>, name: Name) -> Option<&
     Some(stamp)
 }
 
-/// Makes this replica's chain end with the leader's link, or else closes the journal.
+/// Makes this replica's chain end with the leader's link. If that is not possible, closes the
+/// journal and returns false.
 pub(super) fn add(env: &mut Env<'_>, handle: Handle, start: u64) -> bool {
     let name = handle.name;
     let id = choose(env, handle, start);
-    let Some((id, led)) = id.zip(env.state.journals.open.get_mut(&name)) else {
+    let Some((id, opened)) = id.zip(env.state.journals.open.get_mut(&name)) else {
         close(env, name, None);
         return false;
     };
-    led.chain = Chain::Linked(id);
+    opened.chain = Chain::Linked(id);
     env.state.journals.links.insert(name, id);
     env.store.histories.torn.remove(&name);
     true
 }
 
-/// Returns the id of the link.
+/// Adds a new link for this leader, or reuses the one that it has added earlier in this term.
+/// Returns the link's id, or `None` if the journal has to be closed and replayed again.
 fn choose(env: &mut Env<'_>, Handle { name, term, .. }: Handle, start: u64) -> Option<u64> {
     let stamp = stamps::own(env.cx, env.store, name)?;
     let last = stamp.last_link();
     let committed = stamp.progress().position;
-    // The replay may have used entries that a link which has arrived since supersedes.
+    // Another leader's link has arrived during the replay. That leader may have replaced entries
+    // which the replay has already applied, so the replay must start again.
     if env.state.journals.open.get(&name)?.chain != Chain::Read(last) {
         return None;
     }
     if let Some(last) = last.filter(|last| term_of(*last) >= term) {
         if env.state.journals.links.get(&name) != Some(&last.id) {
-            // This node is deposed, or a rollback has made it repeat a term. Its records would then
-            // lose against those from before.
+            // The chain has a link of this term or a later one that this process has not added.
+            // Either this node is deposed, or a rollback has made it repeat a term, and its records
+            // could lose against those from before the rollback. End the term.
             let next = term_of(last).max(Term::new(term.epoch, term.round + 1, 0));
             call_register(env, name.0, |register, out| register.promise(next, out));
             return None;
@@ -94,7 +107,8 @@ fn term_of(link: Link) -> Term {
     Term::new(epoch, round, place as u8)
 }
 
-/// The stamp of a write; `None` below peer protocol 15.
+/// The stamp that a write normally carries: only the id of the leader's link and the committed
+/// position, without the chain. `None` if the leader has added no link.
 pub(super) fn short_stamp(env: &Env<'_>, name: Name, progress: Progress) -> Option<ShortStamp> {
     let Chain::Linked(link_id) = env.state.journals.open.get(&name)?.chain else { return None };
     Some(ShortStamp { link_id, progress })

@@ -18,10 +18,12 @@ use crate::{
     Body, ClientOperation, ClientRequest, FailureKind, NodeId, Op, RequestError, RowVersion,
 };
 
-/// How long a request may wait for a leader, and for locks. The node's own timeout limits it too.
+/// How long a request may wait for the other journal's leader, and for locks there. The node's own
+/// limit on timeouts applies too.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A request without a response is sent again after this time, and then after twice as long. Keys
-/// may be locked meanwhile, and a message to another shard is dropped if its queue is full.
+/// A request without a response is sent again after this time, and then at doubling intervals. A
+/// message to another shard is dropped if that shard's queue is full, and waiting for the whole
+/// [`TIMEOUT`] would keep the transaction's keys locked.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
@@ -73,9 +75,9 @@ impl AskJournal {
 
     fn finish(&self, env: &mut Env<'_>, result: Result<Bytes, RequestError>) {
         env.cx.end();
-        let led = env.state.journals.open.get_mut(&self.handle.name);
-        let Some(led) = led.filter(|led| led.handle == self.handle) else { return };
-        let failed = led.journal.complete_send(self.ticket, result.as_ref().ok().cloned());
+        let opened = env.state.journals.open.get_mut(&self.handle.name);
+        let Some(opened) = opened.filter(|opened| opened.handle == self.handle) else { return };
+        let failed = opened.journal.complete_send(self.ticket, result.as_ref().ok().cloned());
         if let (Some(call), Err(failure)) = (failed, result) {
             let failure = self.explain(&failure);
             env.notify(call.job.op, ChildResult::Job(JobResult::Done(Err(failure))));
@@ -83,8 +85,8 @@ impl AskJournal {
         schedule(env, self.handle.name);
     }
 
-    /// The error of a command that lacks the other journal's locks. It is not `Rejected`, because
-    /// another replica would then take over this journal, and could do no better.
+    /// The error for a command that has failed because the other journal did not grant its locks.
+    /// It is not `Rejected`: another replica would then take over this journal, and fail likewise.
     fn explain(&self, failure: &RequestError) -> RequestError {
         let why = format!(
             "nothing was written, because some of the keys are in a range of partition {}, which \

@@ -1,4 +1,5 @@
-//! Carries out one read, write or confirmation of a journal, and repeats it until the term ends.
+//! Carries out one I/O of a journal at a quorum: a read, a write, or a confirmation that the term
+//! is still current. Unanswered requests are repeated until the term ends.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -34,10 +35,11 @@ const MAX_RESEND: Duration = Duration::from_secs(2);
 /// A large write gets the time to cross a link of 8 Mbit/s, which a repeat would only congest.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
-/// A confirmation is hedged to all replicas after twice its usual round trip plus this margin.
+/// A confirmation first asks only the [`Fastest`] quorum. It asks all other replicas after twice
+/// that quorum's round trip plus this margin.
 const HEDGE_SLACK: Duration = Duration::from_millis(5);
 
-/// The quorum that was first to respond when all replicas were asked.
+/// The quorum that responded first when a confirmation last asked all replicas.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fastest {
     places: Places,
@@ -50,19 +52,21 @@ pub(super) struct Quorum {
     handle: Handle,
     ticket: Ticket,
     io: Io,
-    /// Whether it first waits until this replica's earlier writes are readable.
+    /// Whether the operation must wait, before it starts, until this replica's earlier writes are
+    /// durable and so visible to reads.
     awaits_log: bool,
-    /// Whether it is a read for which this replica suffices.
+    /// Whether this is a read that asks only this replica, because the leader has caught up.
     is_local: bool,
-    /// The records of a write, as far as they are appended here.
+    /// The records of a write that have got their ballots, and are appended to this replica's log.
     proposed: Rows,
     short_stamp: Option<ShortStamp>,
-    /// The newest records of a read, and the key that all of its pages reach.
+    /// For a read: the record with the highest ballot for each key, among the responses so far.
     newest: BTreeMap<StoredKey, Record>,
+    /// For a read with a truncated response: the last key that all responses cover.
     reach: Option<StoredKey>,
     agreed: Places,
     started_at: Duration,
-    /// Set while a confirmation asks only those replicas.
+    /// Set while a confirmation asks only the fastest quorum, and not all replicas.
     fastest: Option<Fastest>,
     resend_at: Duration,
     resend_after: Duration,
@@ -108,10 +112,14 @@ impl Quorum {
         self.is_read() && register.is_some_and(|register| register.is_up_to_date(None))
     }
 
-    /// Returns false if the operation has ended with its journal, or starts again.
+    /// Returns whether the operation may continue. If not, it has been ended because its journal is
+    /// closed, or restarted as a local read.
     fn goes_on(&mut self, env: &mut Env<'_>) -> bool {
         if self.handle.is_current(env) {
-            // The floor may now pass what the own replica has answered.
+            // The leader has caught up during this quorum read, so a checkpoint may now raise the
+            // floor. `merge` would then ignore a newer record from another replica as settled, and
+            // keep the older one that this replica returned before it caught up. Read again,
+            // locally.
             let starts_again = !self.is_local && self.can_read_locally(env);
             if starts_again {
                 env.cx.restart();
@@ -120,8 +128,8 @@ impl Quorum {
         }
         match env.state.journals.open.get(&self.handle.name) {
             _ if !omits(env.cx, Mutant::ForwardWrite) || self.proposed.is_empty() => env.cx.end(),
-            Some(led) if led.handle.is_current(env) => {
-                self.handle = led.handle;
+            Some(opened) if opened.handle.is_current(env) => {
+                self.handle = opened.handle;
                 self.ticket = Ticket::default();
                 env.cx.restart();
             }
@@ -137,8 +145,9 @@ impl Quorum {
         env.cx.end();
     }
 
-    /// A replica that has missed the link rejects short stamps. So a repeated write carries the
-    /// whole chain, as does the head of each flush.
+    /// Chooses the stamp to send with a write. Most writes carry a short one, which names the
+    /// leader's link only by id, and which a replica that has missed the link rejects. So a
+    /// repeated write carries the whole chain, as does the write of each flush's head.
     fn stamp(&self, env: &mut Env<'_>) -> Option<WriteStamp> {
         let is_first = self.resend_at == Duration::MAX;
         if let Io::Write { must_be_readable, .. } = self.io
@@ -196,14 +205,17 @@ impl Quorum {
         env.cx.wake_at(now + wait.min(PROBE_AFTER), self.op);
     }
 
-    /// Appends one record of a write. Its ballot is issued only now, or the floor could pass it.
-    /// Returns false if the term has ended.
+    /// Gives one record of a write its ballot, and appends it to this replica's log. Returns false
+    /// if the term has ended.
+    ///
+    /// The ballot is issued only now, after the stored record is loaded. If it were issued before,
+    /// a checkpoint could meanwhile raise the floor above it, and replicas would ignore the record.
     fn propose(&mut self, env: &mut Env<'_>, index: usize, stored: Option<&Record>) -> bool {
         let Io::Write { records, version, .. } = &self.io else { return false };
         let Handle { name: (partition, _), term, .. } = self.handle;
         assert!(self.proposed.len() < records.len(), "each record of a write is proposed once");
-        // A record gets a ballot only in its journal's term. With a later one, an old row would win
-        // against those that another leader has committed meanwhile.
+        // A record gets a ballot only in the term of its journal. With a ballot of a later term, an
+        // old row would win against the rows that another leader has committed in between.
         let ballot = call_register(env, partition, |register, out| {
             register.promise(stored.and_then(Record::ballot).unwrap_or_default().term, out);
             register.propose().filter(|ballot| ballot.term == term)
@@ -233,7 +245,8 @@ impl Quorum {
 
     fn merge(&mut self, env: &Env<'_>, place: Place, rows: Rows, more: bool) {
         let partition = self.handle.name.0;
-        // A pending replica's records may be leftovers.
+        // Ignore the records of a replica that is still joining. They may be left over from an
+        // earlier time in the replica set, and include values whose tombstones are purged.
         if env.cx.node_at(partition, place).is_none_or(|replica| replica.joins) {
             return;
         }
@@ -245,7 +258,8 @@ impl Quorum {
         self.reach = if self.is_reverse() { ends.max() } else { ends.min() };
         let rules = env.store.rules(env.cx, partition);
         for (key, record) in rows {
-            // A delayed response may hold a value whose tombstone has been purged since.
+            // Ignore another replica's record at or below the floor. This replica has it too,
+            // unless the key was deleted and its tombstone purged while the response was delayed.
             let counts = place == self.handle.term.place || !rules.is_settled_record(&record);
             if counts && self.newest.get(&key).and_then(Record::ballot) < record.ballot() {
                 self.newest.insert(key, record);
@@ -267,10 +281,10 @@ impl Quorum {
             }
             if matches!(self.io, Io::Confirm)
                 && self.fastest.is_none()
-                && let Some(led) = env.state.journals.open.get_mut(&self.handle.name)
+                && let Some(opened) = env.state.journals.open.get_mut(&self.handle.name)
             {
                 let round_trip = env.cx.now().elapsed - self.started_at;
-                led.fastest = Some(Fastest { places: self.agreed, round_trip });
+                opened.fastest = Some(Fastest { places: self.agreed, round_trip });
             }
             complete(env, self.handle, self.ticket, found, replicas);
             env.cx.end();
@@ -302,7 +316,7 @@ impl Quorum {
 }
 
 impl InFlight<Leader> for Quorum {
-    /// Its commands count themselves.
+    /// Exempt from the limit on operations: the commands that wait for this I/O are counted.
     fn is_background(&self) -> bool {
         true
     }
@@ -329,7 +343,8 @@ impl InFlight<Leader> for Quorum {
                 if let Some(short) = self.short_stamp
                     && !stamps::admit_short(env.cx, env.store, name, short)
                 {
-                    // A later leader's link has arrived.
+                    // This replica's chain no longer ends with this leader's link: a later leader
+                    // has added its own, so this one is deposed.
                     close(env, name, None);
                     return env.cx.end();
                 }
@@ -345,8 +360,12 @@ impl InFlight<Leader> for Quorum {
             }
             Io::Confirm => {
                 self.started_at = env.cx.now().elapsed;
-                self.fastest =
-                    env.state.journals.open.get(&self.handle.name).and_then(|led| led.fastest);
+                self.fastest = env
+                    .state
+                    .journals
+                    .open
+                    .get(&self.handle.name)
+                    .and_then(|opened| opened.fastest);
                 self.send(env, false);
                 self.count(env, self.handle.term.place);
             }
@@ -387,7 +406,8 @@ impl InFlight<Leader> for Quorum {
                 let is_complete = env.cx.is_complete(partition, from);
                 let takes = if is_complete { Takes::Registers } else { Takes::Nothing };
                 let theirs = standing.stamp.as_ref();
-                // A copy of another history counts towards no quorum.
+                // Count the response only if the sender's stamp agrees with this replica's. A copy
+                // from the other side of a rollback must be in no quorum with this one.
                 if stamps::admit(env.cx, env.store, self.handle.name, theirs, takes) {
                     self.on_response(env, from, *page);
                 }

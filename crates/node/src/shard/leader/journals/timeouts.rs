@@ -1,4 +1,4 @@
-//! Says what a command has waited for on its leader, when its time is up.
+//! Builds the error for a command that has timed out in its leader's queue, naming the cause.
 
 use kvorum_journal::Wait;
 
@@ -7,9 +7,9 @@ use crate::{FailureKind, RequestError, StoredKey};
 
 /// The error for a queued command that has had no effect.
 pub(in crate::shard::leader) fn timed_out(env: &Env<'_>, key: &StoredKey) -> RequestError {
-    let led = env.state.journals.open.get(&(key.partition(), key.keyspace()));
+    let opened = env.state.journals.open.get(&(key.partition(), key.keyspace()));
     let name = env.cx.my_name();
-    let waited_for = match led.map(|led| led.journal.waits_for()) {
+    let waited_for = match opened.map(|opened| opened.journal.waits_for()) {
         None => "behind earlier operations on that key, which wait for a quorum".to_owned(),
         Some(Wait::Recovery) => format!("while {name}, the new leader, was replaying the journal"),
         Some(Wait::Quorum) => {

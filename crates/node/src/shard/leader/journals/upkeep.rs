@@ -1,5 +1,7 @@
-//! The work of journals that no request asks for. One at rest *sleeps* until a row expires or an
-//! entry is due to be trimmed. After a while it is closed, and only that time is kept.
+//! Drives the background work of journals: flushes, expiry, and elections without a request.
+//!
+//! An idle journal *sleeps*: it is not advanced until a row expires or an entry is due to be
+//! trimmed. After a while it is closed, and the shard keeps only the time at which to reopen it.
 
 use core::time::Duration;
 
@@ -8,7 +10,7 @@ use kvorum_merkle::Tree;
 use kvorum_ring::PartitionId;
 
 use super::limits::{RETAINED_BYTES, memory_bytes, spare_bytes};
-use super::{Env, Journals, Led, TICK, advance, capacity, close, omits, open};
+use super::{Env, Journals, OpenJournal, TICK, advance, capacity, close, omits, open};
 use crate::KeyspaceId;
 use crate::gc::millis;
 use crate::shard::context::Context;
@@ -18,34 +20,38 @@ use crate::shard::leader::election::{
 };
 use crate::strong::HeldLock;
 
-/// How often a shard looks for journals without a leader, and how many it then opens.
+/// How often a shard looks for journals that it should lead but has not opened, and how many it
+/// opens at most each time.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_ADOPTED: usize = 64;
 /// A journal that sleeps is closed this long after its last request.
 const CLOSE_AFTER: Duration = Duration::from_secs(60);
-/// A closed journal must be open again by the end of its sleep.
+/// A sleep ends this much early, so that a closed journal is open again when its work is due.
 const WAKE_EARLY_MS: u64 = 2000;
-/// The memory of an open journal, besides its commits. Together they get twice as much as those.
+/// The estimated memory of an open journal, without its cached commits. The open journals of a
+/// shard may together take twice [`memory_bytes`].
 const OPEN_BYTES: u64 = 16 << 10;
-/// A journal that retains more stays open, where that counts against the shard's limit.
+/// A journal that retains more bytes of entries than this stays open, because only open journals
+/// count towards the shard's limit on retained entries.
 const MAX_CLOSED_BYTES: u64 = 64 << 10;
 
 fn lasts(cx: &Context, sleep: Sleep) -> bool {
     sleep.until_ms() > cx.unix_ms().saturating_add(WAKE_EARLY_MS)
 }
 
-/// Applies a new view, which may end any journal or lower its limits.
+/// Applies a new view of the cluster, which may end any journal or lower its limits.
 pub(crate) fn adopt_view(env: &mut Env<'_>) {
     let catalog = &env.cx.view().catalog;
     let has_limit = |id: KeyspaceId| catalog.cache(id).limit_bytes().is_some();
     let journals = &mut env.state.journals;
     journals.sketch_bytes = capacity::sketch_bytes(env.cx);
     journals.activity.retain(|keyspace, _| has_limit(*keyspace));
-    // A closed journal has to count its rows for a new limit.
+    // The size limit may be new, and a journal must then count its rows. Forget the sleep of each
+    // closed journal with a limit, so that the next survey opens it.
     journals.asleep.retain(|(_, storage_id), _| !has_limit(*storage_id));
-    for (name, led) in &mut journals.open {
+    for (name, opened) in &mut journals.open {
         if let Some(ranges) = catalog.ranges(name.1) {
-            led.journal.learn_ranges(ranges);
+            opened.journal.learn_ranges(ranges);
         }
     }
     wake_all(journals);
@@ -53,8 +59,8 @@ pub(crate) fn adopt_view(env: &mut Env<'_>) {
 }
 
 fn wake_all(journals: &mut Journals) {
-    for led in journals.open.values_mut() {
-        led.sleep = None;
+    for opened in journals.open.values_mut() {
+        opened.sleep = None;
     }
 }
 
@@ -65,7 +71,8 @@ pub(crate) fn tick(env: &mut Env<'_>) {
     if !journals.sweepers.is_empty() {
         journals.sweepers.rotate_left(1);
     }
-    // Only a journal that is awake trims its entries and its cache to its share of the limits.
+    // Wake all journals if disk space or memory is short. A sleeping journal is not advanced, so it
+    // would not trim its entries and its cache to its share of the limits.
     if env.store.space().is_low()
         || !env.cx.view().conditions.full_disks.is_empty()
         || journals.stats.usage.retained_bytes > RETAINED_BYTES
@@ -75,17 +82,19 @@ pub(crate) fn tick(env: &mut Env<'_>) {
     }
     let mut longest_flush = Duration::ZERO;
     let mut locks = Vec::new();
-    let awake =
-        journals.open.values().filter(|led| !led.sleep.is_some_and(|sleep| lasts(env.cx, sleep)));
-    for name in awake.map(|led| led.handle.name).collect::<Vec<_>>() {
+    let awake = journals
+        .open
+        .values()
+        .filter(|opened| !opened.sleep.is_some_and(|sleep| lasts(env.cx, sleep)));
+    for name in awake.map(|opened| opened.handle.name).collect::<Vec<_>>() {
         advance(env, name);
         hand_over_if_lagging(env, name.0);
-        let Some(led) = env.state.journals.open.get_mut(&name) else { continue };
-        led.spare_bytes = spare_bytes(env.cx, name.0);
-        led.fastest = None;
-        longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
-        locks.extend(oldest_lock(led, now));
-        led.sleep = led.journal.sleep().filter(|sleep| lasts(env.cx, *sleep));
+        let Some(opened) = env.state.journals.open.get_mut(&name) else { continue };
+        opened.spare_bytes = spare_bytes(env.cx, name.0);
+        opened.fastest = None;
+        longest_flush = longest_flush.max(now - opened.journal.flushing_since().unwrap_or(now));
+        locks.extend(oldest_lock(opened, now));
+        opened.sleep = opened.journal.sleep().filter(|sleep| lasts(env.cx, *sleep));
     }
     close_unused(env);
     let catalog = &env.cx.view().catalog;
@@ -107,17 +116,18 @@ pub(crate) fn tick(env: &mut Env<'_>) {
     }
 }
 
-fn oldest_lock(led: &Led, now: Duration) -> Option<HeldLock> {
-    let intent = led.journal.intents().min_by_key(|intent| intent.since)?;
+fn oldest_lock(opened: &OpenJournal, now: Duration) -> Option<HeldLock> {
+    let intent = opened.journal.intents().min_by_key(|intent| intent.since)?;
     Some(HeldLock {
-        keyspace: led.owner?.0,
-        partition: led.handle.name.0,
+        keyspace: opened.owner?.0,
+        partition: opened.handle.name.0,
         coordinator: PartitionId(intent.coordinator as u16),
         age: now.saturating_sub(intent.since),
     })
 }
 
-/// Closes sleeping journals: after a while, or the least recently used if too many are open.
+/// Closes the sleeping journals that have had no request for [`CLOSE_AFTER`]. If too many journals
+/// are open, also closes the least recently used sleeping ones.
 fn close_unused(env: &mut Env<'_>) {
     let open = &env.state.journals.open;
     let excess = open.len().saturating_sub((2 * memory_bytes(env.cx) / OPEN_BYTES) as usize);
@@ -125,11 +135,12 @@ fn close_unused(env: &mut Env<'_>) {
     let is_unused = |used_at: Duration| now >= used_at + CLOSE_AFTER;
     let mut sleeping: Vec<_> = open
         .values()
-        .filter(|led| excess > 0 || is_unused(led.used_at))
-        .filter(|led| led.usage.retained_bytes <= MAX_CLOSED_BYTES)
-        // A cache would forget which keys are in use, and be missing from the statistics.
-        .filter(|led| !capacity::has_limit(env.cx, led.handle.name.1))
-        .filter_map(|led| Some((led.used_at, led.handle.name, led.sleep?)))
+        .filter(|opened| excess > 0 || is_unused(opened.used_at))
+        .filter(|opened| opened.usage.retained_bytes <= MAX_CLOSED_BYTES)
+        // Keep a journal with a size limit open. Closing it would lose the record of which keys are
+        // in use, and its size would be missing from the statistics.
+        .filter(|opened| !capacity::has_limit(env.cx, opened.handle.name.1))
+        .filter_map(|opened| Some((opened.used_at, opened.handle.name, opened.sleep?)))
         .collect();
     sleeping.sort_by_key(|(used_at, ..)| *used_at);
     for (rank, (used_at, name, sleep)) in sleeping.into_iter().enumerate() {
@@ -141,14 +152,14 @@ fn close_unused(env: &mut Env<'_>) {
     }
 }
 
-/// Takes on the journals that this node should lead. Rows expire, and entries are flushed and
-/// trimmed, even if no request comes.
+/// Opens the journals that this node should lead, and campaigns for them where necessary. Rows must
+/// expire, and entries must be flushed and trimmed, even if no request comes.
 fn survey(env: &mut Env<'_>) {
     if obstacle_to_leading(env, false).is_some() {
         return;
     }
     let catalog = &env.cx.view().catalog;
-    let Journals { open: led, asleep, .. } = &env.state.journals;
+    let Journals { open: open_journals, asleep, .. } = &env.state.journals;
     let ids: Vec<_> = catalog.storage_ids().filter(|id| catalog.has_journals(*id)).collect();
     let mut unled = Vec::new();
     let mut partitions: Vec<_> = env.cx.held().filter(|id| has_quorum_up(env, *id)).collect();
@@ -165,7 +176,7 @@ fn survey(env: &mut Env<'_>) {
         });
         let names = stored
             .map(|id| (partition, *id))
-            .filter(|name| !led.contains_key(name))
+            .filter(|name| !open_journals.contains_key(name))
             .filter(|name| env.store.histories.obstacle(env.cx, *name).is_none());
         unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, leader)));
     }
@@ -177,8 +188,9 @@ fn survey(env: &mut Env<'_>) {
                 advance(env, name);
             }
             Destination::Campaign => campaign(env, name.0, None),
-            // That node may have given up its campaign after this one's promise. Each then waits
-            // for the other, and without a request nothing else reveals it.
+            // This is the preferred replica, and it has long followed another node. That node may
+            // have given up its campaign after this replica promised its term. Each would then take
+            // the other for the leader, and without a request neither would find out.
             Destination::Node(_) => take_back(env, name.0),
         }
     }
