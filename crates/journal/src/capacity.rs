@@ -1,4 +1,4 @@
-//! A limit on the size of a journal: what its caller sets, and what it reports.
+//! The limit on a journal's size: the settings that the caller gives, and the sizes that it gets.
 
 mod ledger;
 mod quota;
@@ -20,9 +20,9 @@ pub enum Eviction {
     /// No key. A transaction that needs more room is [refused](crate::Reply::Full).
     #[default]
     None,
-    /// Those that have not been used for the longest time, approximately.
+    /// The keys that have not been used for the longest time, approximately.
     Lru,
-    /// The same, among the keys with an expiry.
+    /// Like [`Lru`](Self::Lru), but only among the keys with an expiry.
     VolatileLru,
 }
 
@@ -43,7 +43,7 @@ impl Eviction {
         [Self::None, Self::Lru, Self::VolatileLru].into_iter().find(|policy| policy.name() == name)
     }
 
-    /// The number that the ledger stores.
+    /// The number under which the ledger stores this policy.
     pub(crate) fn to_number(self) -> i32 {
         match self {
             Self::None => 0,
@@ -52,7 +52,7 @@ impl Eviction {
         }
     }
 
-    /// The policy with a stored number. One that this version does not know evicts nothing.
+    /// Decodes a stored policy. A number from a newer version of this crate means no eviction.
     fn from_number(number: i32) -> Self {
         match number {
             1 => Self::Lru,
@@ -69,14 +69,14 @@ impl Eviction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Capacity {
-    /// `None` by default. A limit applies once the journal has counted its rows.
+    /// The limit in bytes; `None` by default. It applies once the journal has counted its rows.
     pub max_bytes: Option<u64>,
-    /// What happens at the limit. A change has the rows counted again.
+    /// What happens at the limit. After a change of the policy, the journal counts all rows again.
     pub eviction: Eviction,
-    /// A number that rises whenever those two change. A leader whose settings are older than the
-    /// journal's policy evicts nothing.
+    /// A number that must rise whenever `max_bytes` or `eviction` changes. The journal stores it
+    /// with the policy, and a leader whose settings have a lower version evicts nothing.
     pub version: u64,
-    /// About the most that one step of eviction loads: 2 MiB.
+    /// Roughly how many bytes of rows one step of eviction may load; by default 2 MiB.
     pub step_bytes: usize,
 }
 
@@ -86,17 +86,17 @@ impl Default for Capacity {
     }
 }
 
-/// How much a journal with a limit holds.
+/// The current size of a journal that has a size limit.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Fill {
-    /// The size of the rows that are counted.
+    /// The total size of the rows that have been counted so far.
     #[prost(uint64, tag = "1")]
     pub bytes: u64,
-    /// Whether those are all rows.
+    /// Whether all rows have been counted. After a limit is set, that takes a pass over the rows.
     #[prost(bool, tag = "2")]
     pub is_complete: bool,
-    /// The number of keys that it has evicted.
+    /// The total number of keys that the journal has evicted.
     #[prost(uint64, tag = "3")]
     pub evicted_keys: u64,
     #[prost(uint64, tag = "4")]
@@ -114,7 +114,7 @@ impl Fill {
     }
 }
 
-/// What a journal with a limit has done since its caller last [asked].
+/// The hits, misses and evictions of a journal since its caller last [asked].
 ///
 /// [asked]: crate::Journal::take_activity
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -122,15 +122,15 @@ impl Fill {
 pub struct Activity {
     /// The [lookups](Transaction::count_lookups) that have found their key.
     pub hits: u64,
-    /// Those that have not.
+    /// The lookups that have not found their key.
     pub misses: u64,
-    /// The evicted keys.
+    /// The number of evicted keys.
     pub evictions: u64,
 }
 
 impl Transaction<'_> {
-    /// Notes that a client has used a key, which delays its eviction. That is no write, and is
-    /// forgotten when the leader changes.
+    /// Notes that a client has used a key, which delays the key's eviction. The use is not written
+    /// to the log, so a new leader does not know of it.
     pub fn touch(&mut self, key: &[u8]) {
         self.sketch.touch(key);
     }
@@ -148,8 +148,9 @@ impl Transaction<'_> {
         self.activity.misses += misses;
     }
 
-    /// Lets the transaction run in a full journal. This is for work that only moves data, or
-    /// notes who has received it: the consumers of a full queue must be able to empty it.
+    /// Lets the transaction run although the journal is at its size limit. This is for work that
+    /// only moves data, or notes who has received it: the consumers of a full queue must be able to
+    /// empty it.
     pub fn exempt_from_limit(&mut self) {
         self.is_exempt = true;
     }

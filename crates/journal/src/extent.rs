@@ -1,8 +1,12 @@
-//! A value that is too large to be rewritten lives in *pages*, which its row owns.
+//! Stores a value that is too large to be rewritten on each change as many *pages*.
 //!
-//! When a transaction or an expiry leaves pages without an owner, a hidden row takes them over. It
-//! is in the expiry index, and each sweep frees a part of them. Pages that are staged for a later
-//! transaction have such a row too.
+//! Each page is a register of its own. The key's row holds the value's *root*, and *owns* the
+//! [`Extent`] that names the pages.
+//!
+//! When a write or an expiry leaves pages without an owner, a *hidden row*, which no client sees,
+//! takes them over. That row is in the expiry index, and each sweep frees some of its pages. A
+//! client can also *stage* pages: upload them under such a hidden row, over several transactions,
+//! before it stores their root.
 
 use bytes::Bytes;
 use prost::Message;
@@ -10,43 +14,44 @@ use prost::Message;
 use crate::format::Kind;
 use crate::{Miss, Row, Transaction};
 
-/// The tag of a hidden row whose pages are all still there.
+/// The tag of a hidden row that holds staged pages. A sweep removes the tag when it begins to free
+/// them, so all pages of a row with this tag still exist.
 const STAGED: u32 = 1;
 
-/// The pages of one value, numbered from 0.
+/// The pages of one large value: a unique id, and the number of pages. They are numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Extent {
     #[prost(fixed64, tag = "1")]
     id_high: u64,
     #[prost(fixed64, tag = "2")]
     id_low: u64,
-    /// Their number. It must never fall.
+    /// The number of pages. It must never fall, or the pages beyond it would never be freed.
     #[prost(uint32, tag = "3")]
     pub count: u32,
 }
 
 impl Extent {
-    /// `id` must not have been used before; a random one suffices.
+    /// An extent of `count` pages. `id` must not have been used before; a random one suffices.
     #[must_use]
     pub fn new(id: u128, count: u32) -> Self {
         Self { id_high: (id >> 64) as u64, id_low: id as u64, count }
     }
 
-    /// In a [`Range`](crate::Range) or an [`Event`](crate::Event), the key of a page is this and
-    /// its number, both big-endian.
+    /// The extent's id. In a [`Range`](crate::Range) or an [`Event`](crate::Event), the key of a
+    /// page is this id followed by the page's number, both big-endian.
     #[must_use]
     pub fn id(self) -> u128 {
         u128::from(self.id_high) << 64 | u128::from(self.id_low)
     }
 
-    /// The hidden row that has the pages freed.
+    /// A hidden row that owns these pages and has already expired, so that sweeps free them.
     pub(crate) fn into_garbage(self) -> Row {
         Row { extent: Some(self), expires_at_ms: Some(0), ..Row::default() }
     }
 }
 
 impl Row {
-    /// Whether this hidden row holds pages that wait for their root.
+    /// Whether this hidden row holds staged pages, whose root has not been stored yet.
     pub(crate) fn is_staged(&self) -> bool {
         self.tag == STAGED
     }
@@ -64,7 +69,8 @@ pub(crate) fn number_of_page(register: &[u8]) -> Option<u32> {
     register.last_chunk().copied().map(u32::from_be_bytes)
 }
 
-/// The other registers in the aligned run of `count` pages that includes this one.
+/// The neighbours of a page, for reading ahead: the other registers in its aligned block of `count`
+/// pages. For page 5 and a count of 4, those are pages 4, 6 and 7.
 pub(crate) fn pages_around(register: &[u8], count: u32) -> Vec<Bytes> {
     let Some((id, number)) = id_of_page(register).zip(number_of_page(register)) else {
         return Vec::new();
@@ -79,7 +85,7 @@ pub(crate) fn unowned_key(id: u128) -> Bytes {
 }
 
 impl Transaction<'_> {
-    /// A page of an extent.
+    /// Reads one page of the extent `id`.
     ///
     /// # Errors
     /// It is not loaded.
@@ -96,7 +102,8 @@ impl Transaction<'_> {
         misses.reduce(Miss::and).map_or(Ok(()), Err)
     }
 
-    /// Stores a page, provided that the transaction also stores a row that owns it.
+    /// Stores a page. The write is dropped unless the transaction also stores a row that owns the
+    /// extent `id`.
     pub fn put_page(&mut self, id: u128, number: u32, page: Bytes) {
         self.writes.insert(
             page_key(id, number),
@@ -104,7 +111,10 @@ impl Transaction<'_> {
         );
     }
 
-    /// Appends pages to the `staged` ones, and keeps all until `until_ms`. Repeating that does no
+    /// Uploads pages of a value whose root will be stored later, with [`adopt`](Self::adopt).
+    ///
+    /// `staged` has the extent's id, and the number of pages that were uploaded before `pages`. All
+    /// are freed at `until_ms` unless they are adopted or staged again. Repeating a call does no
     /// harm. Returns false if earlier pages are missing.
     ///
     /// # Errors
@@ -114,7 +124,8 @@ impl Transaction<'_> {
         let count = match self.read(unowned_key(id))?.cloned() {
             Some(Row { tag: STAGED, extent: Some(extent), .. }) => extent.count,
             Some(_) => return Ok(false),
-            // There are none, or a row has adopted them.
+            // No hidden row exists, and none is needed: either the value has no pages, or this is a
+            // late repeat and the root has already adopted them.
             None if pages.is_empty() && staged.count == 0 || self.get_page(id, 0)?.is_some() => {
                 return Ok(true);
             }
@@ -137,8 +148,9 @@ impl Transaction<'_> {
         Ok(true)
     }
 
-    /// Like [`put`](Self::put), for a row whose pages, if it has any, were staged. Returns false if
-    /// not exactly those are there.
+    /// Like [`put`](Self::put), for a row whose pages, if it has any, were [staged](Self::stage).
+    /// Returns false unless exactly the pages of its extent are staged, or the key already owns
+    /// them.
     ///
     /// # Errors
     /// A row is not loaded.
@@ -156,14 +168,16 @@ impl Transaction<'_> {
                 let owner = self
                     .get(key)?
                     .filter(|owner| owner.extent.map(Extent::id) == Some(extent.id()));
-                // A late repeat must not put an old root over pages that have changed since.
+                // The pages are not staged. If the key already owns them, this is a repeated
+                // request. It must not put the old root over pages that have changed since.
                 if owner.is_none_or(|owner| owner.extent != row.extent || owner.value != row.value)
                 {
                     return Ok(owner.is_some());
                 }
             }
         } else if let Some(empty) = &mut row.extent {
-            // Nothing shows whether another row has its id.
+            // The extent has no pages, so nothing shows whether another row already uses its id.
+            // Change the id, or both values could later write the same pages.
             empty.id_low = empty.id_low.wrapping_add(self.version);
         }
         self.put(key, row);

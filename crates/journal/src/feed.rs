@@ -1,4 +1,5 @@
-//! The changes of a journal, as its watchers see them.
+//! The *feed*: a journal's committed changes in order, as a watcher reads them (change data
+//! capture).
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -11,14 +12,15 @@ use crate::log::Logged;
 use crate::table::weight;
 use crate::{Config, Mutant, Range, RangeMap, Row};
 
-/// A place between two changes. Later places are greater, but one place can have several cursors.
+/// A position in the feed, between two changes. Later positions compare greater. One position can
+/// have several cursors, such as the end of one entry and the start of the next.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 #[non_exhaustive]
 pub struct Cursor {
     /// The position of an entry, from 1.
     #[prost(uint64, tag = "1")]
     pub position: u64,
-    /// The number of its changes that come before the place.
+    /// The number of that entry's changes that come before the cursor.
     #[prost(uint32, tag = "2")]
     pub offset: u32,
 }
@@ -35,35 +37,40 @@ impl Cursor {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Watch {
-    /// Without a cursor, the reply has only the current one.
+    /// Where to start. With `None`, the reply has no events, and only tells the current cursor.
     #[prost(message, optional, tag = "1")]
     pub from: Option<Cursor>,
-    /// The keys of interest. Only the bounds count.
+    /// The keys of interest. The range's direction and limit are ignored.
     #[prost(message, required, tag = "2")]
     pub keys: Range,
     /// For how long to wait if there are no changes.
     #[prost(uint32, tag = "3")]
     pub wait_ms: u32,
-    /// Whether the rows of the events have empty values.
+    /// Whether to leave the values out of the events' rows.
     #[prost(bool, tag = "4")]
     pub keys_only: bool,
-    /// Also the changes of the pages whose keys have this prefix, except for their deletion.
+    /// If set, the feed also has the writes of all pages whose keys start with this prefix. It
+    /// never has the deletes of pages.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub pages: Option<Bytes>,
-    /// Whether it is from the target of a move, which needs only the pages of these keys.
+    /// Whether the watcher is the target of a range's move. It then gets only the pages of values
+    /// that belong to `keys`.
     #[prost(bool, tag = "6")]
     pub(crate) is_for_move: bool,
-    /// The keys that the watcher follows in several journals, and those journals.
+    /// For [`Self::require_coverage`]: all keys that the watcher follows, in any journal.
     #[prost(message, optional, tag = "7")]
     pub(crate) all_keys: Option<Range>,
+    /// The journals that the watcher follows for those keys.
     #[prost(uint32, repeated, tag = "8")]
     pub(crate) all_journals: Vec<u32>,
 }
 
 impl Watch {
-    /// Makes the cursor expire if the journal knows that others than these own some of the keys.
-    /// If each of them accepts that once, the watcher misses no change: a later move ends the feeds
-    /// of its range.
+    /// For a watcher that follows `keys` in several `journals`: makes the cursor expire if this
+    /// journal knows that some of the keys belong to a journal that is not listed.
+    ///
+    /// Once each listed journal has accepted such a watch, the watcher cannot miss a change
+    /// unnoticed, because a later move ends the feeds of its range.
     pub fn require_coverage(&mut self, keys: Range, journals: Vec<u32>) {
         self.all_keys = Some(keys);
         self.all_journals = journals;
@@ -74,7 +81,8 @@ impl Watch {
         owners.into_iter().all(|owner| self.all_journals.contains(&owner))
     }
 
-    /// The extents that the watched keys have in a commit, if other pages are of no interest.
+    /// For the target of a move: the ids of the extents that the watched keys own in this commit.
+    /// `None` for other watchers, which do not filter pages by their owner.
     fn wanted_extents(&self, commit: &Commit) -> Option<BTreeSet<u128>> {
         if !self.is_for_move {
             return None;
@@ -89,22 +97,23 @@ impl Watch {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Changes {
-    /// There may be none, even if the watcher is behind.
+    /// The changes of the watched keys. This can be empty although later changes exist, because one
+    /// reply examines only a limited part of the log.
     #[prost(message, repeated, tag = "1")]
     pub events: Vec<Event>,
-    /// Where to continue.
+    /// The cursor for the next request.
     #[prost(message, required, tag = "2")]
     pub next: Cursor,
 }
 
-/// What a transaction has made of one key. Those of one transaction are in key order.
+/// One transaction's change of one key. The events of a transaction are in key order.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Event {
     /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// `None` if it was deleted or has expired.
+    /// The new row; `None` if the key was deleted, evicted or has expired.
     #[prost(message, optional, tag = "2")]
     pub row: Option<Row>,
     /// The transaction's version.
@@ -113,10 +122,10 @@ pub struct Event {
     /// Whether the key has expired.
     #[prost(bool, tag = "4")]
     pub is_expiry: bool,
-    /// The place after this change.
+    /// The position just after this change.
     #[prost(message, required, tag = "5")]
     pub cursor: Cursor,
-    /// Whether it concerns a page. Those come after the rows of their transaction.
+    /// Whether this is the write of a page. A transaction's pages come after its rows.
     #[prost(bool, tag = "6")]
     pub is_page: bool,
     /// Whether the key was deleted to make room.
@@ -124,17 +133,19 @@ pub struct Event {
     pub is_eviction: bool,
 }
 
-/// Changes as the entries have them.
+/// Changes as they are in the log, where a page may be only a [splice](crate::splice).
 #[derive(Debug)]
 pub(crate) struct Collected {
     pub(crate) changes: Changes,
-    /// The indexes of the events that have only a part of their page.
+    /// The indexes of the events that hold a splice. Their whole pages must be rebuilt before the
+    /// reply is sent.
     pub(crate) spliced: VecDeque<usize>,
 }
 
 impl Collected {
-    /// Takes the changes after a cursor, until it has examined an entry's worth of them. Returns
-    /// `None` if some of the keys have moved.
+    /// Collects the watched changes after `from`, and stops once it has examined about
+    /// [`Config::entry_bytes`]. Returns `None` if some watched keys have moved to or from this
+    /// journal.
     pub(crate) fn new<'a>(
         commits: impl Iterator<Item = &'a Logged>,
         from: Cursor,
@@ -151,7 +162,8 @@ impl Collected {
             let skipped = if *first == from.position { from.offset as usize } else { 0 };
             let extents = watch.wanted_extents(commit);
             for (change, offset) in commit.changes.iter().zip(1..).skip(skipped) {
-                // The other changes of those keys are in another feed, in no order with this one.
+                // A watched range has moved here or away. Its changes on the other side of the move
+                // are in another journal's feed, so continuing here would silently miss them.
                 if change.moved.as_ref().is_some_and(|moved| moved.overlaps(keys))
                     && !config.omits(Mutant::FeedSurvivesMove)
                 {

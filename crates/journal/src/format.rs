@@ -1,4 +1,5 @@
-//! The keys and values of a journal's registers. The values are protobuf.
+//! The stored format of a journal. Everything is in *registers*: keys that the caller replicates
+//! with Paxos. The first byte of a register's key is its [`Kind`], and the values are protobuf.
 //!
 //! ```text
 //! row      0 | key                      a `Row`
@@ -21,7 +22,7 @@ use crate::history::Progress;
 use crate::splice::Splice;
 use crate::{Cursor, Extent, Fill, Range};
 
-/// A register holds something that no journal has written.
+/// The error for a register whose content no journal can have written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the journal is corrupt: {0}")]
 pub struct Corrupt(pub(crate) String);
@@ -54,7 +55,10 @@ impl Kind {
 #[doc(hidden)]
 pub const ENTRY_PREFIX: u8 = Kind::Entry as u8;
 
-/// Later entries sort first, so that a copy in key order does not chase new ones.
+/// The register of the entry at a position. Entries cycle through `slots` registers.
+///
+/// The slot number is inverted, so that later entries sort first. A replica that copies the
+/// registers in key order then finishes, instead of chasing the entries of a busy journal.
 pub(crate) fn entry_key(position: u64, slots: u32) -> Bytes {
     Kind::Entry.key(&(!((position % u64::from(slots)) as u32)).to_be_bytes())
 }
@@ -75,29 +79,31 @@ pub(crate) fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Corrupt> {
     T::decode(bytes).map_err(|error| Corrupt(error.to_string()))
 }
 
-/// The value of a key.
+/// The value of a key, with its metadata.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Row {
     /// The value.
     #[prost(bytes = "bytes", tag = "1")]
     pub value: Bytes,
-    /// Its type, which the journal does not interpret.
+    /// The type of the value, which the journal does not interpret.
     #[prost(uint32, tag = "2")]
     pub tag: u32,
-    /// When it expires, in milliseconds since the Unix epoch.
+    /// When the row expires, in milliseconds since the Unix epoch.
     #[prost(uint64, optional, tag = "3")]
     pub expires_at_ms: Option<u64>,
-    /// That of the transaction that wrote it.
+    /// The version of the transaction that wrote the row.
     #[prost(fixed64, tag = "4")]
     pub version: u64,
-    /// Its time in the expiry index. An extended expiry moves there only when that is due.
+    /// The time under which the row is listed in the expiry index. Extending the expiry leaves this
+    /// unchanged, and the sweep moves the item once this time comes.
     #[prost(uint64, optional, tag = "5")]
     pub(crate) due_ms: Option<u64>,
-    /// The pages that it owns.
+    /// The pages that the row owns, if the value is large.
     #[prost(message, optional, tag = "6")]
     pub extent: Option<Extent>,
-    /// The version at which its key has joined the eviction queue. An overwrite keeps it.
+    /// The journal's version when the key joined the eviction queue. An overwrite keeps it. The
+    /// queue's item has the same number, which tells it from stale items of the key.
     #[prost(fixed64, tag = "7")]
     pub(crate) queued: u64,
 }
@@ -121,7 +127,8 @@ impl Row {
         register.strip_prefix(&[Kind::Row as u8])
     }
 
-    /// Rules out most encoded rows without an extent, far faster than decoding them.
+    /// A quick test on an encoded row, far faster than decoding it. False means that the row has no
+    /// extent, or has an empty value; true means that it may have one.
     #[doc(hidden)]
     #[inline]
     #[must_use]
@@ -134,7 +141,7 @@ impl Row {
             .is_ok_and(|length| rest.len().saturating_sub(length) >= VERSION_AND_EXTENT_BYTES)
     }
 
-    /// Its extent, unless there is nothing to adopt or to free.
+    /// The row's extent, if that has at least one page.
     pub(crate) fn pages(&self) -> Option<Extent> {
         self.extent.filter(|extent| extent.count > 0)
     }
@@ -144,11 +151,12 @@ impl Row {
     }
 }
 
+/// One position of the log. It holds an encoded [`Commit`], or one part of a large one.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Entry {
     #[prost(uint64, tag = "1")]
     pub(crate) position: u64,
-    /// The number of the commit's parts before this one.
+    /// The index of this part within its commit, from 0.
     #[prost(uint64, tag = "2")]
     pub(crate) part: u64,
     #[prost(bool, tag = "3")]
@@ -157,7 +165,7 @@ pub(crate) struct Entry {
     pub(crate) bytes: Bytes,
 }
 
-/// The effects of a batch of transactions.
+/// The effects of a batch of transactions, which the log commits atomically.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Commit {
     #[prost(message, repeated, tag = "1")]
@@ -168,13 +176,13 @@ pub(crate) struct Commit {
     pub(crate) state: State,
     #[prost(message, repeated, tag = "4")]
     pub(crate) notices: Vec<Notice>,
-    /// During a census, the first key that is not counted.
+    /// During a census (a recount of the rows), the first key that has not been counted yet.
     #[prost(bytes = "bytes", tag = "5")]
     pub(crate) census_key: Bytes,
 }
 
 impl Commit {
-    /// The keys that it has deleted after a version, and when.
+    /// The keys that this commit deletes at a version above `version`, each with that version.
     pub(crate) fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
         self.changes
             .iter()
@@ -183,48 +191,53 @@ impl Commit {
     }
 }
 
-/// Something that a commit announces.
+/// A message that the caller broadcasts once its commit is durable, as for pub/sub.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Notice {
     /// A transaction's [message](crate::Transaction::announce), or an expired or evicted key.
     #[prost(bytes = "bytes", tag = "1")]
     pub bytes: Bytes,
-    /// Whether it is an expired key.
+    /// Whether `bytes` is a key that has expired.
     #[prost(bool, tag = "2")]
     pub is_expiry: bool,
-    /// Whether it is an evicted key.
+    /// Whether `bytes` is a key that was evicted.
     #[prost(bool, tag = "3")]
     pub is_eviction: bool,
 }
 
+/// The write or delete of one register within a commit.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Change {
-    /// The register; empty if a later change of the commit has replaced this one.
+    /// The register. Empty if the change marks a move, or is the placeholder of a page write that a
+    /// later change of the commit has replaced.
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) key: Bytes,
     #[prost(message, optional, boxed, tag = "2")]
     pub(crate) row: Option<Box<Row>>,
-    /// That of a delete. A row has its own.
+    /// The version of a delete. A write has its version in its row.
     #[prost(fixed64, tag = "3")]
     pub(crate) version: u64,
     #[prost(uint64, optional, tag = "4")]
     pub(crate) old_due_ms: Option<u64>,
-    /// With a row, this change only moves it in the expiry index.
+    /// Without a row: the key has expired. With a row: the value is unchanged, and only its item in
+    /// the expiry index moves.
     #[prost(bool, tag = "5")]
     pub(crate) is_expiry: bool,
     /// Whether the next change belongs to the same transaction.
     #[prost(bool, tag = "6")]
     pub(crate) has_more: bool,
-    /// Set if the row has only a part of a page.
+    /// Set if `row` holds only the changed bytes of a page.
     #[prost(message, optional, boxed, tag = "7")]
     pub(crate) splice: Option<Box<Splice>>,
     #[prost(bool, tag = "8")]
     pub(crate) is_eviction: bool,
-    /// Whether the row is outside the journal's ranges. It then counts nowhere, and is no event.
+    /// Whether the row is *stray*: its key is outside the journal's ranges, as during a move. A
+    /// stray row is in no count and no feed.
     #[prost(bool, tag = "9")]
     pub(crate) is_stray: bool,
-    /// Without a register: this range has come or gone, so its feeds end here.
+    /// Set, with an empty `key`, if this range has moved to or from the journal. Feeds that cover
+    /// some of its keys end at this change.
     #[prost(message, optional, boxed, tag = "10")]
     pub(crate) moved: Option<Box<Range>>,
 }
@@ -236,6 +249,8 @@ impl Change {
     }
 }
 
+/// The record that a request has run: its id, version and output. A retry that finds the receipt
+/// gets that output, and does not run again.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Receipt {
     #[prost(fixed64, tag = "1")]
@@ -254,10 +269,10 @@ impl Receipt {
     }
 }
 
-/// What a commit leaves besides its rows.
+/// The journal's counters as of one commit. Every commit stores them, so recovery needs no scan.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct State {
-    /// The highest version.
+    /// The highest version that the journal has issued.
     #[prost(fixed64, tag = "1")]
     pub(crate) version: u64,
     #[prost(uint64, tag = "2")]
@@ -266,7 +281,8 @@ pub(crate) struct State {
     pub(crate) keys: u64,
     #[prost(uint64, tag = "4")]
     pub(crate) expiring: u64,
-    /// The expiry index is empty before this time, and takes new items only after it.
+    /// How far the sweep has come: the expiry index has no item before this time, and new items are
+    /// put after it.
     #[prost(uint64, tag = "5")]
     pub(crate) swept_ms: u64,
     /// The number of commits with notices.
@@ -275,12 +291,13 @@ pub(crate) struct State {
     /// The number of extents that no row owns.
     #[prost(uint64, tag = "7")]
     pub(crate) unowned: u64,
-    /// No row has changed after this place. Leaders of earlier versions leave it out.
+    /// The feed position after the last change of a row. A cursor at or after it has missed
+    /// nothing, even if later entries are trimmed. `None` in commits of older releases.
     #[prost(message, optional, tag = "8")]
     pub(crate) quiet_from: Option<Cursor>,
     #[prost(fixed64, optional, tag = "9")]
     pub(crate) adoption: Option<u64>,
-    /// Set once the journal has had a limit.
+    /// The state of eviction. Set once the journal has had a size limit.
     #[prost(message, optional, tag = "10")]
     pub(crate) ledger: Option<Ledger>,
     #[prost(uint64, tag = "11")]
@@ -288,19 +305,20 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// `None` without a limit.
+    /// The journal's size; `None` if it has no size limit.
     pub(crate) fn fill(&self) -> Option<Fill> {
         let ledger = self.ledger.as_ref()?;
         ledger.policy.map(|_| ledger.fill)
     }
 }
 
-/// The end of a commit.
+/// A point in the log, at the end of a commit, with the journal's state there. It is like the index
+/// and metadata of a Raft snapshot.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Mark {
     #[prost(uint64, tag = "1")]
     pub(crate) position: u64,
-    /// The size of all commits so far.
+    /// The total size of all commits up to this point.
     #[prost(uint64, tag = "2")]
     pub(crate) bytes: u64,
     #[prost(message, required, tag = "3")]
@@ -313,25 +331,28 @@ impl Mark {
     }
 }
 
-/// Each position is at most the one above it.
+/// The journal's checkpoint record: how far the rows are flushed, and which entries still exist.
+///
+/// The positions are ordered: `deleted <= trimmed <= replayed <= flushed`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Head {
-    /// The rows have all changes up to here.
+    /// The rows' registers have all changes up to this point.
     #[prost(message, required, tag = "1")]
     pub(crate) flushed: Mark,
-    /// A new leader replays from here, so that it knows the latest receipts.
+    /// A new leader reads the entries from this point on. Those up to `flushed` only fill its index
+    /// of receipts.
     #[prost(message, required, tag = "2")]
     pub(crate) replayed: Mark,
-    /// The entries up to here may be deleted.
+    /// The entries up to this point are no longer retained, and may be deleted.
     #[prost(message, required, tag = "3")]
     pub(crate) trimmed: Mark,
-    /// Those up to here are, so their registers can be used again.
+    /// The entries up to this position have been deleted, so their registers can be used again.
     #[prost(uint64, tag = "4")]
     pub(crate) deleted: u64,
-    /// Where to trim next, in order.
+    /// Earlier values of `flushed`, oldest first. Later flushes advance `trimmed` to one of these.
     #[prost(message, repeated, tag = "5")]
     pub(crate) marks: Vec<Mark>,
-    /// That of the last flushed commit.
+    /// The [`Commit::census_key`] of the last flushed commit.
     #[prost(bytes = "bytes", tag = "6")]
     pub(crate) census_key: Bytes,
 }

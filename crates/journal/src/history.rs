@@ -1,18 +1,24 @@
-//! Tells the histories of a journal apart.
+//! Tells the histories of a journal apart, so that replicas are not merged after a rollback.
 //!
-//! A journal that has lost committed writes goes on from an earlier position, and so starts a
-//! second *history*. Registers merge by ballot alone, so a copy of the first would damage it.
+//! Suppose that three replicas commit entries up to position 900, and two of them are then restored
+//! from snapshots that end at 500. The next leader commits other entries from 501 on, which starts
+//! a second *history*. Registers merge by ballot alone, so the third replica would mix its old
+//! entries into the new ones.
 //!
-//! Each leader therefore adds a [`Link`] to a *chain*, and each replica keeps a [`Stamp`]. Copies
-//! exchange registers only if their stamps [agree](Stamp::agrees_with). They always do unless a
-//! majority has lost data, provided that the caller follows these rules:
+//! Each leader therefore adds a [`Link`], which says where its log starts, to the journal's
+//! *chain*, like Kafka's list of leader epochs. Each replica keeps a [`Stamp`]: the chain, and how
+//! far its own registers have come in it. Copies exchange registers only if their stamps
+//! [agree](Stamp::agrees_with). They always do unless a majority has lost data, provided that the
+//! caller follows these rules:
 //!
-//! - Registers travel with the sender's stamp. The receiver [admits](Stamp::admit) that, and stores
-//!   its own before them.
+//! - Registers travel with the sender's stamp. The receiver [admits](Stamp::admit) that stamp, and
+//!   stores its own updated one before it stores the registers.
 //! - A leader ignores [superseded](Stamp::supersedes) entries. It opens the journal again if its
-//!   chain has changed since it read the head, and adds a link only in a term above the last one's.
-//! - A replica [has the chains](Stamp::without_registers) of the others before its floor rises.
-//! - A replica that resyncs first [drops its unused links](Stamp::drop_unused_links).
+//!   chain has changed since it read the head, and adds a link only in a term above that of the
+//!   last link.
+//! - A replica [takes the chains](Stamp::without_registers) of the others before its
+//!   [floor](Stamp::floor) rises.
+//! - A replica that copies its data anew first [drops its unused links](Stamp::drop_unused_links).
 
 use bytes::Bytes;
 use prost::Message;
@@ -20,10 +26,10 @@ use prost::Message;
 use crate::Mutant;
 use crate::format::{Entry, Kind, decode};
 
-/// A chain keeps this many links.
+/// A chain keeps this many links, and then drops the oldest.
 const MAX_LINKS: usize = 256;
 
-/// Orders links and records: four numbers, of which the first is the most significant.
+/// A Paxos ballot, which orders links and records. It is four numbers, compared in their order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct Ballot {
     #[prost(uint64, tag = "1")]
@@ -48,92 +54,98 @@ impl From<Ballot> for [u64; 4] {
     }
 }
 
-/// One leader of a history.
+/// The record of one leader in a history: its ballot, and the log position from which it went on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 #[non_exhaustive]
 pub struct Link {
-    /// Below those of all its writes.
+    /// A lower bound for the ballots of this leader's writes.
     #[prost(message, required, tag = "1")]
     pub ballot: Ballot,
-    /// A random number, because a rollback repeats ballots.
+    /// A random number that identifies the link. The ballot cannot, because it may be used again
+    /// after a rollback.
     #[prost(fixed64, tag = "2")]
     pub id: u64,
     /// The position of the last entry that the leader found.
     #[prost(uint64, tag = "3")]
     pub start: u64,
-    /// Whether an operator has let it start although committed entries are missing.
+    /// Whether an operator has allowed this leader to start although committed entries are missing.
     #[prost(bool, tag = "4")]
     pub accepts_gaps: bool,
 }
 
 impl Link {
-    /// A link that accepts no gaps.
+    /// A link that does not accept missing entries.
     #[must_use]
     pub fn new(ballot: Ballot, id: u64, start: u64) -> Self {
         Self { ballot, id, start, accepts_gaps: false }
     }
 }
 
-/// A committed state, from which every later leader of the history must go on.
+/// A position that is known to be committed. Every later leader of the same history must find at
+/// least this much of the log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 #[non_exhaustive]
 pub struct Progress {
-    /// The position of its last entry.
+    /// The position of the last entry that is known to be committed.
     #[prost(uint64, tag = "1")]
     pub position: u64,
-    /// The number of its rows, for people who have to choose a history.
+    /// The number of rows at that position. It helps an operator to choose between histories.
     #[prost(uint64, tag = "2")]
     pub keys: u64,
 }
 
-/// The history that a replica's registers belong to. The default is that of an unused journal.
+/// Identifies the history that one replica's registers belong to: the chain of leaders, the last of
+/// them whose writes the replica has, and the highest committed position that it knows.
+///
+/// The default is the stamp of a journal that has never been written.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Stamp {
-    /// The id of the first link, which the chain may have dropped.
+    /// The id of the history's first link. It is kept after the chain has dropped that link.
     #[prost(fixed64, tag = "1")]
     origin: u64,
     #[prost(message, repeated, tag = "2")]
     chain: Vec<Link>,
-    /// The highest link under which registers were written.
+    /// The *written link*: that of the latest leader whose writes this replica may have.
     #[prost(message, optional, tag = "3")]
     written: Option<Link>,
     #[prost(message, required, tag = "4")]
     progress: Progress,
-    /// The replica ignores records up to this ballot. The caller sets it before any comparison.
+    /// The replica takes all records up to this ballot for settled, and ignores any that arrive.
+    /// The caller must set this field before it compares stamps.
     #[prost(message, required, tag = "5")]
     pub floor: Ballot,
 }
 
 impl Stamp {
-    /// For registers whose history is not known. It agrees with no stamp that a leader has made,
-    /// nor with the default.
+    /// The stamp for registers whose history is not known. It agrees with no stamp that a leader
+    /// has made, nor with the default.
     #[must_use]
     pub fn unknown() -> Self {
         let link = Link::default();
         Self { chain: vec![link], written: Some(link), ..Self::default() }
     }
 
-    /// The end of the chain.
+    /// The link of the latest leader that this replica knows of.
     #[must_use]
     pub fn last_link(&self) -> Option<Link> {
         self.chain.last().copied()
     }
 
-    /// The highest that writes have reported.
+    /// The highest committed position that writes have reported to this replica.
     #[must_use]
     pub fn progress(&self) -> Progress {
         self.progress
     }
 
-    /// Whether both copies belong to the history of the newer chain.
+    /// Whether both copies belong to one history: that of the newer of their two chains.
     #[must_use]
     pub fn agrees_with(&self, other: &Self) -> bool {
         self.agrees_without(other, None)
     }
 
-    /// Raises this stamp to cover another copy's registers. Returns false, and changes nothing, if
-    /// they disagree.
+    /// Merges another copy's stamp into this one, before that copy's registers are stored here.
+    /// Returns false, and changes nothing, if the stamps disagree.
     #[must_use]
     pub fn admit(&mut self, other: &Self) -> bool {
         self.admit_without(other, None)
@@ -175,8 +187,9 @@ impl Stamp {
         true
     }
 
-    /// Covers a write under the last link, and returns whether the stamp has changed. This saves
-    /// sending the chain. `None` if the chain ends with another link.
+    /// Updates the stamp for a write by the leader whose link is `link_id`, so that the write need
+    /// not carry the whole chain. Returns whether the stamp has changed, or `None` if the chain
+    /// does not end with that link. The write must then be rejected.
     pub fn admit_write(&mut self, link_id: u64, progress: Progress) -> Option<bool> {
         let link = self.last_link().filter(|last| last.id == link_id)?;
         let has_changed = self.written != Some(link) || self.progress < progress;
@@ -185,22 +198,27 @@ impl Stamp {
         Some(has_changed)
     }
 
-    /// What to admit of an agreeing copy whose registers are not taken.
+    /// This stamp with only its chain. [Admit](Self::admit) the result to learn another copy's
+    /// links without taking its registers.
     #[must_use]
     pub fn without_registers(&self) -> Self {
         Self { origin: self.origin, chain: self.chain.clone(), ..Self::default() }
     }
 
-    /// Drops the links after the written one, and returns whether there were any. The other
-    /// replicas may never have had them, and their floor may have passed them meanwhile.
+    /// Drops the links of the leaders after the last one whose writes this replica has, and returns
+    /// whether there were any.
+    ///
+    /// Such a link may never have reached the other replicas, whose floor may since have passed its
+    /// ballot. It would then make this copy look like one from another history.
     pub fn drop_unused_links(&mut self) -> bool {
         let before = self.chain.len();
         self.chain.retain(|link| Some(*link) <= self.written);
         self.chain.len() < before
     }
 
-    /// Whether a record is an entry that a later leader did not find. It is not in the history,
-    /// and a replay must take it for absent.
+    /// Whether a record is an entry that a later leader did not find: its position is above the
+    /// start of a link with a higher ballot. Such an entry is not part of the history, and a replay
+    /// must treat it as absent.
     #[must_use]
     pub fn supersedes(&self, register: &[u8], value: &Bytes, ballot: Ballot) -> bool {
         if !Kind::Entry.holds(register) {
@@ -211,8 +229,9 @@ impl Stamp {
         decode(value.clone()).is_ok_and(|entry: Entry| entry.position > start)
     }
 
-    /// Whether this copy is *foreign*: `majority` of the others share a history that it is not in.
-    /// Pass only replicas that have lost nothing, because others may have copied either history.
+    /// Whether this copy is *foreign*: at least `majority` of the `others` agree with each other,
+    /// and disagree with this one. Pass only the stamps of replicas that have lost no data, because
+    /// a rebuilt replica may have copied either history.
     #[must_use]
     pub fn is_outvoted(&self, others: &[&Self], majority: usize) -> bool {
         let against: Vec<_> = others.iter().filter(|other| !self.agrees_with(other)).collect();
@@ -228,34 +247,41 @@ impl Stamp {
         rule == Some(Mutant::MergeHistories) || self.fits(newer, rule) && other.fits(newer, rule)
     }
 
+    /// Whether this copy's registers belong to the history that the chain of `newer` describes.
     fn fits(&self, newer: &Self, rule: Option<Mutant>) -> bool {
         let (earlier, later) = self.split(&newer.chain);
-        // A stamp from before the links that are kept cannot be compared. Its replica has most
-        // likely been down, and may be needed for a majority.
+        // The newer chain has the same origin, but has dropped all links up to this copy's written
+        // one, so the two cannot be compared. Assume that they agree: this replica has most likely
+        // been down for long, and may be needed for a majority.
         let is_too_old = earlier.is_empty()
             && self.origin == newer.origin
             && later.first().is_some_and(|first| first.id != newer.origin);
-        // A leader writes only once a majority has its link, so all its successors have it.
+        // A leader writes only once a majority has its link, so all its successors have that link.
+        // If the newer chain lacks it, this copy has writes of a leader from another history.
         if earlier.last() != self.written.as_ref() && !is_too_old && rule != Some(Mutant::AnyLink) {
             return false;
         }
-        // A leader that started below a committed position has replaced the entries after it.
+        // A later leader has started below a position that this copy knows to be committed. It has
+        // replaced committed entries, so the histories have forked.
         let mut strict = later.iter().take_while(|link| !link.accepts_gaps);
         if strict.any(|link| link.start < self.progress.position) && rule != Some(Mutant::AnyStart)
         {
             return false;
         }
-        // This replica would acknowledge that leader's records, and ignore them.
+        // The newer chain has a leader that this copy has never heard of, with a ballot at or below
+        // this copy's floor. This replica would acknowledge that leader's records, but not store
+        // them.
         let is_hidden = |link: &Link| link.ballot <= self.floor && !self.chain.contains(link);
         !later.iter().any(is_hidden) || rule == Some(Mutant::AnyFloor)
     }
 
-    /// The links of a chain up to this stamp's written one, and those after it.
+    /// Splits `chain` after this stamp's written link.
     fn split<'a>(&self, chain: &'a [Link]) -> (&'a [Link], &'a [Link]) {
         chain.split_at(chain.partition_point(|link| Some(*link) <= self.written))
     }
 
-    /// A link that accepts gaps uses the positions before it again.
+    /// This stamp's progress, as far as it is valid under `chain`. A later leader that accepts gaps
+    /// reuses the lost positions, so the progress from before it no longer counts.
     fn progress_in(&self, chain: &[Link]) -> Progress {
         let (_, later) = self.split(chain);
         if later.iter().any(|link| link.accepts_gaps) { Progress::default() } else { self.progress }

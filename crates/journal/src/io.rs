@@ -1,4 +1,4 @@
-//! What a journal takes from its caller, and asks of it.
+//! The interface between a journal and its caller: settings and clocks go in, effects come out.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -12,14 +12,17 @@ use crate::{Capacity, Mutant, Notice, PeerRequest, Range, Reply, Row};
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Config {
-    /// The number of registers that entries cycle through. At most half of them hold flushed ones.
+    /// The number of registers that entries cycle through. At most half of them hold entries that
+    /// are flushed, and retained only for feeds and retries.
     pub slots: u32,
-    /// The size of an entry, and roughly the limit of a batch, a page and a step of a flush.
+    /// The size limit of an entry. It is also roughly the limit of a batch, of a page of a scan,
+    /// and of one write of a flush.
     pub entry_bytes: usize,
-    /// If larger: the size of the entries of a large commit, and of the steps that flush it. Each
-    /// takes a round trip.
+    /// If above `entry_bytes`, the size limit of the entries of a large commit, and of the writes
+    /// that flush it. Each of those takes a round trip, so larger ones finish sooner.
     pub bulk_bytes: usize,
-    /// What one transaction may load, and what it may write: at most an eighth of all slots.
+    /// The most bytes that one transaction may load, and the most that it may write. This must not
+    /// exceed what an eighth of the `slots` can hold.
     pub transaction_bytes: usize,
     /// The most rows in one [`Io::Get`].
     pub load_keys: usize,
@@ -28,10 +31,10 @@ pub struct Config {
     pub flush_interval: Duration,
     /// For how long entries are kept, for feeds and retries.
     pub retention: Duration,
-    /// Whether it asks for an [`Io::Link`] before its first write.
+    /// Whether the journal asks for an [`Io::Link`] before its first write.
     pub adds_link: bool,
-    /// The size of the data in a row's pages, for its [`Capacity`]; by default 0. It must be the
-    /// same function for all leaders.
+    /// Returns the size of the data in a row's pages, which counts towards the [`Capacity`]; by
+    /// default 0. It must be the same function for all leaders.
     pub paged_bytes: fn(&Row) -> u64,
     pub(crate) mutant: Option<Mutant>,
 }
@@ -54,19 +57,20 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The limit of an entry, and roughly that of a step of a flush.
+    /// The size limit of one write: exactly for an entry, and roughly for the rows of a flush.
     pub(crate) fn write_bytes(&self) -> usize {
         self.entry_bytes.max(self.bulk_bytes)
     }
 
-    /// Switches off one rule.
+    /// Switches off one safety rule, for a test.
     #[doc(hidden)]
     #[cfg(feature = "mutants")]
     pub fn set_mutant(&mut self, mutant: Option<Mutant>) {
         self.mutant = mutant;
     }
 
-    /// The rule that is switched off. Without the feature, the compiler knows that there is none.
+    /// The rule that is switched off. Without the feature `mutants` this is a constant `None`, so
+    /// the compiler removes all checks for mutants.
     #[doc(hidden)]
     #[inline]
     #[must_use]
@@ -79,35 +83,38 @@ impl Config {
     }
 }
 
-/// The clocks and the limits at one moment.
+/// The clocks and the limits that the caller passes to each [`advance`](crate::Journal::advance).
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Conditions {
     /// A monotonic time.
     pub now: Duration,
-    /// Milliseconds since the Unix epoch. This decides only retention.
+    /// Milliseconds since the Unix epoch, for the retention of entries. Expiry uses `expired_ms`.
     pub unix_ms: u64,
-    /// Rows expire up to this time; `None` while the clock is in doubt.
+    /// Rows with an expiry up to this time have expired. `None` while the caller does not trust its
+    /// clock; nothing expires then.
     pub expired_ms: Option<u64>,
     /// The lowest version that a transaction may get.
     pub min_version: u64,
     /// Whether each expired or evicted key becomes a [`Notice`].
     pub announces_expiry: bool,
-    /// Whether a journal with a [backlog](crate::Journal::has_backlog) may work on it.
-    /// Journals that share a thread should take turns.
+    /// Whether a journal with a [backlog](crate::Journal::has_backlog) may work on it. Among
+    /// journals that share a thread, the caller should allow that for one at a time.
     pub may_sweep_backlog: bool,
-    /// Whether commits may leave memory before their flush, so that it can wait for more rewrites
-    /// of the same rows. The caller must support [`Io::ScanEntries`].
+    /// Whether commits may be dropped from memory before they are flushed. A flush can then wait
+    /// longer, and writes a row that changes often only once. The caller must support
+    /// [`Io::ScanEntries`].
     pub flushes_lazily: bool,
-    /// Whether an entry may hold only the changed part of a page. No later leader may then run
-    /// a version of this crate that lacks this field. The caller must support [`Io::ScanEntries`].
+    /// Whether an entry may hold a *splice*, only the changed bytes of a page. No later leader may
+    /// then run a version of this crate that lacks this field. The caller must support
+    /// [`Io::ScanEntries`].
     pub logs_splices: bool,
-    /// A flush starts when changed rows take half of the unflushed bytes, or commits a quarter.
-    /// Writes wait at the limit.
+    /// The limits on memory and disk space. A flush starts at half of `unflushed_bytes`, or when
+    /// the commits that must stay in memory take a quarter of it. Writes wait at the limit.
     pub limits: Usage,
-    /// The limit on its size.
+    /// The limit on the total size of the journal's rows.
     pub capacity: Capacity,
-    /// The rate at which it may copy a range from another journal; 0 pauses that.
+    /// The rate at which the journal may copy a range from another journal; 0 pauses the copying.
     pub move_bytes_per_second: u64,
 }
 
@@ -141,23 +148,27 @@ impl Conditions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Usage {
-    /// The memory that only a flush frees: changed rows, and commits that must stay until then.
+    /// The memory that only a flush frees: changed rows, and commits that must stay in memory until
+    /// they are flushed.
     pub unflushed_bytes: u64,
-    /// The memory of the other commits, and of the index of receipts.
+    /// The memory of the commits that are only cached, and of the index of receipts.
     pub cached_bytes: u64,
     /// The size of the flushed entries that are still stored.
     pub retained_bytes: u64,
-    /// The memory that tells which keys are in use. With less than a byte for each evictable key,
-    /// eviction gets less exact.
+    /// The memory that records when each key was last used. With less than a byte for each
+    /// evictable key, eviction gets less exact.
     pub sketch_bytes: u64,
 }
 
-/// The registers that can be read at once. That saves evaluating a transaction again.
+/// Synchronous access to the registers that the caller has in memory. A transaction that finds its
+/// rows here need not wait for an [`Io::Get`], and then be evaluated again.
 pub trait Cache: core::fmt::Debug + Send + Sync + core::panic::RefUnwindSafe {
-    /// What an [`Io::Get`] would find, if that is known without waiting.
+    /// The value that an [`Io::Get`] would find: `Some(None)` for an absent register, and `None` if
+    /// the answer is not known without waiting.
     fn get(&self, register: &[u8]) -> Option<Option<Bytes>>;
 
-    /// The same registers for a [`Snapshot`](crate::Snapshot). There, `get` may wait for a disk.
+    /// A handle on the same registers for a [`Snapshot`](crate::Snapshot) on another thread. Its
+    /// `get` may wait for a disk.
     fn detach(&self) -> Option<Arc<dyn Cache>> {
         None
     }
@@ -193,8 +204,8 @@ pub struct Ticket(pub(crate) u64);
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Effect<C> {
-    /// Do this, then call [`Journal::complete`](crate::Journal::complete). It cannot fail: repeat
-    /// it, or close the journal.
+    /// Carry out this I/O, and then call [`Journal::complete`](crate::Journal::complete) with the
+    /// ticket. A failure cannot be reported: repeat the I/O, or close the journal.
     Io(Ticket, Io),
     /// A request has ended.
     Reply(C, Reply),
@@ -206,50 +217,57 @@ pub enum Effect<C> {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Io {
-    /// Read these sorted registers, or at least the first, if all would be too large.
+    /// Read these registers, which are sorted. If the result would be too large, read only the
+    /// first ones, but at least one, and set [`Found::resume_after`].
     Get(Vec<Bytes>),
-    /// Read the start of a range: at least one register or tombstone, and a bounded amount.
+    /// Read the first registers of a range. The caller bounds the amount, but must examine at least
+    /// one register or tombstone.
     Scan(Range),
-    /// Have a quorum accept these values, or deletes. That need not be atomic.
+    /// Have a quorum accept these records, where `None` is a delete. They need not be written
+    /// atomically.
     #[non_exhaustive]
     Write {
         /// The registers and their values.
         records: Vec<(Bytes, Option<Bytes>)>,
-        /// At least the highest version in them, and [`Conditions::min_version`].
+        /// A version for the records. It is at least the highest version within their values, and
+        /// at least [`Conditions::min_version`].
         version: u64,
-        /// Whether later reads must see this write and all earlier ones. That matters to a caller
-        /// that reads its own replica, which need not be in the quorum.
+        /// Whether later reads must see this write and all earlier ones. A caller that reads its
+        /// own replica must then wait for that replica too, even if a quorum is complete without
+        /// it.
         must_be_readable: bool,
-        /// Whether it is a new entry, and not part of a flush or a recovery.
+        /// Whether this is a new entry, and not part of a flush or a recovery.
         is_entry: bool,
-        /// What the replicas' [stamps](crate::history::Stamp::admit_write) must cover first.
+        /// The committed position that each replica must record in its
+        /// [stamp](crate::history::Stamp::admit_write) before it stores the records.
         progress: Progress,
     },
     /// Have a quorum accept a chain that ends with this leader's [link](crate::history::Link).
     #[non_exhaustive]
     Link {
-        /// The position of the last entry that was found.
+        /// The position of the last entry that the replay has found.
         start: u64,
     },
-    /// Have a quorum confirm, from now on, that it has promised no later term.
+    /// Have a quorum confirm that it has promised no later term. The replicas must be asked after
+    /// this effect was returned; an earlier confirmation does not count.
     Confirm,
-    /// Deliver the notices of a commit, after the earlier ones. Until that is complete, no flush
-    /// passes the commit, so the next leader announces it again.
+    /// Deliver the notices of a commit, after those of earlier commits. Until this is complete, no
+    /// flush covers the commit, so after a failover the next leader announces it again.
     #[non_exhaustive]
     Announce {
-        /// Counts a journal's announcements from 1, so that receivers can tell repeats and gaps.
+        /// Numbers a journal's announcements from 1, so that receivers can detect repeats and gaps.
         number: u64,
-        /// In the order of their transactions.
+        /// The notices, in the order of their transactions.
         notices: Vec<Notice>,
     },
-    /// Like [`Scan`](Self::Scan), but it must see all completed writes, even those that did not
-    /// have to be readable. Only lazy flushes and splices need it.
+    /// Like [`Scan`](Self::Scan), but it must see all completed writes, even those without
+    /// `must_be_readable`. Only lazy flushes and splices need it.
     ScanEntries(Range),
-    /// Have the leader of another journal [receive](crate::Journal::receive) a request. Unlike the
-    /// others, this may fail, and ends with [`complete_send`](crate::Journal::complete_send).
+    /// Have the leader of another journal [receive](crate::Journal::receive) a request. Unlike
+    /// other I/O, this may fail, and ends with [`complete_send`](crate::Journal::complete_send).
     #[non_exhaustive]
     Send {
-        /// Its number in the [`RangeMap`](crate::RangeMap).
+        /// The other journal's number in the [`RangeMap`](crate::RangeMap).
         journal: u32,
         /// The request.
         request: PeerRequest,
@@ -260,8 +278,8 @@ pub enum Io {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Found {
-    /// The registers that have a value; for a scan, in its order.
+    /// The registers that have a value, with their values. For a scan, they are in its direction.
     pub records: Vec<(Bytes, Bytes)>,
-    /// The last key that the read has examined, unless it has finished.
+    /// If the read has stopped early, the last key that it has examined.
     pub resume_after: Option<Bytes>,
 }

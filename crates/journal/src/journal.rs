@@ -1,4 +1,19 @@
-//! The state of a journal on its leader, and its inputs.
+//! [`Journal`]: the leader's state machine, and the methods that drive it.
+//!
+//! The submodules each add one job to the type:
+//!
+//! | module | job |
+//! |---|---|
+//! | `recovery` | replays the log when a term begins |
+//! | `batch`, `evaluate`, `load` | run the queued jobs in order, and load the rows that they need |
+//! | `commit` | writes a batch to the log, and replies |
+//! | `flush` | writes the changed rows to their registers, and trims the log |
+//! | `past`, `images` | read earlier commits, for watchers and retries |
+//! | `announce` | hands out the messages of commits |
+//! | `sweep` | deletes expired rows |
+//! | `census`, `limit`, `evict` | count the size of the rows, and keep it within a limit |
+//! | `across` | transactions across journals, and moves of ranges |
+//! | `sleep` | tells when an idle journal has work again |
 
 mod across;
 mod announce;
@@ -50,76 +65,140 @@ pub(crate) use across::stray_ranges;
 pub use across::{CommitStats, Intent};
 pub use sleep::Sleep;
 
-/// The most pages that are being read, or wait for a batch.
+/// The most range reads whose page of rows is being read, or is read and waits for a batch.
 const MAX_PAGES: usize = 32;
 
-/// One leader's view of a journal, for one term. `C` stands for a request.
+/// The state machine of a journal's leader, for one term.
 ///
-/// After any input, and about every 100 ms unless it can [`sleep`](Self::sleep), call
-/// [`advance`](Self::advance).
+/// A `Journal` does no I/O, and reads no clock. Its caller passes it inputs, advances it, and
+/// carries out the effects that it returns. `C` is the caller's own type for a request: the journal
+/// hands it to the evaluator, and returns it with the reply.
+///
+/// # Driving a journal
+///
+/// 1. Once a quorum has promised the term, create the journal with [`new`](Self::new). It recovers
+///    by itself, and queues requests meanwhile.
+/// 2. Pass it inputs. These methods only change its state, and return no effects:
+///    - requests, with [`submit`](Self::submit), [`watch`](Self::watch), [`flush`](Self::flush) and
+///      [`receive`](Self::receive);
+///    - finished I/O, with [`complete`](Self::complete) and
+///      [`complete_send`](Self::complete_send).
+/// 3. Call [`advance`](Self::advance) after any input, and about every 100 ms unless the journal
+///    can [`sleep`](Self::sleep). Passing all available inputs first lets them share a commit.
+/// 4. Carry out each [`Effect`] that `advance` has returned. Start an [`Effect::Io`], and pass its
+///    result back as in step 2. Send an [`Effect::Reply`] to its client.
+/// 5. When the term ends, call [`close`](Self::close), which returns the remaining replies. The
+///    next term needs a new `Journal`.
+///
+/// The [crate's documentation](crate) has an example of this loop, and defines the [terms].
+///
+/// # The path of a write
+///
+/// 1. The request waits in a queue.
+/// 2. The evaluator runs it as part of the *open batch*, and again if rows had to be loaded.
+/// 3. Once the previous batch is committed, the open one is sent to the replicas as an entry.
+/// 4. When a quorum has accepted that entry, the request gets its reply. The changed rows stay in
+///    memory.
+/// 5. A later flush writes those rows to their registers, so that the entry can be deleted.
+///
+/// [terms]: crate#terms
 #[derive(Debug)]
 pub struct Journal<C> {
+    // Settings and services from the caller.
     config: Config,
+    /// The clocks and limits that were passed to the latest `advance`.
     conditions: Conditions,
     cache: Option<Box<dyn Cache>>,
-    /// Whether there was one at the last advance.
+    /// Whether `cache` was set when `advance` last ran.
     had_cache: bool,
-    stage: Stage,
-    /// The last committed head.
-    head: Head,
-    /// The last committed entry. It is beyond `applied` within a commit of several parts.
-    position: u64,
-    applied: Mark,
-    /// Rises with each interval or flush, so that replicas need not store a stamp with each entry.
-    progress: Progress,
-    /// The state after the transactions that have been evaluated.
-    state: State,
-    tail: Tail,
-    receipts: Receipts,
-    /// The committed changes since the last flush began, and those of the flush in progress.
-    dirty: Arc<Table>,
-    flushing: Arc<Table>,
+
+    // Requests that wait to be evaluated.
+    /// The jobs that can run, in order.
     queue: VecDeque<BatchJob<C>>,
     /// Writes that wait for a flush to make room. Reads overtake them.
     deferred: VecDeque<BatchJob<C>>,
     /// Writes that wait for eviction. Reads and deletes overtake them.
     throttled: VecDeque<BatchJob<C>>,
-    /// Jobs whose range waits for its turn.
-    ranges: VecDeque<(BatchJob<C>, Range)>,
+    /// Range reads whose scan has not started. At most [`MAX_PAGES`] scans run at a time.
+    range_reads: VecDeque<(BatchJob<C>, Range)>,
+
+    // Evaluated work that is not committed yet.
+    /// The open batch, which takes the next jobs.
     batch: Batch<C>,
+    /// The previous batch, while it waits for a quorum.
     sent: Sent<C>,
+    /// The counters after all evaluated jobs, including those of the two batches.
+    state: State,
+    /// Incremented whenever rows may have changed. A suspended job reuses its earlier reads only if
+    /// this is unchanged. Evaluators see it as [`Transaction::turn`].
+    read_epoch: u64,
+
+    // The committed log.
+    stage: Stage,
+    /// The position of the last committed entry. While a commit of several entries is being
+    /// written, this is ahead of `applied`.
+    position: u64,
+    /// The end of the last complete commit.
+    applied: Mark,
+    /// The committed position that writes report to the replicas' stamps. It rises only with each
+    /// flush or flush interval, so that replicas need not store a new stamp with every entry.
+    progress: Progress,
     /// The highest version that earlier leaders have committed.
     recovered_version: u64,
-    /// Until when pages are logged whole, because someone is likely to watch them.
-    images_until: Duration,
+    /// The latest commits, for feeds, retries and announcements.
+    tail: Tail,
+    /// The index of the latest receipts, including those of the two uncommitted batches.
+    receipts: Receipts,
+
+    // Committed rows on their way to their registers.
+    /// The rows that have changed since the last flush began.
+    dirty: Arc<Table>,
+    /// The rows that the flush in progress is writing.
+    flushing: Arc<Table>,
     flush: Flush<C>,
+    /// The head that the last flush has committed.
+    head: Head,
+
+    // Feeds and messages.
+    /// The watch requests that wait for changes.
+    watchers: Vec<Watcher<C>>,
+    /// Until this time, pages are logged whole and not as splices, because a feed is likely to
+    /// need them.
+    images_until: Duration,
     announcer: Announcer<C>,
-    /// Rises whenever what a waiting job has read may have changed.
-    turn: u64,
+
+    // Expiry, and the size limit.
     sweep: Sweep,
     census: Census,
     limit: Limit,
     evictor: Evictor,
+    /// When each key was last used.
     sketch: Sketch,
     activity: Activity,
-    watchers: Vec<Watcher<C>>,
-    /// Set if other journals share the keys.
+
+    // Transactions and moves across journals.
+    /// Set if this journal shares its key space with others.
     across: Option<Box<Across<C>>>,
+
+    // I/O in flight, and output for the caller.
+    /// How to continue when each I/O completes.
     pending: BTreeMap<Ticket, Pending<C>>,
     last_ticket: Ticket,
+    /// The effects that the next `advance` returns.
     effects: Vec<Effect<C>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Recovering,
-    /// All entries that were found are committed. The first request commits an empty one, which
-    /// rules out any that an earlier leader has left on a minority.
+    /// All entries that the replay has found are committed. Before the first request is served, an
+    /// empty *opening entry* is committed, like Raft's no-op. It displaces any entry that an
+    /// earlier leader has left on a minority at the next position.
     Recovered,
     Open,
 }
 
-/// What waits for an [`Io`].
+/// The purpose of an [`Io`] in flight, with the state that is needed to continue after it.
 #[derive(Debug)]
 enum Pending<C> {
     Head,
@@ -130,15 +209,17 @@ enum Pending<C> {
     Load(Vec<Bytes>),
     Entry,
     Confirm,
-    /// The rows or the deletes of a flush.
+    /// One write of a flush: some of its rows, or the deletes of trimmed entries.
     FlushStep,
     FlushHead,
     Page(BatchJob<C>),
-    /// A page for the queued job with this ticket, for which the batch waits.
+    /// A scan that the evaluator has asked for. Its job stays first in the queue, and has the
+    /// scan's ticket. The batch waits until the scan is complete.
     PageOfQueued,
     /// The announcement of the commit that ends at this position.
     Announce(u64),
-    /// A search for a receipt, and whether the attempt may run if it finds none.
+    /// A search of stored entries for a retry's receipt. The flag tells whether the retry may run
+    /// if there is none, which requires that the search began before its anchor.
     Search(BatchJob<C>, Reader, bool),
     Feed(Watcher<C>, Reader),
     Images(C, Box<Images>),
@@ -146,54 +227,63 @@ enum Pending<C> {
     Peer(u32, Box<Asked>),
 }
 
-/// Work for a batch.
+/// A *job*: a request or a chore that waits in the queue, and then runs as part of a batch.
 #[derive(Debug)]
 struct BatchJob<C> {
-    /// A job has one of these two.
+    /// The caller's request. A job has either this or a `chore`.
     call: Option<C>,
     chore: Option<Chore>,
     keys: Vec<Bytes>,
     attempt: Option<Attempt>,
     scan: Option<Box<Scan>>,
-    /// A watch that has no changes, if the term is still current.
+    /// Set for a watch that has found no changes. It goes through a batch only so that a quorum
+    /// confirms the term before the watcher is told so.
     watch: Option<Box<Watch>>,
-    /// The attempt has no receipt up to this position.
+    /// A search has found no receipt of this request in the entries up to this position.
     searched: Option<u64>,
-    /// The first of its keys that the current batch has loaded and expired.
+    /// How many of `keys` the open batch has loaded, and has checked for expiry.
     ready: Ready,
-    /// Rows expire up to the time of its first evaluation, so that later ones see the same.
+    /// The time up to which rows count as expired for this job. It is fixed at the first
+    /// evaluation, so that repeated evaluations see the same keys.
     expired_ms: Option<u64>,
     limit_bytes: Option<usize>,
-    /// The ticket of the read that fills `scan`, if the evaluator has asked for that range.
+    /// The ticket of the read that fills `scan`, if the evaluator has asked for the scan. `None` if
+    /// the scan is for the range that the request has declared.
     ticket: Option<Ticket>,
-    /// How often it has waited for a page of an extent.
+    /// How often the job has waited for a page of a large value. Read-ahead grows with this.
     page_loads: u32,
     adds_data: bool,
     home: Option<Bytes>,
-    /// The request of another journal, which replaces the evaluator's work.
+    /// Set if the job is a request from another journal, which this journal handles by itself.
     peer: Option<Box<Body>>,
+    /// Set once the job has left the queue to wait for a lock or for another journal.
     aside: Option<Box<Aside>>,
 }
 
-/// A job of the journal's own.
+/// A *chore*: a background task of the journal itself. It is queued like a request, so that its
+/// writes are ordered with those of transactions, and committed in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Chore {
+    /// Deletes expired rows, and frees pages without an owner.
     Sweep,
+    /// Counts the size of the next rows, after a size limit was set or its policy has changed.
     Census,
+    /// Evicts keys to get below the size limit.
     Eviction,
     /// Drops the locks and the records of transactions across journals that are over.
     Settle,
-    /// Stores what the source of a move has sent, or takes the range over.
+    /// Stores the rows that the source of a move has sent, or takes the range over.
     Move,
-    /// Deletes rows that it does not own.
+    /// Deletes the rows of a range that this journal does not own.
     Leftovers,
 }
 
+/// The first `keys` registers of a job are loaded in the batch with the number `batch`.
 #[derive(Debug, Default)]
 struct Ready {
     batch: u64,
     keys: usize,
-    /// The size of their values.
+    /// The total size of the values of those registers.
     bytes: usize,
 }
 
@@ -245,8 +335,10 @@ impl<C> Pending<C> {
 }
 
 impl<C> Journal<C> {
-    /// Starts to recover the journal from its registers. An earlier one of the same term must be
-    /// closed, and its writes must be readable or never happen.
+    /// Opens a journal, and starts to recover it from its registers.
+    ///
+    /// If the caller has opened this journal before in the same term, that instance must be closed,
+    /// and each of its writes must either be visible to reads or never take effect.
     #[must_use]
     pub fn new(config: Config) -> Self {
         let mut journal = Self {
@@ -254,34 +346,34 @@ impl<C> Journal<C> {
             conditions: Conditions::new(Duration::ZERO, 0),
             cache: None,
             had_cache: false,
+            queue: VecDeque::new(),
+            deferred: VecDeque::new(),
+            throttled: VecDeque::new(),
+            range_reads: VecDeque::new(),
+            batch: Batch::new(0),
+            sent: Sent::default(),
+            state: State::default(),
+            read_epoch: 0,
             stage: Stage::Recovering,
-            head: Head::default(),
             position: 0,
             applied: Mark::default(),
             progress: Progress::default(),
-            state: State::default(),
+            recovered_version: 0,
             tail: Tail::default(),
             receipts: Receipts::default(),
             dirty: Arc::default(),
             flushing: Arc::default(),
-            queue: VecDeque::new(),
-            deferred: VecDeque::new(),
-            throttled: VecDeque::new(),
-            ranges: VecDeque::new(),
-            batch: Batch::new(0),
-            sent: Sent::default(),
-            recovered_version: 0,
-            images_until: Duration::ZERO,
             flush: Flush::default(),
+            head: Head::default(),
+            watchers: Vec::new(),
+            images_until: Duration::ZERO,
+            announcer: Announcer::default(),
             sweep: Sweep::default(),
             census: Census::default(),
             limit: Limit::default(),
             evictor: Evictor::default(),
             sketch: Sketch::default(),
             activity: Activity::default(),
-            announcer: Announcer::default(),
-            turn: 0,
-            watchers: Vec::new(),
             across: None,
             pending: BTreeMap::new(),
             last_ticket: Ticket::default(),
@@ -291,12 +383,13 @@ impl<C> Journal<C> {
         journal
     }
 
-    /// The cache, which the caller may change between inputs.
+    /// The [`Cache`] through which transactions read registers without waiting. The caller may set
+    /// or remove it between inputs.
     pub fn cache(&mut self) -> &mut Option<Box<dyn Cache>> {
         &mut self.cache
     }
 
-    /// Queues a transaction. The caller bounds their number.
+    /// Queues a transaction. The queue has no limit, so the caller must bound its requests.
     pub fn submit(&mut self, request: Request<C>) {
         let Request { call, mut keys, range, attempt, limit_bytes, adds_data, home } = request;
         keys.retain(|key| self.owns(key));
@@ -306,7 +399,7 @@ impl<C> Journal<C> {
         let job =
             BatchJob { keys, attempt, limit_bytes, adds_data, home, ..BatchJob::new(Some(call)) };
         match range {
-            Some(range) => self.ranges.push_back((job, range)),
+            Some(range) => self.range_reads.push_back((job, range)),
             None => self.queue.push_back(job),
         }
     }
@@ -316,12 +409,14 @@ impl<C> Journal<C> {
         self.watchers.push(Watcher { call, watch, since: None });
     }
 
-    /// Asks for a reply once the rows have all that it has committed. The term is not confirmed.
+    /// Asks for a reply once everything that is committed so far is flushed to the rows' registers.
+    /// The reply does not prove that the term is still current.
     pub fn flush(&mut self, call: C) {
         self.flush.waiting.push((call, None));
     }
 
-    /// Asks for a reply once all that it has committed is announced. The term is not confirmed.
+    /// Asks for a reply once the notices of all commits so far are delivered. The reply does not
+    /// prove that the term is still current.
     pub fn await_announcements(&mut self, call: C) {
         self.announcer.waiting.push((call, None, Reply::Done));
     }
@@ -335,7 +430,7 @@ impl<C> Journal<C> {
         self.queue.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.deferred.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.throttled.retain(|job| !job.call.as_ref().is_some_and(&matches));
-        self.ranges.retain(|(job, _)| !job.call.as_ref().is_some_and(&matches));
+        self.range_reads.retain(|(job, _)| !job.call.as_ref().is_some_and(&matches));
         self.pending.retain(|_, pending| !pending.call().is_some_and(&matches));
         self.watchers.retain(|watcher| !matches(&watcher.call));
         self.flush.waiting.retain(|(call, _)| !matches(call));
@@ -384,10 +479,11 @@ impl<C> Journal<C> {
         Ok(())
     }
 
-    /// Does all that is due, and appends the effects to `out`.
+    /// Does all work that is due, and appends the effects to `out`.
     ///
-    /// `evaluate` runs a transaction, possibly several times. Its result counts only with a
-    /// [`Reply::Done`], so it must have no other effect than on its arguments.
+    /// `evaluate` runs a transaction, and may be called several times for one request. Its result
+    /// counts only once the request gets [`Reply::Done`], so it must change nothing but its
+    /// arguments.
     pub fn advance(
         &mut self,
         conditions: Conditions,
@@ -395,16 +491,19 @@ impl<C> Journal<C> {
         out: &mut Vec<Effect<C>>,
     ) {
         self.conditions = conditions;
-        // A snapshot goes on reading a cache that the caller has withdrawn, so its work is void.
+        // The caller has withdrawn the cache, perhaps because it has become stale. A snapshot on
+        // another thread still reads from it, so the results of that thread must be discarded.
         if core::mem::replace(&mut self.had_cache, self.cache.is_some()) && self.cache.is_none() {
-            self.next_turn();
+            self.invalidate_reads();
         }
         self.release_commits();
-        // Until all entries are replayed, the rows are stale and may be torn. Nothing may be read
-        // from them, and a flush would put old rows over newer ones.
+        // Until all entries are replayed, the rows are stale, and may show half of a commit. So
+        // nothing is read from them, and no flush starts, which would put old rows over newer ones.
         if self.stage != Stage::Recovering {
             self.announce();
-            // A step in the middle of an entry would cost the next one a second sync.
+            // Start the next write of a flush only while no entry is in flight. It then leaves
+            // together with the next entry and shares its disk sync, instead of delaying that
+            // entry.
             if !self.sent.is_writing() && core::mem::take(&mut self.flush.is_ready) {
                 self.continue_flush();
             }
@@ -432,8 +531,9 @@ impl<C> Journal<C> {
 
     fn release_commits(&mut self) {
         let flushed = self.head.flushed.position;
-        // Notices are announced from memory, and again by a new leader. Pinning their commits
-        // until the flush bounds what that one has to hold.
+        // A commit with notices stays in memory until it is flushed. Notices are announced from
+        // memory, and a new leader announces all unflushed ones again. Counting them as unflushed
+        // memory here bounds what that leader has to hold.
         self.tail.release_while(|logged| {
             let is_quiet =
                 logged.commit.notices.is_empty() || self.config.omits(Mutant::DropUnannounced);
@@ -441,7 +541,8 @@ impl<C> Journal<C> {
         });
     }
 
-    /// Ends the journal, as the end of its term must. Returns the last replies.
+    /// Ends the journal, and returns a reply for every request that it still holds. The caller must
+    /// do this when the term ends.
     pub fn close(self) -> impl Iterator<Item = (C, Reply)> {
         let replies = self.effects.into_iter().filter_map(|effect| match effect {
             Effect::Reply(call, reply) => Some((call, reply)),
@@ -452,14 +553,15 @@ impl<C> Journal<C> {
             .into_iter()
             .chain(self.deferred)
             .chain(self.throttled)
-            .chain(self.ranges.into_iter().map(|(job, _)| job))
+            .chain(self.range_reads.into_iter().map(|(job, _)| job))
             .chain(self.across.into_iter().flat_map(|across| across.into_jobs()))
             .filter_map(|job| job.call)
             .chain(self.pending.into_values().filter_map(Pending::into_call))
             .chain(self.watchers.into_iter().map(|watcher| watcher.call))
             .chain(self.flush.waiting.into_iter().map(|(call, _)| call))
             .chain(self.announcer.waiting.into_iter().map(|(call, ..)| call));
-        // No replica has heard of the open batch, so it ends with its writes and its receipts.
+        // The open batch has not been sent to any replica. Its writes and receipts vanish with this
+        // journal, so its requests have not run, whatever their evaluation said.
         let keeps_replies = self.config.omits(Mutant::AnswerUnsentBatch);
         let unsent =
             self.batch.replies.into_iter().map(move |(call, reply)| {
@@ -488,7 +590,7 @@ impl<C> Journal<C> {
         self.flush.is_running().then_some(self.flush.started_at)
     }
 
-    /// What holds up its requests, for the error of one that has timed out.
+    /// What the journal's requests are waiting for, to explain a timeout.
     #[must_use]
     pub fn waits_for(&self) -> Wait {
         let is_pending = |test: fn(&Pending<C>) -> bool| self.pending.values().any(test);
@@ -509,22 +611,22 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Whether background work is left: expired rows or garbage pages that its last sweep has not
+    /// Whether background work is left: expired rows or unowned pages that the last sweep has not
     /// removed, rows to count for a new [`Capacity`](crate::Capacity), or rows to delete from a
-    /// range that it does not own.
+    /// range that the journal does not own.
     #[must_use]
     pub fn has_backlog(&self) -> bool {
         let needs_sweep = self.sweep.is_behind && self.state.expiring + self.state.unowned > 0;
         needs_sweep || self.needs_census() || self.has_leftovers()
     }
 
-    /// The committed [`Transaction::adoption`].
+    /// The value of [`Transaction::adoption`] as of the last commit.
     #[must_use]
     pub fn adoption(&self) -> Option<u64> {
         self.applied.state.adoption
     }
 
-    /// Whether it has no requests, and nothing left to flush, trim or expire.
+    /// Whether the journal has no requests, and nothing left to flush, trim or expire.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.outstanding() == 0
@@ -540,7 +642,7 @@ impl<C> Journal<C> {
         self.queue.len()
             + self.deferred.len()
             + self.throttled.len()
-            + self.ranges.len()
+            + self.range_reads.len()
             + self.across.as_ref().map_or(0, |across| across.jobs())
             + self.pending.len()
             + self.watchers.len()
@@ -548,7 +650,7 @@ impl<C> Journal<C> {
             + self.announcer.waiting.len()
     }
 
-    /// The commits up to this time need not be retained.
+    /// The Unix time up to which commits are older than the retention period.
     fn oldest_ms(&self) -> u64 {
         self.conditions.unix_ms.saturating_sub(self.config.retention.as_millis() as u64)
     }
@@ -560,13 +662,13 @@ impl<C> Journal<C> {
     }
 
     fn start_ranges(&mut self) {
-        if self.ranges.is_empty() {
+        if self.range_reads.is_empty() {
             return;
         }
         let reading = self.pending.values().filter(|pending| matches!(pending, Pending::Page(_)));
         let read = self.queue.iter().chain(&self.deferred).filter(|job| job.scan.is_some());
         for _ in reading.count() + read.count()..MAX_PAGES {
-            let Some((job, range)) = self.ranges.pop_front() else { return };
+            let Some((job, range)) = self.range_reads.pop_front() else { return };
             if range.of_pages && job.peer.is_none() {
                 self.expect_page_watcher(self.conditions.now);
             }
@@ -584,7 +686,9 @@ impl<C> Journal<C> {
     }
 
     fn write(&mut self, records: Vec<(Bytes, Option<Bytes>)>, pending: Pending<C>) {
-        // A flush waits for the leader's own disk only once: the head covers the rows before it.
+        // A quorum need not include the leader's own replica. Entries and a flush's rows do not
+        // wait for it, because the journal still has them in memory. The head does wait, and that
+        // makes all earlier writes readable too.
         let must_be_readable = match pending {
             Pending::Entry => false,
             Pending::FlushStep => self.config.omits(Mutant::StepsAwaitOwnDisk),
@@ -602,7 +706,7 @@ impl<C> Journal<C> {
         );
     }
 
-    /// For mutants: a write that nothing waits for.
+    /// Starts a write whose completion is ignored. Only mutants use this, to break an ordering.
     fn write_blindly(&mut self, records: Vec<(Bytes, Option<Bytes>)>) {
         self.write(records, Pending::Entry);
         self.pending.pop_last();

@@ -1,4 +1,25 @@
 #![doc = include_str!("../README.md")]
+//!
+//! ## Terms
+//!
+//! | term | meaning |
+//! |---|---|
+//! | register | a key that the caller replicates with Paxos; a journal stores everything in them |
+//! | entry | a position of the log; entries cycle through a fixed set of registers, the *slots* |
+//! | batch, commit | transactions that are evaluated together, and their effects in the log |
+//! | version | the number of a transaction in the journal's order, which its writes get |
+//! | row | the value of a key, with its version and expiry |
+//! | flush, head | a checkpoint, which writes the changed rows; the record of how far it has come |
+//! | root, page, extent | a large value is a root in its row, plus the pages of an extent |
+//! | evaluator, miss | the caller's function that runs a transaction; its reason to wait |
+//! | receipt, anchor | the stored result of a request; a version below those of all its attempts |
+//! | feed, cursor | the committed changes in order; a position among them |
+//! | notice | a message that is broadcast once its commit is durable |
+//! | chore | a background task that is queued like a request, such as a *sweep* of expired rows |
+//! | stray | a row that a journal stores although another journal owns its key |
+//!
+//! The glossary in Kvorum's manual, `docs/internals/glossary.md`, has these and further terms, each
+//! beside the one that other systems use.
 #![forbid(unsafe_code)]
 
 mod capacity;

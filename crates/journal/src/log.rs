@@ -1,4 +1,4 @@
-//! Assembles commits from entries, and keeps the latest ones in memory.
+//! Reads the log: assembles commits from entries, and keeps the latest commits in memory.
 
 use std::collections::VecDeque;
 
@@ -8,13 +8,14 @@ use crate::format::{Commit, Entry, Kind, Mark, decode, entry_key};
 use crate::range::successor;
 use crate::{Config, Corrupt, Found, Io, Mutant, Range};
 
-/// The memory of a decoded change with its receipt, and that of a deleted key besides its bytes.
+/// The estimated memory of a decoded change with its receipt.
 const CHANGE_BYTES: u64 = 256;
+/// The estimated memory of a [`Deletion`], without the bytes of its key.
 const DELETION_BYTES: u64 = 48;
 /// Replaying a change takes as long as reading this many bytes of entries.
 const REPLAY_BYTES_PER_CHANGE: u64 = 128;
 
-/// A commit, with the positions of its entries.
+/// A commit, with the positions of its first and last entry, and its encoded size.
 #[derive(Debug)]
 pub(crate) struct Logged {
     pub(crate) first: u64,
@@ -28,7 +29,7 @@ impl Logged {
         Ok(Self { first, last, bytes: encoded.len() as u64, commit: decode(encoded)? })
     }
 
-    /// The work of replaying it, in bytes.
+    /// The work of replaying this commit, expressed as a number of bytes to read.
     pub(crate) fn replay_cost(&self) -> u64 {
         self.bytes + REPLAY_BYTES_PER_CHANGE * self.commit.changes.len() as u64
     }
@@ -51,9 +52,9 @@ impl Logged {
 pub(crate) struct Reader {
     /// The position to read next.
     pub(crate) next: u64,
-    /// The register and the value of the entry before it.
+    /// The register and the value of the last entry that was read. Recovery proposes it again.
     pub(crate) previous: Option<(Bytes, Bytes)>,
-    /// Later entries may be uncommitted, or not readable yet.
+    /// The last position to read. Later entries may be uncommitted, or not readable yet.
     pub(crate) last: u64,
     parts: Vec<Bytes>,
 }
@@ -75,7 +76,8 @@ impl Reader {
         }
     }
 
-    /// The commits that a scan completes; `None` if the next entry is absent.
+    /// Consumes the result of a scan, and returns the commits whose last entry it has. Returns
+    /// `None` if the entry at `next` is absent.
     pub(crate) fn read(
         &mut self,
         found: Found,
@@ -88,8 +90,9 @@ impl Reader {
             if entry.position != self.next || self.next > self.last {
                 break;
             }
-            // A new commit discards the parts of an unfinished one. The leader that began those was
-            // deposed, and has acknowledged none of their writes.
+            // An entry that starts a commit discards the parts of an unfinished one. The leader
+            // that wrote those parts was deposed before the last, so it has acknowledged none of
+            // their writes.
             if entry.part == 0 && !config.omits(Mutant::KeepOrphanParts) {
                 self.parts.clear();
             }
@@ -108,16 +111,19 @@ impl Reader {
     }
 }
 
-/// The commits after a position: those that are *pinned*, and the earlier ones that memory allows.
+/// The latest commits, in memory: all those after the position `after`.
+///
+/// A commit is *pinned* at first. Once it is *released*, at the latest when it is flushed, it is
+/// only cached, and is dropped when memory is short.
 #[derive(Debug, Default)]
 pub(crate) struct Tail {
     pub(crate) after: u64,
     commits: VecDeque<Logged>,
-    /// The number of commits that are not pinned, and their memory.
+    /// The number of released commits, which are at the front of `commits`.
     released: usize,
     pub(crate) released_bytes: u64,
     pub(crate) pinned_bytes: u64,
-    /// The deletes of the commits that were dropped before their flush, oldest first.
+    /// The deletes of the unflushed commits that were dropped from memory, oldest first.
     deletions: VecDeque<Deletion>,
     pub(crate) deletion_bytes: u64,
     flushed: Mark,
@@ -127,8 +133,8 @@ pub(crate) struct Tail {
 struct Deletion {
     key: Box<[u8]>,
     version: u64,
-    /// The highest version of its commit. Its own may be lower than earlier ones, if another
-    /// journal has chosen it.
+    /// The highest version of the delete's commit. The list is sorted by this and not by `version`,
+    /// which can be out of order if another journal has coordinated the transaction.
     commit_version: u64,
 }
 
@@ -138,7 +144,7 @@ impl Tail {
         self.commits.push_back(logged);
     }
 
-    /// The commits from a position on, if they are all here.
+    /// The commits from a position on; `None` if some of them are no longer in memory.
     pub(crate) fn since(&self, position: u64) -> Option<impl Iterator<Item = &Logged>> {
         if position <= self.after {
             return None;
@@ -147,7 +153,8 @@ impl Tail {
         Some(self.commits.range(start..))
     }
 
-    /// The keys that were deleted after a version, and when.
+    /// The keys that were deleted at a version above `version`, each with the version of its
+    /// delete.
     pub(crate) fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
         let commits = self.commits.iter().rev().map(|logged| &logged.commit);
         let commits = commits.take_while(move |commit| commit.state.version > version);
@@ -170,7 +177,7 @@ impl Tail {
         self.deletions.shrink_to(2 * self.deletions.len());
     }
 
-    /// Lets the oldest pinned commits leave memory.
+    /// Releases the oldest pinned commits, as long as `may_leave` accepts them.
     pub(crate) fn release_while(&mut self, may_leave: impl Fn(&Logged) -> bool) {
         while let Some(logged) = self.commits.get(self.released)
             && may_leave(logged)
@@ -190,7 +197,9 @@ impl Tail {
             self.released_bytes -= logged.memory();
             self.released -= 1;
             self.after = logged.last;
-            // Nothing else shows that a key, which is absent as before, has existed meanwhile.
+            // Remember the deletes of an unflushed commit. They are the only trace of a key that
+            // was created and deleted again, which a client that watches the absent key must
+            // notice.
             if logged.last > self.flushed.position && !config.omits(Mutant::ForgetDeletions) {
                 let commit_version = logged.commit.state.version;
                 for (key, version) in logged.commit.deleted_since(0) {

@@ -1,6 +1,8 @@
-//! Rules that a test can switch off, to prove that it notices.
+//! *Mutants*: deliberate bugs that a test can switch on, to prove that its checks would notice
+//! them.
 
-/// A rule that is switched off. Some are for the caller to break.
+/// A deliberate violation of one safety rule. Each variant describes the wrong behaviour. The
+/// journal implements most of them, and its caller the others.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -11,9 +13,9 @@ pub enum Mutant {
     OverwriteEntry,
     /// The next entry does not wait for the one in flight.
     SkipPosition,
-    /// A batch without an entry does not confirm its term.
+    /// A batch without writes replies without having a quorum confirm the term.
     NoTermCheck,
-    /// A new leader ignores the rows in the entries.
+    /// A new leader does not apply the changes in the unflushed entries.
     NoReplay,
     /// A new leader does not commit the last entry that it finds.
     ReplayUncommitted,
@@ -25,69 +27,76 @@ pub enum Mutant {
     FlushUncommitted,
     /// A new leader flushes before it has read all entries.
     FlushDuringReplay,
-    /// A flush omits the delete of a row that was written since the last one.
+    /// A flush omits the delete of a row that was written since the last flush, as if the row had
+    /// never been stored.
     SkipEqualRow,
     /// The head is written before the rows.
     HeadBeforeRows,
     /// Entries are deleted before their head is committed.
     TrimBeforeHead,
-    /// The end of a flush also drops later changes to its rows.
+    /// The end of a flush also drops from memory the later changes to the rows that it has written.
     EvictNewer,
-    /// Rows leave memory before they can be read back.
+    /// Flushed rows leave memory before the leader's own replica has them.
     EvictBeforeLocal,
-    /// A scan misses the rows that are flushed meanwhile.
+    /// A scan misses the rows that are flushed, and leave memory, while it is in flight.
     EvictDuringScan,
     /// An entry's register is used again before a head records its delete.
     ReuseSlotEarly,
-    /// A range reads only the registers.
+    /// A range read returns the stored rows without the unflushed changes.
     BypassJournal,
-    /// The writes before a miss take effect.
+    /// The writes of an evaluation that returns a miss take effect, although it runs again.
     KeepAbortedWrites,
-    /// A row enters the expiry index behind the sweep.
+    /// A row's item in the expiry index is put before the sweep's position, where no sweep finds
+    /// it.
     DueBehindSweep,
     /// A new leader ignores the receipts in the entries.
     ForgetReceipts,
-    /// An attempt runs although its receipt may be forgotten.
+    /// An attempt runs although the receipt of an earlier attempt may have been forgotten.
     IgnoreAnchor,
     /// A retry that changes nothing leaves no receipt.
     UnloggedRetry,
-    /// A watch sees the batch in flight.
+    /// A watcher gets the uncommitted changes of the batch in flight.
     FeedUncommitted,
     /// An expired cursor continues with the oldest change in memory.
     FeedSkipsGap,
-    /// A transaction's cursor is behind the rest of its batch.
+    /// A transaction's cursor points to the end of its batch, so a watch from there misses the
+    /// batch's later changes.
     WaitFromNow,
     /// A flush does not wait for the announcements of its commits.
     FlushUnannounced,
     /// A new leader does not announce the unflushed commits again.
     ForgetNotices,
-    /// An evaluator is not told that another transaction has run since its last evaluation.
+    /// The read epoch never changes, so an evaluator reuses reads that other transactions have made
+    /// stale.
     KeepTurn,
     /// A snapshot misses the commits since the last flush began.
     SnapshotLacksCommits,
     /// The pages of a replaced or deleted row are not freed.
     LeakPages,
-    /// Pages are freed although another row has taken them over.
+    /// The pages of a deleted row are freed although another row now owns them, as after a rename.
     FreeOwnedPages,
     /// The caller continues its writes under a later term.
     ForwardWrite,
     /// The caller reads its own replica before that has caught up.
     ReadBeforeCatchUp,
-    /// The replicas refuse all entries once their disks are almost full.
+    /// The replicas refuse all entries once their disks are almost full, even those of deletes.
     NoReserve,
-    /// The caller opens a journal only for a request.
+    /// The caller opens a journal only for a request, so the rows of an idle one never expire.
     NoElectionUnasked,
-    /// Each step of a flush is small and waits for the leader's disk, and reads wait for room.
+    /// Each write of a flush is small and waits for the leader's own disk, and even reads wait
+    /// while memory is full.
     StepsAwaitOwnDisk,
-    /// All copies agree.
+    /// All stamps agree, so copies from different histories are merged.
     MergeHistories,
-    /// A copy fits a chain that lacks its written link.
+    /// A copy agrees with a chain that lacks the link of the last leader that wrote to the copy.
     AnyLink,
-    /// A copy fits a chain whose later links start below its position.
+    /// A copy agrees with a chain in which a later leader started below the copy's committed
+    /// position.
     AnyStart,
-    /// A copy fits a chain with unknown links below its floor.
+    /// A copy agrees with a chain that has links which it lacks, with ballots below its floor.
     AnyFloor,
-    /// Writes report only the flushed position, and not the one that their leader started from.
+    /// A new leader's writes report only the flushed position to the replicas' stamps, and not the
+    /// last position that it has recovered.
     StartNotReported,
     /// The next batch does not read the writes of the one in flight.
     IgnoreSentRows,
@@ -95,11 +104,11 @@ pub enum Mutant {
     LoadSentRows,
     /// The replies of the next batch leave with those of the one in flight.
     ReplyWithEarlierEntry,
-    /// The next batch counts as done when the term ends.
+    /// When the term ends, the open batch gets its replies although it was never sent.
     AnswerUnsentBatch,
     /// An unflushed entry is read before the leader's own replica has it.
     ReadEntriesEarly,
-    /// A commit leaves memory before its notices are handed over.
+    /// A commit leaves memory before its notices are handed to the caller.
     DropUnannounced,
     /// The deletes of a commit are forgotten when it leaves memory.
     ForgetDeletions,
@@ -119,13 +128,13 @@ pub enum Mutant {
     CensusQueuesNothing,
     /// An expiry does not lower the journal's size.
     UncountedExpiry,
-    /// A key is evicted although its item is from before it lost its expiry.
+    /// A stale item of the queue evicts its key, even if the key is no longer evictable.
     EvictByOldItem,
-    /// A leader with outdated settings brings back their policy.
+    /// A leader with outdated settings replaces the stored eviction policy with its older one.
     RevertPolicy,
     /// A read ignores the lock of a transaction that may have committed.
     ReadPastLock,
-    /// So does a scan, or a count.
+    /// A scan or a count ignores the lock of a transaction that may have committed.
     ScanPastLock,
     /// A write ignores locks.
     WritePastLock,
@@ -133,60 +142,67 @@ pub enum Mutant {
     ExpireLocked,
     /// A participant drops an old intent without asking.
     DropOverdueIntent,
-    /// A coordinator calls a transaction over that still waits for other journals.
+    /// A coordinator reports a transaction as over while it still waits for other journals.
     OverWhileOpen,
     /// A decision is sent before it is committed.
     ResolveBeforeCommit,
-    /// A resolution applies to an intent with another vote.
+    /// A resolution is applied to any intent of its coordinator, even one with another vote.
     ResolveAnyIntent,
-    /// A decision is sent only once.
+    /// A resolution is not sent again if its participant does not confirm it.
     ForgetUnconfirmed,
     /// A new leader ignores the stored intents.
     ForgetIntents,
     /// A new leader ignores the stored decisions.
     ForgetDecisions,
-    /// A transaction's version ignores those of the other journals.
+    /// A transaction's version may be below those that its participants have already issued.
     CommitBelowVotes,
-    /// A transaction with locks waits for an older one.
+    /// A transaction that holds locks waits for an older one, which can deadlock.
     AlwaysWait,
-    /// A transaction that only reads replies without asking whether its locks have stood.
+    /// A transaction that only reads replies without asking whether its shared locks were still
+    /// held.
     ReplyWithoutConfirming,
-    /// A value that changes its journal leaves its pages behind.
+    /// A large value that is renamed to a key of another journal arrives there without its pages.
     MoveOnlyRoot,
-    /// The notices of a transaction do not keep their order with those of the other journals.
+    /// Notices about a key do not wait for the earlier ones that another journal has yet to
+    /// deliver.
     NoticesOvertake,
-    /// A count or a cut takes no lock in the other journals.
+    /// A count of all keys, or a cut (the positions of all journals at one instant), takes no lock
+    /// in the other journals.
     CutWithoutLocks,
-    /// The source of a move goes on serving the range, until it gets a hint.
+    /// The source of a move goes on serving the range after the handover, until it gets a newer
+    /// map.
     KeepGivenRange,
-    /// An attempt runs in a journal that has given its key away.
+    /// A request runs in a journal that no longer owns its home key.
     RunAwayFromHome,
     /// An attempt runs although an earlier owner of its key may have its receipt.
     AnchorSurvivesMove,
-    /// A journal keeps the rows of a range that it has given away, and copies onto them.
+    /// A journal keeps the rows of a range that it has given away. If the range returns, the copy
+    /// is stored on top of those old rows.
     KeepLeftovers,
-    /// A move commits without the changes since its last look at the feed.
+    /// A handover commits without the source's changes between the last read of its feed and the
+    /// lock.
     SkipLastChanges,
-    /// Pages move under their old ids.
+    /// Moved pages keep their ids, under which the target may still be freeing older pages.
     KeepPageIds,
     /// A value that is renamed into a moving range comes without its pages.
     SkipRenamedPages,
-    /// The copy of a row expires before its move has committed.
+    /// The target of a move expires its copy of a row before the handover.
     ExpireStaged,
-    /// The number of keys does not move with its range.
+    /// A handover does not transfer the range's key count and size from the source to the target.
     ForgetTotals,
-    /// A move commits while its target is locked for a count or a cut.
+    /// A handover commits while a count of all keys, or a cut, has locked its target.
     MovePastCount,
     /// A new leader ignores the stored map.
     ForgetOwnership,
-    /// Watchers see the copying and the removal of a range.
+    /// Watchers get events for the rows that a move copies or cleans up.
     StrayEvents,
     /// A feed goes on although some of its keys have moved.
     FeedSurvivesMove,
 }
 
 impl Mutant {
-    /// The mutants of the lookahead, of lazy flushes and of splices.
+    /// The mutants of three optimisations: evaluating a batch while the previous one is in flight,
+    /// lazy flushes, and splices.
     pub const OF_SHORTCUTS: &[Self] = &[
         Self::IgnoreSentRows,
         Self::LoadSentRows,
@@ -201,7 +217,7 @@ impl Mutant {
         Self::FeedShowsSplices,
     ];
 
-    /// Those that need a size limit.
+    /// The mutants that show only with a size limit.
     pub const OF_CAPACITY: &[Self] = &[
         Self::CountAheadOfCensus,
         Self::ForgetCensusKey,
@@ -211,7 +227,7 @@ impl Mutant {
         Self::RevertPolicy,
     ];
 
-    /// Those that need transactions across journals.
+    /// The mutants that show only with transactions across journals.
     pub const OF_RANGES: &[Self] = &[
         Self::ReadPastLock,
         Self::ScanPastLock,
@@ -232,7 +248,7 @@ impl Mutant {
         Self::CutWithoutLocks,
     ];
 
-    /// Those that need moves of ranges.
+    /// The mutants that show only with moves of ranges.
     pub const OF_MOVES: &[Self] = &[
         Self::KeepGivenRange,
         Self::RunAwayFromHome,
@@ -258,7 +274,7 @@ impl Mutant {
         Self::StartNotReported,
     ];
 
-    /// The mutants that show without a rollback or a slow disk.
+    /// The basic mutants, which show without a rollback, a slow disk or any optional feature.
     pub const ALL: &[Self] = &[
         Self::ReplyEarly,
         Self::OverwriteEntry,

@@ -1,4 +1,5 @@
-//! Ranges of keys, and their pages.
+//! Ranges of keys, and the [`Page`]s of rows in which a scan returns them. These are unrelated to
+//! the pages of a large value, which `extent.rs` defines.
 
 pub(crate) mod map;
 pub(crate) mod report;
@@ -28,13 +29,13 @@ pub struct Range {
     /// The most rows in a page.
     #[prost(uint32, optional, tag = "4")]
     pub limit: Option<u32>,
-    /// Whether it covers the pages of [extents](crate::Extent) instead of the rows.
+    /// Whether the range scans the pages of [extents](crate::Extent) instead of the rows.
     #[prost(bool, tag = "5")]
     pub of_pages: bool,
 }
 
 impl Range {
-    /// One key.
+    /// The range that has only this key.
     #[must_use]
     pub fn of_key(key: Bytes) -> Self {
         Self { end: Some(successor(&key)), start: key, ..Self::default() }
@@ -68,7 +69,7 @@ impl Range {
         (Bound::Included(&self.start), end.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
-    /// Goes through ascending items from the end at which the range begins.
+    /// Iterates over `ascending` in the range's direction: backwards if it is reversed.
     pub(crate) fn in_direction<I: DoubleEndedIterator>(
         &self,
         mut ascending: I,
@@ -77,7 +78,7 @@ impl Range {
         core::iter::from_fn(move || if reverse { ascending.next_back() } else { ascending.next() })
     }
 
-    /// Makes a key within the range its last one.
+    /// Shortens the range so that `key`, which must be in it, is the last key in its direction.
     pub(crate) fn stop_after(&mut self, key: &Bytes) {
         if self.reverse {
             self.start = key.clone();
@@ -105,17 +106,18 @@ pub(crate) fn successor(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
-/// The start of a range at one instant.
+/// The first rows of a range, as they were at one instant.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Page {
-    /// In the direction of the range. There may be none although it continues.
+    /// The rows, in the direction of the range. This can be empty although the range has more.
     #[prost(message, repeated, tag = "1")]
     pub rows: Vec<PageRow>,
-    /// The last key that the page covers, unless it finishes the range.
+    /// The last key that the page covers; `None` if the page reaches the end of the range.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub resume_after: Option<Bytes>,
-    /// The instant: a watch from here has exactly the later changes.
+    /// The feed position at which the page was read. A watch from here has exactly the later
+    /// changes.
     #[prost(message, required, tag = "3")]
     pub cursor: Cursor,
 }

@@ -1,19 +1,21 @@
-//! An index of the latest receipts, against which every attempt is checked.
+//! An index in memory of the latest [`Receipt`]s, the records of requests that have run. Every
+//! attempt is looked up here before it runs, so that a retry is not applied twice.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::format::Receipt;
 
-/// The memory of one receipt in both collections.
+/// The estimated memory of one receipt in the index.
 const RECEIPT_BYTES: u64 = 96;
 
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
     positions: BTreeMap<u128, u64>,
-    /// Ids and versions, oldest first.
+    /// The id and version of each receipt, oldest first.
     order: VecDeque<(u128, u64)>,
-    /// The index has all receipts after this position, and all above this version.
+    /// The index has every receipt from the entries after this position.
     pub(crate) forgotten_position: u64,
+    /// The index has every receipt with a version above this.
     pub(crate) forgotten_version: u64,
 }
 
@@ -31,7 +33,8 @@ impl Receipts {
         self.order.len() as u64 * RECEIPT_BYTES
     }
 
-    /// Forgets what exceeds the limit and versions up to `trimmed`, but none above `committed`.
+    /// Forgets the oldest receipts: those with versions up to `trimmed`, and more while the index
+    /// exceeds `limit_bytes`. Uncommitted ones, above `committed`, are always kept.
     pub(crate) fn shrink(&mut self, limit_bytes: u64, trimmed: u64, committed: u64) {
         while let Some(&(id, version)) = self.order.front()
             && version <= committed

@@ -9,26 +9,28 @@ use crate::{Changes, Range};
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Request<C> {
-    /// What the evaluator gets, and where it can leave its result.
+    /// The caller's own data. The evaluator gets it, and can leave its result there.
     pub call: C,
-    /// The keys to load beforehand. Each other one costs another evaluation.
+    /// The keys to load before the first evaluation. Any other key that is not in memory costs
+    /// another evaluation.
     pub keys: Vec<Bytes>,
-    /// The range for [`Transaction::page`](crate::Transaction::page). Other requests overtake
-    /// this one while that is read.
+    /// The range for [`Transaction::page`](crate::Transaction::page). Other requests overtake this
+    /// one while the page is read.
     pub range: Option<Range>,
     /// Makes the transaction run at most once.
     pub attempt: Option<Attempt>,
     /// Replaces [`Config::transaction_bytes`](crate::Config::transaction_bytes).
     pub limit_bytes: Option<usize>,
-    /// Whether it can add data, for [`PeerRequest::adds_data`](crate::PeerRequest::adds_data).
+    /// Whether the transaction can add data. Its lock requests report this as
+    /// [`PeerRequest::adds_data`](crate::PeerRequest::adds_data).
     pub adds_data: bool,
-    /// If journals [share their keys](crate::Journal::share_keys): the key whose owner has to run
-    /// it. All attempts must name the same one.
+    /// If journals [share their keys](crate::Journal::share_keys): the *home key*, whose owner has
+    /// to run the request, and so keeps its receipt. All attempts must name the same key.
     pub home: Option<Bytes>,
 }
 
 impl<C> Request<C> {
-    /// A request that declares nothing.
+    /// A request without declared keys, a range or an id.
     pub fn new(call: C) -> Self {
         Self {
             call,
@@ -42,14 +44,20 @@ impl<C> Request<C> {
     }
 }
 
-/// One of the attempts to run a transaction. Only the reply to the latest one counts.
+/// One of the attempts to run a transaction: the first, or a retry. The caller must use only the
+/// reply to the latest attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Attempt {
-    /// The same for all attempts.
+    /// The id of the transaction, which is the same for all its attempts.
     pub id: u128,
-    /// Any version, the same for all attempts. They run only above it, and only if all receipts
-    /// above it are known. Without one, a retry can find its receipt, but never runs.
+    /// The *anchor*: a version that the sender chooses before the first attempt, and sends with
+    /// all.
+    ///
+    /// The transaction gets a higher version, so the journal has to look for its receipt only above
+    /// the anchor, and runs an attempt only if it can check all those receipts. Any value is safe,
+    /// but an old one is more often refused. Without an anchor, a retry can find its receipt, but
+    /// never runs.
     pub anchor: Option<u64>,
     /// Whether an earlier attempt may have run, or may still arrive.
     pub is_retry: bool,
@@ -67,17 +75,18 @@ impl Attempt {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Reply {
-    /// The last evaluation holds, or the flush is complete.
+    /// The last evaluation has taken effect, or the awaited flush or announcements are complete.
     Done,
     /// An earlier attempt has run.
     #[non_exhaustive]
     Repeated {
-        /// Its version.
+        /// The version at which that attempt ran.
         version: u64,
-        /// Its [output](crate::Transaction::set_output).
+        /// That attempt's [output](crate::Transaction::set_output).
         output: Bytes,
     },
-    /// This first attempt has not run. If no retry was sent, it can take this anchor.
+    /// This first attempt has not run, because its anchor is too old. If the caller has sent no
+    /// retry, it can try again with this version as the anchor.
     StaleAnchor(u64),
     /// This attempt has not run, and it is not known whether another one has.
     Unknown,
@@ -86,8 +95,8 @@ pub enum Reply {
     TooLarge,
     /// The result of a watch.
     Changes(Changes),
-    /// The changes after a watch's cursor are not retained, it is not from this journal, or some
-    /// of its keys have moved.
+    /// The watch cannot continue: the changes after its cursor are no longer retained, the cursor
+    /// is not from this journal, or some of the watched keys have moved.
     CursorExpired,
     /// The journal was closed before the request had any effect.
     NotRun,
@@ -98,12 +107,14 @@ pub enum Reply {
     Full,
     /// The response to another journal, for its [`complete_send`](crate::Journal::complete_send).
     Response(Bytes),
-    /// The request has not run, because this journal is more likely to own its key or its range.
+    /// The request has not run, because this journal does not own its home key or its range. Send
+    /// it to the journal with this number, which is the owner as far as this one knows.
     Moved(u32),
 }
 
 impl Reply {
-    /// The response to a [`PeerRequest`](crate::PeerRequest); `None` if that has failed.
+    /// Converts the reply to a [`PeerRequest`](crate::PeerRequest) into the response for its
+    /// sender. Returns `None` if the request has failed.
     #[must_use]
     pub fn into_response(self) -> Option<Bytes> {
         match self {

@@ -1,4 +1,5 @@
-//! Reads the values of a copy that no leader serves, without writing to it.
+//! Reads the values in one replica's copy of a journal, without a leader and without writing. This
+//! recovers data from a copy that was set aside after a rollback.
 
 use std::collections::VecDeque;
 
@@ -13,8 +14,8 @@ use crate::scan::Scan;
 use crate::table::Table;
 use crate::{Config, Corrupt, Extent, Found, Page, PageRow, Range, Row};
 
-/// Replays a journal's registers, and yields its rows in key order, including expired ones.
-/// It leaves out the copies of ranges that have moved away, or have not arrived yet.
+/// Replays a journal's registers, and yields its rows in key order, including expired ones. It
+/// leaves out the rows of ranges that have moved away, or whose move here had not finished.
 #[derive(Debug)]
 pub struct Salvage {
     config: Config,
@@ -22,13 +23,13 @@ pub struct Salvage {
     position: u64,
     /// The changes of the entries that were not flushed.
     changes: Table,
-    /// The ranges that it has rows of, but does not own.
+    /// The ranges in which the journal stores rows, but does not own the keys.
     stray: Vec<Range>,
     /// The rows that are read, but not yielded yet.
     rows: VecDeque<PageRow>,
     /// The first key that is not read yet; `None` after the last.
     next_key: Option<Bytes>,
-    /// How many pages of the first row are yielded.
+    /// How many pages of the first of `rows` have been yielded.
     pages: u32,
     ready: Option<Salvaged>,
 }
@@ -37,7 +38,8 @@ pub struct Salvage {
 enum Stage {
     Head,
     Replay(Reader),
-    /// The records of moves: what is left to read, and what is read.
+    /// Reading the records of moves, to learn which ranges are stray. Holds the range of records
+    /// that is left to read, and those that were read.
     Records(Range, Vec<Row>),
     Rows,
 }
@@ -49,9 +51,10 @@ pub enum Salvaged {
     /// Read these registers as for an [`Io::Scan`](crate::Io::Scan), and call
     /// [`Salvage::complete`].
     Read(Range),
-    /// Pages of the next row, after those in this extent.
+    /// Further pages of the next row. The extent has its id, and the number of pages yielded
+    /// before.
     Pages(Extent, Vec<Bytes>),
-    /// Whole values. Only the first can have pages.
+    /// The next rows. Only the first can have pages, and those have all been yielded.
     Rows(Vec<PageRow>),
     /// The value of this key lacks a page, and is left out.
     Incomplete(Bytes),
@@ -74,8 +77,8 @@ impl Salvage {
         }
     }
 
-    /// The last entry that was replayed. If that stays below the copy's
-    /// [progress](crate::history::Stamp::progress), some rows are stale.
+    /// The position of the last entry that was replayed. If it stays below the copy's
+    /// [progress](crate::history::Stamp::progress), entries are missing, and some rows are stale.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.position
@@ -117,7 +120,8 @@ impl Salvage {
                     self.position = reader.next - 1;
                     for change in commits.iter().flat_map(|logged| &logged.commit.changes) {
                         if self.changes.apply_copy(change).is_err() {
-                            // Without this page, its value is reported as incomplete.
+                            // This splice lacks its base image. Treat the page as absent, so that
+                            // its value is reported as incomplete.
                             self.changes.insert(change.key.clone(), None);
                         }
                     }

@@ -1,4 +1,4 @@
-//! Reads a range of the registers through the tables that they do not have yet.
+//! Reads a range of rows: scans the registers, and overlays the unflushed changes from memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use crate::format::{Kind, decode};
 use crate::table::{Table, weight};
 use crate::{Corrupt, Found, Page, PageRow, Portion, Range, RangeMap, Row};
 
-/// How far a scan looks for the deletes that it has to read past.
+/// A scan reads one more register for each unflushed delete in its range, since those hide stored
+/// rows. It looks for such deletes among this many rows of each table.
 const MAX_SKIPPED: usize = 1024;
 
 /// A scan of the registers, which does not hold up commits or flushes.
@@ -19,9 +20,10 @@ pub(crate) struct Scan {
     registers: Range,
     stored: BTreeMap<Bytes, Option<Box<Row>>>,
     resume_after: Option<Bytes>,
-    /// The part of the range that it reads, if journals share the keys.
+    /// If journals share the keys: the part of `range` that is read, up to the next range boundary.
     pub(crate) portion: Option<Portion>,
-    /// The tables that were flushed since it began, oldest first. It may have missed their rows.
+    /// The tables that were flushed and dropped from memory since the scan began, oldest first. The
+    /// scan may have read the registers before their rows arrived.
     pub(crate) evicted: Vec<Arc<Table>>,
 }
 
@@ -37,7 +39,8 @@ impl Scan {
         }
     }
 
-    /// A scan of rows or pages. With a map, it reads only the first portion of the rows.
+    /// A scan for a request's range, of rows or of pages. With a range map, a scan of rows stops at
+    /// the next boundary.
     pub(crate) fn of_request(range: Range, map: Option<&RangeMap>) -> Self {
         let Some(map) = map.filter(|_| !range.of_pages) else {
             return Self::new(range.kind(), range);
@@ -46,7 +49,8 @@ impl Scan {
         Self { range, portion: Some(portion.clone()), ..Self::new(Kind::Row, portion.range) }
     }
 
-    /// The registers to read, given the tables that hide some of them.
+    /// The range of registers to read. Its limit is raised by the number of deletes in `tables`,
+    /// which will remove stored rows from the result.
     pub(crate) fn registers(&self, tables: [&Table; 2]) -> Range {
         let first =
             tables.iter().flat_map(|table| table.in_order(&self.registers).take(MAX_SKIPPED));
@@ -63,36 +67,41 @@ impl Scan {
         Ok(())
     }
 
-    /// Merges the tables, oldest first, as far as the scan and a page of each reach.
+    /// Builds the page: overlays `tables`, oldest first, on the rows that were read. The page ends
+    /// where the scan has stopped, or earlier if a table or the result exceeds the page's limits.
     pub(crate) fn page(&self, tables: &[&Table], limit_bytes: usize) -> Page {
-        let mut cut =
-            Cut { range: self.registers.clone(), last: self.resume_after.clone(), limit_bytes };
-        if let Some(last) = &cut.last {
-            cut.range.stop_after(last);
+        let mut bounds = PageBounds {
+            range: self.registers.clone(),
+            last: self.resume_after.clone(),
+            limit_bytes,
+        };
+        if let Some(last) = &bounds.last {
+            bounds.range.stop_after(last);
         }
         let mut merged = self.stored.clone();
         for table in self.evicted.iter().map(Arc::as_ref).chain(tables.iter().copied()) {
-            merged.extend(cut.take(table.in_order(&cut.range)));
+            merged.extend(bounds.take(table.in_order(&bounds.range)));
         }
-        let within = merged.range::<[u8], _>(cut.range.bounds());
-        let rows = cut.take(cut.range.in_direction(within)).into_iter();
+        let within = merged.range::<[u8], _>(bounds.range.bounds());
+        let rows = bounds.take(bounds.range.in_direction(within)).into_iter();
         let rows = rows
             .filter_map(|(key, row)| Some(PageRow { key: key.slice(1..), row: *row? }))
             .collect();
         let boundary = || self.portion.as_ref()?.resume_after.clone();
-        let resume_after = cut.last.map(|key| key.slice(1..)).or_else(boundary);
+        let resume_after = bounds.last.map(|key| key.slice(1..)).or_else(boundary);
         Page { rows, resume_after, ..Page::default() }
     }
 }
 
-/// A range that shrinks to what fits in a page.
-struct Cut {
+/// The keys that a page covers. The range shrinks whenever a source of rows exceeds the page's
+/// limits, so that all sources are complete within it.
+struct PageBounds {
     range: Range,
     last: Option<Bytes>,
     limit_bytes: usize,
 }
 
-impl Cut {
+impl PageBounds {
     fn take<'a>(
         &mut self,
         rows: impl Iterator<Item = (&'a Bytes, &'a Option<Box<Row>>)>,

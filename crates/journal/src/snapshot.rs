@@ -1,4 +1,5 @@
-//! Lets another thread read for a transaction, without asking its evaluator for each row.
+//! Lets a long transaction read rows on another thread, without a round trip to the journal's
+//! thread for each.
 
 use std::sync::Arc;
 
@@ -13,24 +14,26 @@ use crate::transaction::foreign::{Access, Foreign, Location, Site};
 use crate::transaction::{Need, cached};
 use crate::{Cache, Extent, Miss, Row, Transaction};
 
-/// The rows as a transaction sees them, without its writes. It holds the unflushed ones, and reads
-/// the others from the [detached](Cache::detach) cache.
+/// The rows as a transaction sees them, without its own writes. The snapshot holds the unflushed
+/// rows, and reads all others from the [detached](Cache::detach) cache.
 ///
-/// What it returns counts only while the transaction's [turn](Transaction::turn) lasts. No other
-/// transaction runs meanwhile, so a flush changes only registers that the snapshot holds itself.
+/// Its results are valid only while the [read epoch](Transaction::turn) is unchanged. No other
+/// transaction runs during that time. A flush may, but it changes only registers whose rows the
+/// snapshot holds itself.
 #[derive(Debug)]
 pub struct Snapshot {
-    turn: u64,
+    read_epoch: u64,
     expired_ms: Option<u64>,
     of_batch: Rows,
-    /// Newest first.
+    /// The tables of committed but unflushed rows, newest first.
     unflushed: [Arc<Table>; 2],
     stored: Option<Arc<dyn Cache>>,
     paged_bytes: fn(&Row) -> u64,
     across: Option<Box<OwnedAccess>>,
 }
 
-/// An [`Access`] for another thread. No lock is taken during the turn.
+/// A copy of an [`Access`] for another thread. It stays accurate, because no job takes a lock while
+/// the read epoch is unchanged.
 #[derive(Debug)]
 struct OwnedAccess {
     site: Site,
@@ -38,10 +41,11 @@ struct OwnedAccess {
     foreign: Arc<Foreign>,
 }
 
-/// What a commit has to know about the rows that a transaction overwrites or deletes.
+/// The metadata of the rows that a transaction overwrites or deletes: their sizes, pages and expiry
+/// times. A commit needs these to update its counters, but does not need the old values.
 #[derive(Clone, Debug)]
 pub struct Replaced {
-    turn: u64,
+    read_epoch: u64,
     /// Sorted by key. `None` is an absent row.
     rows: Arc<Vec<(Bytes, Option<OldRow>)>>,
 }
@@ -64,14 +68,17 @@ impl OldRow {
 }
 
 impl Snapshot {
-    /// The row of a key. It may wait for a disk.
+    /// The row of a key. This may wait for a disk.
     ///
     /// # Errors
-    /// Only [`Transaction::get`] can tell.
+    ///
+    /// The snapshot cannot answer, for example because the row has expired or is locked. Call
+    /// [`Transaction::get`] on the journal's thread instead.
     pub fn get(&self, key: &[u8]) -> Result<Option<Row>, Miss> {
         let row = self.read(Row::register(key))?;
-        // A key that was seen as expired must stay away, so the journal has to log its expiry. And
-        // while the clock is in doubt, the evaluator has to learn that it depends on that.
+        // Leave two cases to the journal's thread. An expired row has to be deleted in the log, so
+        // that it cannot reappear. And while the clock is not trusted, the evaluator has to learn
+        // that the transaction has read a row with an expiry.
         if let Some(row) = &row
             && row.expires_at_ms.is_some()
             && (self.expired_ms.is_none() || row.is_expired(self.expired_ms))
@@ -81,15 +88,17 @@ impl Snapshot {
         Ok(row)
     }
 
-    /// A page of an extent. It may wait for a disk.
+    /// A page of an extent. This may wait for a disk.
     ///
     /// # Errors
-    /// Only [`Transaction::get_page`] can tell.
+    ///
+    /// The snapshot cannot answer. Call [`Transaction::get_page`] on the journal's thread instead.
     pub fn get_page(&self, id: u128, number: u32) -> Result<Option<Bytes>, Miss> {
         Ok(self.read(page_key(id, number))?.map(|row| row.value))
     }
 
-    /// Reads the keys that the transaction will write, for [`Transaction::set_replaced`].
+    /// Looks up the current rows of the keys that the transaction will write, for
+    /// [`Transaction::set_replaced`].
     #[must_use]
     pub fn replaced<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> Replaced {
         let mut rows = Vec::with_capacity(keys.size_hint().0);
@@ -99,7 +108,7 @@ impl Snapshot {
             }
         }
         rows.sort_unstable_by(|(left, _), (right, _)| left.cmp(right));
-        Replaced { turn: self.turn, rows: Arc::new(rows) }
+        Replaced { read_epoch: self.read_epoch, rows: Arc::new(rows) }
     }
 
     fn read(&self, register: Bytes) -> Result<Option<Row>, Miss> {
@@ -123,7 +132,8 @@ impl Snapshot {
 }
 
 impl Transaction<'_> {
-    /// The rows for work on another thread, during which the evaluator returns [`Miss::BUSY`].
+    /// Takes a snapshot for work on another thread. Until that work is done, the evaluator should
+    /// return [`Miss::BUSY`].
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         let [written, sent, loaded, ..] = self.earlier.layers;
@@ -131,7 +141,7 @@ impl Transaction<'_> {
         of_batch.extend(sent.clone());
         of_batch.extend(written.clone());
         Snapshot {
-            turn: self.turn,
+            read_epoch: self.read_epoch,
             expired_ms: self.earlier.expired_ms,
             of_batch,
             unflushed: self.unflushed.map(Arc::clone),
@@ -143,10 +153,11 @@ impl Transaction<'_> {
         }
     }
 
-    /// Spares the journal loading the rows that this evaluation writes, so that their size does not
-    /// count towards its limit. Those of an earlier turn are ignored.
+    /// Supplies the metadata of the rows that this evaluation overwrites. The journal then need not
+    /// load those rows, so their size does not count towards the transaction's limit. Metadata from
+    /// an earlier [read epoch](Self::turn) is ignored.
     pub fn set_replaced(&mut self, replaced: &Replaced) {
-        if replaced.turn == self.turn {
+        if replaced.read_epoch == self.read_epoch {
             self.replaced = Some(replaced.clone());
         }
     }

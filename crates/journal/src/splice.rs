@@ -1,16 +1,18 @@
-//! Logs a page as its difference from the previous image.
+//! A *splice* is a delta encoding: it logs a page as its difference from the page's previous
+//! *image*, or whole content.
 
 use bytes::Bytes;
 use prost::Message;
 
 use crate::{Corrupt, Row};
 
-/// A splice that keeps less than this is no smaller than the image.
+/// A splice that reuses fewer bytes than this takes no less space than the whole image.
 const MIN_KEPT_BYTES: usize = 24;
 /// Images are compared in blocks of this size, which take one vector instruction.
 const BLOCK_BYTES: usize = 16;
 
-/// What a page keeps of its previous image. The row of its change has the bytes in between.
+/// How many bytes at the start and at the end of a page are the same as in its previous image. The
+/// row of the splice's change has the new bytes in between.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Splice {
     #[prost(fixed64, tag = "1")]
@@ -22,8 +24,9 @@ pub(crate) struct Splice {
 }
 
 impl Splice {
-    /// Cuts `image` down to the part that differs, unless that would save nothing.
-    pub(crate) fn cut(previous: &Row, image: &mut Bytes) -> Option<Self> {
+    /// Shortens `image` to the part that differs from `previous`, and returns the splice that
+    /// restores it. Returns `None`, and leaves `image` whole, if that would save nothing.
+    pub(crate) fn diff(previous: &Row, image: &mut Bytes) -> Option<Self> {
         let prefix = equal_bytes(previous.value.as_chunks().0.iter(), image.as_chunks().0.iter());
         let suffix = equal_bytes(
             previous.value[prefix..].as_rchunks().1.iter().rev(),
@@ -40,7 +43,7 @@ impl Splice {
         })
     }
 
-    /// Puts the new image together.
+    /// Rebuilds the new image from the previous one and the changed bytes in the `middle`.
     pub(crate) fn apply(&self, previous: Option<&Row>, middle: &[u8]) -> Result<Bytes, Corrupt> {
         let fits = |row: &&Row| {
             row.version == self.previous_version && row.value.len() >= self.kept_bytes()
@@ -60,7 +63,7 @@ impl Splice {
     }
 }
 
-/// The size of the blocks before the first that differs.
+/// The number of bytes in the equal blocks before the first block that differs.
 fn equal_bytes<'a, I: Iterator<Item = &'a [u8; BLOCK_BYTES]>>(old: I, new: I) -> usize {
     BLOCK_BYTES * old.zip(new).take_while(|(old, new)| old == new).count()
 }

@@ -1,4 +1,4 @@
-//! Changed rows that the registers do not have yet.
+//! A *table* holds changed rows in memory until they are flushed, like an LSM tree's memtable.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -9,13 +9,16 @@ use indexmap::IndexMap;
 use crate::format::{Change, Kind, due_item};
 use crate::{Corrupt, Range, Row};
 
-/// What a row costs a page or a batch besides its key and value.
+/// The bytes that a row counts towards the size of a batch or a scan's page, in addition to its key
+/// and value.
 const ROW_BYTES: usize = 64;
 /// The memory of a row in a table, besides its [`weight`].
 const INDEXED_ROW_BYTES: usize = 176;
 
-/// By register. `None` is a delete, or an absent row. Rows are boxed here and in a change, so
-/// that a transaction which deletes a million keys takes a third of the memory.
+/// Rows by register. `None` is a delete, or a row that is known to be absent.
+///
+/// Rows are boxed here and in a [`Change`], so that `None` is small. A transaction that deletes a
+/// million keys then takes a third of the memory.
 pub(crate) type Rows = IndexMap<Bytes, Option<Box<Row>>, foldhash::fast::RandomState>;
 
 pub(crate) fn weight(key: &[u8], row: Option<&Row>) -> usize {
@@ -25,14 +28,17 @@ pub(crate) fn weight(key: &[u8], row: Option<&Row>) -> usize {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
     rows: Rows,
-    /// The registers of each kind in order. Most tables are never scanned, and need none.
+    /// For each [`Kind`], its registers in key order. Each set is built by the first scan that
+    /// needs it, since most tables are never scanned.
     sorted: [OnceLock<BTreeSet<Bytes>>; Kind::COUNT],
-    /// The items of the expiry index that no register can have, and that so need no tombstone.
+    /// The items of the expiry index that were added since the last flush began, and so are in no
+    /// register. Removing one needs no tombstone.
     pub(crate) unwritten: BTreeSet<Bytes>,
     weight: usize,
-    /// The size of the commits whose buffers the rows share.
+    /// The size of the encoded commits that stay in memory because rows here share their buffers.
     pub(crate) shared_bytes: u64,
-    /// The [work](crate::log::Logged::replay_cost) that a new leader would have to rebuild it.
+    /// The [cost](crate::log::Logged::replay_cost) for a new leader of replaying this table's
+    /// commits.
     pub(crate) replay_cost: u64,
 }
 
@@ -50,14 +56,15 @@ impl Table {
         (self.weight + INDEXED_ROW_BYTES * self.rows.len()) as u64 + self.shared_bytes
     }
 
-    /// Applies a change that is no splice, and shares its buffers.
+    /// Applies a change that is not a splice. The table shares the change's buffers.
     pub(crate) fn apply(&mut self, change: &Change) {
         assert!(change.splice.is_none(), "a splice is applied to a copy of its page");
         self.index_expiry(change);
         self.insert(change.key.clone(), change.row.clone());
     }
 
-    /// Applies any change, without keeping the buffer of its entry alive.
+    /// Applies any change, including a splice. The table copies the bytes, so that it does not keep
+    /// the buffer of the whole entry alive.
     pub(crate) fn apply_copy(&mut self, change: &Change) -> Result<(), Corrupt> {
         self.index_expiry(change);
         let old = self.rows.get_mut(&change.key);
@@ -116,7 +123,8 @@ impl Table {
         registers.map(|register| (register, &self.rows[register]))
     }
 
-    /// The sorted registers of the same kind, if a scan has needed them.
+    /// The sorted set for this register's kind, if a scan has built one. It must be kept up to
+    /// date.
     fn sorted_beside(&mut self, register: &[u8]) -> Option<&mut BTreeSet<Bytes>> {
         self.sorted.get_mut(usize::from(*register.first()?))?.get_mut()
     }

@@ -1,4 +1,4 @@
-//! What an evaluator sees.
+//! [`Transaction`]: the interface through which the caller's *evaluator* reads and writes rows.
 
 pub(crate) mod across;
 pub(crate) mod foreign;
@@ -18,23 +18,28 @@ use crate::table::{Rows, Table, weight};
 use crate::writes::Writes;
 use crate::{Activity, Cache, Cursor, Fill, Page, Range, Replaced, Row};
 
-/// The commands of a batch read the same pages again and again, and return little of them.
+/// Reading a page of a large value counts only this fraction of its size towards the batch. The
+/// commands of a batch read the same pages again and again, and return little of them.
 const PAGE_READ_DIVISOR: usize = 16;
 
-/// The evaluator cannot go on yet. It returns this, and is called again, without its writes so far.
+/// The evaluator needs something that is not available yet, such as a row that is not loaded. It
+/// returns the miss, its writes so far are discarded, and it is called again later.
 #[derive(Debug, thiserror::Error)]
 #[error("the transaction has to wait")]
 pub struct Miss(pub(crate) Need);
 
+/// What a job has to wait for.
 #[derive(Debug)]
 pub(crate) enum Need {
-    /// These registers have to be loaded or expired.
+    /// These registers have to be loaded, or their expired rows deleted.
     Rows(Vec<Bytes>),
+    /// The first page of this range has to be read.
     Page(Box<Range>),
+    /// The caller is still working on the transaction, on another thread.
     Caller,
-    /// It writes, and a flush has to make room for that.
+    /// The job writes, and a flush has to make room first.
     Room,
-    /// It adds data, and eviction has to make room for that.
+    /// The job adds data, and eviction has to make room first.
     Eviction,
     /// Other transactions have to release these keys.
     Unlocked(Box<Claim>),
@@ -45,12 +50,12 @@ pub(crate) enum Need {
 }
 
 impl Miss {
-    /// The work goes on elsewhere. Later transactions wait, and each
-    /// [`advance`](crate::Journal::advance) calls the evaluator again.
+    /// The caller is still working on the transaction, for example on another thread. Later
+    /// transactions wait, and each [`advance`](crate::Journal::advance) calls the evaluator again.
     pub const BUSY: Self = Self(Need::Caller);
 
-    /// Has the rows of both misses loaded, or locked, together. If they differ in kind, one is
-    /// dropped, and the next evaluation meets it again.
+    /// Combines two misses, so that their rows are loaded or locked together. If they differ in
+    /// kind, one is dropped, and the next evaluation runs into it again.
     #[must_use]
     pub fn and(mut self, later: Self) -> Self {
         match (&mut self.0, later.0) {
@@ -61,15 +66,17 @@ impl Miss {
                     wants.entry(journal).or_default().merge(wanted);
                 }
             }
-            // It is cheaper to wait without locks in other journals.
+            // Wait for the local lock first. Locks in other journals would block their keys during
+            // that wait, and might have to be released again.
             (Need::Foreign(_), locked @ Need::Unlocked(_)) => return Self(locked),
             _ => {}
         }
         self
     }
 
-    /// Whether the transaction waits for a lock or for another journal. Later ones run meanwhile,
-    /// so an evaluator that does the work of several clients should leave this part out.
+    /// Whether the transaction has to wait for a lock or for another journal, while later ones run.
+    /// An evaluator that does the work of several clients should skip the command that has caused
+    /// such a miss, so that the other clients do not wait with it.
     #[must_use]
     pub fn steps_aside(&self) -> bool {
         matches!(self.0, Need::Unlocked(_) | Need::Foreign(_) | Need::Notices(_))
@@ -83,51 +90,53 @@ pub struct Counts {
     /// All rows.
     #[prost(uint64, tag = "1")]
     pub keys: u64,
-    /// Those with an expiry.
+    /// The rows that have an expiry.
     #[prost(uint64, tag = "2")]
     pub expiring: u64,
-    /// The rows that have expired and are deleted.
+    /// The total number of rows that were deleted because they had expired.
     #[prost(uint64, tag = "3")]
     pub expired: u64,
-    /// `None` without a limit.
+    /// The journal's size; `None` without a size limit.
     #[prost(message, optional, tag = "4")]
     pub fill: Option<Fill>,
 }
 
-/// The rows in memory, newest first: what the open batch and the one in flight have written, what
-/// the open one has loaded, and the two unflushed tables.
+/// The rows in memory, in the order in which a read searches them: the writes of the open batch,
+/// the writes of the batch in flight, the rows loaded for the open batch, the committed changes
+/// since the last flush began, and those of the flush in progress.
 pub(crate) type Layers<'a> = [&'a Rows; 5];
 
-/// The state after all earlier transactions, and this one's writes.
+/// One evaluation's view of the journal: the state after all earlier transactions, plus its own
+/// writes.
 #[derive(Debug)]
 pub struct Transaction<'a> {
     pub(crate) earlier: Earlier<'a>,
-    /// The tables of the last two layers.
+    /// The tables of committed but unflushed rows, newest first, for a snapshot to share.
     pub(crate) unflushed: [&'a Arc<Table>; 2],
     pub(crate) replaced: Option<Replaced>,
-    /// The journal's cache.
+    /// The caller's cache of stored rows, for a snapshot to detach.
     pub(crate) stored: Option<&'a dyn Cache>,
     pub(crate) version: u64,
     pub(crate) page: Page,
-    /// The range of `page`.
+    /// The range that `page` was read from, if there is one.
     pub(crate) range: Option<&'a Range>,
     pub(crate) tail: &'a Tail,
-    /// The changes of the open batch, and of the one in flight.
+    /// The commits of the open batch and of the batch in flight.
     pub(crate) uncommitted: [&'a Commit; 2],
     pub(crate) state: &'a State,
-    pub(crate) turn: u64,
+    pub(crate) read_epoch: u64,
     pub(crate) earliest_expiry_ms: Option<u64>,
     pub(crate) messages: Vec<Bytes>,
     pub(crate) writes: Writes,
     pub(crate) adoption: Option<u64>,
     pub(crate) output: Option<Bytes>,
     pub(crate) read_bytes: usize,
-    /// The journal lends these two for one evaluation.
+    /// Moved out of the journal for this evaluation, and moved back afterwards, like `activity`.
     pub(crate) sketch: Sketch,
     pub(crate) activity: Activity,
     pub(crate) is_exempt: bool,
     pub(crate) paged_bytes: fn(&Row) -> u64,
-    /// Whether no later transaction may share its commit.
+    /// Whether the batch must end after this transaction, so that no later write shares its commit.
     pub(crate) closes_batch: bool,
     pub(crate) is_rolled_back: bool,
     pub(crate) calls: Calls,
@@ -156,7 +165,8 @@ impl Transaction<'_> {
         Ok(row)
     }
 
-    /// Stores a row. It gets the transaction's version, unless it has one, as a copy does.
+    /// Stores a row. If its version is 0, it gets the transaction's version. A row that is copied
+    /// from elsewhere can thus keep its own.
     pub fn put(&mut self, key: impl AsRef<[u8]>, mut row: Row) {
         if row.version == 0 {
             row.version = self.version;
@@ -170,8 +180,9 @@ impl Transaction<'_> {
         self.writes.insert(Row::register(key.as_ref()), None);
     }
 
-    /// Gives the later writes the next version, for a transaction that does the work of several
-    /// clients. Feeds show each step's writes, except a row with pages that a later step replaces.
+    /// Starts a new *step*, whose writes get the next version. This is for a transaction that does
+    /// the work of several clients. Feeds show the writes of every step, except for a row with
+    /// pages that a later step replaces.
     pub fn next_step(&mut self) {
         if !self.writes.is_empty() {
             self.writes.step += 1;
@@ -179,7 +190,7 @@ impl Transaction<'_> {
         }
     }
 
-    /// The version of this transaction's writes. It is above all earlier ones.
+    /// The version of this transaction's writes. It is above all earlier versions of the journal.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
@@ -191,14 +202,14 @@ impl Transaction<'_> {
         self.page.cursor
     }
 
-    /// The start of the request's range, without this transaction's writes.
+    /// The first page of the request's range, without this transaction's writes.
     #[must_use]
     pub fn page(&self) -> &Page {
         &self.page
     }
 
-    /// The same for any range. Later transactions wait while it is read. A page never leaves the
-    /// range of one journal.
+    /// Like [`page`](Self::page), for any range. Later transactions wait while the page is read. If
+    /// journals share the keys, a page ends at the next boundary between their ranges.
     ///
     /// # Errors
     /// It is not read yet. Only the next evaluation gets it.
@@ -229,27 +240,29 @@ impl Transaction<'_> {
         self.state.version
     }
 
-    /// The keys that were deleted after a version, and when. That covers all unflushed commits,
-    /// and the others that are still in memory.
+    /// The keys that were deleted at a version above `version`, each with the version of its
+    /// delete. This covers all unflushed commits, and the flushed ones that are still in memory.
     pub fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
         let uncommitted =
             self.uncommitted.into_iter().flat_map(move |commit| commit.deleted_since(version));
         self.tail.deleted_since(version).chain(uncommitted)
     }
 
-    /// While this stays the same, so does all that earlier evaluations of the request have read.
+    /// The *read epoch*: a counter that rises whenever rows may have changed. An evaluator may
+    /// reuse what it has read in earlier evaluations of the same request only if this is unchanged.
     #[must_use]
     pub fn turn(&self) -> u64 {
-        self.turn
+        self.read_epoch
     }
 
-    /// Whether this evaluation has met a row with an expiry, and so depends on the clock.
+    /// Whether this evaluation has read or written a row with an expiry, and so depends on the
+    /// clock.
     #[must_use]
     pub fn has_expiry(&self) -> bool {
         self.earliest_expiry_ms.is_some()
     }
 
-    /// The earliest expiry among those rows.
+    /// The earliest expiry among the rows that this evaluation has read or written.
     #[must_use]
     pub fn earliest_expiry_ms(&self) -> Option<u64> {
         self.earliest_expiry_ms
@@ -260,8 +273,9 @@ impl Transaction<'_> {
         self.messages.push(message);
     }
 
-    /// The id of the copy whose values are being brought back, in several transactions. The journal
-    /// only stores it, and the evaluator should refuse other requests meanwhile.
+    /// Set during an *adoption*: the import, over several transactions, of the values from a copy
+    /// that was set aside after a rollback. It is the id of that copy. The journal only stores the
+    /// id, and the evaluator should refuse other requests meanwhile.
     #[must_use]
     pub fn adoption(&self) -> Option<u64> {
         self.adoption
@@ -272,17 +286,19 @@ impl Transaction<'_> {
         self.adoption = id;
     }
 
-    /// Sets what later attempts get instead of running.
+    /// Sets the output that is stored in the receipt. A retry gets it instead of running again.
     pub fn set_output(&mut self, output: Bytes) {
         self.output = Some(output);
     }
 
-    /// Counts work towards the size of the batch, like this many bytes.
+    /// Counts work towards the size of the batch, as if the transaction had read this many bytes. A
+    /// batch of expensive transactions then ends sooner.
     pub fn charge(&mut self, bytes: usize) {
         self.read_bytes += bytes;
     }
 
-    /// Discards the writes and the output. Unless an output is set again, a retry can still run.
+    /// Discards the writes, the messages and the output. Unless an output is set again, the
+    /// transaction leaves no receipt, and a retry can still run.
     pub fn roll_back(&mut self) {
         self.writes = Writes::default();
         self.adoption = self.state.adoption;
@@ -292,19 +308,21 @@ impl Transaction<'_> {
     }
 }
 
-/// The rows before a transaction.
+/// Reads the rows as they were before a transaction, without its own writes.
 #[derive(Debug)]
 pub(crate) struct Earlier<'a> {
     pub(crate) layers: Layers<'a>,
-    /// The journal's cache, if the batch has room for more of its rows.
+    /// The caller's cache, if the batch has room for more loaded rows.
     pub(crate) cache: Option<&'a dyn Cache>,
-    /// What the transaction has read from there, and how much more it may.
+    /// The rows that the transaction has read from `cache`.
     pub(crate) cached: Rows,
+    /// How many more bytes the transaction may read from `cache`.
     pub(crate) cache_bytes: usize,
     pub(crate) expired_ms: Option<u64>,
     /// Set if other journals share the keys.
     pub(crate) access: Option<Access<'a>>,
-    /// What to keep unchanged if it has to ask those again.
+    /// The keys that the transaction has read in this journal. If it has to wait for other journals
+    /// again, it locks these keys, so that they do not change meanwhile.
     pub(crate) read_here: Claim,
 }
 
@@ -349,12 +367,14 @@ fn note_expiry(earliest_ms: &mut Option<u64>, row: &Row) {
     }
 }
 
-/// `None` also for a corrupt register, which a load then reports.
+/// Reads and decodes a register from the caller's cache. Returns `None` if it is not cached, and
+/// also if it is corrupt: the load that follows reports that.
 pub(crate) fn cached(cache: Option<&dyn Cache>, register: &[u8]) -> Option<Option<Box<Row>>> {
     cache?.get(register)?.map(decode).transpose().ok()
 }
 
-/// `None` if the key is not loaded.
+/// Finds a register in memory. Returns `None` if it is not loaded, and `Some(None)` if it is
+/// absent.
 pub(crate) fn lookup<'a>(layers: Layers<'a>, key: &[u8]) -> Option<Option<&'a Row>> {
     layers.into_iter().find_map(|rows| rows.get(key)).map(Option::as_deref)
 }

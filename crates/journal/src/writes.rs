@@ -14,7 +14,8 @@ use crate::{Config, Extent, Miss, Mutant, Row, Transaction};
 #[derive(Debug, Default)]
 pub(crate) struct Writes {
     last: BTreeMap<Bytes, Write>,
-    /// The writes that a later [step](Transaction::next_step) has replaced.
+    /// The writes that a later [step](Transaction::next_step) has replaced. They are logged only so
+    /// that feeds show them.
     interim: Vec<(Bytes, Write)>,
     /// The number of the current step, from 0.
     pub(crate) step: u32,
@@ -27,13 +28,14 @@ struct Write {
     has_interim: bool,
 }
 
-/// What a change means for the rows.
+/// Whether a change is the transaction's last one of its register. A final change of a row has the
+/// size of the row that it replaces.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Impact {
     Final {
         old: Option<Weighed>,
     },
-    /// It is only for feeds. A final change of the same row follows.
+    /// The change is logged only for feeds. A final change of the same row follows.
     Interim,
 }
 
@@ -42,7 +44,7 @@ impl Writes {
         self.last.is_empty()
     }
 
-    /// `None` if the register is not written.
+    /// The last write of a register: `Some(None)` for a delete, and `None` if it was not written.
     pub(crate) fn get(&self, register: &[u8]) -> Option<Option<&Row>> {
         self.last.get(register).map(|write| write.row.as_deref())
     }
@@ -53,13 +55,13 @@ impl Writes {
         rows.map(|register| register.slice(1..)).collect()
     }
 
-    /// Takes all writes of a register back, and returns the last row.
+    /// Removes all writes of a register, and returns the row of the last one.
     pub(crate) fn remove(&mut self, register: &Bytes) -> Option<Box<Row>> {
         self.interim.retain(|(other, _)| other != register);
         self.last.remove(register)?.row
     }
 
-    /// The same for the pages of an extent.
+    /// Removes all writes of the pages of the extent `id`, and returns them.
     pub(crate) fn remove_pages(&mut self, id: u128) -> Vec<(Bytes, Option<Box<Row>>)> {
         let pages = self.last.extract_if(page_key(id, 0)..=page_key(id, u32::MAX), |_, _| true);
         pages.map(|(register, write)| (register, write.row)).collect()
@@ -73,7 +75,8 @@ impl Writes {
                 let old = entry.insert(write);
                 let is_interim = old.step < self.step && Kind::Row.holds(entry.key());
                 entry.get_mut().has_interim = is_interim || old.has_interim;
-                // A replaced root would describe pages that are never stored.
+                // Do not keep a replaced root for feeds. Only the last image of each page is
+                // logged, so that root would describe pages that no watcher gets.
                 if is_interim && old.row.as_ref().is_none_or(|row| row.extent.is_none()) {
                     self.interim.push((entry.key().clone(), old));
                 }
@@ -82,7 +85,8 @@ impl Writes {
     }
 }
 
-/// Takes what a transaction has written. Each change has the version of its step.
+/// Converts a transaction's writes into changes, each with the version of its step. Returns a miss
+/// if rows that they replace have to be loaded first.
 pub(crate) fn take_changes(
     transaction: &mut Transaction<'_>,
     config: &Config,
@@ -125,7 +129,8 @@ pub(crate) fn take_changes(
                 garbage.push(**extent);
             }
         }
-        // After an earlier step has written it, even the delete of an absent row is a change.
+        // Deleting an absent row is no change, and is dropped. But if an earlier step has written
+        // the row, feeds show that write, and must show the delete too.
         if old.is_some() || change.row.is_some() || has_interim {
             changes.push((Impact::Final { old: old.map(|old| old.weighed) }, change));
         }
@@ -144,8 +149,8 @@ pub(crate) fn take_changes(
     if let Some((_, last)) = changes.last_mut() {
         last.has_more = false;
     }
-    // Pages that have lost their owner get a hidden row in the same commit. Whoever leads later
-    // finds it in the expiry index, and frees them.
+    // Pages that have lost their owner get a hidden row in the same commit. That row is in the
+    // expiry index, so sweeps free the pages even after a failover.
     if !config.omits(Mutant::LeakPages) {
         for extent in garbage {
             changes.push((Impact::Final { old: None }, disown(extent)));

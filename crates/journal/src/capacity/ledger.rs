@@ -1,7 +1,9 @@
-//! The committed part of eviction: the size of the rows, and the *queue* of the evictable keys.
+//! The *ledger*: the state of eviction that is committed to the log, and so survives a failover. It
+//! has the total size of the rows, and the bounds of the *queue* of evictable keys.
 //!
-//! The queue is a series of *segments*, which are registers with rising numbers. A key joins it
-//! when it becomes evictable. An overwrite or a delete does not touch the queue.
+//! The queue is a series of *segments*, which are registers with rising numbers. A key is appended
+//! as an *item* when it becomes evictable. An overwrite or a delete leaves the queue unchanged, so
+//! some items are stale, and eviction skips them.
 
 use bytes::Bytes;
 use prost::Message;
@@ -10,44 +12,51 @@ use super::{Eviction, Fill};
 use crate::Row;
 use crate::format::Kind;
 
-/// What a row or a page counts besides its data. Stored sums depend on it, so it never changes.
+/// The bytes that each row or page counts in addition to its data. The stored totals include this
+/// number, so it must never change.
 const OVERHEAD_BYTES: u64 = 64;
-/// An uploaded root can claim any size, but no page is larger than this.
+/// The most that one page counts. A root that a client has uploaded can claim any size.
 const MAX_PAGE_BYTES: u64 = 2 << 20;
-/// The ticks that pass while the queue is renewed once.
+/// Eviction measures time in *ticks*. This many pass while as many items are appended to the queue
+/// as there are evictable keys.
 const TICKS_PER_LAP: u64 = 16;
 
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Ledger {
     #[prost(message, required, tag = "1")]
     pub(crate) fill: Fill,
-    /// The number of an [`Eviction`]. `None` after the limit was removed; nothing is counted then.
+    /// The stored number of the [`Eviction`] policy. `None` after the limit was removed; the size
+    /// is then no longer counted.
     #[prost(int32, optional, tag = "2")]
     pub(crate) policy: Option<i32>,
     /// The [version](super::Capacity::version) of the settings that have chosen the policy.
     #[prost(uint64, tag = "3")]
     pub(crate) settings_version: u64,
-    /// The journal's version at that time. What was queued up to it is void.
+    /// The journal's version when the current census (recount) began. Segments that were appended
+    /// up to this version are stale.
     #[prost(fixed64, tag = "4")]
     pub(crate) since: u64,
-    /// The number of the first segment, and how many of its items are consumed.
+    /// The number of the queue's first segment.
     #[prost(uint64, tag = "5")]
     pub(crate) start: u64,
+    /// How many items of that segment eviction has consumed.
     #[prost(uint32, tag = "6")]
     pub(crate) offset: u32,
-    /// The number of the next segment.
+    /// The number that the next appended segment will have.
     #[prost(uint64, tag = "7")]
     pub(crate) end: u64,
     #[prost(uint64, tag = "8")]
     pub(crate) items: u64,
-    /// The clock of the sketch, and the items that were appended since it last advanced.
+    /// The current tick, which the sketch records for each use of a key.
     #[prost(uint64, tag = "9")]
     pub(crate) tick: u64,
+    /// The number of items that were appended since `tick` last advanced.
     #[prost(uint64, tag = "10")]
     pub(crate) items_in_tick: u64,
 }
 
-/// The value of a row whose version is that of the commit that has appended it.
+/// A part of the eviction queue. It is stored as the value of a row, whose version is that of the
+/// commit that appended the segment.
 #[derive(Message)]
 pub(crate) struct Segment {
     #[prost(uint64, tag = "1")]
@@ -60,12 +69,13 @@ pub(crate) struct Segment {
 pub(crate) struct Item {
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) register: Bytes,
-    /// Equals [`Row::queued`], unless the item belongs to an earlier life of the key.
+    /// A copy of [`Row::queued`] from when the item was made. If the row now has another value
+    /// there, the key was deleted or queued again since, and this item is stale.
     #[prost(fixed64, tag = "2")]
     pub(crate) queued: u64,
 }
 
-/// What the ledger has to know about a row.
+/// The size of a row, and the other facts about it that the ledger needs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Weighed {
     pub(crate) bytes: u64,
@@ -84,7 +94,8 @@ impl Weighed {
     }
 }
 
-/// The rows of a range that moves, as both journals count them.
+/// The number and size of the rows in a range that moves to another journal. At the handover, the
+/// source subtracts these totals from its own, and the target adds them.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Totals {
     #[prost(uint64, tag = "1")]
@@ -165,7 +176,7 @@ impl Ledger {
         self.fill.evictable_bytes = self.fill.evictable_bytes.saturating_sub(bytes);
     }
 
-    /// Counts a new segment, and returns its register.
+    /// Accounts for a new segment with this many items, and returns the register to store it in.
     pub(crate) fn append(&mut self, items: u64) -> Bytes {
         self.items += items;
         self.items_in_tick += items;

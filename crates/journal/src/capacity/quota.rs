@@ -1,33 +1,37 @@
-//! Keeps several journals within one limit.
+//! Divides the eviction that a shared size limit requires among several journals.
 
 use prost::Message;
 
 use super::Fill;
 
-/// What a journal must do for a limit that it shares with others. Someone collects their fills
-/// about once a second, [divides](Self::divide) the excess, and [tells](crate::Journal::set_quota)
-/// each. A quota may be lost or repeated, and several parties may send them.
+/// One journal's share of the eviction for a size limit that several journals have together.
+///
+/// About once a second, the caller collects the journals' [`Fill`]s, [divides](Self::divide) the
+/// excess, and [sets](crate::Journal::set_quota) each journal's quota. A quota may be lost or
+/// repeated, and several nodes may send quotas at once.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Quota {
-    /// The limit that it is for. It is void under any other.
+    /// The limit for which the quota was computed. A journal with another limit ignores the quota.
     #[prost(uint64, tag = "1")]
     pub(crate) max_bytes: u64,
-    /// The journal evicts until its total of evicted bytes reaches this.
+    /// The journal evicts until its running total of evicted bytes reaches this. Because this is a
+    /// total and not an increment, a repeated quota evicts nothing more.
     #[prost(uint64, tag = "2")]
     pub(crate) evicted_bytes: u64,
-    /// Whether writers are slowed down meanwhile.
+    /// Whether the journals are so far above the limit that writers are throttled until then.
     #[prost(bool, tag = "3")]
     pub(crate) is_urgent: bool,
-    /// Whether the rows that cannot be evicted have reached the limit.
+    /// Whether the rows that cannot be evicted alone reach the limit, so that growth is refused.
     #[prost(bool, tag = "4")]
     pub(crate) is_exhausted: bool,
 }
 
 impl Quota {
-    /// A quota for each fill, or `None` if that journal need not do anything.
+    /// Returns a quota for each fill, or `None` if that journal need not do anything.
     ///
-    /// All give up the same fraction of their evictable bytes, so a key stays about equally long in
-    /// each. A journal owes nothing rather than a part of a row; `seed` chooses which do.
+    /// All journals evict the same fraction of their evictable bytes, so a key stays about equally
+    /// long in each. A share is rounded down to whole rows, and the remainder is carried over to
+    /// the next journal. `seed` chooses the journal at which this starts.
     #[must_use]
     pub fn divide(max_bytes: u64, fills: &[Fill], seed: u64) -> Vec<Option<Self>> {
         let total: u64 = fills.iter().map(|fill| fill.bytes).sum();
@@ -52,7 +56,7 @@ impl Quota {
         quotas
     }
 
-    /// Above 105% of a limit, eviction has fallen behind.
+    /// Whether a size is above 105% of its limit, which means that eviction has fallen behind.
     pub(crate) fn is_urgent(bytes: u64, max_bytes: u64) -> bool {
         bytes > max_bytes.saturating_add(max_bytes / 20)
     }

@@ -1,7 +1,9 @@
-//! Remembers roughly when each key was last used, in a few bytes for each key or less.
+//! The *sketch* remembers roughly when each key was last used, in at most a few bytes for each key.
 //!
-//! A use writes the current *tick* into two cells. Other keys may overwrite them with later ticks,
-//! so the older of the two is the better estimate, as in a count-min sketch.
+//! Time is counted in *ticks*, which advance as keys are appended to the eviction queue. A use
+//! writes the current tick into two one-byte cells, chosen by the key's hash. Other keys may
+//! overwrite those cells with later ticks, so the older of the two is the better estimate, as in a
+//! count-min sketch.
 
 use core::hash::BuildHasher;
 use core::time::Duration;
@@ -9,14 +11,14 @@ use std::collections::VecDeque;
 
 use foldhash::quality::FixedState;
 
-/// A cell holds 1 plus a tick modulo this, or [`UNUSED`].
+/// Ticks wrap around with this period. A cell holds `1 + tick % PERIOD`, or [`UNUSED`].
 const PERIOD: u64 = 255;
 const UNUSED: u8 = 0;
-/// Older cells are cleared, before their tick could be taken for a new one.
+/// Cells older than this many ticks are cleared, before the wrap-around makes them look recent.
 const MAX_AGE: u64 = 128;
-/// Each tick clears one of this many parts of the cells.
+/// The cells are divided into this many parts, and each tick clears the old cells of one part.
 const PARTS: u64 = 64;
-/// More would not improve the hit ratio.
+/// More cells for each key would not improve the hit ratio of eviction.
 const CELLS_PER_KEY: u64 = 4;
 const MIN_CELLS: u64 = 256;
 
@@ -42,7 +44,8 @@ impl Sketch {
         }
     }
 
-    /// The tick of a key's last use, or a later one. `None` if it has had none lately.
+    /// The tick of a key's last use, or a later one if other keys have overwritten both of its
+    /// cells. `None` if the key has not been used recently.
     pub(crate) fn last_use(&self, key: &[u8]) -> Option<u64> {
         if self.cells.is_empty() {
             return None;
@@ -51,7 +54,8 @@ impl Sketch {
         Some(self.tick - first?.max(second?))
     }
 
-    /// The time since the tick of a key's last use has ended.
+    /// The time since the end of the tick in which a key was last used; [`Duration::MAX`] if no use
+    /// is remembered.
     pub(crate) fn idle_time(&self, key: &[u8]) -> Duration {
         match self.last_use(key).map(|tick| (self.tick - tick) as usize) {
             Some(0) => Duration::ZERO,
@@ -81,7 +85,8 @@ impl Sketch {
         }
     }
 
-    /// Adapts the number of cells, without forgetting a use. A small difference is not worth that.
+    /// Resizes the sketch for a number of keys and a memory limit, and keeps the recorded uses.
+    /// Does nothing if the current size is close enough.
     pub(crate) fn fit(&mut self, keys: u64, max_bytes: u64) {
         let wanted = (keys * CELLS_PER_KEY).next_power_of_two().min(max_bytes).max(MIN_CELLS);
         let old = self.cells();
@@ -94,7 +99,8 @@ impl Sketch {
             let Some(own_age) = age(*cell, self.tick).filter(|age| *age <= MAX_AGE) else {
                 continue;
             };
-            // A cell stands for a range of hashes, which these new cells cover.
+            // Each cell stands for an interval of hashes. Copy its tick to all new cells that
+            // overlap the interval, unless they have a more recent one.
             let start = (index * wanted / old) as usize;
             let end = ((index + 1) * wanted).div_ceil(old) as usize;
             for new in &mut cells[start..end] {

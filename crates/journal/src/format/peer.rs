@@ -1,4 +1,5 @@
-//! What the journals of one key space send to each other.
+//! The messages between journals that share a key space: for transactions across journals, and for
+//! the moves of ranges. `journal/across.rs` explains the protocol and its terms.
 
 use bytes::Bytes;
 use kvorum_commit::{Mode, Requester, Resolution, TransactionId, Vote};
@@ -9,8 +10,8 @@ use crate::capacity::Totals;
 use crate::range::map::Assignment;
 use crate::{Cursor, Page, PageRow, Range, Watch};
 
-/// A request to a journal from another, or from whoever moves their ranges. It is a protobuf
-/// message, and may arrive several times.
+/// A request to a journal, from another journal or from the component that moves ranges. It is a
+/// protobuf message, and may be delivered several times.
 #[derive(Clone, PartialEq, Message)]
 pub struct PeerRequest {
     #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
@@ -18,8 +19,8 @@ pub struct PeerRequest {
 }
 
 impl PeerRequest {
-    /// Whether it prepares writes that can add data. No other request may be refused for lack of
-    /// space.
+    /// Whether the request locks keys for writes that can add data. Only such a request may be
+    /// refused for lack of space.
     #[must_use]
     pub fn adds_data(&self) -> bool {
         matches!(&self.body, Some(Body::Lock(request)) if request.adds_data)
@@ -30,25 +31,27 @@ impl PeerRequest {
 pub(crate) enum Body {
     #[prost(message, tag = "1")]
     Lock(Box<LockRequest>),
-    /// Its writes are a [`Resolved`].
+    /// Tells a participant how a transaction has ended. The resolution's `writes` are an encoded
+    /// [`Resolved`], or empty if the participant only has to release its locks.
     #[prost(message, tag = "2")]
     Resolve(Resolution),
-    /// Asks which of these transactions are over.
+    /// Asks a coordinator which of these transactions are over, so that their locks can be dropped.
     #[prost(message, tag = "3")]
     Inquire(Transactions),
-    /// Asks for a response once all committed notices are delivered.
+    /// Asks for a response once the journal has delivered the notices of all its commits so far.
     #[prost(message, tag = "4")]
     AwaitNotices(()),
-    /// From the target of a move.
+    /// From the target of a move: reads rows or pages of the moving range.
     #[prost(message, tag = "5")]
     Read(Box<CopyRequest>),
-    /// The same. Its response is a [`Changes`](crate::Changes), and empty after a gap.
+    /// From the target of a move: reads the source's feed. The response is a
+    /// [`Changes`](crate::Changes), or empty if the cursor has expired.
     #[prost(message, tag = "6")]
     Follow(Box<Watch>),
-    /// Its response is a [`RangeReport`](crate::RangeReport).
+    /// Asks for a [`RangeReport`](crate::RangeReport), and may start a move.
     #[prost(message, tag = "7")]
     Report(Box<ReportRequest>),
-    /// Its response is a [`Sizes`](crate::Sizes).
+    /// Asks for the [`Sizes`](crate::Sizes) of the keys in a range.
     #[prost(message, tag = "8")]
     Measure(Range),
 }
@@ -58,7 +61,7 @@ pub(crate) struct CopyRequest {
     /// The range that is being moved.
     #[prost(message, required, tag = "1")]
     pub(crate) moving: Range,
-    /// The rows or pages to read, whether they are locked or have expired.
+    /// The rows or pages to read. They are returned even if they are locked or have expired.
     #[prost(message, required, tag = "2")]
     pub(crate) part: Range,
     #[prost(uint32, tag = "3")]
@@ -69,7 +72,7 @@ pub(crate) struct CopyRequest {
 pub(crate) struct ReportRequest {
     #[prost(bool, tag = "1")]
     pub(crate) wants_samples: bool,
-    /// A range to take over, and the journal that has it.
+    /// If set, the journal starts to take this range over from the journal `source`.
     #[prost(message, optional, tag = "2")]
     pub(crate) pull: Option<Range>,
     #[prost(uint32, tag = "3")]
@@ -92,14 +95,15 @@ pub(crate) struct LockRequest {
     pub(crate) transaction: TransactionId,
     #[prost(fixed64, tag = "2")]
     pub(crate) age: u64,
-    /// Whether the transaction has no locks, and asks for no others.
+    /// Whether the transaction holds no locks yet, and is asking no other journal. It cannot be
+    /// part of a deadlock then, so it may wait even for an older transaction.
     #[prost(bool, tag = "3")]
     pub(crate) is_first: bool,
     #[prost(bool, tag = "4")]
     pub(crate) is_exclusive: bool,
     #[prost(bool, tag = "5")]
     pub(crate) adds_data: bool,
-    /// The most that the response may hold.
+    /// The limit on the size of the rows in the response.
     #[prost(uint64, tag = "6")]
     pub(crate) limit_bytes: u64,
     #[prost(message, required, tag = "7")]
@@ -120,30 +124,31 @@ impl LockRequest {
     }
 }
 
-/// What an evaluation needs of another journal.
+/// The data that a transaction asks another journal to lock and return.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Wanted {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub(crate) keys: Vec<Bytes>,
-    /// The registers of pages, whose rows the transaction has locked.
+    /// The registers of pages to read. Pages have no locks: the lock on their row covers them.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub(crate) pages: Vec<Bytes>,
-    /// The first page of this range.
+    /// A range to scan. The response has its first page of rows.
     #[prost(message, optional, tag = "3")]
     pub(crate) range: Option<Range>,
-    /// A lock on all keys, and their number.
+    /// Whether to lock all keys of the journal, as for counting them.
     #[prost(bool, tag = "4")]
     pub(crate) is_whole: bool,
-    /// Also the deletes of `keys` after this version.
+    /// If set, also return the deletes of `keys` that have a higher version than this.
     #[prost(fixed64, optional, tag = "5")]
     pub(crate) deleted_since: Option<u64>,
-    /// A lock on a range that is about to move, and the recent deletes in it.
+    /// A range that is about to move. The source locks it, and returns its recent deletes.
     #[prost(message, optional, tag = "6")]
     pub(crate) handover: Option<Range>,
 }
 
 impl Wanted {
-    /// A second range is dropped, and the next evaluation asks for it again.
+    /// Adds `other` to this request. A request scans only one range, so a second one is dropped,
+    /// and the next evaluation asks for it again.
     pub(crate) fn merge(&mut self, other: Self) {
         self.keys.extend(other.keys);
         self.pages.extend(other.pages);
@@ -164,14 +169,15 @@ pub(crate) struct Transactions {
 pub(crate) struct Resolved {
     #[prost(fixed64, tag = "1")]
     pub(crate) version: u64,
-    /// Only their registers and rows count.
+    /// The writes. Only `key` and `row` of each change are set.
     #[prost(message, repeated, tag = "2")]
     pub(crate) changes: Vec<Change>,
     #[prost(message, optional, boxed, tag = "3")]
     pub(crate) handover: Option<Box<Handover>>,
 }
 
-/// Tells the source of a move that the coordinator owns the range now.
+/// Tells the source of a move that the range now belongs to the target, which has coordinated the
+/// transaction.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Handover {
     #[prost(message, required, tag = "1")]
@@ -180,18 +186,21 @@ pub(crate) struct Handover {
     pub(crate) totals: Totals,
 }
 
-/// Each field answers one kind of request.
+/// The response to a [`PeerRequest`]. Which fields are set depends on the kind of request.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerResponse {
-    /// `None` if the transaction has to abort, and let an older one go first.
+    /// For a lock request: the locked data. `None` if the locks are refused, for example because an
+    /// older transaction holds them.
     #[prost(message, optional, boxed, tag = "1")]
     pub(crate) locked: Option<Box<Locked>>,
-    /// Whether the intent of a resolution has stood until now.
+    /// For a resolution: whether the participant still held the transaction's locks, without
+    /// interruption since it granted them.
     #[prost(bool, tag = "2")]
     pub(crate) has_stood: bool,
     #[prost(message, repeated, tag = "3")]
     pub(crate) over: Vec<TransactionId>,
-    /// The responder's map: if it lacks some of the keys, or has locked all that it has.
+    /// The responder's range map. It is sent if the responder does not own all requested keys, and
+    /// with a lock on all keys, so that the requester learns of any further owners.
     #[prost(message, repeated, tag = "4")]
     pub(crate) ranges: Vec<Assignment>,
     /// For a [`CopyRequest`].
@@ -199,7 +208,7 @@ pub(crate) struct PeerResponse {
     pub(crate) page: Option<Page>,
 }
 
-/// What was [`Wanted`], as it stays while it is locked.
+/// The data that was [`Wanted`]. It stays valid as long as the locks are held.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Locked {
     #[prost(message, required, tag = "1")]
@@ -209,29 +218,29 @@ pub(crate) struct Locked {
     pub(crate) found: Vec<PageRow>,
     #[prost(message, optional, tag = "3")]
     pub(crate) page: Option<Page>,
-    /// Only their keys and versions count.
+    /// The deletes that were asked for. Only `key` and `version` of each are set.
     #[prost(message, repeated, tag = "4")]
     pub(crate) deletes: Vec<Change>,
     #[prost(message, required, tag = "5")]
     pub(crate) summary: Summary,
 }
 
-/// A journal as a whole, at the time of a lock.
+/// The state of a participant's whole journal at the time when it granted a lock.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Summary {
     #[prost(fixed64, tag = "1")]
     pub(crate) last_version: u64,
-    /// The lowest version that it would give to a transaction.
+    /// The lowest version that the journal would give to its next transaction.
     #[prost(fixed64, tag = "2")]
     pub(crate) next_version: u64,
     #[prost(uint64, tag = "3")]
     pub(crate) keys: u64,
     #[prost(message, required, tag = "4")]
     pub(crate) cursor: Cursor,
-    /// Whether it has reached its limit, and cannot evict.
+    /// Whether the journal is at its size limit, and eviction cannot make room.
     #[prost(bool, tag = "5")]
     pub(crate) is_full: bool,
-    /// Whether some of its notices are not delivered yet.
+    /// Whether the journal has notices that are not delivered yet.
     #[prost(bool, tag = "6")]
     pub(crate) has_notices: bool,
 }

@@ -1,20 +1,32 @@
-//! Transactions across the journals of one key space. `kvorum-commit` has the rules, and
-//! `docs/internals/ranges.md` explains them.
+//! Transactions across the journals of one key space, by two-phase commit, and moves of ranges
+//! between them. `kvorum-commit` has the rules, and `docs/internals/ranges.md` explains them.
 //!
-//! The journal that gets a request coordinates it. If an evaluation needs another journal, its job
-//! *steps aside* until that has locked the rows and sent them, and is then evaluated again.
+//! The journal that gets a request is its *coordinator*. If an evaluation needs keys of another
+//! journal, a *participant*, its job *steps aside*: it leaves the queue, so that later jobs run.
+//!
+//! 1. The participant locks the keys, and responds with their rows. Its locks for one transaction
+//!    are an *intent*, and its *vote* identifies that intent.
+//! 2. The coordinator evaluates the job again. It commits its own writes together with the
+//!    *decision*, which holds the writes for the participants.
+//! 3. Each participant gets a *resolution*: it applies its writes, and releases its locks.
+//!
+//! A *run* is one attempt of a job to collect its locks. Conflicts follow wait-die: a run that
+//! holds locks waits only for younger transactions, and otherwise aborts and starts again.
+//!
+//! In a *move*, the *target* journal copies a range from the *source*, and then takes it over in
+//! such a transaction, the *handover*. Rows that a journal stores but does not own are *stray*.
 //!
 //! | module | job |
 //! |---|---|
 //! | `coordinate` | asks for locks, commits, and sends the resolutions |
 //! | `participate` | answers other journals, and asks them about old intents |
-//! | `waiting` | keeps the jobs that have met a lock |
+//! | `waiting` | keeps the jobs that wait for a lock |
 //! | `records` | stores intents, decisions and the state of moves |
-//! | `ownership` | keeps the map, and turns away what belongs to others |
+//! | `ownership` | keeps the range map, and redirects requests for the keys of other journals |
 //! | `incoming` | takes a range over from another journal |
 //! | `staging` | stores the rows and pages of that range |
-//! | `holds` | puts a handover off while pages are being copied |
-//! | `leftovers` | deletes the rows that it does not own |
+//! | `holds` | delays a handover while clients copy pages |
+//! | `leftovers` | deletes stray rows |
 
 mod coordinate;
 mod holds;
@@ -49,17 +61,17 @@ pub(super) use participate::prepare_lock;
 pub(super) use records::Recovery;
 pub(crate) use records::stray_ranges;
 
-/// What a journal has done with other journals.
+/// Counters of a journal's transactions and moves that involve other journals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CommitStats {
-    /// The transactions across journals that it has finished, also those that only read.
+    /// The transactions across journals that it has coordinated to the end, including reads.
     pub committed: u64,
-    /// How often a request has waited for a lock in it.
+    /// How often a request has waited for a lock in this journal.
     pub waits: u64,
-    /// How often a transaction that it coordinates has given up its locks, and started again.
+    /// How often a transaction that this journal coordinates has released its locks and restarted.
     pub restarts: u64,
-    /// The ranges that it has taken over.
+    /// The number of ranges that this journal has taken over.
     pub moves: u64,
 }
 
@@ -78,7 +90,7 @@ impl core::ops::AddAssign for CommitStats {
 pub struct Intent {
     /// The journal that coordinates the transaction.
     pub coordinator: u32,
-    /// When this leader took them, or found them.
+    /// When this leader granted the locks, or found them during its recovery.
     pub since: Duration,
 }
 
@@ -88,71 +100,82 @@ pub(super) struct Across<C> {
     pub(super) site: Site,
     coordinator: Coordinator,
     records: Records,
-    /// The jobs that wait for a lock here, and those that wait for other journals.
+    /// The jobs that wait for a lock in this journal.
     waiting: BTreeMap<Waiter, BatchJob<C>>,
+    /// The jobs that wait for responses from other journals.
     asking: BTreeMap<TransactionId, BatchJob<C>>,
-    /// The decisions that no other journal may hear of yet, oldest first.
+    /// The decisions whose resolutions must not be sent yet, oldest first.
     unsent: VecDeque<Unsent>,
-    /// The transactions whose locks and records can go, and when that is due.
+    /// The transactions that are over, and whose locks and stored records can be deleted.
     finished: Vec<TransactionId>,
+    /// The earliest time for the next chore that deletes those.
     settle_at: Duration,
-    /// The journals that are being asked about their transactions.
+    /// The coordinators that this journal is asking whether their transactions are over.
     inquiring: BTreeSet<u32>,
     inquire_at: Duration,
-    /// What a job has read in other journals before its first run.
+    /// An empty set of other journals' rows, shared by all jobs that have not locked any.
     nothing: Arc<Foreign>,
-    /// Orders the ages within a millisecond.
+    /// Counts the transactions that got an age, to order those that start in the same millisecond.
     arrivals: u64,
     stats: CommitStats,
     sampler: Sampler,
-    /// What others know of the ranges, until it can be merged into the map.
+    /// Range maps from other journals or from the caller, kept until they can be merged into this
+    /// journal's own map.
     hints: Option<Arc<RangeMap>>,
     incoming: Option<Incoming>,
     leftovers: Leftovers,
     holds: Holds,
-    /// The targets of outgoing moves, and when each has last read.
+    /// The journals that are copying a range from this one, each with the time of its last read.
     targets: BTreeMap<u32, Duration>,
 }
 
-/// What a job keeps once it has stepped aside.
+/// The state of a job that has stepped aside, to wait for a lock or for another journal.
 #[derive(Debug)]
 pub(super) struct Aside {
-    /// It stays the same over all runs, so the job becomes the oldest in the end.
+    /// The job's priority in lock conflicts, where a lower number is older. A restart keeps it, so
+    /// the job eventually becomes the oldest, and cannot starve.
     age: u64,
     mode: Mode,
-    /// All that it has waited for in this journal.
+    /// All keys and ranges whose locks the job has waited for in this journal.
     awaited: Claim,
-    /// The range of its request, which has to be read again.
+    /// The range that the job's request scans. The page that was read before the job stepped aside
+    /// is stale, so the range is read again.
     pub(super) range: Option<Range>,
     run: Option<Run>,
-    /// Whether it has only read, and its locks have all stood until then.
+    /// Set when a job that has only read releases its shared locks. If it returns to the queue with
+    /// this still set, all participants have confirmed that the locks held, and the job only needs
+    /// its reply.
     pub(super) is_confirmed: bool,
 }
 
-/// One attempt to get a job's locks. It ends with this journal's term at the latest.
+/// One attempt of a job to collect its locks in other journals. It exists only in memory, so it
+/// ends with this leader's term at the latest.
 #[derive(Debug)]
 pub(super) struct Run {
     id: TransactionId,
     foreign: Arc<Foreign>,
-    /// The last map that `foreign` was known to fit.
+    /// The latest range map under which all rows in `foreign` still belong to the journals that
+    /// have locked them.
     ranges: Arc<RangeMap>,
-    /// How often it has asked for rows, and for pages.
+    /// How many rounds of lock requests have asked for rows.
     key_rounds: u32,
+    /// How many have asked for pages of large values.
     page_rounds: u32,
     unanswered: usize,
 }
 
-/// A request to another journal.
+/// The purpose of a request in flight to another journal.
 #[derive(Debug)]
 pub(super) enum Asked {
     Lock(TransactionId, Box<Wanted>, Option<Portion>),
     Notices(TransactionId),
-    /// The release of a transaction that has only read, whose reply depends on the response.
+    /// Releases the shared locks of a transaction that has only read. The client gets its reply
+    /// only if the response confirms that the locks were held until now.
     Confirmation(TransactionId),
     Release,
     Resolution(TransactionId),
     Inquiry,
-    /// To the source of the incoming move.
+    /// A request to the source of the range that this journal is taking over.
     Source(Question),
 }
 
@@ -180,7 +203,7 @@ impl<C> BatchJob<C> {
         self.aside.as_ref()?.run.as_ref()
     }
 
-    /// The transaction whose locks are its own.
+    /// The transaction on whose behalf the job runs. That transaction's locks do not block it.
     pub(super) fn transaction(&self) -> Option<TransactionId> {
         match &self.peer {
             Some(body) => body.transaction(),
@@ -190,14 +213,15 @@ impl<C> BatchJob<C> {
 }
 
 impl<C> Journal<C> {
-    /// Makes it one of several journals that share the keys. Any of them takes any transaction,
-    /// and uses [`Io::Send`] if that needs others.
+    /// Makes this journal the one with `number` among several that divide the keys by `ranges`. Any
+    /// of them takes any transaction, and uses [`Io::Send`] if that needs keys of the others.
     ///
-    /// All must begin with the same map. Once ranges have [moved](PeerRequest::pull), it may also
-    /// be [merged](RangeMap::merged) with any of their reports.
+    /// All must begin with the same map. Once ranges have [moved](PeerRequest::pull), the map may
+    /// also be [merged](RangeMap::merged) with those from any of their reports.
     ///
     /// # Panics
-    /// Its recovery has ended.
+    ///
+    /// If the journal has already finished its recovery.
     pub fn share_keys(&mut self, number: u32, ranges: Arc<RangeMap>) {
         assert!(self.stage == super::Stage::Recovering, "recovery has to find the locks");
         let mutant = self.config.mutant();
@@ -224,8 +248,9 @@ impl<C> Journal<C> {
         }));
     }
 
-    /// Takes the [response](crate::Reply::into_response) to an [`Io::Send`], or `None` if that has
-    /// failed. Returns the request that fails for that reason, and has had no effect.
+    /// Takes the [response](crate::Reply::into_response) to an [`Io::Send`], or `None` if the send
+    /// has failed. If a client's request fails as a result, returns that request, which has had no
+    /// effect.
     pub fn complete_send(&mut self, ticket: Ticket, response: Option<Bytes>) -> Option<C> {
         let Some(Pending::Peer(journal, asked)) = self.pending.remove(&ticket) else { return None };
         if let Asked::Source(question) = *asked {
@@ -260,13 +285,15 @@ impl<C> Journal<C> {
         intents.map(|(id, since)| Intent { coordinator: id.coordinator(), since })
     }
 
-    /// Does the work that no job asks for.
+    /// Does the background work: merges range maps, wakes jobs whose locks are free, sends
+    /// resolutions, asks about old intents, and queues chores.
     pub(super) fn advance_across(&mut self) {
         if self.across.is_none() {
             return;
         }
         self.adopt_hints();
-        // A job may be busy at the front of the queue, and must not be overtaken.
+        // Woken jobs go to the back here. The job at the front may be running on another thread,
+        // and no job may overtake it.
         let ready = self.take_ready();
         self.queue.extend(ready);
         self.send_resolutions();
@@ -275,7 +302,8 @@ impl<C> Journal<C> {
         self.queue_move();
     }
 
-    /// Starts the reads that follow on the jobs of this turn.
+    /// Starts the next reads for moves: of stray rows to delete, and from the source of an incoming
+    /// range. Call it after the queued jobs have run, since those store the previous results.
     pub(super) fn continue_moves(&mut self) {
         if self.across.is_some() {
             self.start_deleting_leftovers();
@@ -294,7 +322,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Removes the matching jobs that have stepped aside, and ends the runs of those in a queue.
+    /// For a withdrawal: removes the matching jobs that have stepped aside, and releases the locks
+    /// of all matching jobs. The caller removes those that are in a queue.
     pub(super) fn withdraw_across(&mut self, matches: impl Fn(&BatchJob<C>) -> bool) {
         let Some(across) = &mut self.across else { return };
         let mut asides = Vec::new();
@@ -317,7 +346,8 @@ impl<C> Journal<C> {
         Some(Access { site: &across.site, own: job.transaction(), foreign })
     }
 
-    /// Whether the row in a register has to stay, even if it has expired or is due for eviction.
+    /// Whether a transaction holds any lock on the row in this register. The row must then stay,
+    /// even if it has expired or is due for eviction.
     pub(super) fn is_locked(&self, register: &[u8]) -> bool {
         self.across.as_ref().is_some_and(|across| {
             Kind::Row.holds(register)
@@ -330,8 +360,8 @@ impl<C> Journal<C> {
         self.across.as_mut().expect("only a journal with ranges has locks and peers")
     }
 
-    /// Prepares a job for leaving the queue. Other jobs run meanwhile, so what it has read of this
-    /// journal is void.
+    /// Prepares a job for leaving the queue. Other jobs run meanwhile and may change rows, so this
+    /// discards what the job has read from this journal.
     fn step_aside<'a>(&mut self, job: &'a mut BatchJob<C>) -> &'a mut Aside {
         job.ready = super::Ready::default();
         let scan = job.scan.take();
@@ -347,7 +377,8 @@ impl<C> Journal<C> {
         aside
     }
 
-    /// The time, and then bits that make equal ages unlikely.
+    /// The age for a new transaction: the time in the high bits, followed by a counter and the
+    /// journal's number, which make ties unlikely.
     fn next_age(&mut self) -> u64 {
         const BITS: u32 = 10;
         let unix_ms = self.conditions.unix_ms;

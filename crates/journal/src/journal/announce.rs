@@ -1,4 +1,5 @@
-//! Hands the notices of the commits to the caller, and tracks how far they are delivered.
+//! Hands the *notices* of commits (messages, and expired or evicted keys) to the caller for
+//! broadcasting, and tracks how far they are delivered.
 
 use std::collections::BTreeSet;
 
@@ -7,11 +8,12 @@ use crate::{Effect, Io, Mutant, Reply};
 
 #[derive(Debug)]
 pub(super) struct Announcer<C> {
-    /// The commits up to this position are handed over.
+    /// The notices of all commits up to this position have been handed to the caller.
     started: Option<u64>,
-    /// The positions of those that are not delivered yet.
+    /// The positions of the commits whose notices the caller has not delivered yet.
     pub(super) running: BTreeSet<u64>,
-    /// Requests, with the position that they wait for, and their reply.
+    /// The requests that wait for delivery: each with the position that must be delivered, which is
+    /// set at the next advance, and with the reply that it then gets.
     pub(super) waiting: Vec<(C, Option<u64>, Reply)>,
 }
 
@@ -30,8 +32,8 @@ impl<C> Announcer<C> {
 
 impl<C> Journal<C> {
     pub(super) fn announce(&mut self) {
-        // A new leader cannot tell which messages after the head were delivered. It repeats them
-        // with the same numbers, by which receivers skip repetitions.
+        // A new leader cannot tell which notices of the unflushed commits were delivered. It
+        // repeats them all with the same numbers, by which receivers skip those that they have.
         let first =
             if self.config.omits(Mutant::ForgetNotices) { self.applied } else { self.head.flushed };
         let after = self.announcer.started.replace(self.applied.position).unwrap_or(first.position);

@@ -1,5 +1,6 @@
-//! The open batch: the queued transactions are evaluated in order, and will share a commit. It
-//! fills while the previous batch is in flight, and reads that one's writes.
+//! The *open batch*: the queued jobs are evaluated in order, and will share one commit.
+//!
+//! The open batch fills while the previous one is still in flight, and sees that batch's writes.
 
 use super::evaluate::Evaluator;
 use super::{BatchJob, Journal, Ready, Stage};
@@ -12,22 +13,24 @@ use crate::{Mutant, Reply};
 #[derive(Debug)]
 pub(super) struct Batch<C> {
     pub(super) is_loading: bool,
-    /// Whether it takes no more jobs.
+    /// Whether the batch takes no more jobs, and only waits to be sent.
     pub(super) is_closed: bool,
-    /// Committed rows that it reads. They stay valid, because the batch in flight has none of them.
+    /// The stored rows that were loaded for this batch. They stay valid when the batch in flight
+    /// commits, because no row that it writes is ever loaded.
     pub(super) loaded: Rows,
     pub(super) loaded_bytes: usize,
     pub(super) loads: usize,
     pub(super) number: u64,
-    /// Whether it has finished a job.
+    /// Whether the batch has the results of a finished job, which further waiting would delay.
     pub(super) has_jobs: bool,
     pub(super) written: Table,
-    /// Whether `written` lacks the rows of its last transaction.
+    /// Whether `written` omits the rows of the last transaction, to save memory because it is
+    /// large. No later job may then run until the batch is committed.
     pub(super) is_opaque: bool,
     pub(super) commit: Commit,
-    /// The keys that it adds to the eviction queue.
+    /// The items that the batch appends to the eviction queue.
     pub(super) queued: Vec<Item>,
-    /// What its transactions have read and written.
+    /// The size of what the batch's jobs have read and written, which limits the batch.
     pub(super) bytes: usize,
     pub(super) replies: Vec<(C, Reply)>,
 }
@@ -51,7 +54,7 @@ impl<C> Batch<C> {
         }
     }
 
-    /// Replaces it by the next, empty batch.
+    /// Returns this batch, and leaves the next, empty one in its place.
     pub(super) fn take(&mut self) -> Self {
         core::mem::replace(self, Self::new(self.number + 1))
     }
@@ -67,8 +70,11 @@ impl<C> Journal<C> {
         }
         while !self.batch.is_loading && (self.sent.is_done() || self.may_look_ahead()) {
             if self.stage == Stage::Recovered {
-                // A new leader commits an empty entry before it serves. That displaces any entry
-                // left on a minority, so a write that a read has missed can never appear.
+                // A new leader commits an empty entry before it serves. Otherwise: the old leader
+                // has left an entry on a minority, this leader misses it and answers a read, and
+                // the next leader finds that entry and commits it. A write would appear after a
+                // read that should have seen it. The empty entry takes that position with a higher
+                // ballot.
                 if self.queue.is_empty() && self.watchers.is_empty() {
                     return;
                 }
@@ -81,8 +87,9 @@ impl<C> Journal<C> {
             {
                 return;
             } else if self.batch.bytes == 0 && !self.deferred.is_empty() && !self.lacks_room() {
-                // They overtake the first job, which may have read something already.
-                self.next_turn();
+                // A flush has made room, so the deferred writes go to the front. They overtake the
+                // first job, whose earlier reads then become invalid.
+                self.invalidate_reads();
                 self.deferred.append(&mut self.queue);
                 core::mem::swap(&mut self.queue, &mut self.deferred);
             } else if self.batch.bytes < self.config.entry_bytes
@@ -90,14 +97,14 @@ impl<C> Journal<C> {
             {
                 match self.run(job, evaluate) {
                     None => {
-                        self.next_turn();
+                        self.invalidate_reads();
                         self.batch.has_jobs = self.batch.bytes > 0;
                         self.wake_waiters();
                     }
                     Some((job, Need::Rows(_))) => self.load(job),
                     Some((job, Need::Page(range))) => self.load_page(job, *range),
                     Some((job, need @ (Need::Room | Need::Eviction))) => {
-                        self.next_turn();
+                        self.invalidate_reads();
                         let job = BatchJob { ready: Ready::default(), expired_ms: None, ..job };
                         if matches!(need, Need::Room) {
                             self.deferred.push_back(job);
@@ -109,8 +116,9 @@ impl<C> Journal<C> {
                         unreachable!("such a job has stepped aside")
                     }
                     Some((job, Need::Caller)) => {
-                        // No job overtakes one that is busy elsewhere, because its earlier reads
-                        // must stay valid. The finished jobs before it need not wait.
+                        // The job is running on another thread. It stays first, because a job that
+                        // overtook it could change what it has read. If the batch has finished
+                        // jobs, send it, so that they need not wait.
                         self.queue.push_front(job);
                         if !self.batch.has_jobs {
                             return;
@@ -129,7 +137,7 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Whether the open batch takes jobs although the previous one is in flight.
+    /// Whether the open batch may evaluate jobs while the previous batch is still in flight.
     fn may_look_ahead(&self) -> bool {
         self.stage == Stage::Open
             && !self.batch.is_closed

@@ -1,7 +1,9 @@
-//! Keeps the ledger equal to the rows.
+//! Keeps the [`Ledger`], which has the total size of the rows, in sync with the rows.
 //!
-//! A new policy starts a *census*: a pass over the rows, which counts and queues them. Its position
-//! is committed, so a new leader continues it. Writes adjust the sums only behind that position.
+//! Setting a size limit or changing its policy starts a *census*: a recount that scans all rows in
+//! key order, adds up their sizes, and appends them to the eviction queue. Its position is
+//! committed, so a new leader continues it. Meanwhile, a write adjusts the totals only if the
+//! census has already passed its key.
 
 use bytes::Bytes;
 
@@ -12,19 +14,22 @@ use crate::range::successor;
 use crate::scan::Scan;
 use crate::{Eviction, Fill, Mutant, PageRow, Range, Row};
 
-/// A step of eviction decodes whole segments, so they are small.
+/// The most items in one segment of the eviction queue. A step of eviction decodes whole segments,
+/// so they are small.
 const SEGMENT_ITEMS: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Census {
-    /// The first key that is not counted: after the evaluated jobs, and after the committed ones.
+    /// The first key that has not been counted, including the work of uncommitted batches.
     pub(super) next_key: Bytes,
+    /// The same key as of the last commit.
     pub(super) committed_key: Bytes,
     is_running: bool,
 }
 
 impl<C> Journal<C> {
-    /// Takes over the caller's settings. The next commit records them.
+    /// Applies the caller's size limit and policy, and starts a census if the policy has changed.
+    /// The next commit records the change.
     pub(super) fn adopt_capacity(&mut self) {
         let capacity = self.conditions.capacity;
         let policy = capacity.max_bytes.map(|_| capacity.eviction.to_number());
@@ -38,8 +43,9 @@ impl<C> Journal<C> {
             self.sketch.advance(ledger.tick, self.conditions.now);
             self.sketch.fit(ledger.fill.evictable_keys, self.conditions.limits.sketch_bytes);
         }
-        // A new leader may not have heard of the latest settings. It must not bring back a policy
-        // that deletes keys which the operator now expects to stay.
+        // Ignore settings that are older than the stored policy. Otherwise: an operator switches
+        // eviction off, a new leader has not heard of that yet, and it evicts keys that the
+        // operator now expects to stay.
         let is_outdated =
             capacity.version < ledger.settings_version && !self.config.omits(Mutant::RevertPolicy);
         if ledger.policy == policy || is_outdated {
@@ -50,7 +56,7 @@ impl<C> Journal<C> {
         self.restart_census();
     }
 
-    /// Counts the rows of a range that this journal has taken over.
+    /// Adds the rows of a range that this journal has taken over to its counts.
     pub(super) fn add_range(&mut self, rows: Totals) {
         self.state.keys += rows.keys;
         self.state.expiring += rows.expiring_keys;
@@ -59,12 +65,13 @@ impl<C> Journal<C> {
             Some(ledger) if ledger.fill.is_complete && ledger.eviction() == Eviction::None => {
                 ledger.fill.bytes += rows.bytes;
             }
-            // The rows have to join the queue, or the census has passed some of them.
+            // Adding the total is not enough. Either the new rows have to join the eviction queue,
+            // or a running census has passed some of their keys and would still count the others.
             Some(_) => self.restart_census(),
         }
     }
 
-    /// The opposite, for a range that it has given away.
+    /// Subtracts the rows of a range that this journal has given away from its counts.
     pub(super) fn remove_range(&mut self, rows: Totals) {
         self.state.keys = self.state.keys.saturating_sub(rows.keys);
         self.state.expiring = self.state.expiring.saturating_sub(rows.expiring_keys);
@@ -85,13 +92,15 @@ impl<C> Journal<C> {
             ..Fill::default()
         };
         self.census.next_key = Bytes::new();
-        // The census will queue these keys.
+        // Drop the items that the open batch has queued, because the census will queue those keys.
         self.batch.queued.clear();
-        // A snapshot from before now may not have weighed the pages of the rows that it replaces.
-        self.next_turn();
+        // Without a size limit, the sizes of pages are not computed. A snapshot from before now may
+        // thus have wrong sizes for the rows that its transaction replaces, so invalidate it.
+        self.invalidate_reads();
     }
 
-    /// The function that weighs pages. Without a limit, no one needs its result.
+    /// The function that returns the size of a row's pages. Without a size limit that size is not
+    /// needed, so this returns a function that skips the work.
     pub(super) fn scale(&self) -> fn(&Row) -> u64 {
         if self.state.fill().is_some() { self.config.paged_bytes } else { |_| 0 }
     }
@@ -100,18 +109,20 @@ impl<C> Journal<C> {
         Weighed::of(&register[1..], row, self.scale())
     }
 
-    /// Enters the change of a key in the ledger, and queues the key if it has become evictable.
+    /// Updates the ledger for a row that changes from `old` to `new`, and appends the key to the
+    /// eviction queue if it has become evictable.
     pub(super) fn tally(&mut self, register: &Bytes, old: Option<Weighed>, new: Option<&mut Row>) {
         let Some(ledger) = self.state.ledger.as_mut().filter(|ledger| ledger.policy.is_some())
         else {
             if let Some(row) = new {
-                // A copy from another journal has that one's mark.
+                // A row that was copied from another journal still refers to that journal's queue.
                 row.queued = 0;
             }
             return;
         };
         let key = &register[1..];
-        // The census will count a later key as it finds it then.
+        // Adjust the totals only for a key that the census has passed. It will count any later key
+        // with the row that the key has then.
         let is_counted = ledger.fill.is_complete
             || *key < *self.census.next_key
             || self.config.omits(Mutant::CountAheadOfCensus);
@@ -134,7 +145,7 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Adds the keys that the open batch has queued to its commit.
+    /// Adds the items that the open batch has queued for eviction to its commit, as new segments.
     pub(super) fn append_segments(&mut self) {
         for items in core::mem::take(&mut self.batch.queued).chunks(SEGMENT_ITEMS) {
             let ledger = self.state.ledger.as_mut().expect("only a ledger queues keys");
@@ -159,7 +170,7 @@ impl<C> Journal<C> {
 
     pub(super) fn run_census(&mut self, job: &BatchJob<C>) {
         self.census.is_running = false;
-        // The policy may have changed while the page was read.
+        // Drop the page if the census was restarted or ended while the page was being read.
         let start = job.scan.as_ref().map(|scan| &scan.range.start);
         if !self.needs_census() || start != Some(&self.census.next_key) {
             return;
@@ -172,7 +183,8 @@ impl<C> Journal<C> {
             let weighed = Weighed::of(&key, &row, self.config.paged_bytes);
             ledger.add(weighed);
             self.batch.bytes += key.len();
-            // A key that has become evictable since the census began was queued by that write.
+            // Do not queue a key twice: if it has become evictable since the census began, that
+            // write has queued it.
             if ledger.is_evictable(weighed)
                 && row.queued <= ledger.since
                 && !self.config.omits(Mutant::CensusQueuesNothing)

@@ -1,4 +1,5 @@
-//! The batch in flight: a quorum accepts its entries, or confirms the term if it has none.
+//! Commits the batch in flight. A quorum accepts its entries or, if the batch has written nothing,
+//! confirms that the term is still current. Only then are the batch's replies sent.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -15,10 +16,11 @@ use crate::splice::Splice;
 use crate::table::Table;
 use crate::{Corrupt, Cursor, Effect, Io, Mutant, Reply};
 
-/// While an entry is in flight, the next batch is evaluated for this long. Later transactions stay
-/// queued, so that they can be [withdrawn](Journal::withdraw) from a stuck journal.
+/// After an entry is sent, the next batch may evaluate jobs for this long. Later jobs stay queued,
+/// so that they can still be [withdrawn](Journal::withdraw) if the quorum does not respond.
 const LOOKAHEAD: Duration = Duration::from_millis(50);
 
+/// The batch in flight: it is evaluated, and waits for a quorum.
 #[derive(Debug)]
 pub(super) struct Sent<C> {
     phase: Phase,
@@ -28,7 +30,7 @@ pub(super) struct Sent<C> {
     encoded: Bytes,
     committed_parts: usize,
     pub(super) has_splices: bool,
-    /// Until when the next batch may be evaluated on top of this one.
+    /// Until this time, the next batch may be evaluated on top of this one's writes.
     pub(super) lookahead_until: Duration,
 }
 
@@ -37,7 +39,8 @@ enum Phase {
     /// No batch is in flight.
     Done,
     Confirming,
-    /// The next entry has not left, for lack of a register.
+    /// The next entry is not sent yet. Entries cycle through a fixed number of registers, the
+    /// *slots*, and a flush may first have to free some.
     AwaitingSlots,
     Writing,
 }
@@ -91,9 +94,11 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn send_batch(&mut self) {
-        // The batch has read the writes of the previous one, and means nothing without them.
+        // The open batch has read the writes of the previous one, so it must not commit without
+        // them.
         assert!(self.sent.is_done(), "a batch leaves only once the previous one is committed");
-        // A busy journal with splices can begin a flush at no other time.
+        // No flush may begin while splices are in flight. In a busy journal, this moment between
+        // two batches is the only one without any.
         self.start_flush();
         self.append_segments();
         let Batch { written, commit, replies, is_opaque, .. } = self.batch.take();
@@ -104,8 +109,9 @@ impl<C> Journal<C> {
         if self.config.omits(Mutant::ReplyEarly) {
             self.send_replies();
         }
-        // All replies wait for the entry, because reads may have seen its writes. Without an entry,
-        // a quorum must confirm the term: a deposed leader would return stale rows.
+        // Even the replies to reads wait for the entry, because those reads may have seen its
+        // writes. A batch without writes needs no entry, but a quorum must confirm the term.
+        // Otherwise a deposed leader would return rows that its successor has already changed.
         if self.stage == Stage::Recovered || self.state.version > self.applied.state.version {
             self.seal();
             self.propose();
@@ -138,7 +144,9 @@ impl<C> Journal<C> {
     }
 
     fn splice_pages(&mut self) {
-        // Splices hold up the next flush, so their commit must not need one to free its slots.
+        // Use no splices unless the commit already has enough free slots. No flush begins while
+        // splices are in flight, so a commit that waited for a flush to free slots would wait
+        // forever.
         let most_parts = self.sent.commit.encoded_len().div_ceil(self.config.write_bytes());
         if !self.conditions.logs_splices
             || self.conditions.now < self.images_until
@@ -150,28 +158,32 @@ impl<C> Journal<C> {
             let Some(page) = change.row.as_mut().filter(|_| Kind::Page.holds(&change.key)) else {
                 continue;
             };
-            // A replay cannot use a stored page, which a partial flush may have advanced. So the
-            // image must be in an entry after the start of the last flush.
+            // A splice needs its base image in an entry after the start of the last flush, which
+            // means in `dirty`. A replay cannot use the stored page as the base, because an
+            // interrupted flush may already have written a later image there.
             let mut previous = self.dirty.rows().get(&change.key);
             if self.config.omits(Mutant::SpliceFlushedPage) {
                 previous = previous.or(self.flushing.rows().get(&change.key));
             }
             let Some(Some(previous)) = previous else { continue };
-            // An earlier leader may have begun a later flush than this one knows of, and a
-            // successor may find that head.
+            // The base image must also be from this leader. An earlier leader may have written a
+            // later head to a minority. A successor that finds that head replays from there, and
+            // would skip an image that the earlier leader has logged.
             if previous.version > self.recovered_version
                 || self.config.omits(Mutant::SpliceReplayedPage)
             {
-                change.splice = Splice::cut(previous, &mut page.value).map(Box::new);
+                change.splice = Splice::diff(previous, &mut page.value).map(Box::new);
                 self.sent.has_splices |= change.splice.is_some();
             }
         }
     }
 
-    /// Whether there is room for a commit, and for a successor's opening entry in its middle.
+    /// Whether enough slots are free for a commit of `parts` entries. A commit of several parts
+    /// needs one more, for the opening entry of a successor that takes over before the last part.
     fn has_slots_for(&self, parts: u64) -> bool {
-        // A register is used again only once a committed head records its delete. A new leader
-        // repeats the unrecorded deletes, and would delete the new entry.
+        // A slot is used again only once a committed head records that its old entry is deleted.
+        // Otherwise: this leader deletes the old entry, writes a new one there, and fails. Its
+        // successor repeats the deletes that the head does not record, and destroys the new entry.
         let deleted = if self.config.omits(Mutant::ReuseSlotEarly) {
             self.head.trimmed.position
         } else {
@@ -180,7 +192,7 @@ impl<C> Journal<C> {
         self.position + parts + u64::from(parts > 1) <= deleted + u64::from(self.config.slots)
     }
 
-    /// Writes the next entry, if there is room for the rest.
+    /// Writes the next entry of the batch in flight, if all its remaining entries have free slots.
     pub(super) fn propose(&mut self) {
         // Recovery stops at the first absent entry, and proposes only the last one again. That is
         // correct only if each entry is committed before the next one is sent.
@@ -210,14 +222,15 @@ impl<C> Journal<C> {
         self.position += 1;
         self.sent.committed_parts += 1;
         if self.uncommitted_parts() > 0 {
-            // A commit of several entries takes effect with the last. Until then, a successor would
-            // discard its parts, so no row or reply may show them.
+            // A commit of several entries takes effect with the last. If this leader failed now, a
+            // successor would discard the earlier parts, so no row or reply may show them yet.
             self.sent.phase = Phase::AwaitingSlots;
             self.propose();
             return Ok(());
         }
-        // Decoded again, so that it keeps no buffer of a request alive. A large transaction is not
-        // held twice meanwhile.
+        // Keep a copy that is decoded from the entry, because the original shares buffers with the
+        // clients' requests. Drop the original first, so that a large commit is not in memory
+        // twice.
         self.sent.commit = Commit::default();
         self.sent.written = Table::default();
         let first = self.position + 1 - self.sent.committed_parts as u64;
@@ -229,7 +242,9 @@ impl<C> Journal<C> {
 
     pub(super) fn end_batch(&mut self) {
         assert!(self.uncommitted_parts() == 0, "a sealed batch ends only with its last entry");
-        // The replies of the open batch stay. Its requests may have arrived after this quorum.
+        // The replies of the open batch keep waiting. Its requests may have arrived after this
+        // quorum responded, so the quorum does not prove that this leader was still current for
+        // them.
         if self.config.omits(Mutant::ReplyWithEarlierEntry) {
             self.sent.replies.append(&mut self.batch.replies);
         }
@@ -242,7 +257,8 @@ impl<C> Journal<C> {
             .extend(self.sent.replies.drain(..).map(|(call, reply)| Effect::Reply(call, reply)));
     }
 
-    /// Takes a commit that a quorum has accepted, or that a replay has found.
+    /// Applies a commit to the journal's memory, once a quorum has accepted it or a replay has
+    /// found it.
     pub(super) fn apply(&mut self, logged: Logged) -> Result<(), Corrupt> {
         let skips = self.stage == Stage::Recovering && self.config.omits(Mutant::NoReplay);
         if logged.last > self.head.flushed.position && !skips {
@@ -261,8 +277,9 @@ impl<C> Journal<C> {
         self.flush.has_copied_table |= Arc::strong_count(&self.dirty) > 1;
         let dirty = Arc::make_mut(&mut self.dirty);
         dirty.replay_cost += logged.replay_cost();
-        // A row that shared the buffer of its entry would keep all of that in memory. Only those of
-        // a large commit do, which would otherwise be held twice.
+        // Rows are copied, because one that shared the buffer of its entry would keep the whole
+        // entry in memory. Only the rows of a commit with several entries share it, since copying
+        // would double a large amount of memory.
         let is_large = logged.last > logged.first;
         if is_large {
             dirty.shared_bytes += logged.bytes;
@@ -280,7 +297,8 @@ impl<C> Journal<C> {
                 dirty.apply_copy(change)?;
             }
             if self.stage == Stage::Recovering {
-                // An earlier leader may have begun to flush it.
+                // An earlier leader may have begun to flush this commit, so its items of the expiry
+                // index may be in the registers. Removing one later must write a tombstone.
                 dirty.unwritten.clear();
             }
         }
@@ -288,10 +306,12 @@ impl<C> Journal<C> {
     }
 }
 
-/// Keeps each page's last image. A feed with pages therefore ends only between commits.
+/// Keeps only the last write of each page in a commit. The pages are then consistent only at the
+/// end of the commit, so a reply from a feed with pages never ends within one.
 fn drop_overwritten_pages(commit: &mut Commit) {
     let mut later = BTreeSet::new();
-    // The changes keep their places, which cursors count.
+    // An empty change replaces each dropped one. Cursors are offsets into this list, and some have
+    // been handed out already.
     for change in commit.changes.iter_mut().rev() {
         if Kind::Page.holds(&change.key) && !later.insert(change.key.clone()) {
             *change = Change { has_more: change.has_more, ..Change::default() };

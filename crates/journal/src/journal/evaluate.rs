@@ -1,4 +1,5 @@
-//! Runs one job within a batch.
+//! Runs one job within the open batch: loads its rows, calls the evaluator, checks the limits, and
+//! adds the writes to the batch's commit.
 
 use bytes::Bytes;
 use kvorum_commit::{Claim, Mode};
@@ -16,11 +17,13 @@ use crate::{
     Cache, Changes, Config, Cursor, Miss, Mutant, Notice, Page, PageRow, Reply, Row, Transaction,
 };
 
-/// What any job counts towards its batch.
+/// Every job counts at least this many bytes towards the size of its batch.
 const JOB_BYTES: usize = 64;
-/// A page's earlier images in a batch take memory, but no room in its entry.
+/// Writing a page again in the same batch counts only this fraction of its size. Only the last
+/// image goes into the entry, but the earlier ones take memory until then.
 const REWRITE_DIVISOR: usize = 16;
-/// The sweep leaves an expired copy of a row alone for this long, until its owner's delete comes.
+/// When the copy of a row for an incoming move has expired, the sweep looks at it again after this
+/// time. The source's feed should bring the delete or a new expiry.
 const STRAY_SWEEP_MS: u64 = 1000;
 
 pub(super) type Evaluator<'a, C> = dyn FnMut(&mut C, &mut Transaction<'_>) -> Result<(), Miss> + 'a;
@@ -36,7 +39,8 @@ impl<C> Journal<C> {
         [written, sent, &self.batch.loaded, self.dirty.rows(), self.flushing.rows()]
     }
 
-    /// Returns the job if it has to wait.
+    /// Runs a job. If it cannot finish yet, returns it with what it needs. Returns `None` if it is
+    /// finished, or now waits outside the queue.
     pub(super) fn run(
         &mut self,
         job: BatchJob<C>,
@@ -59,12 +63,14 @@ impl<C> Journal<C> {
             Some(Body::Lock(request)) => Some(request),
             _ => None,
         };
-        // Chores, attempts and intents usually write. Other jobs are evaluated to find that out.
+        // While memory is full, defer the jobs that usually write: chores, requests with an id, and
+        // exclusive locks. Other jobs are evaluated, and are deferred only if they do write.
         let may_write = job.attempt.is_some() || lock.is_some_and(|lock| lock.is_exclusive);
         if self.lacks_room() && (job.call.is_none() || may_write) {
             return Some((job, Need::Room));
         }
-        // Its writes cannot wait for eviction once they are decided.
+        // If writers are throttled for eviction, a lock for writes that add data waits now. The
+        // writes themselves cannot wait later, once the coordinator has decided.
         if lock.is_some_and(|lock| lock.adds_data) && self.is_throttling() {
             return Some((job, Need::Eviction));
         }
@@ -94,12 +100,13 @@ impl<C> Journal<C> {
         if self.has_read_too_much(&job) {
             return self.answer(job, Reply::TooLarge);
         }
-        // For one transaction, rows expire only up to the time of its first run, so that all of its
-        // runs see the same keys.
+        // Fix the time up to which rows expire at the job's first evaluation, so that repeated
+        // evaluations see the same keys.
         if job.expired_ms.is_none() && self.conditions.expired_ms.is_some() {
-            // Rows that it has read may expire now.
+            // If the job was evaluated while the clock was not trusted, rows that it read then may
+            // expire now.
             job.expired_ms = self.conditions.expired_ms;
-            self.next_turn();
+            self.invalidate_reads();
         }
         if job.ready.batch != self.batch.number {
             job.ready = Ready { batch: self.batch.number, ..Ready::default() };
@@ -116,11 +123,13 @@ impl<C> Journal<C> {
                     }
                     Some(Some(row)) if Kind::Row.holds(key) && row.is_expired(job.expired_ms) => {
                         if self.is_stray(key) {
-                            // The key has moved since the job was queued, and its owner decides.
+                            // The key has moved to another journal since the job was queued. Only
+                            // the new owner may expire it.
                         } else if !self.is_locked(key) {
                             self.expire(key.clone(), row.clone());
                         } else if !self.access(&job).is_some_and(|access| access.holds(&key[1..])) {
-                            // Expiry is a write, and the holder of the lock has seen the row.
+                            // Another transaction has locked the expired row, and has seen its
+                            // value. Expiry is a write, so it has to wait for that lock.
                             let claim = Claim::of_key(Mode::Exclusive, key.slice(1..));
                             self.wait_for_locks(job, claim);
                             return None;
@@ -133,7 +142,8 @@ impl<C> Journal<C> {
                     return self.answer(job, Reply::TooLarge);
                 }
             }
-            // A range that has met a lock is read again in its turn, or new locks would starve it.
+            // A range read that has waited for a lock is repeated now, while later jobs wait. If
+            // they ran during the read, they could lock the range again and again, and starve it.
             let own_range = job.aside.as_ref().and_then(|aside| aside.range.clone());
             if let Some(range) = own_range.clone().filter(|_| job.scan.is_none()) {
                 return Some((job, Need::Page(Box::new(range))));
@@ -159,13 +169,15 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Makes sure that the open batch is committed, even if a chore changes only the state.
+    /// Call before a change that the journal makes on its own. Raises the version, so that the open
+    /// batch is committed even if only the journal's counters change.
     pub(super) fn begin_chore(&mut self) {
         self.state.version = self.next_version();
         self.batch.bytes += JOB_BYTES;
     }
 
-    /// Returns whether the batch has a register, or can read it at once.
+    /// Returns whether a register is available without I/O: it is in memory, or this call has
+    /// loaded it from the caller's cache.
     pub(super) fn try_load(&mut self, register: &Bytes) -> bool {
         if lookup(self.layers(), register).is_none() {
             let Some(row) = cached(self.usable_cache(), register) else { return false };
@@ -174,11 +186,13 @@ impl<C> Journal<C> {
         true
     }
 
-    pub(super) fn next_turn(&mut self) {
-        self.turn += u64::from(!self.config.omits(Mutant::KeepTurn));
+    /// Starts a new read epoch. A suspended job then discards what it has read, and starts again.
+    pub(super) fn invalidate_reads(&mut self) {
+        self.read_epoch += u64::from(!self.config.omits(Mutant::KeepTurn));
     }
 
-    /// What comes from the cache counts towards no transaction's limit, so a batch takes little.
+    /// The caller's cache, unless the open batch has already loaded much. Rows from the cache count
+    /// towards no transaction's limit, so this bounds the memory that they take.
     fn usable_cache(&self) -> Option<&dyn Cache> {
         self.cache
             .as_deref()
@@ -198,7 +212,8 @@ impl<C> Journal<C> {
         job.limit_bytes.unwrap_or(self.config.transaction_bytes)
     }
 
-    /// Ends a job with its batch.
+    /// Finishes a job. Its reply is sent once the open batch is committed or confirmed. Always
+    /// returns `None`, for the caller to return.
     pub(super) fn answer<T>(&mut self, mut job: BatchJob<C>, reply: Reply) -> Option<T> {
         self.end_run(&mut job);
         self.batch.bytes += JOB_BYTES;
@@ -240,7 +255,8 @@ impl<C> Journal<C> {
             && !scan.range.of_pages
         {
             access.check_span(access.site.ranges.covered_by(&scan.range, &page))?;
-            // An expired row under another's shared lock can be neither shown nor deleted yet.
+            // An expired row that another transaction has locked must not be returned, and cannot
+            // be deleted yet. Wait for the lock.
             let must_wait = |found: &&PageRow| {
                 found.row.is_expired(expired_ms)
                     && self.is_locked(&Row::register(&found.key))
@@ -258,8 +274,8 @@ impl<C> Journal<C> {
         }
         page.cursor = self.cursor();
         let anchor = job.attempt.and_then(|attempt| attempt.anchor).unwrap_or(0);
-        // The version must exceed the anchor, because later attempts look for the receipt only
-        // above that.
+        // Give the transaction a version above its anchor. A later attempt looks for the receipt
+        // only among higher versions, and would otherwise miss it and run again.
         let mut version = self.next_version().max(anchor.saturating_add(1));
         let mut call = job.call.take().expect("only a chore has no call");
         let sketch = core::mem::take(&mut self.sketch);
@@ -296,7 +312,7 @@ impl<C> Journal<C> {
             tail: &self.tail,
             uncommitted: [&self.batch.commit, &self.sent.commit],
             state: &self.state,
-            turn: self.turn,
+            read_epoch: self.read_epoch,
             messages: Vec::new(),
             writes: Writes::default(),
             adoption: self.state.adoption,
@@ -325,8 +341,8 @@ impl<C> Journal<C> {
         let has_written = !transaction.writes.is_empty()
             || !transaction.messages.is_empty()
             || transaction.adoption != self.state.adoption;
-        // A run that has missed a row starts again from the beginning. Its writes are dropped, or
-        // they would take effect twice.
+        // An evaluation that has returned a miss will start again from the beginning. Drop its
+        // writes, or they would take effect twice.
         let (result, changes) = match result {
             Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
             result => (result, divide_writes(&mut transaction, &self.config)),
@@ -353,7 +369,7 @@ impl<C> Journal<C> {
         self.activity = activity;
         let (changes, foreign) = changes?;
         if has_written && self.needs_exclusive_locks(job) {
-            self.next_turn();
+            self.invalidate_reads();
             return Err(Miss(Need::Rows(Vec::new())));
         }
         if has_written && self.lacks_room() {
@@ -380,17 +396,20 @@ impl<C> Journal<C> {
             }
         }
         self.batch.bytes += read_bytes + result_bytes;
-        // The messages are part of the entry, and are announced only after its commit. Subscribers
-        // thus hear of exactly the committed changes.
+        // The messages are part of the entry, and are announced only after its commit. So
+        // subscribers hear of every committed change, and of no other.
         self.batch
             .commit
             .notices
             .extend(messages.into_iter().map(|bytes| Notice { bytes, ..Notice::default() }));
-        // A retry is logged even if it changes nothing, because the first attempt may still arrive.
+        // A retry leaves a receipt even if it changes nothing. Otherwise: a retried conditional
+        // write fails, the client is told so, and the delayed first attempt then arrives and
+        // succeeds.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.is_retry)
             && !self.config.omits(Mutant::UnloggedRetry);
         if has_written || is_retry && output.is_some() {
-            // A resolution has the version of its transaction, which may be behind this journal's.
+            // The journal's version must rise even for a resolution, whose version the coordinator
+            // has chosen, and which may be below this journal's.
             self.state.version = version.max(self.next_version());
             self.state.adoption = adoption;
             if let Some(attempt) = job.attempt.filter(|_| result.is_ok()) {
@@ -411,8 +430,8 @@ impl<C> Journal<C> {
         }
 
         self.batch.commit.changes.reserve(changes.len());
-        // No job runs after a large transaction until that is committed, so its rows need not be
-        // held twice.
+        // Do not index the rows of a large transaction in `written`, which would hold them twice.
+        // Later jobs could not see them there, so none runs until this batch is committed.
         if result.is_ok()
             && written_bytes > self.config.write_bytes()
             && !self.config.omits(Mutant::FlushUncommitted)
@@ -466,7 +485,8 @@ impl<C> Journal<C> {
         self.batch.commit.changes.push(change);
     }
 
-    /// Counts a change in the state and the batch, and gives it its version or time of expiry.
+    /// Updates the journal's counters and the batch's size for a change. Also completes the change:
+    /// a write gets its time in the expiry index, and a delete its version.
     fn account(&mut self, existed: bool, mut change: Change) -> Change {
         let state = &mut self.state;
         let recount = |count: &mut u64, before: bool, after: bool| {
@@ -485,8 +505,8 @@ impl<C> Journal<C> {
             recount(&mut state.unowned, existed, change.row.is_some());
         }
         if let Some(row) = &mut change.row {
-            // A sweep never looks behind its position, so a new item of the expiry index goes after
-            // that, even if the row has expired already.
+            // The sweep never goes back in the expiry index. So a new item is put after the sweep's
+            // position, even if the row has already expired, or the row would never be swept.
             let mut earliest_ms =
                 if self.config.omits(Mutant::DueBehindSweep) { 0 } else { state.swept_ms + 1 };
             if change.is_stray && change.is_expiry {
@@ -513,7 +533,8 @@ impl<C> Journal<C> {
     }
 }
 
-/// Takes a transaction's writes: the changes of this journal, and those of the others.
+/// Takes a transaction's writes, and divides them into this journal's changes and the writes for
+/// other journals.
 fn divide_writes(
     transaction: &mut Transaction<'_>,
     config: &Config,

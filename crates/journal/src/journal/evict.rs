@@ -1,7 +1,9 @@
-//! Eviction by CLOCK: a *step* takes the oldest items of the queue. A key that has been used since
-//! it was queued gets a second chance at the end of the queue, and any other is deleted.
+//! Evicts keys with the CLOCK algorithm. Each *step* takes the oldest items of the eviction queue.
+//! A key that has been used since it was queued gets a second chance at the end of the queue, and
+//! any other is deleted.
 //!
-//! The same steps, without deletes, drop the items of keys that are gone.
+//! Steps also run below the size limit, if the queue has too many stale items. They then drop those
+//! items, and delete no key.
 
 use bytes::Bytes;
 
@@ -13,46 +15,52 @@ use crate::transaction::lookup;
 use crate::writes::disown;
 use crate::{Mutant, Notice, Row};
 
-/// A step looks at enough items to compare their last uses, and at most at this many loads of them.
+/// A step examines at least this many items, so that it can compare when their keys were last used.
 const MIN_ITEMS: u64 = 8;
+/// A step examines at most as many items as this many loads can fetch.
 const MAX_LOADS: u64 = 4;
-/// A queue may have this many items, and two for each key, before it is cleaned.
+/// Stale items are dropped once the queue has more than two items for each evictable key, plus this
+/// many.
 const SPARE_ITEMS: u64 = 64;
-/// Writers wait for at most this many second chances in a row, or for one lap.
+/// While writers wait for eviction, at most this many keys in a row get a second chance, or all
+/// evictable keys if those are fewer. Steps then evict used keys too.
 const MAX_SPARED: u64 = 32 << 10;
-/// After that, a step evicts at least this part of its keys.
+/// Such a forced step evicts at least one in this many of its keys, the least recently used.
 const FORCED_DIVISOR: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Evictor {
     is_queued: bool,
-    /// The batch of the last step.
+    /// The number of the batch in which the last step ran.
     batch: Option<u64>,
-    /// The number of items of the queued step.
+    /// The number of items that the queued step will examine.
     items: u64,
-    /// A bound on that, after a step has had no room for its rows.
+    /// A lower limit than usual on the items of a step. It is set when the rows of a step did not
+    /// fit in its batch, and doubles with each step that fits.
     max_items: Option<u64>,
-    /// The second chances since the last unused key.
+    /// The number of second chances since an unused key was last evicted.
     spared: u64,
 }
 
-/// An item with its place in the queue.
+/// An item of the eviction queue that a step examines.
 struct Candidate {
     item: Item,
-    /// The tick and the version of its segment.
+    /// The tick in which the item was queued.
     tick: u64,
+    /// The journal's version when the item was queued.
     version: u64,
     ends_segment: bool,
 }
 
+/// How recently a candidate's key was used. `Unused` sorts before `Used`, and older ticks first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
-    /// The item stands for no evictable row.
+enum Recency {
+    /// The item is stale: its key is gone, is no longer evictable, or has been queued again.
     Void,
     Unused,
-    /// Its key was last used in this tick.
+    /// The key has been used since it was queued, last in this tick.
     Used(u64),
-    /// Its key was used, but has to go.
+    /// The key has been used, but is evicted anyway, because the step must evict something.
     Displaced,
 }
 
@@ -69,7 +77,8 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn start_eviction(&mut self) {
-        // With one step for each batch, commands keep their share of the journal.
+        // Run at most one step in each batch, so that eviction does not starve the clients'
+        // requests.
         if self.needs_eviction()
             && !self.evictor.is_queued
             && self.evictor.batch != Some(self.batch.number)
@@ -80,7 +89,7 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Returns the job if its registers have to be loaded first.
+    /// Runs one step of eviction. Returns the job if segments or rows have to be loaded first.
     pub(super) fn run_eviction(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
         if self.needs_eviction() {
             match self.read_queue().and_then(|candidates| self.load_rows(candidates)) {
@@ -112,7 +121,7 @@ impl<C> Journal<C> {
         wanted.min(loadable).max(MIN_ITEMS).min(most)
     }
 
-    /// The first items of the queue, or else the segments to load.
+    /// Returns the first items of the queue, or as an error the segments that must be loaded first.
     fn read_queue(&mut self) -> Result<Vec<Candidate>, Vec<Bytes>> {
         let Ledger { start, offset, end, items, .. } = *self.ledger();
         let wanted = self.evictor.items as usize;
@@ -132,7 +141,8 @@ impl<C> Journal<C> {
                 items.drain(..items.len().min(offset as usize));
             }
             if items.is_empty() {
-                // A damaged segment must not block the queue.
+                // The segment is missing or corrupt. Give it one stale item, so that the step
+                // consumes the segment instead of stopping at it forever.
                 items.push(Item { register: Row::register(&[]), queued: u64::MAX });
             }
             let last = items.len() - 1;
@@ -145,7 +155,8 @@ impl<C> Journal<C> {
         Ok(candidates)
     }
 
-    /// The first candidates, as far as the batch has room for their rows, or else the rows to load.
+    /// Returns the candidates once their rows are loaded, or as an error the rows to load. If the
+    /// batch has no room for more rows, returns only the leading candidates that are loaded.
     fn load_rows(&mut self, mut candidates: Vec<Candidate>) -> Result<Vec<Candidate>, Vec<Bytes>> {
         let since = self.ledger().since;
         let mut missing = Vec::new();
@@ -174,66 +185,69 @@ impl<C> Journal<C> {
         Ok(candidates)
     }
 
-    fn standing(&self, ledger: &Ledger, candidate: &Candidate) -> Standing {
+    fn recency(&self, ledger: &Ledger, candidate: &Candidate) -> Recency {
         let Item { register, queued } = &candidate.item;
-        let Some(row) = lookup(self.layers(), register).flatten() else { return Standing::Void };
+        let Some(row) = lookup(self.layers(), register).flatten() else { return Recency::Void };
         if self.is_stray(register) {
-            return Standing::Void;
+            return Recency::Void;
         }
-        // The item may be older than the policy, or than the row. A key that has lost its expiry
-        // since then may hold the only copy of its data.
+        // Skip an item from before the last census, or from before the key was deleted and written
+        // again. Also skip a key that is no longer evictable: under `volatile-lru`, a key whose
+        // expiry was removed may hold the only copy of its data.
         let is_valid = candidate.version > ledger.since
             && row.queued == *queued
             && ledger.is_evictable(self.weigh(register, row));
         if !is_valid && !self.config.omits(Mutant::EvictByOldItem) {
-            return Standing::Void;
+            return Recency::Void;
         }
         match self.sketch.last_use(&register[1..]) {
-            Some(tick) if tick > candidate.tick => Standing::Used(tick),
-            _ if row.version > candidate.version => Standing::Used(candidate.tick),
-            _ => Standing::Unused,
+            Some(tick) if tick > candidate.tick => Recency::Used(tick),
+            _ if row.version > candidate.version => Recency::Used(candidate.tick),
+            _ => Recency::Unused,
         }
     }
 
-    /// Decides which keys go, if the journal has a debt.
-    fn judge(&mut self, candidates: &[Candidate], debt: Debt) -> Vec<Standing> {
+    /// Rates each candidate. If second chances cannot be relied on to free space, also marks the
+    /// least recently used candidates as displaced.
+    fn judge(&mut self, candidates: &[Candidate], debt: Debt) -> Vec<Recency> {
         let ledger = *self.ledger();
-        let mut standings: Vec<_> =
-            candidates.iter().map(|candidate| self.standing(&ledger, candidate)).collect();
+        let mut recencies: Vec<_> =
+            candidates.iter().map(|candidate| self.recency(&ledger, candidate)).collect();
         let mut live: Vec<_> =
-            standings.iter_mut().filter(|standing| **standing != Standing::Void).collect();
+            recencies.iter_mut().filter(|recency| **recency != Recency::Void).collect();
         let keys = ledger.fill.evictable_keys;
         let least = if keys > self.sketch.cells() {
-            // A crowded sketch makes all keys look used.
+            // With more keys than cells, collisions in the sketch make nearly all keys look used.
+            // Displace the older half.
             live.len() / 2
         } else if debt.is_urgent && self.evictor.spared >= keys.min(MAX_SPARED) {
             live.len().div_ceil(FORCED_DIVISOR)
         } else {
-            return standings;
+            return recencies;
         };
         live.sort();
-        for standing in live.into_iter().take(least) {
-            if *standing != Standing::Unused {
-                *standing = Standing::Displaced;
+        for recency in live.into_iter().take(least) {
+            if *recency != Recency::Unused {
+                *recency = Recency::Displaced;
             }
         }
-        standings
+        recencies
     }
 
     fn consume(&mut self, candidates: Vec<Candidate>) {
         let debt = self.debt();
-        let standings = self.judge(&candidates, debt);
+        let recencies = self.judge(&candidates, debt);
         self.begin_chore();
         let max_batch_bytes = self.batch.bytes + self.config.entry_bytes / 2;
         let mut freed_bytes = 0;
-        for (candidate, standing) in candidates.into_iter().zip(standings) {
+        for (candidate, recency) in candidates.into_iter().zip(recencies) {
             let Candidate { item, ends_segment, .. } = candidate;
-            match standing {
-                Standing::Void => {}
-                Standing::Unused | Standing::Displaced
+            match recency {
+                Recency::Void => {}
+                Recency::Unused | Recency::Displaced
                     if debt.bytes > 0 && !self.is_locked(&item.register) =>
                 {
-                    if standing == Standing::Unused {
+                    if recency == Recency::Unused {
                         self.evictor.spared = 0;
                     }
                     freed_bytes += self.evict_row(item.register);
@@ -264,7 +278,7 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Deletes a row, and returns its size.
+    /// Evicts a row, and returns its size. A row that has already expired counts as an expiry.
     fn evict_row(&mut self, key: Bytes) -> u64 {
         let Some(row) = lookup(self.layers(), &key).flatten().cloned() else { return 0 };
         let weighed = self.weigh(&key, &row);
@@ -280,7 +294,8 @@ impl<C> Journal<C> {
             let notice = Notice { bytes: key.slice(1..), is_eviction: true, is_expiry: false };
             self.batch.commit.notices.push(notice);
         }
-        // Like an expiry, each eviction is a transaction of its own for watchers.
+        // Give each eviction a version of its own, so that watchers see it as a separate
+        // transaction, as they do an expiry.
         self.state.version = self.next_version();
         self.record(
             true,

@@ -1,4 +1,8 @@
-//! A flush commits the changed rows, then the head, and then deletes the entries that it trims.
+//! A *flush* is the journal's checkpoint. It writes the changed rows to their registers, then the
+//! [`Head`], which records how far they are flushed, and then deletes the entries that the new head
+//! has *trimmed*: those that are no longer retained for feeds and retries.
+//!
+//! A flush runs beside new commits, in *steps* of one write each.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -10,50 +14,57 @@ use crate::format::{Head, Kind, Mark, encode, entry_key};
 use crate::table::weight;
 use crate::{Config, Effect, Mutant, Reply};
 
-/// The retained entries are trimmed in about this many steps.
+/// The head keeps marks that divide the retained entries into about this many parts. The log is
+/// trimmed one part at a time.
 const TRIM_STEPS: u64 = 16;
 const MAX_MARKS: usize = 64;
 const ENTRIES_PER_STEP: usize = 3;
-/// Bounds the time for which a step occupies the leader's thread.
+/// The most rows in one write of a flush. This bounds the time for which it occupies the thread.
 const MAX_STEP_ROWS: usize = 4096;
 
-/// The [cost](crate::log::Logged::replay_cost) of the commits at which a flush starts, and half of
-/// that at which writes wait. It bounds the pause of a failover, and is some 180,000 small changes.
+/// A flush starts when the [cost](crate::log::Logged::replay_cost) of replaying the unflushed
+/// commits exceeds this, and writes wait at twice this. That bounds the pause of a failover. It is
+/// the cost of some 180,000 small changes.
 const MAX_REPLAY_COST: u64 = 48 << 20;
-/// The most intervals that a busy journal lets pass without a flush.
+/// A busy journal postpones a flush for at most this many flush intervals.
 const MAX_INTERVALS: u32 = 10;
-/// This many full entries are quick to replay, or to copy.
+/// An amount of data, counted in full entries, that is small enough to replay or copy quickly.
 const FEW_ENTRIES: u64 = 8;
 
 type Records = Vec<(Bytes, Option<Bytes>)>;
 
 #[derive(Debug)]
 pub(super) struct Flush<C> {
+    /// The next step; `None` if no flush is running.
     step: Option<Step>,
-    /// Whether that write is complete.
+    /// Whether the flush has no write in flight, so that its next step can start.
     pub(super) is_ready: bool,
-    /// The head that it commits.
+    /// The new head, which this flush writes after its rows.
     head: Head,
     step_bytes: usize,
     pub(super) started_at: Duration,
-    /// When the current interval began, and the cost of replaying the unflushed commits then.
+    /// When the current flush interval began.
     interval_start: Duration,
+    /// The cost of replaying the unflushed commits at that time.
     interval_start_cost: u64,
-    /// Whether a commit since the last flush had to copy the changed rows for a snapshot.
+    /// Whether, since the last flush, a commit had to copy the table of changed rows because a
+    /// snapshot still used it. A large table is then flushed early, to keep such copies cheap.
     pub(super) has_copied_table: bool,
-    /// The last two of the marks that are taken every [`FEW_ENTRIES`]. A new leader reads receipts
-    /// from the older one on.
+    /// The two latest of the marks that are taken after every [`FEW_ENTRIES`] of log. The next head
+    /// tells a new leader to read receipts from the older one on, if that is after the previous
+    /// flush.
     recent: [Mark; 2],
-    /// The entries up to here are deleted, or being deleted by this flush.
+    /// The entries up to this position are deleted, or are being deleted by this flush.
     pub(super) deleted: u64,
-    /// Requests, with the position that they wait for.
+    /// The requests that wait for a flush, each with the position that must be flushed. That is set
+    /// at the next advance.
     pub(super) waiting: Vec<(C, Option<u64>)>,
 }
 
-/// What follows the write in flight.
+/// The step of a flush that follows the write in flight.
 #[derive(Debug)]
 enum Step {
-    /// The rows from an index of their table on.
+    /// Write the rows of the `flushing` table, from this index on.
     Rows(usize),
     WriteHead,
     AdoptHead,
@@ -99,7 +110,8 @@ impl<C> Journal<C> {
             + self.tail.deletion_bytes
     }
 
-    /// Whether writes have to wait for a flush, which frees memory and the registers of entries.
+    /// Whether writes have to wait for a flush: memory is full, a replay would take too long, or no
+    /// slot is free for another entry.
     pub(super) fn lacks_room(&self) -> bool {
         self.unflushed_bytes() > self.conditions.limits.unflushed_bytes
             || self.dirty.replay_cost + self.flushing.replay_cost > 2 * MAX_REPLAY_COST
@@ -119,10 +131,12 @@ impl<C> Journal<C> {
             || !self.flush.waiting.is_empty()
     }
 
-    /// Whether waiting for another interval is likely to merge rewrites of the same rows.
+    /// Whether a flush that is due may wait for another interval. A busy journal is likely to write
+    /// the same rows again meanwhile, and a later flush writes each of them only once.
     fn may_postpone_flush(&self) -> bool {
         let recent_cost = self.dirty.replay_cost - self.flush.interval_start_cost;
-        // Entries are trimmed flush by flush, so one must cover a small part of those retained.
+        // The log can be trimmed only at the point of a flush. So the unflushed entries must stay a
+        // small part of all that may be retained, in slots and in bytes.
         let flushed = self.head.flushed;
         let is_short = self.applied.position - flushed.position
             <= u64::from(self.config.slots) / TRIM_STEPS
@@ -141,7 +155,8 @@ impl<C> Journal<C> {
             *position.get_or_insert(self.applied.position) <= flushed
         });
         self.effects.extend(done.map(|(call, _)| Effect::Reply(call, Reply::Done)));
-        // The splices in flight refer to images that a replay from this flush would skip.
+        // No flush begins while a commit with splices is in flight. That commit would come after
+        // the new head, and its base images before it, so a replay from the head would lack them.
         if self.flush.is_running()
             || self.sent.has_splices && !self.config.omits(Mutant::FlushDuringSplices)
         {
@@ -155,7 +170,8 @@ impl<C> Journal<C> {
         self.flush.interval_start = now;
         if !is_needed && self.may_postpone_flush() {
             self.flush.interval_start_cost = self.dirty.replay_cost;
-            // A rollback of these commits must be noticed as if they had been flushed.
+            // Still report the committed position to the replicas' stamps, as a flush would.
+            // Otherwise a rollback that loses these commits would go unnoticed for longer.
             self.progress = self.progress.max(self.applied.progress());
             return;
         }
@@ -175,8 +191,8 @@ impl<C> Journal<C> {
             self.write_blindly(self.head_record());
         }
         assert!(self.flushing.rows().is_empty(), "the previous flush has released its rows");
-        // Only committed changes are flushed. The batch in flight may be lost with the term, and
-        // nothing could undo its rows.
+        // Only committed changes are flushed. The batch in flight may be lost when the term ends,
+        // and nothing could then remove its rows from the registers.
         self.flushing = core::mem::take(&mut self.dirty);
         self.progress = self.progress.max(self.flush.head.flushed.progress());
         self.flush.step_bytes = self.step_bytes();
@@ -186,14 +202,16 @@ impl<C> Journal<C> {
 
     fn next_head(&self) -> Head {
         let flushed = self.applied;
-        // Whether the commits after a mark take more than this fraction of the bytes or the slots.
+        // Whether the commits after `mark` take more than `1 / divisor` of the bytes or of the
+        // slots that retained entries may use.
         let exceeds = |mark: &Mark, divisor: u64| {
             flushed.bytes - mark.bytes > self.conditions.limits.retained_bytes / divisor
                 || flushed.position - mark.position > u64::from(self.config.slots) / 2 / divisor
         };
         let Head { mut replayed, mut trimmed, mut marks, .. } = self.head.clone();
         if flushed != self.head.flushed {
-            // A new leader needs only the latest receipts at hand, and can search for the others.
+            // Let a new leader replay only a little of the flushed log. It needs just the latest
+            // receipts in memory, and searches the stored entries for older ones.
             replayed = core::cmp::max_by_key(self.head.flushed, self.flush.recent[0], |mark| {
                 mark.position
             });
@@ -222,7 +240,7 @@ impl<C> Journal<C> {
         vec![(Kind::Head.key(&[]), Some(encode(&self.flush.head)))]
     }
 
-    /// Starts the next write, if there is one.
+    /// Starts the next write of the flush, or ends the flush if none is left.
     pub(super) fn continue_flush(&mut self) {
         let mut records = Records::new();
         while records.is_empty()
@@ -231,8 +249,9 @@ impl<C> Journal<C> {
             self.flush.step = match step {
                 Step::Rows(start) => {
                     records = self.rows_from(start);
-                    // The head follows the last row. Recovery skips the changes that the head
-                    // covers, so it must find all of them in the rows.
+                    // The head is written only after the last row. Otherwise: the head is stored,
+                    // the leader fails, and its successor skips entries whose rows were never
+                    // written.
                     Some(if records.is_empty() {
                         Step::WriteHead
                     } else {
@@ -243,8 +262,9 @@ impl<C> Journal<C> {
                     if self.announcer.delivered() < self.flush.head.flushed.position
                         && !self.config.omits(Mutant::FlushUnannounced) =>
                 {
-                    // The head passes an entry only once its messages are delivered, because a new
-                    // leader repeats only those after the head.
+                    // Wait with the head until the notices of its commits are delivered. A new
+                    // leader repeats only the notices after the head, so a failover would lose any
+                    // undelivered ones before it.
                     self.flush.step = Some(step);
                     self.flush.is_ready = true;
                     return;
@@ -261,16 +281,18 @@ impl<C> Journal<C> {
                         self.flush.head.flushed.position <= self.applied.position,
                         "a head covers only committed entries"
                     );
-                    // A quorum need not include the leader, which reads its own disk. The head's
-                    // write has waited for that disk, so only now may the rows leave memory.
-                    self.evict();
+                    // Only now may the flushed rows leave memory. The leader reads its own replica,
+                    // which need not have been in the quorum for the rows. The write of the head
+                    // has waited for that replica.
+                    self.drop_flushed_rows();
                     self.head = core::mem::take(&mut self.flush.head);
                     self.tail.set_flushed(self.head.flushed);
                     Some(Step::Deletes)
                 }
                 Step::Deletes => {
-                    // Only a committed head trims entries. Under the previous one, recovery would
-                    // take a deleted entry for the end of the journal.
+                    // Entries are deleted only after the head that trims them is committed. A
+                    // successor that read the previous head would take a deleted entry for the end
+                    // of the log, and lose all later ones.
                     let count = self.config.entry_bytes.div_ceil(4 * weight(&[], None));
                     let positions =
                         (self.flush.deleted + 1..=self.head.trimmed.position).take(count);
@@ -289,7 +311,10 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Every changed row is written: only a higher ballot defeats an earlier leader's write.
+    /// The next rows to write, from the index `start` on.
+    ///
+    /// Every changed row is written, even if its register seems to have that value already. An
+    /// earlier leader's write may still be on its way, and only a higher ballot overrides it.
     fn rows_from(&self, start: usize) -> Records {
         let mut records = Records::new();
         let is_urgent = self.lacks_room() && !self.config.omits(Mutant::StepsAwaitOwnDisk);
@@ -305,15 +330,17 @@ impl<C> Journal<C> {
         records
     }
 
-    /// Commits wait behind a step, so it is only large enough to outpace them.
+    /// The size of one write of rows. Commits wait behind such a write, so it is small: the rows
+    /// that [`ENTRIES_PER_STEP`] entries change on average. That suffices to outpace new commits.
     fn step_bytes(&self) -> usize {
         let entries = self.flush.head.flushed.position - self.head.flushed.position;
         (ENTRIES_PER_STEP * self.flushing.weight() / entries.max(1) as usize)
             .clamp(self.config.entry_bytes / 32, self.config.write_bytes())
     }
 
-    /// Drops the flushed rows, except for the scans that began before they were readable.
-    fn evict(&mut self) {
+    /// Drops the flushed rows from memory. Scans in progress keep a reference to them, because they
+    /// may have read the registers before these rows arrived.
+    fn drop_flushed_rows(&mut self) {
         let table = core::mem::take(&mut self.flushing);
         if self.config.omits(Mutant::EvictNewer) {
             for key in table.rows().keys() {

@@ -1,7 +1,7 @@
-//! Gives a watcher whole pages where the entries have splices.
+//! Rebuilds whole pages (*images*) for a watcher, where the log has only [splices](crate::splice).
 //!
-//! That takes a replay from the start of a flush for each reply. So while pages are being scanned
-//! or watched, as by a backup, the journal logs their images.
+//! Each such reply needs a replay from the start of a flush, which is expensive. So while pages are
+//! being scanned or watched, as by a backup, the journal logs images instead of splices.
 
 use core::time::Duration;
 
@@ -12,19 +12,20 @@ use crate::log::{Logged, Reader};
 use crate::table::Table;
 use crate::{Corrupt, Cursor, Found, Mutant, Reply};
 
-/// Images are logged for this part of the retention after the last such request.
+/// After a scan or a watch of pages, images are logged for the retention period divided by this.
 const RETENTION_DIVISOR: u32 = 5;
 
 #[derive(Debug)]
 pub(super) struct Images {
     collected: Collected,
     reader: Reader,
-    /// The pages of the spliced events, as far as the reader has come.
+    /// The images of the spliced events' pages, as of the commits that `reader` has read.
     pages: Table,
 }
 
 impl<C> Journal<C> {
-    /// Logs pages whole for a while from `now`, because a feed with pages is likely to start here.
+    /// Tells the journal that a feed with pages is likely to start at its current position. For a
+    /// while from `now`, it logs whole pages instead of splices, and delays the handover of ranges.
     pub fn expect_page_watcher(&mut self, now: Duration) {
         self.log_images(now);
         self.hold_moves(now);
@@ -40,7 +41,8 @@ impl<C> Journal<C> {
         else {
             return self.reply(Some(call), Reply::Changes(collected.changes));
         };
-        // These marks are where flushes began, so no later splice refers to an earlier image.
+        // Replay from the latest flush point before the first splice. No splice refers to an image
+        // from before the last flush, so the entries from there on have every base image.
         let marks = self.head.marks.iter().chain([&self.head.trimmed, &self.head.flushed]);
         let first_position = changes.events[*first].cursor.position;
         let earlier = marks.map(|mark| mark.position).filter(|position| *position < first_position);

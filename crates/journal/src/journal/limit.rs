@@ -1,4 +1,4 @@
-//! Decides how much a journal has to evict, and whether a transaction may make it grow.
+//! Decides how much a journal has to evict, and whether a transaction may increase its size.
 
 use core::time::Duration;
 
@@ -8,9 +8,11 @@ use crate::format::{Change, Kind};
 use crate::writes::Impact;
 use crate::{Activity, Fill, Quota};
 
-/// A quota lapses after this time, so that a journal does not stay full when its sender is gone.
+/// A quota lapses after this time, so that a journal does not go on refusing writes when the sender
+/// of quotas has failed.
 const QUOTA_LIFETIME: Duration = Duration::from_secs(5);
-/// A journal evicts this much more than it must, so that not every write needs a step.
+/// A journal above its limit evicts a little more than the excess, so that not every write causes
+/// an eviction: the limit divided by [`SLACK_DIVISOR`], but at most this.
 const MAX_SLACK_BYTES: u64 = 128 << 10;
 const SLACK_DIVISOR: u64 = 256;
 
@@ -18,7 +20,8 @@ const SLACK_DIVISOR: u64 = 256;
 pub(super) struct Limit {
     quota: Option<Quota>,
     quota_until: Duration,
-    /// While eviction is behind: by how much transactions may still grow the journal.
+    /// While eviction is behind, the bytes that transactions may still add before they have to
+    /// wait.
     credit_bytes: i64,
 }
 
@@ -29,7 +32,7 @@ pub(super) enum Admission {
     Refuse,
 }
 
-/// What a journal has to evict.
+/// The bytes that a journal has to evict, and whether writers are throttled until it has.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Debt {
     pub(super) bytes: u64,
@@ -37,8 +40,8 @@ pub(super) struct Debt {
 }
 
 impl<C> Journal<C> {
-    /// How much it holds, including what is not committed yet. `None` without a limit, and during
-    /// its recovery.
+    /// The journal's size, including uncommitted changes. `None` without a size limit, and during
+    /// recovery.
     #[must_use]
     pub fn fill(&self) -> Option<Fill> {
         self.state.fill()
@@ -49,13 +52,15 @@ impl<C> Journal<C> {
         core::mem::take(&mut self.activity)
     }
 
-    /// Replaces its part in a shared limit, for the next few seconds.
+    /// Sets this journal's share of a limit that several journals have together. It applies for the
+    /// next few seconds.
     pub fn set_quota(&mut self, quota: Option<Quota>, now: Duration) {
         self.limit.quota = quota;
         self.limit.quota_until = now + QUOTA_LIFETIME;
     }
 
-    /// The ledger and the limit, if that applies.
+    /// The ledger and the size limit, if the limit is enforced now. It is not while this leader's
+    /// settings are outdated, the rows are still being counted, or a copy is being imported.
     fn enforced(&self) -> Option<(&Ledger, u64)> {
         let capacity = self.conditions.capacity;
         let ledger = self.state.ledger.as_ref()?;
@@ -76,7 +81,7 @@ impl<C> Journal<C> {
     pub(super) fn debt(&self) -> Debt {
         let Some((ledger, max_bytes)) = self.enforced() else { return Debt::default() };
         let fill = &ledger.fill;
-        // Writers must not wait for an eviction that cannot happen.
+        // Report no debt if nothing can be evicted, or writers would wait for eviction forever.
         if fill.evictable_keys == 0 || ledger.start == ledger.end && self.batch.queued.is_empty() {
             return Debt::default();
         }
@@ -92,7 +97,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Judges the changes of a transaction. One that does not grow the journal always runs.
+    /// Decides whether a transaction's changes fit within the size limit. A transaction that does
+    /// not increase the journal's size always runs.
     pub(super) fn admit_growth(&mut self, changes: &[(Impact, Change)]) -> Admission {
         let Some((before, max_bytes)) = self.enforced() else { return Admission::Run };
         if max_bytes == u64::MAX {
@@ -118,8 +124,9 @@ impl<C> Journal<C> {
                 staged_bytes += change.row.as_ref().map_or(0, |page| page.value.len() as u64);
             }
         }
-        // Pages count with their root. Without one they are staged, which would fill the disk of a
-        // journal that has no room for the value.
+        // Pages count towards the size through their root. Pages without a changed row are being
+        // staged, and count here by themselves. Otherwise an upload could fill the disk with a
+        // value that the journal has no room for.
         if changes.iter().any(|(_, change)| Kind::Row.holds(&change.key)) {
             staged_bytes = 0;
         }
@@ -127,7 +134,8 @@ impl<C> Journal<C> {
         if growth + staged_bytes == 0 {
             return Admission::Run;
         }
-        // A row that cannot stay must not push all others out first.
+        // Refuse a row that would not fit even if all other evictable rows were gone. Accepting it
+        // would evict all of those, and then the row itself.
         let kept_bytes = after.fill.bytes.saturating_sub(after.fill.evictable_bytes);
         if kept_bytes + largest_evictable + staged_bytes > max_bytes
             || self.quota(max_bytes).is_exhausted
@@ -143,7 +151,7 @@ impl<C> Journal<C> {
         Admission::Run
     }
 
-    /// Whether it would refuse any transaction that makes it grow.
+    /// Whether the journal would refuse any transaction that increases its size.
     pub(super) fn is_full(&self) -> bool {
         self.enforced().is_some_and(|(ledger, max_bytes)| {
             let kept_bytes = ledger.fill.bytes.saturating_sub(ledger.fill.evictable_bytes);
@@ -156,21 +164,22 @@ impl<C> Journal<C> {
         self.debt().is_urgent && self.limit.credit_bytes <= 0
     }
 
-    /// Writers get half of what eviction frees, so the journal shrinks under any load.
+    /// Lets throttled writers add half of what eviction has freed, so the journal shrinks under any
+    /// load.
     pub(super) fn credit_writers(&mut self, freed_bytes: u64) {
         self.limit.credit_bytes = self.limit.credit_bytes.min(0) + (freed_bytes / 2).cast_signed();
     }
 
-    /// Queues the transactions that have waited for eviction, once the first of them can run.
+    /// Moves the transactions that wait for eviction back into the queue, once they may run.
     pub(super) fn release_throttled(&mut self) {
         let is_urgent = self.debt().is_urgent;
         if !is_urgent {
             self.limit.credit_bytes = 0;
         }
         if !self.throttled.is_empty() && (!is_urgent || self.limit.credit_bytes > 0) {
-            // They go before newer writes, which would otherwise take all the credit. The first of
-            // those may have read something already.
-            self.next_turn();
+            // They go to the front, or newer writes would use up all the credit. That overtakes the
+            // first job, whose earlier reads then become invalid.
+            self.invalidate_reads();
             self.throttled.append(&mut self.queue);
             core::mem::swap(&mut self.queue, &mut self.throttled);
         }

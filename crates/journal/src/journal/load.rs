@@ -1,4 +1,4 @@
-//! Loads the rows and pages that the first job of the queue lacks. No job overtakes it meanwhile.
+//! Loads the rows and pages that the first job of the queue needs. No other job runs meanwhile.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,15 @@ use crate::format::{Kind, decode};
 use crate::transaction::lookup;
 use crate::{Corrupt, Found, Io, Mutant, Range};
 
-/// A batch with results waits for no more loads than this.
+/// A batch that has finished jobs waits for at most this many loads. It is then sent, so that their
+/// replies are not delayed further.
 const MAX_LOADS: usize = 4;
-/// A job that needs more pages than this is doing more than to descend a tree.
+/// Descending a tree takes about this many loads of one page. A job that needs more is probably
+/// reading much of a value, so further loads read ahead.
 const SINGLE_PAGE_LOADS: u32 = 3;
 
 impl<C> Journal<C> {
-    /// Loads the rows of a job, and those of the jobs behind it.
+    /// Starts to load a job's rows. The same read also fetches the declared rows of later jobs.
     pub(super) fn load(&mut self, mut job: BatchJob<C>) {
         let Batch { has_jobs, loaded_bytes, loads, .. } = self.batch;
         let ready = job.ready.keys;
@@ -30,8 +32,9 @@ impl<C> Journal<C> {
         }
         let jobs = if is_full { 1 } else { self.config.load_keys };
         let declared = self.queue.iter().take(jobs).flat_map(|job| &job.keys).skip(ready);
-        // A row of the entry in flight is never loaded. Its stored value would hide the new one
-        // after the commit.
+        // Never load a row that the batch in flight writes. The load could return the old value.
+        // After the commit, that would hide the new one, because loaded rows take precedence over
+        // committed ones.
         let is_missing = |key: &&Bytes| {
             lookup(self.layers(), key).is_none()
                 || self.config.omits(Mutant::LoadSentRows)
@@ -58,8 +61,8 @@ impl<C> Journal<C> {
         Ok(())
     }
 
-    /// The neighbours of the page that a job lacks, four times as many with each load. Without a
-    /// cache, every page of a large value would otherwise take a round trip.
+    /// The neighbours of the page that a job needs, to be loaded with it: four times as many with
+    /// each load. Without a cache, each page of a large value would otherwise take a round trip.
     fn read_ahead(&self, job: &mut BatchJob<C>) -> Vec<Bytes> {
         let Some(page) = job.keys.get(job.ready.keys).filter(|key| Kind::Page.holds(key)) else {
             return Vec::new();

@@ -1,4 +1,5 @@
-//! Reads past commits: for watchers, and for the receipts of repeated attempts.
+//! Reads earlier commits, from memory or from their entries: to serve watchers, and to find the
+//! receipt of a request that is being retried.
 
 use core::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::{Attempt, Corrupt, Cursor, Found, Io, Mutant, Reply, Watch};
 pub(super) struct Watcher<C> {
     pub(super) call: C,
     pub(super) watch: Watch,
-    /// When it began to wait.
+    /// When the watcher began to wait for changes; set when it is first served.
     pub(super) since: Option<Duration>,
 }
 
@@ -43,7 +44,8 @@ impl<C> Journal<C> {
             self.conditions.now.saturating_sub(*watcher.since.get_or_insert(self.conditions.now));
         if let Some(mut from) = watcher.watch.from.filter(|from| from.position <= end) {
             let trimmed = self.head.trimmed;
-            // The trimmed entries after such a cursor had no events, so it misses nothing.
+            // If the cursor is after the last change of a row in the trimmed entries, the watcher
+            // has missed nothing there. Move it past them, instead of letting it expire.
             if watcher.watch.pages.is_none()
                 && trimmed.state.quiet_from.is_some_and(|quiet_from| quiet_from <= from)
             {
@@ -63,8 +65,8 @@ impl<C> Journal<C> {
                 bytes: 0,
                 commit: self.sent.commit.clone(),
             });
-            // Watchers see only committed changes. If some after the cursor are trimmed, the cursor
-            // expires, so a feed never has a gap.
+            // Watchers see only committed changes. If entries after the cursor are trimmed, the
+            // cursor expires, so a feed never has a gap.
             let collected = self.tail.since(from.position).map(|commits| {
                 Collected::new(commits.chain(&batch), from, &watcher.watch, &self.config)
             });
@@ -87,7 +89,8 @@ impl<C> Journal<C> {
                 return self.watchers.push(watcher);
             }
         }
-        // This leader may be deposed, which a batch finds out.
+        // No changes were found, but this leader may be deposed, and its successor may have some.
+        // Reply through a batch, which has a quorum confirm the term.
         self.queue.push_back(BatchJob {
             watch: Some(Box::new(watcher.watch)),
             ..BatchJob::new(Some(watcher.call))
@@ -119,15 +122,17 @@ impl<C> Journal<C> {
         Ok(())
     }
 
-    /// For commits that have left memory.
+    /// A reader for commits that are no longer in memory. From a flushed position, it stops at the
+    /// last flushed entry, and otherwise where the commits in memory begin.
     fn reader_from(&self, position: u64) -> Reader {
         let flushed = self.head.flushed.position;
         Reader::new(position, if position <= flushed { flushed } else { self.tail.after })
     }
 
     pub(super) fn read_entries(&self, reader: &Reader) -> Io {
-        // Only a flush waits for the leader's own replica. Before it, that one may lack a committed
-        // entry, or have an earlier leader's in its place.
+        // Only a flush waits for the leader's own replica. At an unflushed position, that replica
+        // may still lack the committed entry, or have an earlier leader's entry. `ScanEntries`
+        // waits until all completed writes are visible.
         if reader.last > self.head.flushed.position && !self.config.omits(Mutant::ReadEntriesEarly)
         {
             Io::ScanEntries(reader.range(&self.config))
@@ -136,13 +141,14 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Keeps a request for `close` to hand back.
+    /// Fails with `corrupt`, and queues `NotRun` for the request, which `close` then returns.
     pub(super) fn fail(&mut self, call: Option<C>, corrupt: Corrupt) -> Result<(), Corrupt> {
         self.reply(call, Reply::NotRun);
         Err(corrupt)
     }
 
-    /// Returns the job if no other attempt of it can have run.
+    /// Returns the job if it may run, because no other attempt with its id can have run. Otherwise
+    /// answers it, with the earlier result if that is known, or starts a search for its receipt.
     pub(super) fn admit(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
         let Some(Attempt { id, anchor, is_retry }) = job.attempt else { return Some(job) };
         if let Some(position) = self.receipts.position(id) {
@@ -157,13 +163,14 @@ impl<C> Journal<C> {
             }
             return None;
         }
-        // A missing receipt proves nothing unless all receipts above the anchor were checked. If
-        // the index has forgotten some, a retry searches the entries, and a first attempt goes back
-        // for a new anchor.
+        // That the index has no receipt proves something only if it has all receipts above the
+        // anchor. If it has forgotten some, a retry searches the entries, and a first attempt is
+        // sent back for a newer anchor.
         let is_indexed = anchor >= Some(self.receipts.forgotten_version)
             || job.searched >= Some(self.receipts.forgotten_position);
-        // Receipts do not move. An attempt that has run in an earlier owner of its key has a
-        // version above its anchor, and the move has a still higher one.
+        // Receipts stay behind when a range moves. If an attempt has run at the key's previous
+        // owner, its version is above the anchor and below the move's. So with an anchor below the
+        // move's version, this journal cannot tell whether the request has run.
         let arrival = self.arrival_of(&job);
         let may_have_run_elsewhere = anchor.is_some_and(|anchor| anchor < arrival)
             && !self.config.omits(Mutant::AnchorSurvivesMove);
@@ -193,7 +200,8 @@ impl<C> Journal<C> {
         None
     }
 
-    /// Looks for a receipt from a position on. Other jobs overtake this one meanwhile.
+    /// Looks for a job's receipt in the commits from `position` on. If there is none, the job runs
+    /// if `may_run`, and otherwise gets `Unknown`. Other jobs run while entries are being read.
     fn search(&mut self, job: BatchJob<C>, position: u64, may_run: bool) {
         let found = self
             .tail

@@ -1,7 +1,7 @@
-//! A new leader reads the head, and replays the entries up to the first absent one.
+//! Recovery: a new leader reads the head, and replays the entries up to the first absent one.
 //!
-//! One entry is in flight at a time, so only the last one can be uncommitted. As in Paxos, the
-//! leader proposes it again, and is then free to write the next position.
+//! One entry is in flight at a time, so only the last one that is found can be uncommitted. As in
+//! Paxos, the leader proposes that entry again, and may then write the next position.
 
 use super::{Journal, Pending, Stage};
 use crate::format::{Head, Kind, Mark, decode, due_item, encode};
@@ -34,7 +34,9 @@ impl<C> Journal<C> {
     pub(super) fn on_replay(&mut self, mut reader: Reader, found: Found) -> Result<(), Corrupt> {
         let Some(commits) = reader.read(found, &self.config)? else {
             if self.applied.position < self.head.flushed.position {
-                // Flushed entries hold only receipts. A successor may have trimmed them.
+                // An entry before the flushed position is missing, perhaps because a later leader
+                // has trimmed it. Those entries were read only for their receipts, so skip the
+                // rest.
                 self.replay_from(self.head.flushed);
             } else if self.config.adds_link {
                 self.start(Io::Link { start: reader.next - 1 }, Pending::Link(reader));
@@ -76,11 +78,13 @@ impl<C> Journal<C> {
         self.recovered_version = self.state.version;
         let mut records = Vec::new();
         if self.head != Head::default() {
-            // It may be uncommitted, and a successor must not repeat the deletes of reused slots.
+            // Commit the head again, since it may be on a minority. This leader reuses the slots
+            // that the head records as deleted. A successor that found an older head would repeat
+            // those deletes, and destroy the new entries.
             records.push((Kind::Head.key(&[]), Some(encode(&self.head))));
         }
-        // The last entry may be on a minority. It is committed in this term before anything builds
-        // on it, or a successor could miss what this leader has shown.
+        // Commit the last entry again in this term, since it may be on a minority. Otherwise this
+        // leader could show its writes to a client, and a successor could then miss the entry.
         if self.position > self.head.flushed.position
             && !self.config.omits(Mutant::ReplayUncommitted)
         {
@@ -96,8 +100,10 @@ impl<C> Journal<C> {
 
     pub(super) fn on_recovered(&mut self) {
         self.stage = Stage::Recovered;
-        // After a rollback, only a minority may have the earlier entries. A successor that stops at
-        // that gap must notice it, or it would replace the entries of this leader.
+        // Report the recovered position to the replicas' stamps with the next write. After a
+        // rollback, only a minority may have some of the earlier entries. A successor whose replay
+        // stops at that gap must notice that it is too short, or it would overwrite the entries of
+        // this leader.
         if !self.config.omits(Mutant::StartNotReported) {
             self.progress = self.applied.progress();
             self.progress.position = self.position;

@@ -1,9 +1,10 @@
-//! A journal without requests needs no attention until a row expires or an entry is trimmed.
+//! An idle journal *sleeps*: it need not be advanced until a row expires or an entry is due to be
+//! trimmed.
 
 use super::{Journal, Stage};
 use crate::Config;
 
-/// When a journal that is at rest has work again.
+/// The time at which an idle journal has work again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sleep {
     expiry_ms: u64,
@@ -11,7 +12,7 @@ pub struct Sleep {
 }
 
 impl Sleep {
-    /// That time in milliseconds since the Unix epoch; `u64::MAX` for never.
+    /// The end of the sleep, in milliseconds since the Unix epoch; `u64::MAX` for never.
     #[must_use]
     pub fn until_ms(self) -> u64 {
         self.expiry_ms.min(self.trim_ms)
@@ -19,8 +20,9 @@ impl Sleep {
 }
 
 impl<C> Journal<C> {
-    /// Like [`new`](Self::new), for a journal that was closed during this sleep, in the same term.
-    /// It need not look for expired rows, which would commit an entry.
+    /// Like [`new`](Self::new), for a journal that was closed while it slept, in the same term.
+    /// `sleep` tells it when the next row expires. That saves the sweep with which a new journal
+    /// finds out, and the entry that the sweep would commit.
     #[must_use]
     pub fn wake(config: Config, sleep: Sleep) -> Self {
         let mut journal = Self::new(config);
@@ -28,8 +30,10 @@ impl<C> Journal<C> {
         journal
     }
 
-    /// `None` unless it has no requests and is flushed. It then needs no [`advance`](Self::advance)
-    /// before the sleep ends, an input comes or its limits fall, and may be closed.
+    /// Returns how long the journal can sleep, or `None` if it has requests or background work.
+    ///
+    /// A sleeping journal needs no [`advance`](Self::advance) until the sleep ends, an input comes,
+    /// or its limits are lowered. It may also be closed, and reopened with [`wake`](Self::wake).
     #[must_use]
     pub fn sleep(&self) -> Option<Sleep> {
         let head = &self.head;

@@ -1,7 +1,8 @@
-//! Deletes expired rows and unowned pages, which the expiry index lists.
+//! A *sweep* deletes expired rows, and frees pages that have no owner. It finds them in the *expiry
+//! index*, which has one *item* for each row with an expiry, sorted by time.
 //!
-//! Expiry is a write, so that a successor with a slower clock cannot undo it. Commands wait for a
-//! sweep, so each is small, and a backlog takes many.
+//! Expiry is a committed write, so that a successor with a slower clock cannot bring a row back.
+//! Requests wait while a sweep runs, so each sweep is small, and a backlog takes many.
 
 use core::time::Duration;
 
@@ -17,27 +18,30 @@ use crate::writes::disown;
 use crate::{Extent, Mutant, Notice, Page, Range, Row};
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
-/// The most loads that a sweep covers, to keep up with transactions.
+/// A sweep grows to keep up with transactions, but handles at most as many rows as this many loads
+/// can fetch.
 const MAX_LOADS: usize = 16;
 /// Freeing this many pages costs about as much as expiring a row.
 const PAGES_PER_ROW: usize = 4;
-/// The pages of an extent that a sweep frees even if it has used up its share.
+/// A sweep frees at least this many pages of each extent that it meets, even if it has used up its
+/// budget of pages.
 const MIN_FREED: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
-    /// Before this item, the index has only tombstones.
+    /// The item at which the next sweep starts. Before it, the index has only tombstones.
     pub(super) start: Bytes,
-    /// No item is due earlier.
+    /// No item of the index is due before this time.
     pub(super) due_ms: u64,
-    /// When the next one is due; [`Duration::MAX`] while one is running.
+    /// The earliest time for the next sweep; [`Duration::MAX`] while a sweep is running.
     not_before: Duration,
-    /// Whether the last one has left due items or pages.
+    /// Whether the last sweep has left expired rows or unowned pages for the next.
     pub(super) is_behind: bool,
-    /// What transactions have written since the last one began.
+    /// The number of items that were added to the index since the last sweep began.
     pub(super) added_items: usize,
+    /// The number of pages that were written since then.
     pub(super) added_pages: usize,
-    /// How many more pages the current one may free.
+    /// How many more pages the running sweep may free.
     pages_left: usize,
 }
 
@@ -57,7 +61,8 @@ impl<C> Journal<C> {
         }
         let mut rows = self.config.load_keys.div_ceil(8);
         if sweep.is_behind {
-            // A backlog must shrink however fast transactions add to it, so they pay for that.
+            // A backlog must shrink however fast transactions add to it. So a sweep handles twice
+            // as much as they have added since the last one, even if that delays them.
             let owed = 2 * (sweep.added_items + sweep.added_pages / PAGES_PER_ROW);
             if owed < rows && !self.conditions.may_sweep_backlog {
                 return;
@@ -73,11 +78,13 @@ impl<C> Journal<C> {
         self.start_scan(BatchJob::of_chore(Chore::Sweep), Scan::new(Kind::Due, range));
     }
 
-    /// Follows clocks that were set back. New items would otherwise wait for the wrong time.
+    /// Moves the sweep's position back, after the clock was set back. New items go after that
+    /// position, so their rows would otherwise not be swept until the clock reached it again.
     fn rewind_sweep(&mut self, now_ms: u64) {
         self.state.swept_ms = now_ms;
         self.sweep.start = due_item(now_ms, &[]);
-        // A sweep from the old position would skip the items that go before it from now on.
+        // Cancel any sweep in progress. It has scanned from the old position, and would advance
+        // past the items that are now added before that.
         self.sweep.not_before = Duration::ZERO;
         self.queue.retain(|job| job.chore != Some(Chore::Sweep));
         self.deferred.retain(|job| job.chore != Some(Chore::Sweep));
@@ -97,7 +104,8 @@ impl<C> Journal<C> {
             if loaded == 0 || self.batch.loaded_bytes < self.config.entry_bytes {
                 return Some(job);
             }
-            // The next sweep starts at the same item, and finds the others.
+            // The batch has no room for all due rows. Expire the loaded ones, and keep the
+            // position, so that the next sweep finds the others.
             self.sweep.is_behind = true;
             self.expire_loaded(job.keys);
             return None;
@@ -117,7 +125,7 @@ impl<C> Journal<C> {
         None
     }
 
-    /// Ends a sweep.
+    /// Expires or reschedules those of `keys` whose rows are loaded, and ends the sweep.
     fn expire_loaded(&mut self, keys: Vec<Bytes>) {
         let expired_ms = self.conditions.expired_ms;
         for key in keys {
@@ -127,7 +135,8 @@ impl<C> Journal<C> {
                 } else if row.is_expired(expired_ms) && !self.is_locked(&key) {
                     self.expire(key, row);
                 } else {
-                    // The holder of a lock has seen the row, so it stays until a later sweep.
+                    // The row's expiry was extended, or a transaction has locked the row and seen
+                    // its value. Move its item, so that a later sweep looks at it again.
                     self.reschedule(key, row.due_ms, Some(row));
                 }
             }
@@ -153,7 +162,8 @@ impl<C> Journal<C> {
         row.pages().into_iter().for_each(|extent| self.record(false, disown(extent)));
     }
 
-    /// Deletes the last pages, as many as the sweep may, and returns the row for the others.
+    /// Deletes pages from the end of an extent, as many as the sweep may. Returns the hidden row
+    /// for the remaining pages, if there are any.
     fn free(&mut self, mut extent: Extent) -> Option<Row> {
         for number in (0..extent.count).rev().take(self.sweep.pages_left.max(MIN_FREED)) {
             self.record(true, Change { key: page_key(extent.id(), number), ..Change::default() });
@@ -164,7 +174,7 @@ impl<C> Journal<C> {
         (extent.count > 0).then(|| extent.into_garbage())
     }
 
-    /// Moves a row in the index, or deletes it.
+    /// Gives `row` a new item in the expiry index. With `None`, deletes the row and its item.
     fn reschedule(&mut self, key: Bytes, old_due_ms: Option<u64>, row: Option<Row>) {
         self.state.version = self.next_version();
         let row = row.map(Box::new);

@@ -7,13 +7,13 @@ use prost::Message;
 
 use crate::{Page, Range};
 
-/// Divides all keys into ranges, each of which belongs to one journal. A number names a journal.
+/// Divides all keys into ranges, and names the journal that owns each range by its number.
 ///
-/// Each range has the version of its last move. Those of a key rise, so maps of any age can be
-/// [merged](Self::merged), in any order.
+/// Each range has the version of its last move. Every move of a key has a higher version than the
+/// one before, so maps of any age can be [merged](Self::merged), in any order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeMap {
-    /// The first range starts with the empty key.
+    /// Sorted by their first keys. The first range starts with the empty key.
     ranges: Vec<Assignment>,
 }
 
@@ -27,24 +27,26 @@ pub(crate) struct Assignment {
     version: u64,
 }
 
-/// The part of a [`Range`] that is read first, and that one journal owns.
+/// The first part of a [`Range`], in its direction, up to the next boundary in a [`RangeMap`]. One
+/// journal owns all of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Portion {
-    /// That journal.
+    /// The journal that owns the part.
     pub journal: u32,
-    /// The part, with the direction and the limit of the whole.
+    /// The part, with the direction and the limit of the whole range.
     pub range: Range,
-    /// The last key that the part covers, unless it finishes the whole.
+    /// The last key that the part covers; `None` if it reaches the end of the whole range.
     pub resume_after: Option<Bytes>,
 }
 
 impl RangeMap {
-    /// The length of the longest key. Without a limit, no key would be the last of its range.
+    /// The length of the longest key. A scan resumes after the last possible key before a boundary,
+    /// and such a key exists only if the length is limited.
     pub const MAX_KEY_BYTES: usize = 1024;
 
-    /// Takes the first key of each range, and its journal. `None` unless the keys begin with the
-    /// empty one, rise, and have at most [`Self::MAX_KEY_BYTES`].
+    /// Takes the first key of each range, and its journal. Returns `None` unless the keys begin
+    /// with the empty one, ascend, and have at most [`Self::MAX_KEY_BYTES`].
     #[must_use]
     pub fn new(ranges: Vec<(Bytes, u32)>) -> Option<Self> {
         let assign = |(start, journal)| Assignment { start, journal, version: 0 };
@@ -69,8 +71,8 @@ impl RangeMap {
         self.ranges.clone()
     }
 
-    /// Replaces the versions of the ranges, in order. Those without one get 0, as if they had never
-    /// moved.
+    /// Replaces the versions of the ranges, in order. If `versions` is too short, the remaining
+    /// ranges get 0, as if they had never moved.
     #[must_use]
     pub fn with_versions(mut self, versions: &[u64]) -> Self {
         for (index, range) in self.ranges.iter_mut().enumerate() {
@@ -90,7 +92,8 @@ impl RangeMap {
         self.ranges[self.index_of(key)].journal
     }
 
-    /// The version at which a key has come to its journal, or a later one.
+    /// The version of the move that brought a key to its journal. It can be higher, if the key's
+    /// range was later joined with a neighbour.
     pub(crate) fn version_of(&self, key: &[u8]) -> u64 {
         self.ranges[self.index_of(key)].version
     }
@@ -147,7 +150,8 @@ impl RangeMap {
         if has_news { Some(Self { ranges }) } else { None }
     }
 
-    /// Like [`Self::merged`], except for the keys that a journal has in either map.
+    /// Like [`Self::merged`], but ignores what `other` says about keys that `journal` owns in
+    /// either map.
     pub(crate) fn with_hints_for_others(&self, journal: u32, other: &Self) -> Self {
         let starts: BTreeSet<&Bytes> =
             self.ranges.iter().chain(&other.ranges).map(|range| &range.start).collect();
@@ -162,7 +166,7 @@ impl RangeMap {
         self.merged(&hints).unwrap_or_else(|| self.clone())
     }
 
-    /// This map after a move.
+    /// This map after the range `moved` has gone to `journal` at `version`.
     pub(crate) fn with_move(&self, moved: &Range, journal: u32, version: u64) -> Self {
         let unknown = |start| Assignment { start, journal, version: 0 };
         let mut ranges = Vec::new();
@@ -175,7 +179,7 @@ impl RangeMap {
         self.merged(&news).unwrap_or_else(|| self.clone())
     }
 
-    /// Where the next page of a range comes from.
+    /// The part of a range from which its next page is read, and the journal that owns that part.
     #[must_use]
     pub fn first_portion(&self, range: &Range) -> Portion {
         let mut part = range.clone();
@@ -207,7 +211,7 @@ impl RangeMap {
         Portion { journal: self.ranges[index].journal, range: part, resume_after }
     }
 
-    /// The keys that the first page of a range has looked at.
+    /// The keys that `page`, the first page of `range`, has examined, including absent ones.
     pub(crate) fn covered_by(&self, range: &Range, page: &Page) -> Range {
         self.first_portion(range).covered_by(page)
     }
@@ -223,7 +227,7 @@ impl RangeMap {
 }
 
 impl Portion {
-    /// The keys that its first page has looked at.
+    /// The keys that `page`, the first page of this portion, has examined, including absent ones.
     pub(crate) fn covered_by(self, page: &Page) -> Range {
         let mut covered = self.range;
         if let Some(last) = &page.resume_after {
@@ -233,7 +237,8 @@ impl Portion {
     }
 }
 
-/// The lowest possible key from a bound on, which may be longer than a key.
+/// The lowest possible key at or after `bound`, which may itself be too long for a key. `None` if
+/// there is no such key.
 fn first_key_from(bound: &Bytes) -> Option<Bytes> {
     if bound.len() <= RangeMap::MAX_KEY_BYTES {
         return Some(bound.clone());
@@ -241,7 +246,7 @@ fn first_key_from(bound: &Bytes) -> Option<Bytes> {
     Range::of_prefix(bound.slice(..RangeMap::MAX_KEY_BYTES)).end
 }
 
-/// The highest possible key before one that is not empty.
+/// The highest possible key below `boundary`, which must not be empty.
 fn last_key_before(boundary: &[u8]) -> Bytes {
     let mut key = boundary.to_vec();
     if let Some(last @ 1..) = key.pop() {

@@ -1,4 +1,4 @@
-//! What a journal tells whoever decides on the moves of ranges.
+//! The statistics that a journal reports to the component that decides on splits and moves.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -11,40 +11,43 @@ use crate::format::peer::{Body, ReportRequest};
 use crate::range::map::Assignment;
 use crate::{Page, PeerRequest, Range, RangeMap, Row, Transaction};
 
-/// A journal keeps this many samples, and takes one in this time on average.
+/// A journal keeps this many samples of its calls, and takes one per [`SAMPLE_INTERVAL`] on
+/// average.
 const MAX_SAMPLES: usize = 1024;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(4);
-/// A sample has the beginnings of a few keys.
+/// A sample has at most this many keys, each shortened to [`SAMPLE_KEY_BYTES`].
 const SAMPLE_KEYS: usize = 6;
 const SAMPLE_KEY_BYTES: usize = 128;
 const RATE_INTERVAL: Duration = Duration::from_secs(2);
 const BUCKETS_PER_PAGE: usize = 16;
 
-/// The state of a journal that shares its keys, as a quorum has confirmed it.
+/// The state of a journal that shares its key space. A quorum has confirmed that the leader which
+/// reports it was current.
 #[derive(Clone, PartialEq, Message)]
 #[non_exhaustive]
 pub struct RangeReport {
     #[prost(message, repeated, tag = "1")]
     pub(crate) ranges: Vec<Assignment>,
-    /// The number of its keys.
+    /// The number of the journal's keys.
     #[prost(uint64, tag = "2")]
     pub keys: u64,
-    /// Their [size](crate::Fill::bytes), once it has counted that.
+    /// The [size](crate::Fill::bytes) of its rows; `None` until it has counted them all.
     #[prost(uint64, optional, tag = "3")]
     pub bytes: Option<u64>,
     /// The recent rate of its [calls](Transaction::note_call).
     #[prost(uint64, tag = "4")]
     pub calls_per_second: u64,
-    /// The range that it is taking over.
+    /// The range that the journal is taking over, if any.
     #[prost(message, optional, tag = "5")]
     pub incoming: Option<IncomingMove>,
-    /// Whether it has yet to delete the rows of a range that it does not own.
+    /// Whether the journal has yet to delete the rows of a range that it does not own.
     #[prost(bool, tag = "6")]
     pub has_leftovers: bool,
     /// Some recent calls, if they were asked for.
     #[prost(message, repeated, tag = "7")]
     pub samples: Vec<Sample>,
-    /// The journals that have lately copied from it. The map may not name them yet.
+    /// The journals that have lately copied rows from this one. No map may name them yet, because a
+    /// new journal owns nothing before its first handover.
     #[prost(uint32, repeated, tag = "8")]
     pub targets: Vec<u32>,
 }
@@ -53,16 +56,16 @@ pub struct RangeReport {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct IncomingMove {
-    /// The range.
+    /// The range that is moving.
     #[prost(message, required, tag = "1")]
     pub range: Range,
     /// The journal that still owns it.
     #[prost(uint32, tag = "2")]
     pub source: u32,
-    /// The number of keys that are copied.
+    /// The number of keys that have been copied so far.
     #[prost(uint64, tag = "3")]
     pub keys: u64,
-    /// Their size.
+    /// The size of the copied rows.
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
 }
@@ -71,7 +74,8 @@ pub struct IncomingMove {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Sample {
-    /// In order. The lowest and the highest are among them, and long ones are cut.
+    /// Some of the keys, sorted. They include the lowest and the highest, and long ones are
+    /// shortened.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub keys: Vec<Bytes>,
 }
@@ -80,25 +84,25 @@ pub struct Sample {
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Sizes {
-    /// In order.
+    /// The keys in groups of neighbours, in key order.
     #[prost(message, repeated, tag = "1")]
     pub buckets: Vec<Bucket>,
-    /// The last key that they cover, unless they finish the range.
+    /// The last key that the buckets cover; `None` if they reach the end of the range.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub resume_after: Option<Bytes>,
 }
 
-/// Neighbouring keys.
+/// The number and size of some consecutive keys.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Bucket {
-    /// The first of them.
+    /// The first key.
     #[prost(bytes = "bytes", tag = "1")]
     pub start: Bytes,
-    /// Their number.
+    /// The number of keys.
     #[prost(uint64, tag = "2")]
     pub keys: u64,
-    /// Their [size](crate::Fill::bytes).
+    /// The [size](crate::Fill::bytes) of their rows.
     #[prost(uint64, tag = "3")]
     pub bytes: u64,
 }
@@ -111,9 +115,9 @@ impl PeerRequest {
         Self { body: Some(Body::Report(Box::new(request))) }
     }
 
-    /// Like [`report`](Self::report), and has the journal take a range over from its owner, unless
-    /// it is taking one already. Later leaders go on with that. The move is given up if the owner
-    /// loses some of those keys, or no longer has their changes.
+    /// Like [`report`](Self::report), and also has the receiving journal take `range` over from
+    /// `owner`, unless it is already taking a range over. The move survives failovers. It is given
+    /// up if the owner loses some of those keys, or has trimmed changes that the move needs.
     #[must_use]
     pub fn pull(range: &Range, owner: u32) -> Self {
         let bounds =
@@ -149,7 +153,7 @@ impl Sizes {
     }
 }
 
-/// The calls of one evaluation.
+/// The calls that one evaluation has [noted](Transaction::note_call).
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     count: u64,
@@ -157,10 +161,10 @@ pub(crate) struct Calls {
     samples: Option<Vec<Sample>>,
 }
 
-/// The calls of a journal.
+/// Measures the rate of a journal's calls, and keeps samples of their keys.
 #[derive(Debug, Default)]
 pub(crate) struct Sampler {
-    /// The calls since `counted_from`, and their rate before that.
+    /// The number of calls since `counted_from`. `rate` is that of the interval before.
     calls: u64,
     counted_from: Duration,
     rate: u64,
@@ -169,8 +173,8 @@ pub(crate) struct Sampler {
 }
 
 impl Transaction<'_> {
-    /// Notes the keys of one command or transaction, so that moves keep them in one journal. An
-    /// evaluation that runs several independent ones should note each.
+    /// Notes the keys that one command or transaction uses together, so that splits can keep them
+    /// in one journal. An evaluation that runs several independent commands should note each.
     pub fn note_call<'k>(&mut self, keys: impl IntoIterator<Item = &'k Bytes>) {
         self.calls.count += 1;
         let Some(samples) = &mut self.calls.samples else { return };
@@ -202,7 +206,8 @@ impl Sampler {
         self.calls_per_second(now);
         self.calls += calls.count;
         let Some(mut samples) = calls.samples else { return };
-        // One long pipeline must not displace all other calls.
+        // Limit the samples of one evaluation, so that a long pipeline does not displace all
+        // others.
         samples.truncate(MAX_SAMPLES / 32);
         self.next_at = now + SAMPLE_INTERVAL * samples.len() as u32;
         self.samples.extend(samples);

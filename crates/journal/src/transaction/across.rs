@@ -1,5 +1,5 @@
-//! What an evaluator needs if the keys may be in several journals, and the division of its writes
-//! among them. In a journal that has all keys, none of this ever waits.
+//! The methods of [`Transaction`] for keys that may be in several journals, and the division of its
+//! writes among those. If one journal has all keys, none of these methods ever has to wait.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::format::peer::Wanted;
 use crate::table::weight;
 use crate::{Cursor, Extent, Mutant, Page, Range, Row};
 
-/// Spreads the ids of the extents that a transaction moves.
+/// A large odd constant that mixes a transaction's version into the new id of a copied extent.
 const ID_MULTIPLIER: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
 /// A transaction's writes to other journals.
@@ -28,7 +28,7 @@ pub(crate) struct ForeignWrites {
 #[derive(Debug, Default)]
 pub(crate) struct Share {
     pub(crate) changes: Vec<Change>,
-    /// By how much they change what counts towards the journal's limit.
+    /// By how many bytes the changes increase that journal's size; negative if they shrink it.
     pub(crate) growth_bytes: i64,
 }
 
@@ -42,8 +42,9 @@ impl ForeignWrites {
 }
 
 impl Transaction<'_> {
-    /// Whether this evaluation goes on from an earlier one, which needed other journals. It should
-    /// use the same time and random numbers, or it may ask for new keys without end.
+    /// Whether an earlier evaluation of this request has locked keys in other journals. The
+    /// evaluator should then use the same time and random numbers as before. Otherwise a
+    /// transaction that derives keys from those may ask for new locks without end.
     #[must_use]
     pub fn is_continued(&self) -> bool {
         self.earlier.access.is_some_and(|access| access.own.is_some())
@@ -55,18 +56,20 @@ impl Transaction<'_> {
         self.earlier.access.is_none_or(|access| access.site.ranges.owner(key) == access.site.number)
     }
 
-    /// Makes sure that none of these keys is locked against the transaction, and has those of other
-    /// journals locked in one round.
+    /// Makes sure that these keys can be read: no other transaction may be writing them, and those
+    /// of other journals are locked, all in one round.
     ///
     /// # Errors
-    /// It has to wait for either.
+    ///
+    /// The transaction has to wait for a lock, or for another journal.
     pub fn require<'k>(&mut self, keys: impl IntoIterator<Item = &'k Bytes>) -> Result<(), Miss> {
         let Some(access) = self.earlier.access else { return Ok(()) };
         let misses = keys.into_iter().filter_map(|key| access.locate(&Row::register(key)).err());
         misses.reduce(Miss::and).map_or(Ok(()), Err)
     }
 
-    /// Checks now what the end of the evaluation checks for each key that it writes.
+    /// Checks that the transaction may write a key. The journal checks that anyway after the
+    /// evaluation; this lets an evaluator find out which of its commands has to wait.
     ///
     /// # Errors
     /// Another transaction has locked the key, or its journal has yet to lock it for this one.
@@ -75,7 +78,8 @@ impl Transaction<'_> {
         if !self.owns(key) {
             return access.locate(&Row::register(key)).map(drop);
         }
-        // A reader's rows must stay as they are until it has read those of all other journals.
+        // A write waits even for a shared lock. The reader that holds it needs these rows to stay
+        // unchanged until it has read those of all other journals.
         if access.site.locks.is_locked(key, Mode::Exclusive, access.own)
             && !access.omits(Mutant::WritePastLock)
         {
@@ -84,7 +88,8 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// The [last version](Self::last_version) of the journal that owns a key, which it has read.
+    /// The [last version](Self::last_version) of the journal that owns a key. The transaction must
+    /// have read the key.
     #[must_use]
     pub fn last_version_for(&self, key: &[u8]) -> u64 {
         let summary = self
@@ -94,10 +99,11 @@ impl Transaction<'_> {
         summary.map_or(self.last_version(), |summary| summary.last_version)
     }
 
-    /// Whether a key of any journal is among those [deleted since](Self::deleted_since) a version.
+    /// Whether a key of any journal was [deleted since](Self::deleted_since) a version.
     ///
     /// # Errors
-    /// Its journal has yet to be asked.
+    ///
+    /// The key's journal has yet to be asked.
     pub fn is_deleted_since(&self, key: &Bytes, version: u64) -> Result<bool, Miss> {
         let Some(access) = self.earlier.access.filter(|_| !self.owns(key)) else {
             return Ok(self.deleted_since(version).any(|(deleted, _)| key == deleted));
@@ -110,24 +116,28 @@ impl Transaction<'_> {
         Err(Miss::wanting(access.site.ranges.owner(key), wanted))
     }
 
-    /// The number of rows in all journals before this transaction. It locks all keys.
+    /// The number of rows in all journals before this transaction. This locks all their keys.
     ///
     /// # Errors
-    /// They are not locked yet.
+    ///
+    /// The keys are not locked yet.
     pub fn count_keys(&mut self) -> Result<u64, Miss> {
         let Some(access) = self.earlier.access else { return Ok(self.state.keys) };
         self.require_whole(access)?;
         Ok(self.state.keys + access.foreign.wholes.values().map(|whole| whole.keys).sum::<u64>())
     }
 
-    /// The positions of all journals at this instant, by their numbers. Each is between commits,
-    /// and no transaction is on both sides. A journal without ranges has the number 0.
+    /// A *cut*: the feed positions of all journals at this instant, by journal number, as for a
+    /// consistent backup. Every transaction is before the cut in all journals, or after it in all,
+    /// and no write follows the cut within a commit. A journal without ranges has the number 0.
     ///
     /// # Errors
-    /// They are not locked yet.
+    ///
+    /// The other journals have not locked their keys yet.
     pub fn cut(&mut self) -> Result<BTreeMap<u32, Cursor>, Miss> {
-        // A commit keeps only the last image of a page, so no write may follow within it. In the
-        // other journals, the lock sees to that.
+        // End the batch here. A commit keeps only the last image of each page, so a later write in
+        // the same commit would replace an image from before the cut. In the other journals, the
+        // lock on all keys prevents such writes.
         self.closes_batch = true;
         let Some(access) = self.earlier.access else { return Ok([(0, self.cursor())].into()) };
         self.require_whole(access)?;
@@ -149,7 +159,7 @@ impl Transaction<'_> {
         Err(Miss(Need::Foreign(journals.into_iter().map(|id| (id, whole.clone())).collect())))
     }
 
-    /// The first page of a range, if that is in another journal.
+    /// The first page of a range, if another journal owns that part; `None` if this journal does.
     pub(super) fn foreign_page(&self, range: &Range) -> Result<Option<&Page>, Miss> {
         let Some(access) = self.earlier.access.filter(|_| !range.of_pages) else { return Ok(None) };
         let journal = access.site.ranges.first_portion(range).journal;
@@ -162,7 +172,8 @@ impl Transaction<'_> {
         Err(Miss::wanting(journal, Wanted { range: Some(range.clone()), ..Wanted::default() }))
     }
 
-    /// Checks that it may write all that it has written, and takes what belongs to other journals.
+    /// Checks that no written key is locked against the transaction. Then removes the writes that
+    /// belong to other journals, and returns them.
     pub(crate) fn take_foreign_writes(&mut self) -> Result<ForeignWrites, Miss> {
         let mut foreign = ForeignWrites::default();
         let Some(access) = self.earlier.access else { return Ok(foreign) };
@@ -193,8 +204,8 @@ impl Transaction<'_> {
                 foreign.add(journal, register, row).growth_bytes += growth_bytes;
             }
         }
-        // Only this journal announces the messages. Those that the others have committed before
-        // may concern the same keys, and have to arrive first.
+        // The coordinator announces all messages of the transaction. A participant's earlier
+        // notices may concern the same keys, so wait until those are delivered.
         if !self.messages.is_empty() && !access.omits(Mutant::NoticesOvertake) {
             let summaries = access.foreign.summaries.iter();
             let busy = summaries.filter(|(_, summary)| summary.has_notices);
@@ -206,8 +217,9 @@ impl Transaction<'_> {
         Ok(foreign)
     }
 
-    /// Copies the pages of a written row if they are in another journal than its key. That journal
-    /// frees its own, since it has no owner for them any more.
+    /// If a written row's pages are in another journal than its key, as after a rename, copies them
+    /// so that they go to the key's journal. The old journal frees its pages by itself, once no row
+    /// there owns them.
     fn bring_pages(&mut self, access: Access<'_>, key: &Bytes) -> Result<(), Miss> {
         let register = Row::register(key);
         let Some(mut row) = self.writes.get(&register).flatten().cloned() else { return Ok(()) };
@@ -221,7 +233,8 @@ impl Transaction<'_> {
             .filter(|number| self.writes.get(&page_key(extent.id(), *number)).is_none())
             .collect();
         self.load_pages(extent.id(), unwritten.into_iter())?;
-        // The value may return while its old pages are still being freed, so it gets a new id.
+        // The copy gets a new id. With the old one, the value could be renamed back while a sweep
+        // is still freeing its old pages, and that sweep would delete the new ones.
         let id = extent.id().wrapping_add(u128::from(self.version).wrapping_mul(ID_MULTIPLIER));
         for number in 0..extent.count {
             if let Some(page) = self.get_page(extent.id(), number)? {

@@ -1,4 +1,5 @@
-//! The rows of other journals that a transaction has locked, and what it has yet to ask for.
+//! The *foreign* rows of a transaction, which other journals have locked and sent, and the checks
+//! that tell an evaluation where to find a row.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,10 +14,10 @@ use crate::format::peer::{Locked, Summary, Wanted};
 use crate::table::weight;
 use crate::{Mutant, Page, Portion, Range, RangeMap, Row};
 
-/// What an evaluation needs of other journals, by their numbers.
+/// The data that an evaluation needs from other journals, by journal number.
 pub(crate) type Wants = BTreeMap<u32, Wanted>;
 
-/// One of the journals that share a key space.
+/// This journal as one of several that share a key space: its number, range map and lock table.
 #[derive(Clone, Debug)]
 pub(crate) struct Site {
     pub(crate) number: u32,
@@ -25,20 +26,23 @@ pub(crate) struct Site {
     pub(crate) mutant: Option<Mutant>,
 }
 
-/// What one run of a transaction has read in other journals. Its locks keep that valid.
+/// The data that one run of a transaction has read from other journals. The run's locks there keep
+/// it valid.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Foreign {
     /// Rows and pages, by register.
     rows: BTreeMap<Bytes, Option<Row>>,
-    /// The keys that were asked for, and the ranges whose rows are all here, with their journals.
+    /// The keys that were asked for, each with the journal that has locked it.
     keys: Vec<(Bytes, u32)>,
+    /// The scanned ranges, each with its journal. A key in one of them is in `rows`, or is absent.
     covered: Vec<(Range, u32)>,
     /// The first page of each range that was asked for.
     pub(super) pages: Vec<(Range, Page)>,
     pub(crate) extents: BTreeMap<u128, ForeignExtent>,
     pub(super) deletes: BTreeMap<Bytes, LastDelete>,
-    /// The latest summary of each journal, and the first since all of it was locked.
+    /// The latest summary from each journal.
     pub(crate) summaries: BTreeMap<u32, Summary>,
+    /// For each journal that has locked all its keys, the summary from that moment.
     pub(super) wholes: BTreeMap<u32, Summary>,
     pub(crate) bytes: usize,
 }
@@ -56,24 +60,26 @@ pub(super) struct LastDelete {
     pub(super) version: u64,
 }
 
-/// How one evaluation sees the locks, and the other journals.
+/// An evaluation's view of this journal's locks, and of the rows from other journals.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Access<'a> {
     pub(crate) site: &'a Site,
-    /// Its run, once it has asked another journal.
+    /// The transaction that the evaluation belongs to, whose locks do not block it. `None` for a
+    /// client's request that has not needed another journal.
     pub(crate) own: Option<TransactionId>,
     pub(crate) foreign: &'a Arc<Foreign>,
 }
 
 pub(crate) enum Location<'a> {
     Here,
-    /// The transaction has locked the row here, so it does not expire.
+    /// The row is in this journal, and the transaction has locked it, so it does not expire.
     Held,
     Foreign(Option<&'a Row>),
 }
 
 impl Foreign {
-    /// Takes a journal's response. It was asked only for a `portion` of the wanted range.
+    /// Adds a journal's response to a lock request. If `wanted` has a range, that journal was asked
+    /// only for the `portion` of it.
     pub(crate) fn add(
         &mut self,
         journal: u32,
@@ -122,13 +128,15 @@ impl Foreign {
         self.rows.insert(register, Some(row));
     }
 
-    /// Whether a map has all that was read in the journals that have locked it.
+    /// Whether, under the map `ranges`, every key that was read still belongs to the journal that
+    /// has locked it.
     pub(crate) fn fits(&self, ranges: &RangeMap) -> bool {
         self.keys.iter().all(|(key, journal)| ranges.owner(key) == *journal)
             && self.covered.iter().all(|(range, journal)| ranges.owns_all(*journal, range))
     }
 
-    /// The lowest version that the transaction may get. Each key's versions then rise.
+    /// The lowest version that the transaction may get. It is above the last version of every
+    /// participant, so the versions of each key keep rising.
     pub(crate) fn min_version(&self) -> u64 {
         self.summaries.values().map(|summary| summary.next_version).max().unwrap_or(0)
     }
@@ -139,7 +147,8 @@ impl Foreign {
 }
 
 impl<'a> Access<'a> {
-    /// Finds a row or a page for reading.
+    /// Tells where a row or a page is to be read. Returns a miss if another transaction may be
+    /// writing it, or its journal has yet to send it.
     pub(crate) fn locate(self, register: &Bytes) -> Result<Location<'a>, Miss> {
         if Kind::Page.holds(register) {
             return self.locate_page(register);
@@ -158,7 +167,8 @@ impl<'a> Access<'a> {
             }
             return Err(Miss::wanting(owner, Wanted { keys: vec![key], ..Wanted::default() }));
         }
-        // The holder of a lock may be acknowledged already, with its write still on the way here.
+        // Wait for an exclusive lock. Its holder may already have committed and replied to its
+        // client, while the write is still on its way here. A read now would return a stale value.
         if self.site.locks.is_locked(&key, Mode::Shared, self.own)
             && !self.omits(Mutant::ReadPastLock)
         {

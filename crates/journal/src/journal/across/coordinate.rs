@@ -1,4 +1,4 @@
-//! A journal as the coordinator of its own requests.
+//! The coordinator's side of two-phase commit, for the requests that this journal has received.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -19,24 +19,28 @@ use crate::{Mutant, Portion, Range, Reply};
 
 /// The pause before a resolution is sent again.
 const RESEND_AFTER: Duration = Duration::from_millis(50);
-/// A run that has asked for keys this often is working through many. Each round evaluates it from
-/// its start, so it then also gets the keys that follow.
+/// A run that has asked for keys in more rounds than this is probably iterating over many. Each
+/// round evaluates the job from its start, so further requests also read ahead the keys that
+/// follow.
 const SINGLE_KEY_ROUNDS: u32 = 16;
 
-/// A decision that waits for its commit, and then for the delivery of that one's notices.
+/// A decision whose resolutions wait: first for the commit that holds the decision, and then for
+/// the delivery of that commit's notices.
 #[derive(Debug)]
 pub(super) struct Unsent {
     pub(super) id: TransactionId,
     pub(super) version: u64,
-    /// A position that includes the commit, once there is one.
+    /// Set once the decision is committed, to a log position at or after its commit.
     pub(super) position: Option<u64>,
 }
 
 impl<C> Journal<C> {
-    /// Asks other journals for what a job lacks. `read_here` is what it has read in this one.
+    /// Asks other journals to lock and send the rows in `wants`, while the job steps aside.
+    /// `read_here` has the keys that the job has read in this journal.
     pub(in crate::journal) fn ask(&mut self, mut job: BatchJob<C>, wants: Wants, read_here: Claim) {
         if job.peer.is_some() {
-            // Its sender has another map.
+            // A request from another journal should need only this journal's keys. It needs others,
+            // so the sender's range map is stale: refuse it.
             return self.refuse(job);
         }
         let limit_bytes = self.limit_bytes(&job);
@@ -55,8 +59,9 @@ impl<C> Journal<C> {
             page_rounds: 0,
             unanswered: 0,
         });
-        // If those rows changed, the next evaluation might want other keys, and never end. This
-        // lock is only for progress: the evaluation that commits reads them again.
+        // Also lock the keys that were read here, if they are free. If they changed during each
+        // round, every evaluation could want other keys, and the job might never finish. Safety
+        // does not need this lock: the evaluation that commits reads those keys again.
         let requester = Requester::holder(run.id, aside.age);
         if read_here != Claim::default() && across.site.locks.may_lock(requester, &read_here) {
             across.site.locks.lock(requester, read_here, now);
@@ -69,7 +74,9 @@ impl<C> Journal<C> {
         run.page_rounds += u32::from(wants.values().any(|wanted| !wanted.pages.is_empty()));
         for (journal, mut wanted) in wants {
             read_ahead(run, &mut wanted, load_keys);
-            // That journal may know other boundaries, and must keep to those of this one.
+            // Ask only for the part of the range that this journal's map gives to the participant.
+            // The participant's map may have other boundaries, and its page must not go beyond
+            // these.
             let portion = wanted.range.as_ref().map(|range| ranges.first_portion(range));
             let range = portion.as_ref().map(|portion| portion.range.clone());
             let request = LockRequest {
@@ -98,14 +105,16 @@ impl<C> Journal<C> {
         portion: Option<Portion>,
         response: PeerResponse,
     ) {
-        // A count goes on to the journals that the locked ones name, until it has met all owners.
+        // Merge the participant's map, if it has sent one. A count of all keys thus learns of
+        // journals that it did not know, and goes on until it has locked every owner.
         let has_map = self.learn(response.ranges);
         let Some(locked) = response.locked else {
             if has_map {
                 return self.restart(id);
             }
-            // The next run begins where this one was refused. Since it has no locks then, it may
-            // wait there for its turn. Pages are valid only under the lock on their row.
+            // An older transaction holds the keys. Release all locks, and begin the next run at the
+            // journal that refused: a run without locks may wait there. Pages are not asked for
+            // again, since they are valid only under the lock on their row.
             if let Some(job) = self.give_up(id) {
                 self.across().stats.restarts += 1;
                 let wanted = Wanted { pages: Vec::new(), ..wanted };
@@ -116,7 +125,9 @@ impl<C> Journal<C> {
         let across = self.across();
         let is_valid = across.coordinator.on_vote(id, journal, locked.vote);
         let Some(job) = across.asking.get_mut(&id).filter(|_| is_valid) else {
-            // The run has ended, or that journal has lost the locks under which it has read.
+            // Either the run has already ended, or the participant has lost the locks that it
+            // granted earlier, so the rows read under them may be stale. Restart the job if it
+            // still waits, and release the locks of this response.
             self.restart(id);
             if self.across().coordinator.is_over(id) {
                 self.release(Resolution::release(id, journal, locked.vote));
@@ -128,7 +139,7 @@ impl<C> Journal<C> {
         self.on_answer(id);
     }
 
-    /// Has a job wait until other journals have delivered their notices.
+    /// Lets a job step aside until `journals` have delivered the notices of their earlier commits.
     pub(in crate::journal) fn await_notices(&mut self, mut job: BatchJob<C>, journals: Vec<u32>) {
         self.step_aside(&mut job);
         let run = run_of(&mut job);
@@ -148,7 +159,7 @@ impl<C> Journal<C> {
         self.on_answer(id);
     }
 
-    /// Queues a job again after the last response of its round.
+    /// Counts a response to a run's requests, and queues the job again once all have arrived.
     fn on_answer(&mut self, id: TransactionId) {
         let asking = &mut self.across().asking;
         let Some(job) = asking.get_mut(&id) else { return };
@@ -159,12 +170,13 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Whether a job holds more of other journals than it may.
+    /// Whether the rows that a job has read from other journals exceed its size limit.
     pub(in crate::journal) fn has_read_too_much(&self, job: &BatchJob<C>) -> bool {
         job.run().is_some_and(|run| run.foreign.bytes > self.limit_bytes(job))
     }
 
-    /// Whether the other journals have room for a job's writes. They cannot refuse them later.
+    /// Whether the participants have room for a job's writes within their size limits. This is
+    /// checked before the decision, because a participant cannot refuse a resolution.
     pub(in crate::journal) fn fits_elsewhere(
         &self,
         job: &BatchJob<C>,
@@ -178,8 +190,11 @@ impl<C> Journal<C> {
         })
     }
 
-    /// Starts a job again with exclusive locks, if it wants to write under shared ones. Those may
-    /// have been lost, which would show only after the commit.
+    /// For a job that has turned out to write: switches it to exclusive locks. Returns true if it
+    /// held shared locks, which are now released, so that it has to be evaluated again.
+    ///
+    /// Shared locks are only in a participant's memory. A failover there could lose them, and the
+    /// coordinator would find that out only after it had committed.
     pub(in crate::journal) fn needs_exclusive_locks(&mut self, job: &mut BatchJob<C>) -> bool {
         let Some(aside) = job.aside.as_mut().filter(|aside| aside.mode == Mode::Shared) else {
             return false;
@@ -190,7 +205,8 @@ impl<C> Journal<C> {
         had_run
     }
 
-    /// Adds the decision of a job's run to the open batch, which has its own writes and receipt.
+    /// Adds the decision of a job's run to the open batch. The batch already has the job's local
+    /// writes and its receipt, so all of them commit atomically.
     pub(in crate::journal) fn decide(
         &mut self,
         job: &mut BatchJob<C>,
@@ -210,7 +226,8 @@ impl<C> Journal<C> {
         self.log_decision(id, shares, version);
     }
 
-    /// Commits a run with the open batch, which must have at least its version.
+    /// Stores the decision to commit the run `id` in the open batch. `shares` has the encoded
+    /// writes for each participant. The journal's version must already be at least `version`.
     pub(super) fn log_decision(
         &mut self,
         id: TransactionId,
@@ -229,8 +246,12 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Ends a job whose evaluation holds. One that has read under shared locks has to learn first
-    /// that they have stood: a new leader of their journal knows nothing of them.
+    /// Answers a job whose evaluation has succeeded.
+    ///
+    /// If the job has read other journals under shared locks, it first releases those, and waits
+    /// for each participant to confirm that it still held them. Otherwise: a participant fails over
+    /// and loses the locks, a writer changes those rows and others, and the job returns a mix of
+    /// old and new values.
     pub(in crate::journal) fn confirm_and_answer(&mut self, mut job: BatchJob<C>) {
         let Some(id) = job.run().map(|run| run.id) else {
             self.answer::<()>(job, Reply::Done);
@@ -269,14 +290,14 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Ends the run of a job that waits for other journals, and returns the job.
+    /// Aborts the run of a job that waits for other journals, and returns the job.
     pub(super) fn give_up(&mut self, id: TransactionId) -> Option<BatchJob<C>> {
         let mut job = self.across().asking.remove(&id)?;
         self.end_run(&mut job);
         Some(job)
     }
 
-    /// Gives up the locks of a job that has not committed.
+    /// Aborts a job's run, if it has one that has not committed, and releases its locks.
     pub(in crate::journal) fn end_run(&mut self, job: &mut BatchJob<C>) {
         let Some(aside) = &mut job.aside else { return };
         aside.is_confirmed = false;
@@ -294,7 +315,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// If it is lost, the participant will ask.
+    /// Tells a participant to release its locks. The message is not repeated: if it is lost, the
+    /// participant asks about its intent after a while.
     fn release(&mut self, release: Resolution) {
         self.send(release.site, Body::Resolve(release), Asked::Release);
     }
@@ -306,8 +328,11 @@ impl<C> Journal<C> {
         let delivered = self.announcer.delivered();
         let now = self.conditions.now;
         let across = self.across();
-        // An uncommitted decision ends with this term, so no participant may apply it. And once a
-        // key is unlocked, the notices of its next write must not overtake those of this one.
+        // A resolution waits until its decision is committed. Otherwise a participant applies its
+        // writes, this leader fails, the decision is lost, and half of the transaction remains.
+        //
+        // It also waits until that commit's notices are delivered. The resolution unlocks the keys,
+        // and the notices of their next writes must not overtake those of this transaction.
         for unsent in &mut across.unsent {
             if unsent.version > applied.state.version && !is_early {
                 break;
@@ -342,8 +367,9 @@ fn run_of<C>(job: &mut BatchJob<C>) -> &mut Run {
     run.expect("a job that waits for other journals has a run")
 }
 
-/// Adds what the next evaluations are likely to want: four times as many neighbouring pages with
-/// each round, and in the end the following keys.
+/// Extends a request by what later evaluations are likely to need, to save rounds. A single page
+/// gets its neighbours, four times as many with each round. After [`SINGLE_KEY_ROUNDS`], a key gets
+/// the keys that follow it. `most` limits both.
 fn read_ahead(run: &Run, wanted: &mut Wanted, most: u32) {
     wanted.keys.sort_unstable();
     wanted.keys.dedup();

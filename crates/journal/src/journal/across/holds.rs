@@ -1,5 +1,7 @@
-//! Puts handovers off while clients copy pages, whose ids a move would change. That affects no
-//! result. It only spares a backup, an export or an upload a new start.
+//! Delays the handover of a range while clients read or upload the pages of large values.
+//!
+//! A move gives those pages new ids, so a backup, an export or an upload would have to start again.
+//! A *hold* only avoids that work; no result depends on it.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -10,15 +12,17 @@ use crate::Range;
 use crate::format::Change;
 use crate::journal::Journal;
 
-/// For how long a request for pages holds all moves off, at most.
+/// After a client has scanned or watched pages, handovers wait for at most this long.
 const READ_HOLD: Duration = Duration::from_secs(10);
-/// For how long staged pages hold off the move of their key, unless their root comes sooner.
+/// After pages were staged for a key, the handover of that key waits this long for more pages or
+/// for their root.
 const UPLOAD_HOLD: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     pub(super) until: Duration,
-    /// By the register of the staged extent: its key, and the end of its hold.
+    /// The uploads in progress, by the register of their hidden row: the key that the value is for,
+    /// and the end of the hold.
     uploads: BTreeMap<Bytes, (Bytes, Duration)>,
 }
 
@@ -29,7 +33,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Notes the change of a hidden row by the request for a key.
+    /// Notes that a request for `key` has changed the hidden row of an extent. If it has staged
+    /// pages, the key's move is held off; otherwise any hold for that extent ends.
     pub(in crate::journal) fn note_upload(&mut self, key: &Bytes, change: &Change) {
         let now = self.conditions.now;
         let Some(across) = &mut self.across else { return };

@@ -1,8 +1,9 @@
-//! The target of a move copies the range, follows the source's feed until it is close behind, and
-//! then takes the range over in a transaction that it coordinates.
+//! The target's side of a move. It copies the range from the source, follows the source's feed
+//! until it is close behind, and then takes the range over in a transaction that it coordinates.
 //!
-//! It has one request to the source at a time, and stores each response before the next request.
-//! So nothing can arrive late, and a new leader goes on from the stored progress.
+//! The target has one request to the source in flight, and stores each response before it sends the
+//! next request. So no response can arrive out of order, and a new leader continues from the stored
+//! [`Progress`].
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -25,24 +26,27 @@ use crate::{Changes, Corrupt, Cursor, Extent, IncomingMove, Mutant, Range, Range
 
 /// The pause after a request has failed, or the handover was refused.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// How far copying may get ahead of its rate, because an idle journal advances only this often.
+/// Copying may get ahead of its rate limit by this much time. An idle journal is advanced only at
+/// this interval, and could otherwise not reach the rate.
 const BURST: Duration = Duration::from_millis(100);
-/// The copy is close behind if it has caught up with this many requests.
+/// The copy is close enough for the handover if it needed at most this many reads of the feed to
+/// reach the position that the source last reported.
 const CLOSE_POLLS: u32 = 2;
-/// With this many values that lack their pages, the feed has to wait.
+/// While this many copied rows still lack pages, the target fetches pages before it reads the feed.
 const MAX_UNFINISHED: usize = 256;
 
-/// What is stored of a move, together with the rows that it describes.
+/// The stored state of an incoming move. It is committed together with the rows that it describes.
 #[derive(Clone, Message)]
 pub(super) struct Progress {
     #[prost(message, required, tag = "1")]
     pub(super) range: Range,
     #[prost(uint32, tag = "2")]
     source: u32,
-    /// The first key that is not read yet; `None` once all are.
+    /// The first key of the range that has not been copied yet; `None` once all have been.
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub(super) next_key: Option<Bytes>,
-    /// The keys that are read have all changes up to here, and possibly later ones.
+    /// A position in the source's feed. The copied keys have all changes up to it, and possibly
+    /// some later ones.
     #[prost(message, optional, tag = "4")]
     pub(super) cursor: Option<Cursor>,
     #[prost(message, repeated, tag = "5")]
@@ -51,12 +55,12 @@ pub(super) struct Progress {
     pub(super) totals: Totals,
 }
 
-/// A copied row that lacks some of its pages.
+/// A copied row whose pages have not all been copied yet.
 #[derive(Clone, Message)]
 pub(super) struct Unfinished {
     #[prost(bytes = "bytes", tag = "1")]
     pub(super) key: Bytes,
-    /// Its id at the source, and the number of pages that are read.
+    /// The id of the row's extent at the source, and the number of its pages that are copied.
     #[prost(message, required, tag = "2")]
     pub(super) read: Extent,
 }
@@ -65,15 +69,16 @@ pub(super) struct Unfinished {
 pub(super) struct Incoming {
     pub(super) progress: Progress,
     phase: Phase,
-    /// What is left to store of the last response.
+    /// The parts of the last response that are not stored yet.
     pub(super) steps: VecDeque<Step>,
-    /// The latest instant at which the source has read or locked anything for this move.
+    /// The latest position in the source's feed at which the source has read or locked anything for
+    /// this move. The target follows the feed up to here.
     read_at: Cursor,
-    /// The requests for changes since then.
+    /// The number of reads of the feed since the source last reported its position.
     polls: u32,
     lock: Option<Lock>,
     retry_at: Duration,
-    /// When the rate allows what has been read.
+    /// The time at which the bytes that were read so far are within the rate limit.
     paid_at: Duration,
 }
 
@@ -81,7 +86,7 @@ pub(super) struct Incoming {
 enum Phase {
     Idle,
     Asking,
-    /// This needs a place in a batch.
+    /// A response has arrived, and the chore that handles it has yet to be queued.
     Due(Task),
     Queued(Task),
 }
@@ -133,7 +138,9 @@ impl Incoming {
         }
     }
 
-    /// The next request that brings the copy closer to the source; `None` if it is close enough.
+    /// The next request to the source: for changes, pages, rows, or its current position, in that
+    /// order of priority. `None` if the copy is close enough for the lock or, under the lock,
+    /// exact.
     fn next_read(&self, target: u32) -> Option<(Question, Body)> {
         let Progress { range, next_key, cursor, unfinished, .. } = &self.progress;
         let read = |part| Body::Read(Box::new(CopyRequest { moving: range.clone(), part, target }));
@@ -172,7 +179,8 @@ impl Incoming {
 }
 
 impl<C> Journal<C> {
-    /// Adds the start of a move to the open batch, unless the journal cannot take the range now.
+    /// Starts to take `range` over from `source`, and records that in the open batch. Does nothing
+    /// if the range is invalid or partly owned already, or another move is in progress.
     pub(super) fn begin_move(&mut self, range: &Range, source: u32) {
         let mut bounds = range.end.iter().chain([&range.start]);
         let is_valid =
@@ -186,7 +194,8 @@ impl<C> Journal<C> {
         let next_key = Some(range.start.clone());
         let progress = Progress { range: range.clone(), source, next_key, ..Progress::default() };
         across.incoming = Some(Incoming::new(progress));
-        // Rows from an earlier time would bring deleted keys back.
+        // First delete all rows that this journal still stores in the range, from an earlier
+        // ownership or a failed move. They would bring back keys that the source has deleted since.
         self.add_leftovers(range.clone());
         self.store_ownership();
         self.store_progress();
@@ -222,7 +231,8 @@ impl<C> Journal<C> {
         if incoming.phase != Phase::Idle || now < incoming.retry_at || has_leftovers {
             return;
         }
-        // The copy is exact once it has the changes up to the lock, because none can follow.
+        // After locking the range, read the source's feed up to the position of the lock. The copy
+        // is then exact, because the lock prevents any later change.
         let read = incoming
             .next_read(across.site.number)
             .filter(|_| !(skips_last_changes && incoming.lock.is_some()));
@@ -244,7 +254,8 @@ impl<C> Journal<C> {
 
     fn lock_request(&mut self) -> (Question, Body) {
         let handover = Some(self.incoming().progress.range.clone());
-        // It holds no lock here, so it may wait for any at the source.
+        // The handover holds no other lock, so it cannot cause a deadlock, and may wait for any
+        // transaction at the source (`is_first`).
         let request = LockRequest {
             transaction: self.across().coordinator.begin(),
             age: self.next_age(),
@@ -269,7 +280,8 @@ impl<C> Journal<C> {
         self.retry_later();
     }
 
-    /// Returns what to do next; `None` if the request has failed.
+    /// Handles a response from the source, and returns the next phase; `None` if the request has
+    /// failed, and has to be repeated.
     fn take_response(&mut self, question: Question, response: Bytes) -> Option<Phase> {
         if let Question::Changes = question {
             if response.is_empty() {
@@ -322,7 +334,7 @@ impl<C> Journal<C> {
         Some(Phase::Due(Task::Store))
     }
 
-    /// Frees the range at the source, if it is locked.
+    /// Pauses the move for [`RETRY_AFTER`], and releases the lock on the range at the source.
     fn retry_later(&mut self) {
         let retry_at = self.conditions.now + RETRY_AFTER;
         let incoming = self.incoming();
@@ -343,7 +355,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Returns the job if it has to load rows first.
+    /// Runs the chore of a move: stores the last response, and takes the range over if the copy is
+    /// exact. Returns the job if rows have to be loaded first.
     pub(in crate::journal) fn run_move(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
         if self.incoming().phase == Phase::Queued(Task::GiveUp) {
             self.retry_later();
@@ -352,8 +365,8 @@ impl<C> Journal<C> {
             self.store_ownership();
             return None;
         }
-        // A cursor alone is not worth an entry. Two journals that copy from each other would keep
-        // each other busy with those.
+        // Do not store the progress if only the cursor has advanced. That would commit an entry,
+        // and two journals that copy from each other would keep advancing each other's feeds.
         let steps = &self.incoming().steps;
         let has_news = !matches!(steps.front(), Some(Step::EndOfChanges(_)));
         let count = steps.len();
@@ -374,7 +387,8 @@ impl<C> Journal<C> {
         let number = self.across().site.number;
         let incoming = self.incoming();
         incoming.phase = Phase::Idle;
-        // The notices of a key must keep their order, so those of the source go first.
+        // Wait with the handover until the source has delivered its notices. The notices of later
+        // writes here must not overtake earlier ones about the same keys.
         if let Some(lock) = incoming.lock.filter(|lock| !lock.summary.has_notices || may_overtake)
             && (incoming.next_read(number).is_none() || skips_last_changes)
         {
@@ -385,14 +399,18 @@ impl<C> Journal<C> {
 
     fn take_over(&mut self, lock: Lock) {
         let claim = Claim::of_span(Mode::Exclusive, self.incoming().progress.range.span());
-        // A count that has locked this journal, and waits for the source, would miss the range.
+        // Do not take the range over while a count of all keys has locked this journal. It has
+        // counted this journal without the range, and would count the source after the range has
+        // left.
         if self.across().site.locks.conflicts(&claim, None)
             && !self.config.omits(Mutant::MovePastCount)
         {
             return self.retry_later();
         }
         let Progress { range, source, totals, .. } = self.end_move();
-        // The move comes after all that the source has done, and after all earlier moves.
+        // The move's version must exceed all versions at the source, so that the versions of each
+        // key keep rising. It must also exceed those of earlier moves, so that it wins when maps
+        // merge.
         let after_moves = self.map().versions().max().map_or(0, |version| version + 1);
         let version = self.next_version().max(lock.summary.next_version).max(after_moves);
         self.state.version = version;
@@ -409,8 +427,12 @@ impl<C> Journal<C> {
         self.across().stats.moves += 1;
     }
 
-    /// Extends a range by the adjacent ones of this journal, so that the map does not grow with
-    /// each move. One that may be leaving must keep its version, which is below that of its move.
+    /// Extends a range by the adjacent ranges of this journal, so that the map does not grow with
+    /// each move.
+    ///
+    /// A neighbour under an exclusive range lock is left out, because it may be moving away.
+    /// Joining would raise its version, perhaps above that of its move, and merged maps would lose
+    /// that move.
     fn with_own_neighbours(&mut self, range: &Range) -> Range {
         let site = &self.across().site;
         let mut joined = range.clone();

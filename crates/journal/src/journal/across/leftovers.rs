@@ -1,5 +1,6 @@
-//! Deletes the *stray* rows of ranges that a journal does not own: those that it has given away,
-//! and the copies for a move that has failed. No request and no feed sees them.
+//! Deletes *leftovers*: the rows of ranges that a journal has given away, and the copies from a
+//! move that has failed. These rows are *stray*: the journal stores them, but does not own their
+//! keys, so no request and no feed sees them.
 
 use bytes::Bytes;
 
@@ -11,18 +12,20 @@ use crate::scan::Scan;
 use crate::writes::disown;
 use crate::{Mutant, PageRow, Range, Row};
 
-/// The version of such a delete. It is below that of any transaction, which must not notice it.
+/// The version at which a stray row is deleted. It is below that of any transaction, so a search
+/// for recent deletes, as by `WATCH`, does not take this cleanup for a client's delete.
 const UNNOTICED_VERSION: u64 = 1;
 
 #[derive(Debug, Default)]
 pub(super) struct Leftovers {
-    /// The last is deleted first. Its progress is rarely stored, so a new leader repeats some work.
+    /// The ranges whose rows have to be deleted, the last one first. The progress within a range is
+    /// rarely stored, so a new leader repeats some of the work.
     pub(super) ranges: Vec<Range>,
     is_running: bool,
 }
 
 impl<C> Across<C> {
-    /// Whether the incoming range may still have older rows.
+    /// Whether the incoming move has to wait, because old rows in its range are not deleted yet.
     pub(super) fn is_move_waiting_for_leftovers(&self) -> bool {
         let Some(incoming) = &self.incoming else { return false };
         self.leftovers.ranges.iter().any(|range| range.overlaps(&incoming.progress.range))
@@ -34,7 +37,7 @@ impl<C> Journal<C> {
         self.across.as_ref().is_some_and(|across| !across.leftovers.ranges.is_empty())
     }
 
-    /// The caller has to store the ownership.
+    /// Schedules the deletion of a range's rows. The caller must then call `store_ownership`.
     pub(super) fn add_leftovers(&mut self, range: Range) {
         if !self.config.omits(Mutant::KeepLeftovers) {
             self.across().leftovers.ranges.push(range);
@@ -73,17 +76,20 @@ impl<C> Journal<C> {
             return self.store_ownership();
         };
         ranges[index].start = successor(&last);
-        // The move now begins to store rows. A new leader that went by the older record would
-        // delete them, and would not read them again.
+        // The incoming range is now clean, so the move begins to store rows. Record that first.
+        // Otherwise a new leader would resume the cleanup from the older record, and delete copied
+        // rows that the move never reads again.
         if was_waiting && !self.across().is_move_waiting_for_leftovers() {
             self.store_ownership();
         }
     }
 
-    /// Handles a stray row that is due in the expiry index.
+    /// Handles a stray row whose item in the expiry index is due. A row of the incoming range is
+    /// rescheduled, and any other is deleted.
     pub(in crate::journal) fn sweep_stray(&mut self, register: Bytes, row: Row) {
-        // Only the owner decides that a row has expired. Its clock may be slower, and a command may
-        // still extend the row there, or some of its pages.
+        // A copy for an incoming move never expires here: only the source, which owns the key,
+        // decides that. Its clock may be slower, and a command there may still extend the expiry.
+        // The feed would then bring the new root, but not the pages that this journal had freed.
         if self.is_staged(&register[1..]) && !self.config.omits(Mutant::ExpireStaged) {
             self.begin_chore();
             let change = Change {
@@ -101,7 +107,8 @@ impl<C> Journal<C> {
 
     pub(super) fn delete_stray(&mut self, register: Bytes, row: &Row, version: u64) {
         self.begin_chore();
-        // A search for recent deletes skips the commits that are older than its version.
+        // A search for recent deletes skips each commit whose highest version is too low. So the
+        // commit's version must be at least that of this delete, which may come from the source.
         self.state.version = self.state.version.max(version);
         let old_due_ms = row.due_ms;
         self.record(

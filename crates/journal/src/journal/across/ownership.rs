@@ -1,5 +1,7 @@
-//! A journal's map. It is exact for the journal's own ranges, because those change only with its
-//! own commits. For all others it is a hint, which the journal that it names can correct.
+//! Keeps a journal's range map, and redirects requests for keys that other journals own.
+//!
+//! The map is exact for the journal's own ranges, because those change only with its own commits.
+//! For all other ranges it is a *hint*: the journal that it names may answer with a newer map.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use crate::journal::{BatchJob, Journal};
 use crate::range::map::Assignment;
 use crate::{Corrupt, Mutant, Range, RangeMap, RangeReport, Reply, Watch};
 
-/// For how long a report names a journal that has copied from this one.
+/// A report lists a journal as the target of a move for this long after its last read.
 const TARGET_MEMORY: Duration = Duration::from_secs(10);
 
 #[derive(Message)]
@@ -27,7 +29,8 @@ pub(super) struct OwnershipRecord {
 }
 
 impl<C> Journal<C> {
-    /// Takes a map that may know of later moves than this journal.
+    /// Gives the journal a range map that may know of later moves. It is merged at the next
+    /// advance.
     pub fn learn_ranges(&mut self, ranges: &Arc<RangeMap>) {
         let Some(across) = &mut self.across else { return };
         across.hints = match across.hints.take() {
@@ -36,7 +39,8 @@ impl<C> Journal<C> {
         };
     }
 
-    /// The same for the map in a response. Returns whether there is one.
+    /// Like [`Self::learn_ranges`], for the map in another journal's response. Returns whether the
+    /// response had a valid map.
     pub(super) fn learn(&mut self, ranges: Vec<Assignment>) -> bool {
         let Some(ranges) = RangeMap::from_assignments(ranges) else { return false };
         self.learn_ranges(&Arc::new(ranges));
@@ -52,8 +56,10 @@ impl<C> Journal<C> {
             journal == site.number
                 && !(site.ranges.owns_all(journal, &range) && merged.owns_all(journal, &range))
         });
-        // A range leaves together with its counts, so that has to wait for the resolution. Without
-        // such an intent, this journal has lost commits, and must not dispute what others know.
+        // The hints say that this journal's own ranges have changed. If a range is locked for a
+        // handover, wait for the resolution, which also brings the counts to subtract, and merge
+        // only the hints about other journals. Without such a lock, this journal must have lost
+        // commits in a rollback, and accepts what the others know.
         if changes_own && site.locks.has_exclusive_span(&Span::default()) {
             across.site.ranges = Arc::new(site.ranges.with_hints_for_others(site.number, &merged));
             across.hints = Some(hints);
@@ -61,7 +67,7 @@ impl<C> Journal<C> {
         }
         across.site.ranges = Arc::new(merged);
         if changes_own {
-            self.next_turn();
+            self.invalidate_reads();
         }
     }
 
@@ -81,7 +87,7 @@ impl<C> Journal<C> {
             .is_none_or(|across| across.site.ranges.owns_all(across.site.number, range))
     }
 
-    /// Whether a register has a row of a range that it does not own.
+    /// Whether a register holds a *stray* row: one whose key this journal does not own.
     pub(in crate::journal) fn is_stray(&self, register: &[u8]) -> bool {
         Kind::Row.holds(register) && !self.owns(&register[1..])
     }
@@ -98,7 +104,8 @@ impl<C> Journal<C> {
         self.across.as_ref().is_none_or(|across| watch.is_covered(&across.site.ranges))
     }
 
-    /// The version at which a job's key has come to this journal; 0 if it is elsewhere.
+    /// The version of the move that brought the job's home key to this journal. 0 if the key has
+    /// never moved, or is not owned here.
     pub(in crate::journal) fn arrival_of(&self, job: &BatchJob<C>) -> u64 {
         match (&self.across, &job.home) {
             (Some(across), Some(home)) if self.owns(home) => across.site.ranges.version_of(home),
@@ -106,7 +113,9 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Returns the job if it can be evaluated here, without what moves have made void.
+    /// Checks a job against the current range map, and returns it if it can be evaluated here.
+    /// Otherwise the job is redirected to the owner, or waits for a handover. Scans and locks that
+    /// a move has invalidated are discarded.
     pub(in crate::journal) fn check_ownership(
         &mut self,
         mut job: BatchJob<C>,
@@ -118,8 +127,9 @@ impl<C> Journal<C> {
             job.home.as_ref().filter(|_| !self.config.omits(Mutant::RunAwayFromHome))
         {
             owner = site.ranges.owner(home);
-            // The move may have committed. A receipt here would be above its version, so a retry
-            // would run again at the new owner.
+            // The home key is locked for a handover, which the target may have committed already.
+            // Wait for the outcome. Otherwise the job could leave a receipt here with a version
+            // above the move's. The new owner would not suspect that, and would run a retry again.
             if job.attempt.is_some()
                 && site.locks.is_locked(home, Mode::Shared, job.transaction())
                 && site.locks.has_exclusive_span(&Range::of_key(home.clone()).span())
@@ -144,8 +154,10 @@ impl<C> Journal<C> {
         }
         if owner != site.number {
             self.end_run(&mut job);
-            // The sender takes this for the journal of its last write, so it has not waited for the
-            // messages of that. Those of this one must not overtake them.
+            // Redirect a write only after this journal's pending notices are delivered. The
+            // client's previous write may have run here, and its node, which expected the same
+            // journal again, has not waited for that write's messages. Those of the redirected
+            // write must not overtake them.
             match job.call {
                 Some(call) if job.attempt.is_some() && !self.announcer.running.is_empty() => {
                     self.announcer.waiting.push((call, None, Reply::Moved(owner)));
@@ -160,7 +172,8 @@ impl<C> Journal<C> {
             job.ticket = None;
             self.step_aside(&mut job).range = own_range;
         }
-        // Its writes go to the journals that the map names, which must be those with its locks.
+        // The map has changed during the run. Writes go to the journals that the new map names, so
+        // abort the run unless those are still the journals that hold its locks.
         if let Some(run) = job.aside.as_mut().and_then(|aside| aside.run.as_mut())
             && !Arc::ptr_eq(&run.ranges, &ranges)
         {
@@ -168,13 +181,14 @@ impl<C> Journal<C> {
                 run.ranges = ranges;
             } else {
                 self.end_run(&mut job);
-                self.next_turn();
+                self.invalidate_reads();
             }
         }
         Some(job)
     }
 
-    /// Gives a range to the journal that has committed its move.
+    /// On the source: applies a handover that `target` has committed. The range leaves the map and
+    /// the counts, and its rows become leftovers.
     pub(in crate::journal) fn give_away(&mut self, handover: Handover, target: u32, version: u64) {
         let Handover { range, totals } = handover;
         self.begin_chore();
@@ -218,7 +232,7 @@ impl<C> Journal<C> {
         Ok(())
     }
 
-    /// Starts the move that a request asks for, and describes the state after that.
+    /// Builds the journal's report. If the request asks for a move, starts that first.
     pub(super) fn report(&mut self, request: &ReportRequest) -> RangeReport {
         if let Some(range) = &request.pull {
             self.begin_move(range, request.source);

@@ -1,4 +1,4 @@
-//! A journal as a participant in the transactions of others.
+//! The participant's side of two-phase commit, for transactions that other journals coordinate.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,16 +15,16 @@ use crate::format::{Change, Kind, decode, encode};
 use crate::journal::{BatchJob, Chore, Journal};
 use crate::{Miss, Mutant, Page, PageRow, PeerRequest, Reply, Row, Sizes, Transaction, Watch};
 
-/// The coordinator of an intent is asked about it after this time, and then at shorter intervals.
-/// That affects only how soon the keys of a failed transaction are free.
+/// A participant asks the coordinator about an intent that is this old, and then again at each
+/// [`INQUIRY_INTERVAL`]. The times affect only how soon a failed transaction's keys are unlocked.
 const OVERDUE_AFTER: Duration = Duration::from_millis(400);
 const INQUIRY_INTERVAL: Duration = Duration::from_millis(100);
-/// The records of finished decisions are deleted together, at most this often.
+/// The records of finished transactions are deleted in one chore, at most this often.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
-/// The most recent deletes that go with a range, so that its handover stays short.
+/// A handover carries at most this many of the range's recent deletes, so that it stays short.
 const MAX_MOVED_DELETES: usize = 256;
 
-/// A request for locks that may be granted, with the response.
+/// A request for locks that conflicts with no other transaction, and the data for its response.
 #[derive(Debug)]
 pub(crate) struct Grantable {
     claim: Claim,
@@ -34,12 +34,13 @@ pub(crate) struct Grantable {
 impl<C> Journal<C> {
     /// Queues the request of another journal. Pass its reply to [`Reply::into_response`].
     ///
-    /// The evaluator sees a request for locks once its rows are read, and can refuse it with
-    /// [`Transaction::roll_back`]. It sees no other.
+    /// The evaluator is called for a lock request once its rows are read, and can refuse it with
+    /// [`Transaction::roll_back`]. It is not called for other requests from journals.
     pub fn receive(&mut self, call: C, request: PeerRequest) {
         let Some(body) = request.body.filter(|_| self.across.is_some()) else {
-            // The sender has heard of the ranges sooner. `NotRun` would ask for another try at
-            // once, and the caller would never get round to the news.
+            // This journal has no range map yet: the sender has learnt of the ranges first. Reply
+            // `Unknown`. With `NotRun`, the caller would resubmit the request at once, in a loop
+            // that keeps it from ever applying the news.
             return self.reply(Some(call), Reply::Unknown);
         };
         let mut job = BatchJob::new(None);
@@ -56,22 +57,25 @@ impl<C> Journal<C> {
                 job.keys = rows.chain(pages.cloned()).collect();
                 job.limit_bytes = Some(request.limit_bytes.try_into().unwrap_or(usize::MAX));
             }
-            // The coordinator has checked all limits. Half a transaction would be corruption.
+            // A resolution has no size limit. The coordinator has checked the limits before its
+            // decision, and refusing now would leave half of a transaction.
             Body::Resolve(_) => job.limit_bytes = Some(usize::MAX),
         }
         let job = BatchJob { call: Some(call), peer: Some(Box::new(body)), ..job };
         match range {
-            Some(range) => self.ranges.push_back((job, range)),
+            Some(range) => self.range_reads.push_back((job, range)),
             None => self.queue.push_back(job),
         }
     }
 
-    /// Answers the requests that need no rows, and returns the others.
+    /// Answers a request from another journal if it needs no evaluation. Returns all other jobs:
+    /// lock requests that may be granted, resolutions with writes, and the jobs of clients.
     pub(in crate::journal) fn admit_peer(&mut self, job: BatchJob<C>) -> Option<BatchJob<C>> {
         let mut response = PeerResponse::default();
         match job.peer.as_deref() {
-            // The response waits for the batch, like any other. So this journal was still the
-            // leader, and no later one can have begun the transactions.
+            // This response is sent only after a quorum has confirmed the term, like all replies of
+            // a batch. Otherwise a deposed leader could report a transaction of its successor as
+            // over, and the participant would drop locks that it still needs.
             Some(Body::Inquire(asked)) => {
                 let ignores_open = self.config.omits(Mutant::OverWhileOpen);
                 let across = self.across();
@@ -82,8 +86,9 @@ impl<C> Journal<C> {
                 });
             }
             Some(Body::Resolve(resolution)) => {
-                // A late request may have created a second intent after the first was resolved.
-                // The writes must not be applied again.
+                // Apply a resolution only to the intent with its vote. Otherwise: the intent is
+                // resolved, a late copy of the lock request creates a second one, and a repeated
+                // resolution applies the writes again, over newer ones.
                 response.has_stood =
                     self.across().site.locks.stands(resolution.transaction, resolution.vote)
                         || self.config.omits(Mutant::ResolveAnyIntent)
@@ -98,7 +103,8 @@ impl<C> Journal<C> {
             Some(Body::Lock(request)) if !self.owns_wanted(&request.wanted) => {
                 response.ranges = self.map().assignments();
             }
-            // The target of the move tries again later.
+            // Refuse the lock for a handover while clients copy pages. The empty response makes the
+            // target of the move try again later.
             Some(Body::Lock(request))
                 if request.wanted.handover.as_ref().is_some_and(|range| self.is_held(range)) => {}
             Some(Body::Read(request)) if self.owns_all(&request.moving) => {
@@ -122,12 +128,13 @@ impl<C> Journal<C> {
         self.answer(job, Reply::Response(encode(&response)))
     }
 
-    /// Tells a transaction to abort.
+    /// Refuses another journal's lock request. The empty response makes its transaction abort.
     pub(super) fn refuse(&mut self, job: BatchJob<C>) {
         self.answer::<()>(job, Reply::Response(encode(&PeerResponse::default())));
     }
 
-    /// Takes the locks. The response leaves only with the commit of their record.
+    /// Takes the locks, and returns the response. Exclusive locks are stored in the open batch, and
+    /// the response is sent only once that batch is committed.
     pub(in crate::journal) fn grant(
         &mut self,
         request: &LockRequest,
@@ -140,8 +147,9 @@ impl<C> Journal<C> {
             self.store_record(Subject::Transaction(request.transaction), &record);
         }
         if request.wanted.handover.is_some() {
-            // Others may soon know the new owner. A successor must go by this map until it has
-            // resolved the intent.
+            // Store the current map with the intent. Once the target commits, a successor could be
+            // opened with a map that names the new owner. It must keep to the stored map until the
+            // resolution arrives, or it would give up the range without its counts and rows.
             self.store_ownership();
         }
         locked.vote = grant.vote;
@@ -157,7 +165,8 @@ impl<C> Journal<C> {
         Reply::Response(encode(&response))
     }
 
-    /// Ends a resolution whose writes are in the open batch.
+    /// Releases the locks of a resolution whose writes are in the open batch, and returns the
+    /// response.
     pub(in crate::journal) fn end_resolution(&mut self, resolution: &Resolution) -> Reply {
         self.unlock(resolution.transaction);
         Reply::Response(encode(&PeerResponse { has_stood: true, ..PeerResponse::default() }))
@@ -169,7 +178,8 @@ impl<C> Journal<C> {
     }
 
     /// Asks the coordinators of old intents whether their transactions are over. An intent is never
-    /// dropped for its age, because the transaction may have committed.
+    /// dropped just because it is old: the transaction may have committed, and its writes here
+    /// would be lost.
     pub(super) fn inquire(&mut self) {
         let now = self.conditions.now;
         let drops_overdue = self.config.omits(Mutant::DropOverdueIntent);
@@ -217,7 +227,8 @@ impl<C> Journal<C> {
     }
 }
 
-/// Reads what another journal wants, if it may have the locks.
+/// Reads the data that another journal wants to lock. Returns a miss if rows have to be loaded, or
+/// another transaction holds conflicting locks. Takes no locks itself.
 pub(in crate::journal) fn prepare_lock(
     request: &LockRequest,
     rows: &mut Transaction<'_>,
@@ -264,7 +275,8 @@ pub(in crate::journal) fn prepare_lock(
         }
     }
     if let Some(range) = &wanted.handover {
-        // Whoever waits for an absent key to stay so has to ask the new owner.
+        // Send the range's recent deletes along. A client that watches an absent key asks the new
+        // owner whether the key has been created and deleted meanwhile.
         let deletes = rows.deleted_since(1).filter(|(key, _)| range.contains(key));
         for (key, version) in deletes.take(MAX_MOVED_DELETES) {
             let key = Bytes::copy_from_slice(key);
@@ -282,11 +294,11 @@ pub(in crate::journal) fn prepare_lock(
 }
 
 impl Transaction<'_> {
-    /// Writes this journal's share of a transaction, with the version that it has everywhere.
-    /// That of a move has no rows.
+    /// Applies this journal's share of a committed transaction, at the version that the coordinator
+    /// has chosen. If the transaction is a move, it has no writes, and this returns its handover.
     pub(in crate::journal) fn resolve(&mut self, resolution: &Resolution) -> Option<Box<Handover>> {
-        // Only a journal has encoded it. If not, nothing can be applied, and the keys must not
-        // stay locked for that.
+        // A journal has encoded these writes, so decoding should not fail. If it does, apply
+        // nothing, but still let the resolution release its locks.
         let Resolved { version, changes, handover } =
             decode(resolution.writes.clone()).unwrap_or_default();
         self.version = version;

@@ -1,7 +1,8 @@
-//! Stores the records of intents, decisions and moves, in registers that are flushed like rows.
+//! Stores the *records* of intents, decisions and moves, in registers that are flushed like rows.
 //!
-//! The registers are numbered, and the lowest free one is used again. So a busy journal leaves no
-//! tombstones, and a flush writes each only once.
+//! The registers are numbered, and a new record takes the lowest free numbers. So a busy journal
+//! reuses a few registers: it leaves few tombstones, and a flush writes each register only once,
+//! however many transactions have used it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,9 +21,9 @@ use crate::{Corrupt, Found, Io, Mutant, Range, Row};
 
 #[derive(Debug, Default)]
 pub(super) struct Records {
-    /// The registers of each record, in order.
+    /// The numbers of the registers that hold each record, in the order of its parts.
     numbers: BTreeMap<Subject, Vec<u32>>,
-    /// The unused numbers below `end`. All from there on are unused.
+    /// The unused register numbers below `end`. All numbers from `end` on are unused too.
     free: BTreeSet<u32>,
     end: u32,
 }
@@ -32,7 +33,7 @@ pub(super) struct Records {
 pub(super) enum Subject {
     #[prost(message, tag = "1")]
     Transaction(TransactionId),
-    /// The map, and the leftovers of moves.
+    /// The range map, and the ranges whose stray rows have yet to be deleted.
     #[prost(message, tag = "4")]
     Ownership(()),
     /// The progress of the incoming move.
@@ -40,7 +41,7 @@ pub(super) enum Subject {
     Incoming(()),
 }
 
-/// The value of such a register. A large record takes several.
+/// The value of a record's register. A large record is split into several parts.
 #[derive(Message)]
 struct Part {
     #[prost(oneof = "Subject", tags = "1, 4, 5")]
@@ -51,10 +52,10 @@ struct Part {
     bytes: Bytes,
 }
 
-/// A new leader's scan of those registers.
+/// The state of a new leader's scan of the records' registers.
 #[derive(Debug)]
 pub(in crate::journal) struct Recovery {
-    /// The replay that it follows.
+    /// The reader of the finished replay, which recovery needs again after this scan.
     reader: Reader,
     stored: BTreeMap<Bytes, Row>,
 }
@@ -76,7 +77,8 @@ fn register(number: u32) -> Bytes {
     Kind::Record.key(&number.to_be_bytes())
 }
 
-/// The ranges in which a journal with these registers of records has only stray rows.
+/// Decodes a journal's records from all their `registers`, and returns the ranges whose rows it
+/// stores but does not own: its leftovers, and the range of an unfinished incoming move.
 pub(crate) fn stray_ranges(registers: Vec<Row>) -> Result<Vec<Range>, Corrupt> {
     let mut parts: Vec<Part> =
         registers.into_iter().map(|row| decode(row.value)).collect::<Result<_, _>>()?;
@@ -94,7 +96,7 @@ pub(crate) fn stray_ranges(registers: Vec<Row>) -> Result<Vec<Range>, Corrupt> {
 }
 
 impl<C> Journal<C> {
-    /// Adds a record to the open batch, in place of an earlier one.
+    /// Adds a record to the open batch, replacing any earlier one with the same subject.
     pub(super) fn store_record(&mut self, subject: Subject, record: &Bytes) {
         self.delete_record(subject);
         self.begin_chore();
@@ -118,7 +120,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Goes on from a replay that has found its last entry.
+    /// Continues recovery after the replay: reads the records if the journal has ranges, and then
+    /// ends the replay.
     pub(in crate::journal) fn recover_records(&mut self, reader: Reader) {
         if self.across.is_none() {
             return self.end_replay(reader);
@@ -148,8 +151,9 @@ impl<C> Journal<C> {
                 None => stored.remove(register),
             };
         }
-        // A leader serves only once it has committed the entry at this position. No other one that
-        // serves can therefore have the same epoch.
+        // The next log position is this leader's *epoch*, which makes its transaction ids and votes
+        // unique. A leader serves only once it has committed an entry at that position, so no two
+        // leaders that serve can have the same epoch.
         self.restore(reader.next, stored)?;
         self.end_replay(reader);
         Ok(())

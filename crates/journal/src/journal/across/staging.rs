@@ -1,7 +1,8 @@
-//! Stores the rows and pages of an incoming range, as stray rows.
+//! Stores the rows and pages of an incoming range. Until the handover they are stray rows.
 //!
-//! A read can be ahead of the feed, and a new leader repeats a part of the feed. A row may thus
-//! fall back for a while. It is right again once the feed has passed the last read.
+//! A scan of the source can be ahead of the target's position in the feed, and a new leader repeats
+//! a part of the feed. So an older change may overwrite a newer copy of a row for a while. The row
+//! is correct again once the feed has passed the position of the last scan.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,38 +18,40 @@ use crate::transaction::lookup;
 use crate::writes::disown;
 use crate::{Changes, Cursor, Event, Extent, Mutant, Page, PageRow, Row};
 
-/// The most old rows that one load asks for. Each may be large.
+/// One load asks for the existing copies of at most this many rows, since each may be large.
 const LOAD_ROWS: usize = 64;
-/// Spreads the high half of an extent's id over its fingerprint.
+/// An odd constant that mixes the high half of an extent's id into its [`fingerprint`].
 const ID_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A part of a response. The journal can commit between any two.
+/// One piece of a response from the source. A commit may end between any two steps.
 #[derive(Debug)]
 pub(super) enum Step {
-    /// A row from a scan, which has no older copy.
+    /// A row from a scan of the source. The target has no earlier copy of it.
     Scanned(PageRow),
-    /// The end of such a page, and the last key that it covers.
+    /// The end of a scan's response, with the last key that it covers; `None` if that finishes the
+    /// range.
     EndOfRows(Option<Bytes>),
     Changed {
         event: Event,
         has_all_pages: bool,
     },
     EndOfChanges(Cursor),
-    /// A page of the value that has this id at the source.
+    /// A page of the value of `key`. `id` is the id of the value's extent at the source.
     Page {
         key: Bytes,
         id: u128,
         number: u32,
         page: Row,
     },
-    /// The number of pages that are read of the last unfinished value, unless that are all.
+    /// The end of a response with pages of the last unfinished value. It has the number of pages
+    /// that are now copied, or `None` if the value is complete.
     EndOfPages(Option<u32>),
-    /// A recent delete of a key, with its version.
+    /// A recent delete at the source, with its version, which is carried over for `WATCH`.
     Deleted(Change),
 }
 
 impl Step {
-    /// The key whose older copy it needs.
+    /// The key whose existing copy has to be loaded before this step can be stored.
     fn key(&self) -> Option<&Bytes> {
         match self {
             Self::Changed { event, .. } => Some(&event.key),
@@ -73,13 +76,14 @@ pub(super) fn steps_of_pages(value: &Unfinished, found: Page) -> VecDeque<Step> 
     steps
 }
 
-/// The key that has a paged value, and the position of the commit since which it has had it.
+/// The key that owns a paged value, and the position of the source's commit in which it got it.
 struct Owner {
     key: Bytes,
     since: u64,
 }
 
-/// The last owner of each paged value in these events, by the value's id.
+/// The last owner of each paged value in these events, by the id of the value's extent. A rename
+/// changes the owner.
 fn last_owners(rows: &[Event]) -> BTreeMap<u128, Owner> {
     let mut owners = BTreeMap::new();
     let mut values: BTreeMap<&Bytes, Option<u128>> = BTreeMap::new();
@@ -95,20 +99,23 @@ fn last_owners(rows: &[Event]) -> BTreeMap<u128, Owner> {
     owners
 }
 
-/// The rows come first, so each page goes to the key that has its value in the end.
+/// Converts changes from the source's feed into steps. All rows come before all pages, so that each
+/// page is stored for the key that owns its value after the last of these changes.
 pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
     let (pages, rows): (Vec<_>, Vec<_>) =
         changes.events.into_iter().partition(|event| event.is_page);
     let owners = last_owners(&rows);
     let mut page_steps = Vec::new();
-    // Only the pages in a row's own commit count for it. Earlier ones may have changed unseen,
-    // while the value had a key outside the range.
+    // Collect the page numbers by extent and commit. A row counts as complete only if its own
+    // commit has all its pages. Pages from earlier commits may have changed unseen since, while the
+    // value was under a key outside the range.
     let mut numbers: BTreeMap<(u128, u64), BTreeSet<u32>> = BTreeMap::new();
     for Event { key, row, cursor, .. } in pages {
         if let Some(id) = id_of_page(&Kind::Page.key(&key))
             && let (Some(owner), Some(number), Some(page)) =
                 (owners.get(&id), number_of_page(&key), row)
-            // The owner's copy is read in full, and an earlier page would overwrite a newer one.
+            // Skip pages from before the last owner got the value. That owner's pages are all
+            // copied anew, and such an old page could overwrite a newer one.
             && cursor.position >= owner.since
         {
             numbers.entry((id, cursor.position)).or_default().insert(number);
@@ -128,14 +135,15 @@ pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
     steps
 }
 
-/// The high half of the id of an extent's copy. It tells which extent that is a copy of.
+/// A hash of a source extent's id. It becomes the high half of the id of the copy, so the target
+/// can tell which extent a copy came from.
 fn fingerprint(id: u128) -> u64 {
     ((id >> 64) as u64).wrapping_mul(ID_MULTIPLIER) ^ id as u64
 }
 
 impl<C> Journal<C> {
-    /// Adds steps to the open batch, until that is full. Returns the registers to load, if the next
-    /// one needs any.
+    /// Adds the waiting steps to the open batch, until that is full. If a step needs a row that is
+    /// not loaded, stops there and returns the registers to load.
     pub(super) fn store_steps(&mut self) -> Vec<Bytes> {
         while let Some(step) = self.incoming().steps.pop_front() {
             if let Some(register) = step.key().map(|key| Row::register(key))
@@ -176,7 +184,9 @@ impl<C> Journal<C> {
             }
             Step::EndOfChanges(next) => self.incoming().progress.cursor = Some(next),
             Step::Page { id, number, page, .. } => {
-                // Otherwise the key has another value by now, or a later change brings this page.
+                // Store the page only if the key's copy still has this extent, and includes this
+                // page. If not, the key has another value by now, or a later change will bring the
+                // page.
                 let extent = old.and_then(|root| root.extent);
                 if let Some(copy) =
                     extent.filter(|copy| self.is_copy_of(*copy, id) && number < copy.count)
@@ -215,7 +225,8 @@ impl<C> Journal<C> {
         }
         if let Some(source) = source {
             row.extent = Some(match kept {
-                // The count must not fall with an older change, or the last pages would leak.
+                // This change may be older than the copy. Keep the higher page count, or the pages
+                // beyond the lower one would never be freed.
                 Some(copy) => Extent::new(copy.id(), copy.count.max(source.count)),
                 None => Extent::new(self.new_id_for(source.id()), source.count),
             });
@@ -240,7 +251,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Takes a row that is about to be replaced out of the progress, except for pages that stay.
+    /// Removes a copied row that is about to be replaced from the move's totals. Also stops copying
+    /// its pages, unless the new row keeps the same extent (`kept`).
     fn forget_staged(&mut self, key: &Bytes, old: &Row, kept: Option<Extent>) {
         let weighed = Weighed::of(key, old, self.config.paged_bytes);
         let progress = &mut self.incoming().progress;
@@ -250,8 +262,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// A value may return to this journal, or to this key, while the pages of its last stay are
-    /// still being freed. So each copy gets an id of its own.
+    /// A new id for the copy of the extent `source`. The source's id cannot be kept: the value may
+    /// have been in this journal before, and a sweep may still be freeing its pages under that id.
     fn new_id_for(&self, source: u128) -> u128 {
         if self.config.omits(Mutant::KeepPageIds) {
             return source;

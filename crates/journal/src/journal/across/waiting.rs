@@ -1,4 +1,4 @@
-//! A job that meets a lock steps aside until that is released. The journal goes on meanwhile.
+//! Parks the jobs that need a locked key until the lock is released. Other jobs run meanwhile.
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::format::peer::Body;
 use crate::journal::{BatchJob, Journal};
 use crate::{Mutant, Wait};
 
-/// Locks that are older than this are the likely reason for a timeout.
+/// A lock that has been held for this long is reported as the likely reason for a timeout.
 const LONG_LOCK: Duration = Duration::from_secs(1);
 
 impl<C> Journal<C> {
@@ -33,7 +33,8 @@ impl<C> Journal<C> {
             Some(waiter) => waiter,
             None if job.peer.is_some() => return self.refuse(job),
             None => {
-                // An older transaction may be waiting for this one. Without its locks, it can wait.
+                // This job holds locks, and the key's holder is older. The holder may be waiting
+                // for those locks, so waiting could deadlock. Release them first, and then wait.
                 self.end_run(&mut job);
                 let across = self.across();
                 across.stats.restarts += 1;
@@ -49,7 +50,8 @@ impl<C> Journal<C> {
         across.waiting.insert(waiter, job);
     }
 
-    /// Puts the jobs whose locks are gone before all others. No job may be in progress.
+    /// Moves the jobs whose locks are now free to the front of the queue. Call this only between
+    /// jobs, because a job that has begun must not be overtaken.
     pub(in crate::journal) fn wake_waiters(&mut self) {
         for job in self.take_ready().into_iter().rev() {
             self.queue.push_front(job);
@@ -62,7 +64,8 @@ impl<C> Journal<C> {
         ready.iter().filter_map(|waiter| across.waiting.remove(waiter)).collect()
     }
 
-    /// What the jobs that have stepped aside wait for, if that takes long.
+    /// What the jobs that have stepped aside are waiting for, if that is likely to explain a
+    /// timeout.
     pub(in crate::journal) fn waits_aside(&self) -> Option<Wait> {
         let across = self.across.as_ref()?;
         let is_old = |since: Duration| self.conditions.now >= since + LONG_LOCK;
