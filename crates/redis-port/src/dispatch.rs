@@ -35,6 +35,7 @@ use crate::route::runs_in_group;
 use crate::server::{Client, Server, info, slow_log};
 use crate::settings::RedisPort;
 use crate::shared::client::Piece;
+use crate::usage::SENTINEL;
 use crate::usage::counting::{operation, operation_of, outcome};
 use auth::Login;
 use lane::Lane;
@@ -180,7 +181,11 @@ impl Dispatcher {
             Ok(command) => command,
             Err(error) => {
                 let command = Command::find(&args[0]);
-                self.client.record(command);
+                if args[0].eq_ignore_ascii_case(SENTINEL.as_bytes()) {
+                    self.client.record_sentinel_probe();
+                } else {
+                    self.client.record(command);
+                }
                 return self.reject_command(command, error);
             }
         };

@@ -15,6 +15,10 @@ pub(crate) use incompatibility::Incompatibility;
 /// create labels.
 const UNKNOWN: &str = "unknown";
 
+/// The name under which `SENTINEL` is counted as unsupported, although it is not in the table.
+/// Libraries probe a server with it and expect the error, so alerts must be able to leave it out.
+pub(crate) const SENTINEL: &str = "sentinel";
+
 #[derive(Debug)]
 pub(crate) struct RedisUsage {
     address: SocketAddr,
@@ -34,6 +38,7 @@ pub(crate) struct RedisUsage {
 pub(crate) struct RedisCounters {
     received: Counts,
     unsupported: Counts,
+    sentinel_probes: AtomicU64,
     rejected: Counts,
     failed: Counts,
     /// Nanoseconds would overflow within a year, since the times of concurrent commands add up.
@@ -118,12 +123,14 @@ impl RedisUsage {
 
     /// The commands that were received, the most frequent first.
     pub(crate) fn commands(&self) -> Vec<(&'static str, u64)> {
-        self.totals(|shard| &shard.received)
+        by_frequency(self.totals(|shard| &shard.received))
     }
 
     /// The commands that were refused as unsupported, the most frequent first.
     pub(crate) fn unsupported(&self) -> Vec<(&'static str, u64)> {
-        self.totals(|shard| &shard.unsupported)
+        let mut totals = self.totals(|shard| &shard.unsupported);
+        totals.push((SENTINEL, self.sum(|shard| &shard.sentinel_probes)));
+        by_frequency(totals)
     }
 
     pub(crate) fn command_stats(&self) -> impl Iterator<Item = CommandStats> {
@@ -156,9 +163,7 @@ impl RedisUsage {
     fn totals(&self, counts: fn(&RedisCounters) -> &Counts) -> Vec<(&'static str, u64)> {
         let names = Command::all().iter().map(Command::name).chain([UNKNOWN]);
         let sums = (0..).map(|index: usize| self.sum(|shard| &counts(shard).0[index]));
-        let mut totals: Vec<_> = names.zip(sums).filter(|(_, count)| *count > 0).collect();
-        totals.sort_by_key(|(name, count)| (std::cmp::Reverse(*count), *name));
-        totals
+        names.zip(sums).collect()
     }
 }
 
@@ -170,6 +175,10 @@ impl RedisCounters {
 
     pub(crate) fn count_unsupported(&self, command: Option<&Command>) {
         add(self.unsupported.of(command), 1);
+    }
+
+    pub(crate) fn count_sentinel_probe(&self) {
+        add(&self.sentinel_probes, 1);
     }
 
     /// Counts a command that gets an error instead of being started.
@@ -225,6 +234,13 @@ impl Counts {
     fn of(&self, command: Option<&Command>) -> &AtomicU64 {
         &self.0[command.map_or(self.0.len() - 1, Command::index)]
     }
+}
+
+/// The commands that have occurred, the most frequent first.
+fn by_frequency(mut totals: Vec<(&'static str, u64)>) -> Vec<(&'static str, u64)> {
+    totals.retain(|(_, count)| *count > 0);
+    totals.sort_by_key(|(name, count)| (std::cmp::Reverse(*count), *name));
+    totals
 }
 
 fn add(counter: &AtomicU64, amount: u64) {

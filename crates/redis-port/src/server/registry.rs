@@ -124,12 +124,22 @@ impl Client {
     /// Counts a command as it is received; `None` is an unknown one. It is also counted as
     /// unsupported if it is unknown, or the table says so. Returns the time on the node's clock.
     pub(crate) fn record(&self, command: Option<&'static Command>) -> Duration {
-        let server = &self.server;
-        let peer = &self.peer;
-        server.counters().count_received(command);
         if command.is_none_or(|command| command.unsupported().is_some()) {
             self.record_unsupported(command);
         }
+        self.record_received(command)
+    }
+
+    /// Counts a `SENTINEL` that this connection cannot run.
+    pub(crate) fn record_sentinel_probe(&self) {
+        self.server.counters().count_sentinel_probe();
+        self.record_received(None);
+    }
+
+    fn record_received(&self, command: Option<&'static Command>) -> Duration {
+        let server = &self.server;
+        let peer = &self.peer;
+        server.counters().count_received(command);
         peer.last_command.store(command.map_or(NO_COMMAND, Command::index), Ordering::Relaxed);
         let now = server.host.elapsed();
         peer.active_at.store(now.as_secs(), Ordering::Relaxed);
