@@ -37,7 +37,8 @@ resources:
   # The request and the limit, in Mi or Gi. The node's memory budget is two thirds of it.
   memory: 1536Mi
 
-# Further settings of docs/reference/configuration.md, such as `log-format: json`.
+# Further settings of docs/reference/configuration.md, such as `log-format: json`. Put "off" in
+# quotes, or Helm reads it as false.
 settings:
   # About half of `resources.cpu`. The node's own default counts all cores of the machine.
   shards: 1
@@ -115,7 +116,8 @@ backup:
     # The request and the limit.
     memory: 512Mi
 
-# Adds the prometheus.io annotations to the pods.
+# Adds the prometheus.io annotations to the pods. They cannot carry a token or a CA, so a secured
+# cluster needs the job in docs/alerts.md instead.
 prometheusAnnotations: true
 podAnnotations: {}
 

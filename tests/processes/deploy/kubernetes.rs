@@ -2,7 +2,9 @@
 
 mod acceptance;
 mod chart;
+mod manual;
 mod pods;
+mod schema;
 
 use serde_json::Value;
 

@@ -5,6 +5,7 @@ metadata:
   labels:
     {{- include "kvorum.labels" . | nindent 4 }}
 spec:
+  # The budget counts ready pods, so the readiness probe sets the pace of a drain.
   maxUnavailable: 1
   selector:
     matchLabels:

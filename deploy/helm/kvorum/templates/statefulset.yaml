@@ -19,8 +19,6 @@ spec:
   # The first pod is not ready until the others run. Updates still replace one pod at a time, but
   # even while another is down: run `kvctl health` first.
   podManagementPolicy: Parallel
-  # Time for a restarted node to receive its hints, before an update stops the next one.
-  minReadySeconds: 15
   {{- with .Values.updateStrategy }}
   updateStrategy:
     {{- toYaml . | nindent 4 }}
@@ -189,12 +187,20 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # An update or a drain stops the next pod once this one is ready, so readiness includes
+          # the time for a restarted node to receive its hints. minReadySeconds cannot do that: a
+          # disruption budget ignores it, and so does a Parallel update in Kubernetes 1.33.
           readinessProbe:
             httpGet:
               path: /readyz
               port: http
+            # The kubelet probes a starting pod more often than its period, but never this early.
+            initialDelaySeconds: 15
             periodSeconds: 5
             timeoutSeconds: 3
+            # Hints arrive only after the peers have reached the node, which stale DNS delays and
+            # /readyz reports. Five successes then span 15 s, even with one extra probe.
+            successThreshold: 5
             failureThreshold: 2
           {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
           # Services still route to a pod for a moment after its deletion. Needs Kubernetes 1.30.

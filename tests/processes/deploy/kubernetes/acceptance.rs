@@ -24,7 +24,7 @@ struct Rollout {
 }
 
 impl Rollout {
-    /// Replaces a pod, and waits until it is available. Each peer has the old address for its TTL.
+    /// Replaces a pod, and waits until it is ready. Each peer has the old address for its TTL.
     fn replace(&mut self, ordinal: usize, ttls: [(usize, Duration); 2]) {
         self.write_for(seconds(&self.pods.container()["lifecycle"]["preStop"]["sleep"]["seconds"]));
         self.endpoints.remove(&ordinal);
@@ -33,14 +33,31 @@ impl Rollout {
         let started = Instant::now();
         self.expiries.extend(ttls.map(|(peer, ttl)| (started + ttl, peer)));
         for probe in ["startupProbe", "readinessProbe"] {
-            while !self.pods.passes(ordinal, probe) {
-                assert!(started.elapsed() < DNS_TTL + WAIT_TIMEOUT, "pod {ordinal}: {probe}");
-                self.write_for(seconds(&self.pods.container()[probe]["periodSeconds"]));
-            }
+            self.wait_for_probe(ordinal, probe, started);
         }
         println!("pod {ordinal} is ready after {:.0?}", started.elapsed());
         self.endpoints.insert(ordinal);
-        self.write_for(seconds(&self.pods.set["minReadySeconds"]));
+    }
+
+    /// Probes a pod as the kubelet does, until it has passed often enough in a row.
+    fn wait_for_probe(&mut self, ordinal: usize, probe: &str, started: Instant) {
+        let settings = self.pods.container()[probe].clone();
+        let delay = Duration::from_secs(settings["initialDelaySeconds"].as_u64().unwrap_or(0));
+        let required = settings["successThreshold"].as_u64().unwrap_or(1);
+        self.write_for(delay.saturating_sub(started.elapsed()));
+        let mut successes = 0;
+        loop {
+            if self.pods.passes(ordinal, probe) {
+                successes += 1;
+            } else {
+                assert!(started.elapsed() < DNS_TTL + WAIT_TIMEOUT, "pod {ordinal}: {probe}");
+                successes = 0;
+            }
+            if successes == required {
+                return;
+            }
+            self.write_for(seconds(&settings["periodSeconds"]));
+        }
     }
 
     /// Every write needs a quorum, and none may fail.

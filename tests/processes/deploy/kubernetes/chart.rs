@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::harness::{assert_success, binary, finish, missing};
 
 /// Cargo runs the tests in their package's directory.
-const ROOT: &str = "..";
-const CHART: &str = "./deploy/helm/kvorum";
+pub(super) const ROOT: &str = "..";
+pub(super) const CHART: &str = "./deploy/helm/kvorum";
 const BACKUP_MANIFEST: &str = "deploy/kubernetes/backup.yaml";
 /// The values of the plain manifests.
 pub(super) const SECURED: &str = "secrets.clusterKey=kvorum-key,secrets.tls=kvorum-tls";
@@ -57,7 +57,7 @@ fn helm(arguments: &[&str]) -> Output {
 }
 
 /// Renders an open cluster, unless the flags say otherwise.
-fn render(flags: &[&str]) -> String {
+pub(super) fn render(flags: &[&str]) -> String {
     let output = helm(&[&["template", "kvorum", CHART, "--set", "open=true"], flags].concat());
     assert_success(&output, flags);
     String::from_utf8(output.stdout).unwrap()
@@ -72,7 +72,7 @@ fn with_file(program: &str, arguments: &[&str], yaml: &str) -> Output {
     finish(command)
 }
 
-fn objects(yaml: &str) -> Vec<Value> {
+pub(super) fn objects(yaml: &str) -> Vec<Value> {
     let script = "import json, sys, yaml; \
                   json.dump(list(yaml.safe_load_all(open(sys.argv[1]))), sys.stdout)";
     let output = with_file("python3", &["-c", script], yaml);
@@ -80,7 +80,7 @@ fn objects(yaml: &str) -> Vec<Value> {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn of_kind(yaml: &str, kind: &str) -> Vec<Value> {
+pub(super) fn of_kind(yaml: &str, kind: &str) -> Vec<Value> {
     objects(yaml).into_iter().filter(|object| object["kind"] == kind).collect()
 }
 
@@ -208,6 +208,24 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
     }
 }
 
+/// A disruption budget counts every ready pod, and a `Parallel` update in Kubernetes 1.33 does the
+/// same. So only the readiness probe can make them wait.
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_restarted_node_has_time_for_its_hints_before_its_pod_is_ready() {
+    const PAUSE_SECONDS: u64 = 15;
+    require_tools();
+    let set = stateful_set("replicas=3");
+    let probe = &set["spec"]["template"]["spec"]["containers"][0]["readinessProbe"];
+    let number = |field: &str| probe[field].as_u64().unwrap_or_else(|| panic!("no {field}"));
+    // With `?quorum`, the restart of other pods could make this one unready.
+    assert_eq!(probe["httpGet"]["path"], "/readyz");
+    assert!(number("initialDelaySeconds") >= PAUSE_SECONDS);
+    // The pause begins with the first success, and the kubelet may add a probe of its own.
+    let periods = number("successThreshold") - 2;
+    assert!(periods * number("periodSeconds") >= PAUSE_SECONDS, "{probe}");
+}
+
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn mistakes_in_the_values_are_refused() {
@@ -237,15 +255,5 @@ fn mistakes_in_the_values_are_refused() {
         let output = helm(&["template", release, CHART, "--set", "open=true", "--set", values]);
         let message = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success() && message.contains(named), "{values}: {message}");
-    }
-
-    let schema = std::fs::read(format!("{ROOT}/{CHART}/values.schema.json")).unwrap();
-    let schema: Value = serde_json::from_slice(&schema).unwrap();
-    let mut kvnode = binary("kvnode");
-    kvnode.args(["run", "--help"]);
-    let help = String::from_utf8(finish(kvnode).stdout).unwrap();
-    for key in schema["properties"]["settings"]["properties"].as_object().unwrap().keys() {
-        let flag = format!("--{key}");
-        assert!(help.split([' ', '\n', '[']).any(|word| word == flag), "kvnode has no {flag}");
     }
 }

@@ -30,7 +30,7 @@ pub(super) const DOMAIN: &str = "shop.svc.cluster.local";
 pub(super) struct Pods {
     running: BTreeMap<usize, Pod>,
     /// The `spec` of the StatefulSet.
-    pub(super) set: Value,
+    set: Value,
     directory: TempDir,
 }
 
