@@ -10,8 +10,12 @@
 groups:
   - name: kvorum-availability
     rules:
+      # Service discovery drops a pod without an address, so its `up` vanishes instead of becoming
+      # 0. A cluster therefore counts for a day after its last target.
       - alert: KvorumClusterUnreachable
-        expr: max by (cluster, namespace, job) (up{job=~".*kvorum.*"}) == 0
+        expr: |
+          group by (cluster, namespace, job) (last_over_time(up{job=~".*kvorum.*"}[1d]))
+          unless max by (cluster, namespace, job) (up) == 1
         for: 5m
         labels:
           severity: critical
@@ -196,7 +200,7 @@ groups:
       - alert: KvorumRedisCommandUnsupported
         expr: |
           sum by (cluster, namespace, job, command) (
-            increase(kvorum_redis_unsupported_commands_total{command!~"(CLUSTER|SENTINEL).*"}[1h])
+            increase(kvorum_redis_unsupported_commands_total{command!~"cluster|sentinel"}[1h])
           ) > 0
         labels:
           severity: info
@@ -382,7 +386,8 @@ groups:
       - alert: KvorumNodeMisconfigured
         expr: |
           max by (cluster, namespace, job, kind) (
-            kvorum_health_problems{kind=~"not_admitted|unused_node|duplicate_(name|address)"}
+            kvorum_health_problems{kind=~"not_admitted|unused_node"}
+            or kvorum_health_problems{kind=~"duplicate_name|duplicate_address"}
           ) > 0
         for: 15m
         labels:

@@ -15,7 +15,8 @@ scrape_configs:
       - targets: ["127.0.0.1:7402", "127.0.0.1:7412", "127.0.0.1:7422"]
 
     # A secured cluster needs TLS and a token: kvctl user create prometheus --monitor
-    # Paths are relative to this file.
+    # Paths are relative to this file. If the certificate does not name the targets, as with the
+    # addresses of pods, add one of its names to tls_config as server_name.
     #scheme: https
     #tls_config:
     #  ca_file: ca.crt

@@ -45,6 +45,58 @@ tests:
               summary: "Prometheus cannot scrape any node of kvorum."
               runbook_url: docs/alerts.md#kvorumclusterunreachable
 
+  - name: all targets of one cluster vanish, beside clusters in another job and another namespace
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="n1", namespace="a"}
+        values: 1x9 stale
+      - series: up{job="kvorum", instance="n2", namespace="a"}
+        values: 1x9 stale
+      - series: up{job="kvorum", instance="b1", namespace="b"}
+        values: 1x20
+      - series: up{job="kvorum-c", instance="c1", namespace="a"}
+        values: 1x20
+      - series: up{job="web", instance="web1"}
+        values: 1x9 stale
+    alert_rule_test:
+      - {eval_time: 14m, alertname: KvorumClusterUnreachable, exp_alerts: []}
+      - eval_time: 15m
+        alertname: KvorumClusterUnreachable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum, namespace: a}
+            exp_annotations:
+              summary: "Prometheus cannot scrape any node of kvorum."
+              runbook_url: docs/alerts.md#kvorumclusterunreachable
+
+  - name: a pod is by turns down and without an address, and then returns
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="n1"}
+        values: 1 0 0 stale _ 0 0 stale _ 1
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: KvorumClusterUnreachable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum}
+            exp_annotations:
+              summary: "Prometheus cannot scrape any node of kvorum."
+              runbook_url: docs/alerts.md#kvorumclusterunreachable
+      - {eval_time: 9m, alertname: KvorumClusterUnreachable, exp_alerts: []}
+
+  - name: the targets are replaced, and one is removed
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="old1"}
+        values: 1x4 stale
+      - series: up{job="kvorum", instance="old2"}
+        values: 1x4 stale
+      - series: up{job="kvorum", instance="n1"}
+        values: _x7 1x20
+    promql_expr_test:
+      - eval_time: 25m
+        expr: max_over_time(ALERTS{alertstate="firing"}[25m])
+        exp_samples: []
+
   - name: one target is down
     interval: 1m
     input_series:

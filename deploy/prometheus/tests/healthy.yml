@@ -61,7 +61,7 @@ tests:
         values: 4x120
       - series: kvorum_audit_dropped_lines_total{job="kvorum", instance="n1", cause="queue_full"}
         values: 0x120
-      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n1", command="BLPOP"}
+      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n1", command="pfdebug"}
         values: 1x120
       - series: kvorum_partitions_in_step{job="kvorum", instance="n1"}
         values: 256x39 250x4 256x75
@@ -71,15 +71,15 @@ tests:
         values: 2147483648x120
       - series: kvorum_store_bytes{job="kvorum", instance="n1"}
         values: 214748364800x120
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="ok"}
         values: 0+60000x120
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="rejected"}
         values: 0+0x120
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0+0x120
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0+12x120
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="invalid"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="invalid"}
         values: 0+900x120
       - series: kvorum_refused_requests_total{job="kvorum", instance="n1", reason="permission_denied"}
         values: 0+0x120

@@ -7,27 +7,27 @@ tests:
   - name: a tenth of the requests fail, next to a busy and healthy cluster
     interval: 1m
     input_series:
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="ok"}
         values: 0+5400x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="rejected"}
         values: 0+150x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0+150x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0+150x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="indeterminate"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="indeterminate"}
         values: 0+150x30
       - series: kvorum_refused_requests_total{job="kvorum", instance="n1", reason="permission_denied"}
         values: 0+0x30
       - series: kvorum_refused_requests_total{job="kvorum", instance="n1", reason="rate_limited"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum-b", instance="b1", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum-b", instance="b1", keyspace="db0", operation="put", outcome="ok"}
         values: 0+600000x30
-      - series: kvorum_requests_total{job="kvorum-b", instance="b1", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum-b", instance="b1", keyspace="db0", operation="put", outcome="rejected"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum-b", instance="b1", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum-b", instance="b1", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum-b", instance="b1", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum-b", instance="b1", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0+0x30
       - series: kvorum_refused_requests_total{job="kvorum-b", instance="b1", reason="permission_denied"}
         values: 0+0x30
@@ -46,13 +46,13 @@ tests:
   - name: refused administrative calls do not hide timeouts
     interval: 1m
     input_series:
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="ok"}
         values: 0+5880x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="rejected"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0+120x30
       - series: kvorum_refused_requests_total{job="kvorum", instance="n1", reason="permission_denied"}
         values: 0+6000x30
@@ -72,15 +72,15 @@ tests:
   - name: the mistakes and limits of clients are no failures
     interval: 1m
     input_series:
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="ok"}
         values: 0+600x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="rejected"}
         values: 0+600x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0+600x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="invalid"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="invalid"}
         values: 0+600x30
       - series: kvorum_refused_requests_total{job="kvorum", instance="n1", reason="permission_denied"}
         values: 0+600x30
@@ -93,13 +93,13 @@ tests:
   - name: a few failures on an idle cluster
     interval: 1m
     input_series:
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="ok"}
         values: 0+2x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="rejected"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0+0x30
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0+2x30
       - series: kvorum_refused_requests_total{job="kvorum", instance="n1", reason="permission_denied"}
         values: 0+0x30
@@ -170,25 +170,27 @@ tests:
               summary: "kvorum keeps refusing requests: unauthenticated."
               runbook_url: docs/alerts.md#kvorumrequestsrefused
 
-  - name: an application sends BLPOP, and its library probes
+  - name: an application sends PFDEBUG, and its library probes
     interval: 1m
     input_series:
-      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n1", command="BLPOP"}
+      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n1", command="pfdebug"}
         values: 1 1 2
-      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n2", command="BLPOP"}
+      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n2", command="pfdebug"}
         values: 1 1 2
-      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n3", command="BLPOP"}
+      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n3", command="pfdebug"}
         values: 1 1 2
-      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n1", command="CLUSTER SLOTS"}
+      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n1", command="cluster"}
+        values: 1+1x2
+      - series: kvorum_redis_unsupported_commands_total{job="kvorum", instance="n1", command="sentinel"}
         values: 1+1x2
     alert_rule_test:
       - {eval_time: 1m, alertname: KvorumRedisCommandUnsupported, exp_alerts: []}
       - eval_time: 2m
         alertname: KvorumRedisCommandUnsupported
         exp_alerts:
-          - exp_labels: {severity: info, job: kvorum, command: BLPOP}
+          - exp_labels: {severity: info, job: kvorum, command: pfdebug}
             exp_annotations:
-              summary: "kvorum refuses the Redis command BLPOP."
+              summary: "kvorum refuses the Redis command pfdebug."
               runbook_url: docs/alerts.md#kvorumrediscommandunsupported
 
   - name: one database is held up every minute, and another once

@@ -29,13 +29,13 @@ tests:
         values: 256x4 stale _x3 256 256x31
       - series: kvorum_partitions_in_step{job="kvorum", instance="n1"}
         values: 256x4 stale _x3 0x11 256x19
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="ok"}
         values: 0+6000x4 stale _x3 0+6000x32
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="rejected"}
         values: 0x4 stale _x3 0 3000x31
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0x4 stale _x3 0 0x31
-      - series: kvorum_requests_total{job="kvorum", instance="n1", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n1", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0x4 stale _x3 0 50x31
       - series: kvorum_refused_requests_total{job="kvorum", instance="n1", reason="not_ready"}
         values: 0x4 stale _x3 0 3000x31
@@ -64,13 +64,13 @@ tests:
         values: 256x9 stale _x3 256 256x26
       - series: kvorum_partitions_in_step{job="kvorum", instance="n2"}
         values: 256x4 0x4 stale _x3 0x6 256x19
-      - series: kvorum_requests_total{job="kvorum", instance="n2", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n2", keyspace="db0", operation="put", outcome="ok"}
         values: 0+6000x9 stale _x3 0+6000x27
-      - series: kvorum_requests_total{job="kvorum", instance="n2", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n2", keyspace="db0", operation="put", outcome="rejected"}
         values: 0x9 stale _x3 0 3000x26
-      - series: kvorum_requests_total{job="kvorum", instance="n2", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n2", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0x9 stale _x3 0 0x26
-      - series: kvorum_requests_total{job="kvorum", instance="n2", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n2", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0x9 stale _x3 0 50x26
       - series: kvorum_refused_requests_total{job="kvorum", instance="n2", reason="not_ready"}
         values: 0x9 stale _x3 0 3000x26
@@ -99,13 +99,13 @@ tests:
         values: 256x14 stale _x3 256 256x21
       - series: kvorum_partitions_in_step{job="kvorum", instance="n3"}
         values: 256x4 0x9 stale _x3 0x1 256x19
-      - series: kvorum_requests_total{job="kvorum", instance="n3", outcome="ok"}
+      - series: kvorum_requests_total{job="kvorum", instance="n3", keyspace="db0", operation="put", outcome="ok"}
         values: 0+6000x14 stale _x3 0+6000x22
-      - series: kvorum_requests_total{job="kvorum", instance="n3", outcome="rejected"}
+      - series: kvorum_requests_total{job="kvorum", instance="n3", keyspace="db0", operation="put", outcome="rejected"}
         values: 0x14 stale _x3 0 3000x21
-      - series: kvorum_requests_total{job="kvorum", instance="n3", outcome="overloaded"}
+      - series: kvorum_requests_total{job="kvorum", instance="n3", keyspace="db0", operation="put", outcome="overloaded"}
         values: 0x14 stale _x3 0 0x21
-      - series: kvorum_requests_total{job="kvorum", instance="n3", outcome="timed_out"}
+      - series: kvorum_requests_total{job="kvorum", instance="n3", keyspace="db0", operation="put", outcome="timed_out"}
         values: 0x14 stale _x3 0 50x21
       - series: kvorum_refused_requests_total{job="kvorum", instance="n3", reason="not_ready"}
         values: 0x14 stale _x3 0 3000x21

@@ -3,6 +3,8 @@
 
 mod dashboard;
 #[cfg(feature = "slow")]
+mod labels;
+#[cfg(feature = "slow")]
 mod live;
 mod rules;
 mod server;

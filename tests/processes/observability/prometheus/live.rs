@@ -1,12 +1,9 @@
 //! The rules and the dashboard on a real Prometheus that scrapes a real cluster.
 
-use std::collections::BTreeSet;
-
 use rustix::process::Signal;
 
-use super::rules::RULES;
 use super::server::Prometheus;
-use super::{dashboard, project_file, require_tool};
+use super::{dashboard, labels, require_tool};
 use crate::harness::{
     Cluster, Process, REDIS, Secrets, assert_success, binary, block_on, client, finish, wait_for,
 };
@@ -27,20 +24,6 @@ fn load(target: &str, endpoint: &str) -> Process {
     Process::start("kvbench", run)
 }
 
-/// Every exported metric that `text` names, with its label matchers.
-fn selectors(text: &str) -> BTreeSet<&str> {
-    let is_in_name = |it: char| it.is_ascii_alphanumeric() || it == '_' || it == ':';
-    let starts = ["kvorum_", "process_"].into_iter().flat_map(|prefix| text.match_indices(prefix));
-    let starts = starts.filter(|(start, _)| !text[..*start].ends_with(is_in_name));
-    let selector = |(start, _)| {
-        let rest: &str = &text[start..];
-        let name = rest.find(|it| !is_in_name(it)).unwrap_or(rest.len());
-        let end = if rest[name..].starts_with('{') { rest.find('}').unwrap() + 1 } else { name };
-        &rest[..end]
-    };
-    starts.map(selector).collect()
-}
-
 fn assert_every_panel_shows_numbers(prometheus: &Prometheus) {
     for dashboard::Query { panel, expression, legend } in dashboard::queries() {
         // A quantile or a ratio is not a number until two scrapes differ.
@@ -54,17 +37,6 @@ fn assert_every_panel_shows_numbers(prometheus: &Prometheus) {
                 assert!(series["metric"][label].is_string(), "{panel} lacks {label}: {series}");
             }
         }
-    }
-}
-
-/// An alert on a misspelt metric or label would pass its rule test, and never fire.
-fn assert_every_selector_has_matched(prometheus: &Prometheus) {
-    let queries = dashboard::queries().into_iter().map(|query| query.expression);
-    let text = queries.chain([project_file(RULES)]).collect::<Vec<_>>().join("\n");
-    let selectors = selectors(&text);
-    assert!(selectors.contains(r#"kvorum_health_problems{kind="node_down"}"#), "{selectors:?}");
-    for selector in selectors {
-        prometheus.wait_for(&format!("last_over_time({selector}[1h])"));
     }
 }
 
@@ -84,7 +56,11 @@ fn the_dashboard_has_numbers_and_a_lost_quorum_pages_but_a_rolling_restart_does_
     let redis = cluster.node("n3").redis.clone();
     let _load = [load("kvorum", &cluster.node("n1").client), load("redis", &redis)];
     let mut connection = redis::Client::open(format!("redis://{redis}")).unwrap();
-    redis::cmd("PFDEBUG").arg("places").exec(&mut connection).unwrap_err();
+    for (command, argument) in
+        [("PFDEBUG", "places"), ("CLUSTER", "SLOTS"), ("SENTINEL", "MASTERS")]
+    {
+        redis::cmd(command).arg(argument).exec(&mut connection).unwrap_err();
+    }
 
     assert_every_panel_shows_numbers(&prometheus);
 
@@ -111,7 +87,8 @@ fn the_dashboard_has_numbers_and_a_lost_quorum_pages_but_a_rolling_restart_does_
     assert_eq!(lost.len(), 1, "{lost:?}");
 
     // Some metrics exist only while a member is down.
-    assert_every_selector_has_matched(&prometheus);
+    labels::assert_selectors_match_exported_series(&prometheus);
+    labels::assert_rule_tests_use_exported_series(&prometheus);
     prometheus.wait_for("sum(job:kvorum_failed_requests:rate2m) > 0");
     let failures = prometheus.wait_for("count(job:kvorum_requests:rate2m)");
     assert_eq!(failures[0]["value"][1], "1", "one series for the cluster");

@@ -15,7 +15,7 @@ fn value<'a>(yaml: &'a str, key: &str) -> Option<&'a str> {
     yaml.lines().find_map(|line| line.trim().strip_prefix(key)?.strip_prefix(": "))
 }
 
-fn test_files() -> Vec<PathBuf> {
+pub(super) fn test_files() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(project_path("deploy/prometheus/tests")).unwrap();
     entries.map(|entry| entry.unwrap().path()).collect()
 }
