@@ -74,7 +74,8 @@ pub struct Capacity {
     /// What happens at the limit. After a change of the policy, the journal counts all rows again.
     pub eviction: Eviction,
     /// A number that must rise whenever `max_bytes` or `eviction` changes. The journal stores it
-    /// with the policy, and a leader whose settings have a lower version evicts nothing.
+    /// when the policy changes or the limit is set or removed, but not when only the limit's size
+    /// changes. A leader whose settings have a lower version than the stored one evicts nothing.
     pub version: u64,
     /// Roughly how many bytes of rows one step of eviction may load; by default 2 MiB.
     pub step_bytes: usize,
@@ -135,8 +136,9 @@ impl Transaction<'_> {
         self.sketch.touch(key);
     }
 
-    /// About how long ago a key was last [touched](Self::touch). It is [`Duration::MAX`] if this
-    /// leader remembers no use, and `None` in a journal that does not evict.
+    /// About how long ago a key was last [touched](Self::touch) or overwritten. It is
+    /// [`Duration::MAX`] if this leader remembers no use, and `None` in a journal that does not
+    /// evict.
     #[must_use]
     pub fn idle_time(&self, key: &[u8]) -> Option<Duration> {
         if self.sketch.cells() == 0 { None } else { Some(self.sketch.idle_time(key)) }

@@ -116,7 +116,8 @@ pub struct Event {
     /// The new row; `None` if the key was deleted, evicted or has expired.
     #[prost(message, optional, tag = "2")]
     pub row: Option<Row>,
-    /// The transaction's version.
+    /// The version of the new row, or of the delete. It is the transaction's version, unless the
+    /// row was copied with a version of its own.
     #[prost(fixed64, tag = "3")]
     pub version: u64,
     /// Whether the key has expired.

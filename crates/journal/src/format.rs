@@ -102,8 +102,9 @@ pub struct Row {
     /// The pages that the row owns, if the value is large.
     #[prost(message, optional, tag = "6")]
     pub extent: Option<Extent>,
-    /// The journal's version when the key joined the eviction queue. An overwrite keeps it. The
-    /// queue's item has the same number, which tells it from stale items of the key.
+    /// The journal's version when a write last added the key to the eviction queue; 0 if the row
+    /// was written without a size limit, was copied by a move, or was never evictable. A census
+    /// queues the key without changing this. An item of the queue with another number is stale.
     #[prost(fixed64, tag = "7")]
     pub(crate) queued: u64,
 }
@@ -220,8 +221,8 @@ pub(crate) struct Change {
     pub(crate) version: u64,
     #[prost(uint64, optional, tag = "4")]
     pub(crate) old_due_ms: Option<u64>,
-    /// Without a row: the key has expired. With a row: the value is unchanged, and only its item in
-    /// the expiry index moves.
+    /// Without a row: the key has expired. With a row: a sweep has moved the row's item in the
+    /// expiry index, and the value is unchanged.
     #[prost(bool, tag = "5")]
     pub(crate) is_expiry: bool,
     /// Whether the next change belongs to the same transaction.
@@ -291,8 +292,8 @@ pub(crate) struct State {
     /// The number of extents that no row owns.
     #[prost(uint64, tag = "7")]
     pub(crate) unowned: u64,
-    /// The feed position after the last change of a row. A cursor at or after it has missed
-    /// nothing, even if later entries are trimmed. `None` in commits of older releases.
+    /// The feed position after the last change of a row. A cursor at or after it has missed no
+    /// row's change, even if later entries are trimmed. `None` in commits of older releases.
     #[prost(message, optional, tag = "8")]
     pub(crate) quiet_from: Option<Cursor>,
     #[prost(fixed64, optional, tag = "9")]
@@ -339,8 +340,8 @@ pub(crate) struct Head {
     /// The rows' registers have all changes up to this point.
     #[prost(message, required, tag = "1")]
     pub(crate) flushed: Mark,
-    /// A new leader reads the entries from this point on. Those up to `flushed` only fill its index
-    /// of receipts.
+    /// A new leader reads the entries from this point on. Those up to `flushed` change no rows, and
+    /// are read for their receipts.
     #[prost(message, required, tag = "2")]
     pub(crate) replayed: Mark,
     /// The entries up to this point are no longer retained, and may be deleted.
@@ -349,7 +350,8 @@ pub(crate) struct Head {
     /// The entries up to this position have been deleted, so their registers can be used again.
     #[prost(uint64, tag = "4")]
     pub(crate) deleted: u64,
-    /// Earlier values of `flushed`, oldest first. Later flushes advance `trimmed` to one of these.
+    /// Some of the values that `flushed` has had, oldest first. A flush can advance `trimmed` to
+    /// one of these, or to `flushed` itself.
     #[prost(message, repeated, tag = "5")]
     pub(crate) marks: Vec<Mark>,
     /// The [`Commit::census_key`] of the last flushed commit.

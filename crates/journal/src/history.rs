@@ -132,7 +132,7 @@ impl Stamp {
         self.chain.last().copied()
     }
 
-    /// The highest committed position that writes have reported to this replica.
+    /// The highest position that this replica knows to be committed, from writes or other stamps.
     #[must_use]
     pub fn progress(&self) -> Progress {
         self.progress
@@ -167,7 +167,7 @@ impl Stamp {
     }
 
     /// Adds a leader's link. Returns false if the journal is *torn*: the leader has not found all
-    /// entries that are known to be committed.
+    /// entries that are known to be committed, and its link does not accept gaps.
     ///
     /// # Panics
     /// If its ballot is not above the last link's.

@@ -15,8 +15,8 @@ pub struct Config {
     /// The number of registers that entries cycle through. At most half of them hold entries that
     /// are flushed, and retained only for feeds and retries.
     pub slots: u32,
-    /// The size limit of an entry. It is also roughly the limit of a batch, of a page of a scan,
-    /// and of one write of a flush.
+    /// Roughly the size limit of a batch, and of a page of a scan. Unless `bulk_bytes` is higher,
+    /// it is also the limit of an entry, and roughly that of one write of a flush.
     pub entry_bytes: usize,
     /// If above `entry_bytes`, the size limit of the entries of a large commit, and of the writes
     /// that flush it. Each of those takes a round trip, so larger ones finish sooner.
@@ -26,10 +26,12 @@ pub struct Config {
     pub transaction_bytes: usize,
     /// The most rows in one [`Io::Get`].
     pub load_keys: usize,
-    /// The interval between flushes, unless memory is short. A busy journal with
-    /// [lazy flushes](Conditions::flushes_lazily) waits up to ten times as long.
+    /// The usual interval between flushes. One starts sooner if it is needed, as when memory is
+    /// short. A busy journal with [lazy flushes](Conditions::flushes_lazily) waits up to ten times
+    /// as long.
     pub flush_interval: Duration,
-    /// For how long entries are kept, for feeds and retries.
+    /// For how long entries are kept, for feeds and retries. They are trimmed sooner if they exceed
+    /// the limit on [`Usage::retained_bytes`], or half of the `slots`.
     pub retention: Duration,
     /// Whether the journal asks for an [`Io::Link`] before its first write.
     pub adds_link: bool,
@@ -99,7 +101,8 @@ pub struct Conditions {
     /// Whether each expired or evicted key becomes a [`Notice`].
     pub announces_expiry: bool,
     /// Whether a journal with a [backlog](crate::Journal::has_backlog) may work on it. Among
-    /// journals that share a thread, the caller should allow that for one at a time.
+    /// journals that share a thread, the caller should allow that for one at a time. The others
+    /// still sweep enough to keep up with their new writes.
     pub may_sweep_backlog: bool,
     /// Whether commits may be dropped from memory before they are flushed. A flush can then wait
     /// longer, and writes a row that changes often only once. The caller must support
@@ -182,17 +185,17 @@ pub enum Wait {
     Recovery,
     /// A quorum has yet to accept an entry, or to confirm the term.
     Quorum,
-    /// Rows or pages are being read.
+    /// Rows, pages or earlier entries are being read.
     Load,
     /// A flush has to make room for more writes.
     Flush,
-    /// A transaction is being evaluated.
+    /// None of the other reasons applies, so a transaction is probably being evaluated.
     Evaluation,
     /// Eviction has to make room for more data.
     Eviction,
-    /// A transaction of another journal has locked keys.
+    /// A transaction across journals has locked keys.
     Lock,
-    /// Another journal has yet to lock its keys.
+    /// Another journal has yet to respond, usually to a request for locks.
     OtherJournal,
 }
 
@@ -205,7 +208,8 @@ pub struct Ticket(pub(crate) u64);
 #[non_exhaustive]
 pub enum Effect<C> {
     /// Carry out this I/O, and then call [`Journal::complete`](crate::Journal::complete) with the
-    /// ticket. A failure cannot be reported: repeat the I/O, or close the journal.
+    /// ticket. A failure cannot be reported: repeat the I/O, or close the journal. [`Io::Send`] is
+    /// the exception to both rules.
     Io(Ticket, Io),
     /// A request has ended.
     Reply(C, Reply),
@@ -229,8 +233,9 @@ pub enum Io {
     Write {
         /// The registers and their values.
         records: Vec<(Bytes, Option<Bytes>)>,
-        /// A version for the records. It is at least the highest version within their values, and
-        /// at least [`Conditions::min_version`].
+        /// The version for the caller to store with each record, so that it can track the highest
+        /// version without decoding them. It is at least every version within their values, and at
+        /// least [`Conditions::min_version`].
         version: u64,
         /// Whether later reads must see this write and all earlier ones. A caller that reads its
         /// own replica must then wait for that replica too, even if a quorum is complete without

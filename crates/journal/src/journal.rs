@@ -119,7 +119,8 @@ pub struct Journal<C> {
     deferred: VecDeque<BatchJob<C>>,
     /// Writes that wait for eviction. Reads and deletes overtake them.
     throttled: VecDeque<BatchJob<C>>,
-    /// Range reads whose scan has not started. At most [`MAX_PAGES`] scans run at a time.
+    /// Range reads whose scan has not started. They wait while [`MAX_PAGES`] other scans are in
+    /// progress.
     range_reads: VecDeque<(BatchJob<C>, Range)>,
 
     // Evaluated work that is not committed yet.
@@ -140,8 +141,9 @@ pub struct Journal<C> {
     position: u64,
     /// The end of the last complete commit.
     applied: Mark,
-    /// The committed position that writes report to the replicas' stamps. It rises only with each
-    /// flush or flush interval, so that replicas need not store a new stamp with every entry.
+    /// The committed position that writes report to the replicas' stamps. After recovery, it rises
+    /// only with each flush or flush interval, so that replicas need not store a new stamp with
+    /// every entry.
     progress: Progress,
     /// The highest version that earlier leaders have committed.
     recovered_version: u64,
@@ -213,8 +215,9 @@ enum Pending<C> {
     FlushStep,
     FlushHead,
     Page(BatchJob<C>),
-    /// A scan that the evaluator has asked for. Its job stays first in the queue, and has the
-    /// scan's ticket. The batch waits until the scan is complete.
+    /// A scan that the evaluator has asked for, or one that is repeated after its job has stepped
+    /// aside. The job stays first in the queue, and has the scan's ticket. The batch waits until
+    /// the scan is complete.
     PageOfQueued,
     /// The announcement of the commit that ends at this position.
     Announce(u64),
@@ -244,19 +247,22 @@ struct BatchJob<C> {
     /// How many of `keys` the open batch has loaded, and has checked for expiry.
     ready: Ready,
     /// The time up to which rows count as expired for this job. It is fixed at the first
-    /// evaluation, so that repeated evaluations see the same keys.
+    /// evaluation, so that repeated evaluations see the same keys. It is fixed anew after a
+    /// restart, and after most waits during which other jobs run.
     expired_ms: Option<u64>,
     limit_bytes: Option<usize>,
-    /// The ticket of the read that fills `scan`, if the evaluator has asked for the scan. `None` if
-    /// the scan is for the range that the request has declared.
+    /// The ticket of the read that fills `scan`, if the job waits for that read at the front of the
+    /// queue ([`Pending::PageOfQueued`]). `None` if the scan was read before the job was queued.
     ticket: Option<Ticket>,
-    /// How often the job has waited for a page of a large value. Read-ahead grows with this.
+    /// How often the job has waited for a page of a large value while there was no cache.
+    /// Read-ahead grows with this.
     page_loads: u32,
     adds_data: bool,
     home: Option<Bytes>,
-    /// Set if the job is a request from another journal, which this journal handles by itself.
+    /// Set if the job is a request from another journal, or from the component that moves ranges.
     peer: Option<Box<Body>>,
-    /// Set once the job has left the queue to wait for a lock or for another journal.
+    /// Set once the job has left the queue to wait for a lock or for another journal, or a move has
+    /// made its scan outdated.
     aside: Option<Box<Aside>>,
 }
 
@@ -266,13 +272,13 @@ struct BatchJob<C> {
 enum Chore {
     /// Deletes expired rows, and frees pages without an owner.
     Sweep,
-    /// Counts the size of the next rows, after a size limit was set or its policy has changed.
+    /// Counts the size of the next rows, as part of a recount for the size limit.
     Census,
-    /// Evicts keys to get below the size limit.
+    /// Evicts keys to get below the size limit, and drops stale items from the eviction queue.
     Eviction,
     /// Drops the locks and the records of transactions across journals that are over.
     Settle,
-    /// Stores the rows that the source of a move has sent, or takes the range over.
+    /// Stores the rows that the source of a move has sent, takes the range over, or gives up.
     Move,
     /// Deletes the rows of a range that this journal does not own.
     Leftovers,
@@ -421,7 +427,8 @@ impl<C> Journal<C> {
         self.announcer.waiting.push((call, None, Reply::Done));
     }
 
-    /// Removes the matching requests that have not been evaluated. Returns whether there was one.
+    /// Removes the matching requests, except those that already have a result. Returns whether
+    /// there was one.
     pub fn withdraw(&mut self, matches: impl Fn(&C) -> bool) -> bool {
         let before = self.outstanding();
         let releases = self.pending.len();

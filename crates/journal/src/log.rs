@@ -114,7 +114,7 @@ impl Reader {
 /// The latest commits, in memory: all those after the position `after`.
 ///
 /// A commit is *pinned* at first. Once it is *released*, at the latest when it is flushed, it is
-/// only cached, and is dropped when memory is short.
+/// only cached, and is dropped when memory is short or its retention period is over.
 #[derive(Debug, Default)]
 pub(crate) struct Tail {
     pub(crate) after: u64,

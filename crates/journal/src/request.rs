@@ -88,15 +88,16 @@ pub enum Reply {
     /// This first attempt has not run, because its anchor is too old. If the caller has sent no
     /// retry, it can try again with this version as the anchor.
     StaleAnchor(u64),
-    /// This attempt has not run, and it is not known whether another one has.
+    /// This attempt has not run, and it is not known whether another one has. A journal that does
+    /// not share its keys also gives this reply to a request from another journal.
     Unknown,
-    /// The transaction exceeds [`Config::transaction_bytes`](crate::Config::transaction_bytes),
-    /// and has not run.
+    /// The transaction has not run, because it exceeds its [`Request::limit_bytes`] or, without
+    /// that, [`Config::transaction_bytes`](crate::Config::transaction_bytes).
     TooLarge,
     /// The result of a watch.
     Changes(Changes),
     /// The watch cannot continue: the changes after its cursor are no longer retained, the cursor
-    /// is not from this journal, or some of the watched keys have moved.
+    /// is beyond the end of this journal's log, or some of the watched keys have moved.
     CursorExpired,
     /// The journal was closed before the request had any effect.
     NotRun,

@@ -78,7 +78,8 @@ impl Salvage {
     }
 
     /// The position of the last entry that was replayed. If it stays below the copy's
-    /// [progress](crate::history::Stamp::progress), entries are missing, and some rows are stale.
+    /// [progress](crate::history::Stamp::progress), entries are missing, and some rows may be
+    /// stale.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.position

@@ -13,7 +13,7 @@ use crate::{Corrupt, Found, Page, PageRow, Portion, Range, RangeMap, Row};
 /// rows. It looks for such deletes among this many rows of each table.
 const MAX_SKIPPED: usize = 1024;
 
-/// A scan of the registers, which does not hold up commits or flushes.
+/// A scan of the registers. Its page is correct even if commits or flushes happen meanwhile.
 #[derive(Debug)]
 pub(crate) struct Scan {
     pub(crate) range: Range,

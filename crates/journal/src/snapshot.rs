@@ -32,7 +32,7 @@ pub struct Snapshot {
     across: Option<Box<OwnedAccess>>,
 }
 
-/// A copy of an [`Access`] for another thread. It stays accurate, because no job takes a lock while
+/// A copy of an [`Access`] for another thread. It misses no lock, because no job takes a lock while
 /// the read epoch is unchanged.
 #[derive(Debug)]
 struct OwnedAccess {

@@ -31,8 +31,8 @@ pub(crate) struct Table {
     /// For each [`Kind`], its registers in key order. Each set is built by the first scan that
     /// needs it, since most tables are never scanned.
     sorted: [OnceLock<BTreeSet<Bytes>>; Kind::COUNT],
-    /// The items of the expiry index that were added since the last flush began, and so are in no
-    /// register. Removing one needs no tombstone.
+    /// Items of the expiry index that this leader has added since the last flush began, and that
+    /// are in no register. Removing one needs no tombstone.
     pub(crate) unwritten: BTreeSet<Bytes>,
     weight: usize,
     /// The size of the encoded commits that stay in memory because rows here share their buffers.

@@ -146,7 +146,8 @@ impl Transaction<'_> {
     /// The row of a key.
     ///
     /// # Errors
-    /// It is not loaded.
+    /// The row is not loaded, has expired and must first be deleted, is locked by a writer, or has
+    /// yet to come from another journal.
     pub fn get(&mut self, key: &[u8]) -> Result<Option<&Row>, Miss> {
         self.read(Row::register(key))
     }
@@ -180,9 +181,9 @@ impl Transaction<'_> {
         self.writes.insert(Row::register(key.as_ref()), None);
     }
 
-    /// Starts a new *step*, whose writes get the next version. This is for a transaction that does
-    /// the work of several clients. Feeds show the writes of every step, except for a row with
-    /// pages that a later step replaces.
+    /// Starts a new *step*, whose writes get the next version, unless nothing is written yet. This
+    /// is for a transaction that does the work of several clients. Feeds show the writes of every
+    /// step, except for a row with pages that a later step replaces.
     pub fn next_step(&mut self) {
         if !self.writes.is_empty() {
             self.writes.step += 1;
@@ -202,17 +203,19 @@ impl Transaction<'_> {
         self.page.cursor
     }
 
-    /// The first page of the request's range, without this transaction's writes.
+    /// The first page of the request's range, without this transaction's writes. After a miss of
+    /// [`scan`](Self::scan), this can be the page of the scanned range instead.
     #[must_use]
     pub fn page(&self) -> &Page {
         &self.page
     }
 
-    /// Like [`page`](Self::page), for any range. Later transactions wait while the page is read. If
-    /// journals share the keys, a page ends at the next boundary between their ranges.
+    /// Like [`page`](Self::page), for any range. Later transactions wait while a page of this
+    /// journal is read. If journals share the keys, a page ends at the next boundary between their
+    /// ranges.
     ///
     /// # Errors
-    /// It is not read yet. Only the next evaluation gets it.
+    /// The page is not read yet. A page of this journal is kept only for the next evaluation.
     pub fn scan(&self, range: &Range) -> Result<&Page, Miss> {
         if let Some(page) = self.foreign_page(range)? {
             Ok(page)
@@ -274,8 +277,8 @@ impl Transaction<'_> {
     }
 
     /// Set during an *adoption*: the import, over several transactions, of the values from a copy
-    /// that was set aside after a rollback. It is the id of that copy. The journal only stores the
-    /// id, and the evaluator should refuse other requests meanwhile.
+    /// that was set aside after a rollback. It is the id of that copy. The journal stores the id,
+    /// and suspends its size limit meanwhile. It is up to the evaluator to refuse other requests.
     #[must_use]
     pub fn adoption(&self) -> Option<u64> {
         self.adoption
@@ -286,7 +289,9 @@ impl Transaction<'_> {
         self.adoption = id;
     }
 
-    /// Sets the output that is stored in the receipt. A retry gets it instead of running again.
+    /// Sets the output for the receipt, which a retry gets instead of running again. An
+    /// [attempt](crate::Attempt) leaves a receipt if it writes, or is itself a retry with an
+    /// output.
     pub fn set_output(&mut self, output: Bytes) {
         self.output = Some(output);
     }
@@ -297,8 +302,8 @@ impl Transaction<'_> {
         self.read_bytes += bytes;
     }
 
-    /// Discards the writes, the messages and the output. Unless an output is set again, the
-    /// transaction leaves no receipt, and a retry can still run.
+    /// Discards the writes, the messages and the output. Unless it then writes or sets an output
+    /// again, the transaction leaves no receipt, and a retry can still run.
     pub fn roll_back(&mut self) {
         self.writes = Writes::default();
         self.adoption = self.state.adoption;
@@ -321,8 +326,9 @@ pub(crate) struct Earlier<'a> {
     pub(crate) expired_ms: Option<u64>,
     /// Set if other journals share the keys.
     pub(crate) access: Option<Access<'a>>,
-    /// The keys that the transaction has read in this journal. If it has to wait for other journals
-    /// again, it locks these keys, so that they do not change meanwhile.
+    /// The keys of this journal that the transaction has read, and not locked, while it holds locks
+    /// in other journals. If it has to ask those again, it tries to lock these keys, so that they
+    /// do not change meanwhile.
     pub(crate) read_here: Claim,
 }
 

@@ -2,8 +2,8 @@
 //! has the total size of the rows, and the bounds of the *queue* of evictable keys.
 //!
 //! The queue is a series of *segments*, which are registers with rising numbers. A key is appended
-//! as an *item* when it becomes evictable. An overwrite or a delete leaves the queue unchanged, so
-//! some items are stale, and eviction skips them.
+//! as an *item* when it becomes evictable. The item stays if the key is deleted or stops being
+//! evictable, so some items are stale, and eviction skips them.
 
 use bytes::Bytes;
 use prost::Message;
@@ -17,8 +17,8 @@ use crate::format::Kind;
 const OVERHEAD_BYTES: u64 = 64;
 /// The most that one page counts. A root that a client has uploaded can claim any size.
 const MAX_PAGE_BYTES: u64 = 2 << 20;
-/// Eviction measures time in *ticks*. This many pass while as many items are appended to the queue
-/// as there are evictable keys.
+/// Eviction measures time in *ticks*. Up to about this many pass while as many items are appended
+/// to the queue as there are evictable keys.
 const TICKS_PER_LAP: u64 = 16;
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -32,8 +32,8 @@ pub(crate) struct Ledger {
     /// The [version](super::Capacity::version) of the settings that have chosen the policy.
     #[prost(uint64, tag = "3")]
     pub(crate) settings_version: u64,
-    /// The journal's version when the current census (recount) began. Segments that were appended
-    /// up to this version are stale.
+    /// The journal's version when the latest census (recount) began. Segments that were appended up
+    /// to this version are stale.
     #[prost(fixed64, tag = "4")]
     pub(crate) since: u64,
     /// The number of the queue's first segment.

@@ -1,4 +1,4 @@
-//! The *sketch* remembers roughly when each key was last used, in at most a few bytes for each key.
+//! The *sketch* remembers roughly when each key was last used, in a few bytes for each key.
 //!
 //! Time is counted in *ticks*, which advance as keys are appended to the eviction queue. A use
 //! writes the current tick into two one-byte cells, chosen by the key's hash. Other keys may

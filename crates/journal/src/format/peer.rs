@@ -103,7 +103,7 @@ pub(crate) struct LockRequest {
     pub(crate) is_exclusive: bool,
     #[prost(bool, tag = "5")]
     pub(crate) adds_data: bool,
-    /// The limit on the size of the rows in the response.
+    /// The limit on the total size of the values of the wanted keys and pages.
     #[prost(uint64, tag = "6")]
     pub(crate) limit_bytes: u64,
     #[prost(message, required, tag = "7")]
@@ -138,7 +138,7 @@ pub(crate) struct Wanted {
     /// Whether to lock all keys of the journal, as for counting them.
     #[prost(bool, tag = "4")]
     pub(crate) is_whole: bool,
-    /// If set, also return the deletes of `keys` that have a higher version than this.
+    /// If set, also return the recent deletes of `keys` that have a higher version than this.
     #[prost(fixed64, optional, tag = "5")]
     pub(crate) deleted_since: Option<u64>,
     /// A range that is about to move. The source locks it, and returns its recent deletes.

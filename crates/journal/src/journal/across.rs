@@ -69,7 +69,8 @@ pub struct CommitStats {
     pub committed: u64,
     /// How often a request has waited for a lock in this journal.
     pub waits: u64,
-    /// How often a transaction that this journal coordinates has released its locks and restarted.
+    /// How often a transaction that this journal coordinates has restarted, because locks were
+    /// refused or lost.
     pub restarts: u64,
     /// The number of ranges that this journal has taken over.
     pub moves: u64,
@@ -125,7 +126,8 @@ pub(super) struct Across<C> {
     incoming: Option<Incoming>,
     leftovers: Leftovers,
     holds: Holds,
-    /// The journals that are copying a range from this one, each with the time of its last read.
+    /// The journals that have lately copied rows from this one, each with the time of its last
+    /// read.
     targets: BTreeMap<u32, Duration>,
 }
 

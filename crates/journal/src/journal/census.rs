@@ -1,9 +1,9 @@
 //! Keeps the [`Ledger`], which has the total size of the rows, in sync with the rows.
 //!
 //! Setting a size limit or changing its policy starts a *census*: a recount that scans all rows in
-//! key order, adds up their sizes, and appends them to the eviction queue. Its position is
-//! committed, so a new leader continues it. Meanwhile, a write adjusts the totals only if the
-//! census has already passed its key.
+//! key order, adds up their sizes, and appends the evictable ones to the eviction queue. The move
+//! of a range can start one too. The census's position is committed, so a new leader continues it.
+//! Meanwhile, a write adjusts the totals only if the census has already passed its key.
 
 use bytes::Bytes;
 
@@ -20,7 +20,8 @@ const SEGMENT_ITEMS: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Census {
-    /// The first key that has not been counted, including the work of uncommitted batches.
+    /// During a census, the first key that has not been counted, including the work of uncommitted
+    /// batches.
     pub(super) next_key: Bytes,
     /// The same key as of the last commit.
     pub(super) committed_key: Bytes,

@@ -16,8 +16,8 @@ use crate::splice::Splice;
 use crate::table::Table;
 use crate::{Corrupt, Cursor, Effect, Io, Mutant, Reply};
 
-/// After an entry is sent, the next batch may evaluate jobs for this long. Later jobs stay queued,
-/// so that they can still be [withdrawn](Journal::withdraw) if the quorum does not respond.
+/// After a batch is sent, the next one may evaluate jobs for this long. Later jobs stay queued, so
+/// that they can still be [withdrawn](Journal::withdraw) if the quorum does not respond.
 const LOOKAHEAD: Duration = Duration::from_millis(50);
 
 /// The batch in flight: it is evaluated, and waits for a quorum.
@@ -98,7 +98,7 @@ impl<C> Journal<C> {
         // them.
         assert!(self.sent.is_done(), "a batch leaves only once the previous one is committed");
         // No flush may begin while splices are in flight. In a busy journal, this moment between
-        // two batches is the only one without any.
+        // two batches may be the only one without any.
         self.start_flush();
         self.append_segments();
         let Batch { written, commit, replies, is_opaque, .. } = self.batch.take();

@@ -17,7 +17,7 @@ use crate::{
     Cache, Changes, Config, Cursor, Miss, Mutant, Notice, Page, PageRow, Reply, Row, Transaction,
 };
 
-/// Every job counts at least this many bytes towards the size of its batch.
+/// Each reply in a batch, and each call of `begin_chore`, adds this many bytes to the batch's size.
 const JOB_BYTES: usize = 64;
 /// Writing a page again in the same batch counts only this fraction of its size. Only the last
 /// image goes into the entry, but the earlier ones take memory until then.
@@ -63,8 +63,9 @@ impl<C> Journal<C> {
             Some(Body::Lock(request)) => Some(request),
             _ => None,
         };
-        // While memory is full, defer the jobs that usually write: chores, requests with an id, and
-        // exclusive locks. Other jobs are evaluated, and are deferred only if they do write.
+        // While a flush has to make room, defer the jobs that usually write: chores, requests with
+        // an id, and exclusive locks. Other jobs are evaluated, and are deferred only if they do
+        // write.
         let may_write = job.attempt.is_some() || lock.is_some_and(|lock| lock.is_exclusive);
         if self.lacks_room() && (job.call.is_none() || may_write) {
             return Some((job, Need::Room));
@@ -191,8 +192,9 @@ impl<C> Journal<C> {
         self.read_epoch += u64::from(!self.config.omits(Mutant::KeepTurn));
     }
 
-    /// The caller's cache, unless the open batch has already loaded much. Rows from the cache count
-    /// towards no transaction's limit, so this bounds the memory that they take.
+    /// The caller's cache, unless the open batch has already loaded much. The rows that an
+    /// evaluator reads from the cache count towards no transaction's limit, so this bounds the
+    /// memory that they take.
     fn usable_cache(&self) -> Option<&dyn Cache> {
         self.cache
             .as_deref()
@@ -402,9 +404,9 @@ impl<C> Journal<C> {
             .commit
             .notices
             .extend(messages.into_iter().map(|bytes| Notice { bytes, ..Notice::default() }));
-        // A retry leaves a receipt even if it changes nothing. Otherwise: a retried conditional
-        // write fails, the client is told so, and the delayed first attempt then arrives and
-        // succeeds.
+        // A retry with an output leaves a receipt even if it changes nothing. Otherwise: a retried
+        // conditional write fails, the client is told so, and the delayed first attempt then
+        // arrives and succeeds.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.is_retry)
             && !self.config.omits(Mutant::UnloggedRetry);
         if has_written || is_retry && output.is_some() {

@@ -1,9 +1,9 @@
 //! Evicts keys with the CLOCK algorithm. Each *step* takes the oldest items of the eviction queue.
-//! A key that has been used since it was queued gets a second chance at the end of the queue, and
-//! any other is deleted.
+//! As a rule, a key that has been used since it was queued gets a second chance at the end of the
+//! queue, and any other is deleted.
 //!
-//! Steps also run below the size limit, if the queue has too many stale items. They then drop those
-//! items, and delete no key.
+//! Steps also run when nothing has to be evicted, if the queue has too many stale items. They then
+//! drop those items, and delete no key.
 
 use bytes::Bytes;
 
@@ -15,7 +15,8 @@ use crate::transaction::lookup;
 use crate::writes::disown;
 use crate::{Mutant, Notice, Row};
 
-/// A step examines at least this many items, so that it can compare when their keys were last used.
+/// A step normally reads at least this many items, so that it can compare when their keys were last
+/// used.
 const MIN_ITEMS: u64 = 8;
 /// A step examines at most as many items as this many loads can fetch.
 const MAX_LOADS: u64 = 4;
@@ -25,7 +26,8 @@ const SPARE_ITEMS: u64 = 64;
 /// While writers wait for eviction, at most this many keys in a row get a second chance, or all
 /// evictable keys if those are fewer. Steps then evict used keys too.
 const MAX_SPARED: u64 = 32 << 10;
-/// Such a forced step evicts at least one in this many of its keys, the least recently used.
+/// Such a forced step denies a second chance to at least one in this many of its keys, the least
+/// recently used.
 const FORCED_DIVISOR: usize = 8;
 
 #[derive(Debug, Default)]
@@ -55,7 +57,8 @@ struct Candidate {
 /// How recently a candidate's key was used. `Unused` sorts before `Used`, and older ticks first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Recency {
-    /// The item is stale: its key is gone, is no longer evictable, or has been queued again.
+    /// The item is stale: its key is gone, has moved away, is no longer evictable, or has been
+    /// queued again.
     Void,
     Unused,
     /// The key has been used since it was queued, last in this tick.

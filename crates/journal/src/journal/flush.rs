@@ -22,9 +22,9 @@ const ENTRIES_PER_STEP: usize = 3;
 /// The most rows in one write of a flush. This bounds the time for which it occupies the thread.
 const MAX_STEP_ROWS: usize = 4096;
 
-/// A flush starts when the [cost](crate::log::Logged::replay_cost) of replaying the unflushed
-/// commits exceeds this, and writes wait at twice this. That bounds the pause of a failover. It is
-/// the cost of some 180,000 small changes.
+/// A flush starts at the latest when the [cost](crate::log::Logged::replay_cost) of replaying the
+/// unflushed commits exceeds this, and writes wait at twice this. That bounds the pause of a
+/// failover. It is the cost of some 180,000 small changes.
 const MAX_REPLAY_COST: u64 = 48 << 20;
 /// A busy journal postpones a flush for at most this many flush intervals.
 const MAX_INTERVALS: u32 = 10;
@@ -37,7 +37,7 @@ type Records = Vec<(Bytes, Option<Bytes>)>;
 pub(super) struct Flush<C> {
     /// The next step; `None` if no flush is running.
     step: Option<Step>,
-    /// Whether the flush has no write in flight, so that its next step can start.
+    /// Whether a flush is running and has no write in flight, so that its next step can start.
     pub(super) is_ready: bool,
     /// The new head, which this flush writes after its rows.
     head: Head,

@@ -32,7 +32,8 @@ pub(super) enum Admission {
     Refuse,
 }
 
-/// The bytes that a journal has to evict, and whether writers are throttled until it has.
+/// The bytes that a journal has to evict, and whether eviction is so far behind that writers are
+/// throttled.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Debt {
     pub(super) bytes: u64,
@@ -97,8 +98,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Decides whether a transaction's changes fit within the size limit. A transaction that does
-    /// not increase the journal's size always runs.
+    /// Decides whether a transaction's changes fit within the size limit. A transaction that
+    /// neither increases the journal's size nor stages pages always runs.
     pub(super) fn admit_growth(&mut self, changes: &[(Impact, Change)]) -> Admission {
         let Some((before, max_bytes)) = self.enforced() else { return Admission::Run };
         if max_bytes == u64::MAX {

@@ -19,7 +19,8 @@ const MAX_LOADS: usize = 4;
 const SINGLE_PAGE_LOADS: u32 = 3;
 
 impl<C> Journal<C> {
-    /// Starts to load a job's rows. The same read also fetches the declared rows of later jobs.
+    /// Starts to load a job's rows. If the batch has room, the same read also fetches the declared
+    /// rows of later jobs.
     pub(super) fn load(&mut self, mut job: BatchJob<C>) {
         let Batch { has_jobs, loaded_bytes, loads, .. } = self.batch;
         let ready = job.ready.keys;

@@ -65,8 +65,8 @@ impl<C> Journal<C> {
                 bytes: 0,
                 commit: self.sent.commit.clone(),
             });
-            // Watchers see only committed changes. If entries after the cursor are trimmed, the
-            // cursor expires, so a feed never has a gap.
+            // Watchers see only committed changes. If commits after the cursor are trimmed and no
+            // longer in memory, the cursor expires, so a feed never has a gap.
             let collected = self.tail.since(from.position).map(|commits| {
                 Collected::new(commits.chain(&batch), from, &watcher.watch, &self.config)
             });

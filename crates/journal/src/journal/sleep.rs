@@ -33,7 +33,8 @@ impl<C> Journal<C> {
     /// Returns how long the journal can sleep, or `None` if it has requests or background work.
     ///
     /// A sleeping journal needs no [`advance`](Self::advance) until the sleep ends, an input comes,
-    /// or its limits are lowered. It may also be closed, and reopened with [`wake`](Self::wake).
+    /// or its limits or its eviction policy change. It may also be closed, and reopened with
+    /// [`wake`](Self::wake).
     #[must_use]
     pub fn sleep(&self) -> Option<Sleep> {
         let head = &self.head;

@@ -125,7 +125,8 @@ impl<C> Journal<C> {
         None
     }
 
-    /// Expires or reschedules those of `keys` whose rows are loaded, and ends the sweep.
+    /// Handles those of the due registers `keys` whose rows are loaded: expires or reschedules
+    /// each, or passes it to `sweep_stray`. Then sets the earliest time for the next sweep.
     fn expire_loaded(&mut self, keys: Vec<Bytes>) {
         let expired_ms = self.conditions.expired_ms;
         for key in keys {

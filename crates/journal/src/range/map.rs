@@ -9,8 +9,9 @@ use crate::{Page, Range};
 
 /// Divides all keys into ranges, and names the journal that owns each range by its number.
 ///
-/// Each range has the version of its last move. Every move of a key has a higher version than the
-/// one before, so maps of any age can be [merged](Self::merged), in any order.
+/// Each range has the version of the last move that brought it, or a neighbour that it was joined
+/// with, to its journal. Every move of a key has a higher version than the one before, so maps of
+/// any age can be [merged](Self::merged), in any order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeMap {
     /// Sorted by their first keys. The first range starts with the empty key.
@@ -92,8 +93,8 @@ impl RangeMap {
         self.ranges[self.index_of(key)].journal
     }
 
-    /// The version of the move that brought a key to its journal. It can be higher, if the key's
-    /// range was later joined with a neighbour.
+    /// At least the version of the move that brought a key to its journal. It is higher, even for a
+    /// key that has never moved, if its range was joined with a neighbour that arrived later.
     pub(crate) fn version_of(&self, key: &[u8]) -> u64 {
         self.ranges[self.index_of(key)].version
     }

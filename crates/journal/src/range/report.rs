@@ -11,7 +11,7 @@ use crate::format::peer::{Body, ReportRequest};
 use crate::range::map::Assignment;
 use crate::{Page, PeerRequest, Range, RangeMap, Row, Transaction};
 
-/// A journal keeps this many samples of its calls, and takes one per [`SAMPLE_INTERVAL`] on
+/// A journal keeps this many samples of its calls, and takes at most one per [`SAMPLE_INTERVAL`] on
 /// average.
 const MAX_SAMPLES: usize = 1024;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(4);
@@ -31,7 +31,8 @@ pub struct RangeReport {
     /// The number of the journal's keys.
     #[prost(uint64, tag = "2")]
     pub keys: u64,
-    /// The [size](crate::Fill::bytes) of its rows; `None` until it has counted them all.
+    /// The [size](crate::Fill::bytes) of its rows; `None` without a size limit, and while the
+    /// journal is counting them.
     #[prost(uint64, optional, tag = "3")]
     pub bytes: Option<u64>,
     /// The recent rate of its [calls](Transaction::note_call).
@@ -46,8 +47,8 @@ pub struct RangeReport {
     /// Some recent calls, if they were asked for.
     #[prost(message, repeated, tag = "7")]
     pub samples: Vec<Sample>,
-    /// The journals that have lately copied rows from this one. No map may name them yet, because a
-    /// new journal owns nothing before its first handover.
+    /// The journals that have lately copied rows from this one. They may be in no map yet, because
+    /// a new journal owns nothing before its first handover.
     #[prost(uint32, repeated, tag = "8")]
     pub targets: Vec<u32>,
 }
@@ -80,7 +81,7 @@ pub struct Sample {
     pub keys: Vec<Bytes>,
 }
 
-/// The sizes of the keys at the start of a range.
+/// The sizes of the rows at the start of a range.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Sizes {
@@ -92,7 +93,7 @@ pub struct Sizes {
     pub resume_after: Option<Bytes>,
 }
 
-/// The number and size of some consecutive keys.
+/// A group of consecutive keys: how many they are, and the total size of their rows.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Bucket {
@@ -116,8 +117,9 @@ impl PeerRequest {
     }
 
     /// Like [`report`](Self::report), and also has the receiving journal take `range` over from
-    /// `owner`, unless it is already taking a range over. The move survives failovers. It is given
-    /// up if the owner loses some of those keys, or has trimmed changes that the move needs.
+    /// `owner`, unless it is already taking a range over, or owns some of the keys. The move
+    /// survives failovers. It is given up if the owner loses some of those keys, or has trimmed
+    /// changes that the move needs.
     #[must_use]
     pub fn pull(range: &Range, owner: u32) -> Self {
         let bounds =

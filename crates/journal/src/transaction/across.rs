@@ -1,5 +1,6 @@
 //! The methods of [`Transaction`] for keys that may be in several journals, and the division of its
-//! writes among those. If one journal has all keys, none of these methods ever has to wait.
+//! writes among those. In a journal that does not share its key space, none of these methods ever
+//! has to wait.
 
 use std::collections::BTreeMap;
 
@@ -42,9 +43,10 @@ impl ForeignWrites {
 }
 
 impl Transaction<'_> {
-    /// Whether an earlier evaluation of this request has locked keys in other journals. The
-    /// evaluator should then use the same time and random numbers as before. Otherwise a
-    /// transaction that derives keys from those may ask for new locks without end.
+    /// Whether this request still holds locks in other journals from an earlier evaluation, or is
+    /// itself another journal's lock request. The evaluator should then use the same time and
+    /// random numbers as before. Otherwise a transaction that derives keys from those may ask for
+    /// new locks without end.
     #[must_use]
     pub fn is_continued(&self) -> bool {
         self.earlier.access.is_some_and(|access| access.own.is_some())
@@ -116,7 +118,8 @@ impl Transaction<'_> {
         Err(Miss::wanting(access.site.ranges.owner(key), wanted))
     }
 
-    /// The number of rows in all journals before this transaction. This locks all their keys.
+    /// The number of rows in all journals before this transaction. This locks all keys of the other
+    /// journals.
     ///
     /// # Errors
     ///

@@ -65,7 +65,7 @@ pub(super) struct LastDelete {
 pub(crate) struct Access<'a> {
     pub(crate) site: &'a Site,
     /// The transaction that the evaluation belongs to, whose locks do not block it. `None` for a
-    /// client's request that has not needed another journal.
+    /// client's request that holds no locks in other journals.
     pub(crate) own: Option<TransactionId>,
     pub(crate) foreign: &'a Arc<Foreign>,
 }

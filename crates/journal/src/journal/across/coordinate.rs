@@ -112,9 +112,10 @@ impl<C> Journal<C> {
             if has_map {
                 return self.restart(id);
             }
-            // An older transaction holds the keys. Release all locks, and begin the next run at the
-            // journal that refused: a run without locks may wait there. Pages are not asked for
-            // again, since they are valid only under the lock on their row.
+            // The locks were refused, usually because an older transaction holds the keys or waits
+            // for them. Release all locks, and begin the next run at the journal that refused: a
+            // run without locks may wait there. Pages are not asked for again, since they are valid
+            // only under the lock on their row.
             if let Some(job) = self.give_up(id) {
                 self.across().stats.restarts += 1;
                 let wanted = Wanted { pages: Vec::new(), ..wanted };
@@ -205,8 +206,8 @@ impl<C> Journal<C> {
         had_run
     }
 
-    /// Adds the decision of a job's run to the open batch. The batch already has the job's local
-    /// writes and its receipt, so all of them commit atomically.
+    /// Decides to commit a job's run, if it has one with exclusive locks. The open batch already
+    /// has the job's local writes and its receipt, so those commit atomically with the decision.
     pub(in crate::journal) fn decide(
         &mut self,
         job: &mut BatchJob<C>,
@@ -226,8 +227,9 @@ impl<C> Journal<C> {
         self.log_decision(id, shares, version);
     }
 
-    /// Stores the decision to commit the run `id` in the open batch. `shares` has the encoded
-    /// writes for each participant. The journal's version must already be at least `version`.
+    /// Decides to commit the run `id`. `shares` has the encoded writes for each participant. If
+    /// there are any, the decision is stored in the open batch. The journal's version must already
+    /// be at least `version`.
     pub(super) fn log_decision(
         &mut self,
         id: TransactionId,

@@ -78,7 +78,8 @@ pub(super) struct Incoming {
     polls: u32,
     lock: Option<Lock>,
     retry_at: Duration,
-    /// The time at which the bytes that were read so far are within the rate limit.
+    /// The time at which the bytes that were read so far are within the rate limit. Reads of the
+    /// feed do not count.
     paid_at: Duration,
 }
 
@@ -356,7 +357,8 @@ impl<C> Journal<C> {
     }
 
     /// Runs the chore of a move: stores the last response, and takes the range over if the copy is
-    /// exact. Returns the job if rows have to be loaded first.
+    /// exact, or else gives the move up if the source cannot continue it. Returns the job if rows
+    /// have to be loaded first.
     pub(in crate::journal) fn run_move(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
         if self.incoming().phase == Phase::Queued(Task::GiveUp) {
             self.retry_later();

@@ -12,8 +12,8 @@ use crate::scan::Scan;
 use crate::writes::disown;
 use crate::{Mutant, PageRow, Range, Row};
 
-/// The version at which a stray row is deleted. It is below that of any transaction, so a search
-/// for recent deletes, as by `WATCH`, does not take this cleanup for a client's delete.
+/// The version at which a leftover is deleted. It is below that of any transaction, so a search for
+/// recent deletes, as by `WATCH`, does not take this cleanup for a client's delete.
 const UNNOTICED_VERSION: u64 = 1;
 
 #[derive(Debug, Default)]
@@ -84,8 +84,8 @@ impl<C> Journal<C> {
         }
     }
 
-    /// Handles a stray row whose item in the expiry index is due. A row of the incoming range is
-    /// rescheduled, and any other is deleted.
+    /// Handles a stray row whose item in the expiry index is due. A row that the incoming move has
+    /// copied is rescheduled. A leftover is deleted, even if it is in the incoming range.
     pub(in crate::journal) fn sweep_stray(&mut self, register: Bytes, row: Row) {
         // A copy for an incoming move never expires here: only the source, which owns the key,
         // decides that. Its clock may be slower, and a command there may still extend the expiry.

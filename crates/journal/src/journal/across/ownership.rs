@@ -1,7 +1,8 @@
 //! Keeps a journal's range map, and redirects requests for keys that other journals own.
 //!
-//! The map is exact for the journal's own ranges, because those change only with its own commits.
-//! For all other ranges it is a *hint*: the journal that it names may answer with a newer map.
+//! The map is exact for the journal's own ranges, because those change only with its own commits,
+//! unless a rollback has lost some of these commits. For all other ranges it is a *hint*: the
+//! journal that it names may answer with a newer map.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -29,8 +30,8 @@ pub(super) struct OwnershipRecord {
 }
 
 impl<C> Journal<C> {
-    /// Gives the journal a range map that may know of later moves. It is merged at the next
-    /// advance.
+    /// Gives the journal a range map that may know of later moves. It is merged at the next advance
+    /// after recovery. News about the journal's own ranges waits while a handover is in progress.
     pub fn learn_ranges(&mut self, ranges: &Arc<RangeMap>) {
         let Some(across) = &mut self.across else { return };
         across.hints = match across.hints.take() {
@@ -104,8 +105,9 @@ impl<C> Journal<C> {
         self.across.as_ref().is_none_or(|across| watch.is_covered(&across.site.ranges))
     }
 
-    /// The version of the move that brought the job's home key to this journal. 0 if the key has
-    /// never moved, or is not owned here.
+    /// At least the version of the move that brought the job's home key to this journal. It can be
+    /// higher, even for a key that has never moved, if a neighbouring range has arrived later. 0 if
+    /// the job has no home key, or the key is not owned here.
     pub(in crate::journal) fn arrival_of(&self, job: &BatchJob<C>) -> u64 {
         match (&self.across, &job.home) {
             (Some(across), Some(home)) if self.owns(home) => across.site.ranges.version_of(home),
@@ -187,8 +189,9 @@ impl<C> Journal<C> {
         Some(job)
     }
 
-    /// On the source: applies a handover that `target` has committed. The range leaves the map and
-    /// the counts, and its rows become leftovers.
+    /// On the source: applies a handover that `target` has committed. The map now names `target` as
+    /// the range's owner. The range's rows are subtracted from this journal's counts, and become
+    /// leftovers.
     pub(in crate::journal) fn give_away(&mut self, handover: Handover, target: u32, version: u64) {
         let Handover { range, totals } = handover;
         self.begin_chore();

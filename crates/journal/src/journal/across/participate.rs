@@ -19,7 +19,8 @@ use crate::{Miss, Mutant, Page, PageRow, PeerRequest, Reply, Row, Sizes, Transac
 /// [`INQUIRY_INTERVAL`]. The times affect only how soon a failed transaction's keys are unlocked.
 const OVERDUE_AFTER: Duration = Duration::from_millis(400);
 const INQUIRY_INTERVAL: Duration = Duration::from_millis(100);
-/// The records of finished transactions are deleted in one chore, at most this often.
+/// Confirmed decisions, and intents that their coordinators report as over, are deleted in one
+/// chore, at most this often.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A handover carries at most this many of the range's recent deletes, so that it stays short.
 const MAX_MOVED_DELETES: usize = 256;
@@ -227,8 +228,9 @@ impl<C> Journal<C> {
     }
 }
 
-/// Reads the data that another journal wants to lock. Returns a miss if rows have to be loaded, or
-/// another transaction holds conflicting locks. Takes no locks itself.
+/// Reads the data that another journal wants to lock. Returns a miss if rows have to be loaded,
+/// another transaction holds conflicting locks, or an older request waits for the keys. Takes no
+/// locks itself.
 pub(in crate::journal) fn prepare_lock(
     request: &LockRequest,
     rows: &mut Transaction<'_>,

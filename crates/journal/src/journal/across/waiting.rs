@@ -33,8 +33,9 @@ impl<C> Journal<C> {
             Some(waiter) => waiter,
             None if job.peer.is_some() => return self.refuse(job),
             None => {
-                // This job holds locks, and the key's holder is older. The holder may be waiting
-                // for those locks, so waiting could deadlock. Release them first, and then wait.
+                // This job holds locks, and an older request holds the keys or waits for them. That
+                // request may be waiting for this job's locks, so waiting could deadlock. Release
+                // them first, and then wait.
                 self.end_run(&mut job);
                 let across = self.across();
                 across.stats.restarts += 1;
