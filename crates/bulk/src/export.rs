@@ -16,8 +16,8 @@ use kvorum_client::{
 };
 use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_ambiguous};
 
-use crate::keyspace::{find_keyspace, is_transient};
-use crate::retries::{ATTEMPTS, RETRY_DELAY};
+use crate::keyspace::find_keyspace;
+use crate::retries::{ATTEMPTS, Retries};
 use crate::{PageFile, StopSignal, Totals, rate_limit};
 pub use error::ExportError;
 use roots::{Fault, Snapshot, flatten_collections, root_of};
@@ -148,7 +148,7 @@ impl Export {
         attempts: u32,
         stop: &mut StopSignal,
     ) -> Result<Option<TypedPage>, ExportError> {
-        let mut attempt = 1;
+        let mut retries = Retries::attempts(attempts);
         loop {
             let result = tokio::select! {
                 result = rate_limit::next_page(&mut self.scan) => result,
@@ -156,16 +156,13 @@ impl Export {
                     return Err(ExportError::Stopped { partial: self.suspend()? });
                 }
             };
-            match result {
+            let error = match result {
                 Ok(page) => return Ok(page),
-                Err(error) if is_transient(&error) && attempt < attempts => {
-                    attempt += 1;
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                Err(error) => {
-                    self.suspend()?;
-                    return Err(self.scan_failed(error));
-                }
+                Err(error) => error,
+            };
+            if let Err(error) = retries.wait(error).await {
+                self.suspend()?;
+                return Err(self.scan_failed(error));
             }
         }
     }

@@ -1,10 +1,9 @@
 //! Looks up the keyspace of a bulk operation, retrying through a short outage.
 
-use std::time::{Duration, Instant};
-
 use kvorum_client::{CacheSettings, Client, Error, Keyspace, KeyspaceAlteration, NewKeyspace};
 
-const RETRY_DELAY: Duration = Duration::from_millis(200);
+use crate::Retries;
+
 /// The number of databases of the Redis port, and the size limit that it gives their keyspaces.
 const DATABASES: u8 = 16;
 const DATABASE_PAIR_BYTES: u32 = 1 << 20;
@@ -15,25 +14,8 @@ const DATABASE_VALUE_BYTES: u32 = 64 << 20;
 /// # Errors
 /// If no node responds within the client's timeout, retries included.
 pub async fn find_keyspace(client: &Client) -> Result<Option<Keyspace>, Error> {
-    let start = Instant::now();
-    loop {
-        match client.admin().keyspaces().await {
-            Ok(all) => {
-                return Ok(all
-                    .keyspaces
-                    .into_iter()
-                    .find(|keyspace| keyspace.name == client.keyspace_name()));
-            }
-            Err(error)
-                if is_transient(&error)
-                    && !error.is_tls_failure()
-                    && start.elapsed() + RETRY_DELAY < client.timeout() =>
-            {
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-            Err(error) => return Err(error),
-        }
-    }
+    let all = Retries::within(client.timeout()).run(|| client.admin().keyspaces()).await?;
+    Ok(all.keyspaces.into_iter().find(|keyspace| keyspace.name == client.keyspace_name()))
 }
 
 /// Whether the Redis port serves the keyspace with this name: `db0` to `db15`.
@@ -64,16 +46,4 @@ pub async fn find_or_create_database(client: &Client) -> Result<Option<Keyspace>
         }
         found => Ok(found),
     }
-}
-
-/// Whether a read that failed this way may succeed later.
-pub(crate) fn is_transient(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::Rejected { .. }
-            | Error::Overloaded { .. }
-            | Error::Indeterminate { .. }
-            | Error::TimedOut { .. }
-            | Error::Connect { .. }
-    )
 }

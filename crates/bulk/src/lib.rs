@@ -26,6 +26,7 @@ pub use in_flight::InFlight;
 pub use keys::{DeleteError, count_keys, delete_keys};
 pub use keyspace::{find_keyspace, find_or_create_database, is_database};
 pub use pages::PageFile;
+pub use retries::{Retries, is_transient};
 pub use siblings::{MAX_SIBLINGS, limit_for_siblings, writable_siblings};
 pub use stop::{StopHandle, StopSignal};
 pub use totals::Totals;

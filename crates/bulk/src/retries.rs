@@ -3,41 +3,147 @@
 use std::time::Duration;
 
 use kvorum_client::Error;
-
-use crate::keyspace::is_transient;
+use tokio::time::{Instant, sleep};
 
 pub(crate) const ATTEMPTS: u32 = 5;
-pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
-
 /// A write may have to outlast a stalled disk.
 const WRITE_ATTEMPTS: u32 = 60;
 
-pub(crate) struct Retries {
-    left: u32,
+const PAUSE_BETWEEN_ATTEMPTS: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
+
+/// The budget for repeating one idempotent request while its failures are
+/// [transient](is_transient). Waiting for the user's rate limit costs nothing, because the cluster
+/// is working and has said when to continue. The default is five attempts.
+#[derive(Debug)]
+pub struct Retries(Budget);
+
+#[derive(Debug)]
+enum Budget {
+    Attempts { retries_left: u32 },
+    Time { limit: Duration, since: Instant, backoff: Duration },
 }
 
 impl Default for Retries {
     fn default() -> Self {
-        Self { left: ATTEMPTS - 1 }
+        Self::attempts(ATTEMPTS)
     }
 }
 
 impl Retries {
+    /// Allows `count` attempts, including the first, with a pause of one second between them.
+    #[must_use]
+    pub fn attempts(count: u32) -> Self {
+        Self(Budget::Attempts { retries_left: count.saturating_sub(1) })
+    }
+
+    /// Allows attempts to start for `limit` from now on, with pauses that grow from 50 ms to 2 s.
+    #[must_use]
+    pub fn within(limit: Duration) -> Self {
+        Self(Budget::Time { limit, since: Instant::now(), backoff: INITIAL_BACKOFF })
+    }
+
     pub(crate) fn for_write() -> Self {
-        Self { left: WRITE_ATTEMPTS - 1 }
+        Self::attempts(WRITE_ATTEMPTS)
+    }
+
+    /// Repeats `request` until it succeeds.
+    ///
+    /// # Errors
+    /// The first failure that is not transient, or the last one within the budget.
+    pub async fn run<T, F>(mut self, mut request: impl FnMut() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        loop {
+            let error = match request().await {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            };
+            self.wait(error).await?;
+        }
     }
 
     /// Waits until the request should be repeated, or returns its error.
     pub(crate) async fn wait(&mut self, error: Error) -> Result<(), Error> {
-        let delay = match error {
-            Error::RateLimited { retry_after, .. } => retry_after,
-            _ if is_transient(&error) && self.left > 0 => {
-                self.left -= 1;
-                RETRY_DELAY
+        if let Error::RateLimited { retry_after, .. } = error {
+            sleep(retry_after).await;
+            if let Budget::Time { since, .. } = &mut self.0 {
+                *since = Instant::now();
             }
-            _ => return Err(error),
-        };
-        tokio::time::sleep(delay).await;
+            return Ok(());
+        }
+        if !is_transient(&error) {
+            return Err(error);
+        }
+        let Some(pause) = self.0.next_pause() else { return Err(error) };
+        sleep(pause).await;
         Ok(())
+    }
+}
+
+impl Budget {
+    /// Charges one failure. Returns `None` if the budget is used up.
+    fn next_pause(&mut self) -> Option<Duration> {
+        match self {
+            Budget::Attempts { retries_left } => {
+                *retries_left = retries_left.checked_sub(1)?;
+                Some(PAUSE_BETWEEN_ATTEMPTS)
+            }
+            Budget::Time { limit, since, backoff } => {
+                let left = limit.saturating_sub(since.elapsed());
+                if left.is_zero() {
+                    return None;
+                }
+                let pause = left.min(*backoff);
+                *backoff = MAX_BACKOFF.min(*backoff * 2);
+                Some(pause)
+            }
+        }
+    }
+}
+
+/// Whether a request that failed this way may succeed later. A TLS failure is a wrong setting,
+/// which waiting does not correct.
+#[must_use]
+pub fn is_transient(error: &Error) -> bool {
+    match error {
+        Error::Connect { .. } => !error.is_tls_failure(),
+        Error::Rejected { .. }
+        | Error::Overloaded { .. }
+        | Error::Indeterminate { .. }
+        | Error::TimedOut { .. } => true,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stalled() -> Error {
+        Error::Rejected { endpoint: "a:1".into(), message: "stalled".into() }
+    }
+
+    /// The number of attempts at a request that always fails, and the seconds that they take.
+    async fn exhaust(retries: Retries, failure: fn() -> Error) -> (u32, u64) {
+        let started = Instant::now();
+        let mut attempts = 0;
+        let request = || {
+            attempts += 1;
+            std::future::ready(Err::<(), _>(failure()))
+        };
+        retries.run(request).await.unwrap_err();
+        (attempts, started.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_transient_failures_are_repeated_and_only_within_the_budget() {
+        assert_eq!(exhaust(Retries::attempts(1), stalled).await, (1, 0));
+        assert_eq!(exhaust(Retries::attempts(5), stalled).await, (5, 4));
+        assert_eq!(exhaust(Retries::within(Duration::from_secs(20)), stalled).await, (16, 20));
+        let wrong = || Error::Config("wrong".into());
+        assert_eq!(exhaust(Retries::attempts(5), wrong).await, (1, 0));
     }
 }

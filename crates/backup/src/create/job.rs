@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvorum_bulk::StopSignal;
+use kvorum_bulk::{StopSignal, is_transient};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
@@ -17,7 +17,6 @@ use super::state::State;
 use super::{CreateOptions, Created, MAX_PARALLEL, Warning, repack};
 use crate::format::manifest::{Keyspace, Partition};
 use crate::pace::Pacer;
-use crate::retry::is_transient;
 use crate::run::packs::PackWriter;
 use crate::{BackupId, BackupInfo, Error, Progress, Repository, lock, placement, unix_ms};
 

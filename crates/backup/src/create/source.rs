@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use kvorum_bulk::is_transient;
 use kvorum_client::{
     Client, Consistency, Cursor, GetOptions, Level, ScanOptions, TypedRow, ValueType, Version,
     Watch, WatchCursor, WatchError, WatchEvent, WatchEventKind, WatchOptions,
@@ -16,7 +17,7 @@ use kvorum_ring::Placement;
 use super::cluster::{self, Described, Journal};
 use super::page_merge::PageMerge;
 use crate::format::manifest::Keyspace;
-use crate::retry::{is_transient, retrying};
+use crate::retry::retrying;
 use crate::{Error, lock, placement};
 
 /// Limits of the search for all partitions without a quorum.
