@@ -181,7 +181,14 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     (
         "kvorum-backup",
-        &["kvorum-bulk", "kvorum-client", "kvorum-dump", "kvorum-ring", "kvorum-tls"],
+        &[
+            "kvorum-bulk",
+            "kvorum-client",
+            "kvorum-dump",
+            "kvorum-ring",
+            "kvorum-textfile",
+            "kvorum-tls",
+        ],
     ),
     ("kvorum-autoscale", &["kvorum-client"]),
     // Watching a cluster, and debug bundles.

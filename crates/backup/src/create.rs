@@ -89,7 +89,7 @@ pub enum Warning {
     KeyspaceCreated(String),
     /// This many partitions were stored again in full, because a pack was missing or corrupt.
     Redone(u64),
-    /// The manifest of this earlier backup is corrupt.
+    /// The manifest of this earlier backup is corrupt, or is listed but missing.
     UnreadableBackup(BackupId),
     /// The cluster could not record the backup, for this reason.
     NotRecorded(String),
@@ -153,8 +153,8 @@ impl fmt::Display for Warning {
             ),
             Warning::UnreadableBackup(id) => write!(
                 f,
-                "the manifest of backup {id} is corrupt; remove it with `kvctl backup prune \
-                 --backup {id}`"
+                "the manifest of backup {id} is corrupt or missing; remove it with `kvctl backup \
+                 prune --backup {id}`"
             ),
             Warning::NotRecorded(why) => {
                 write!(f, "the backup is complete, but `kvctl status` will not show it: {why}")

@@ -91,6 +91,17 @@ pub enum Error {
         /// The location.
         location: String,
     },
+    /// The key file is UTF-16 without a byte-order mark, or with too short a text. It only opens
+    /// the locations that have it already.
+    #[error(
+        "cannot start {location} with this key file, which is UTF-16 that is too short or has no \
+         byte-order mark; save a key of at least 32 characters as UTF-8"
+    )]
+    #[non_exhaustive]
+    UnfitKey {
+        /// The location.
+        location: String,
+    },
     /// A key was given, but the backups are not encrypted.
     #[error(
         "the backups in {location} are not encrypted; omit --key-file, or use a new location for \
@@ -111,7 +122,7 @@ pub enum Error {
         /// Its format.
         format: u16,
     },
-    /// An object is corrupt, or a pack is missing.
+    /// An object is corrupt, or is missing although no prune has removed it.
     #[error(
         "{object} is {}; `kvctl backup verify` shows which backups are intact",
         if *is_missing { "missing" } else { "corrupt" }
@@ -156,6 +167,26 @@ pub enum Error {
     /// The newest intact backup was named for removal.
     #[error("{0} is the newest usable backup, which is never pruned; create another one first")]
     Newest(BackupId),
+    /// A prune found packs, but not even an unfinished backup.
+    #[error(
+        "{location} has packs but lists no backups, so nothing was removed; put back its folder \
+         `backups`, or create a backup first"
+    )]
+    #[non_exhaustive]
+    OnlyPacks {
+        /// The location.
+        location: String,
+    },
+    /// The storage confirmed a deletion, but still lists the object.
+    #[error(
+        "{object} is still listed after it was deleted, so no space was freed; run the command \
+         again, and check the storage if this recurs"
+    )]
+    #[non_exhaustive]
+    NotDeleted {
+        /// The object, with its location.
+        object: String,
+    },
     /// A prune took the running backup for abandoned, and removed it.
     #[error("a prune removed the unfinished backup {0}; run the backup again")]
     Cancelled(BackupId),

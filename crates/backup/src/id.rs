@@ -2,14 +2,15 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::{Duration, UNIX_EPOCH};
 
+use chrono::{DateTime, NaiveDateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 /// Bits of an id that are random. Those above them are the millisecond.
 const RANDOM_BITS: u32 = 20;
 /// The end of the year 9999, which is the last that an id can name.
-pub(crate) const MAX_MS: u64 = 253_402_300_799_999;
+const MAX_MS: u64 = 253_402_300_799_999;
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
 /// Identifies a backup. Ids sort by the start of their backups, also as text.
 ///
@@ -80,8 +81,7 @@ impl PackId {
 
 impl fmt::Display for BackupId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = UNIX_EPOCH + Duration::from_millis(self.unix_ms);
-        let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");
+        let time = utc(self.unix_ms).format(TIME_FORMAT);
         f.pad(&format!("{time}-{:03x}{:05x}", self.unix_ms % 1000, self.random))
     }
 }
@@ -99,11 +99,9 @@ impl FromStr for BackupId {
         if text.len() != 25 || !text.is_ascii() {
             return Err(BadBackupId);
         }
-        let [year, month, day, hour, minute, second] =
-            [0..4, 4..6, 6..8, 9..11, 11..13, 13..15].map(|range| &text[range]);
-        let time = format!("{year}-{month}-{day}T{hour}:{minute}:{second}Z");
-        let time = humantime::parse_rfc3339(&time).map_err(|_| BadBackupId)?;
-        let seconds = time.duration_since(UNIX_EPOCH).map_err(|_| BadBackupId)?.as_secs();
+        let time =
+            NaiveDateTime::parse_from_str(&text[..16], TIME_FORMAT).map_err(|_| BadBackupId)?;
+        let seconds = u64::try_from(time.and_utc().timestamp()).map_err(|_| BadBackupId)?;
         let suffix = u32::from_str_radix(&text[17..], 16).map_err(|_| BadBackupId)?;
         let id = BackupId::new(seconds * 1000 + u64::from(suffix >> RANDOM_BITS), None, suffix);
         if id.to_string() == text { Ok(id) } else { Err(BadBackupId) }
@@ -124,6 +122,12 @@ impl FromStr for PackId {
         let number = digits.parse().ok().filter(|number: &u32| number.to_string() == digits);
         Ok(PackId { backup: backup.parse()?, number: number.ok_or(BadBackupId)? })
     }
+}
+
+/// A time in milliseconds since the Unix epoch, or the end of the year 9999 if that is earlier.
+pub(crate) fn utc(unix_ms: u64) -> DateTime<Utc> {
+    let time = DateTime::from_timestamp_millis(unix_ms.min(MAX_MS) as i64);
+    time.expect("chrono covers the year 9999")
 }
 
 macro_rules! stored_as_text {

@@ -16,6 +16,8 @@ mod restore;
 mod retry;
 mod run;
 mod storage;
+#[cfg(test)]
+mod tests;
 mod verify;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -27,7 +29,7 @@ pub use error::Error;
 pub use export::{ExportError, Exported};
 pub use format::FORMAT;
 pub use format::index::ValueInfo;
-pub use format::seal::Key;
+pub use format::key::Key;
 pub use id::{BackupId, BadBackupId};
 pub use progress::Progress;
 pub use prune::{PruneOptions, Pruned};

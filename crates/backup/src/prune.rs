@@ -55,13 +55,22 @@ pub struct Pruned {
     pub damaged: Vec<BackupId>,
     /// The unfinished backups that remain, because they may still be running.
     pub unfinished: Vec<BackupId>,
-    /// The remaining backups whose manifest or checkpoint is corrupt. While there is one, no pack
-    /// is removed, because a repaired copy may need it. [`PruneOptions::remove`] removes them.
+    /// The remaining backups whose manifest or checkpoint is corrupt, or is listed but missing.
+    /// While there is one, only the backups in [`PruneOptions::remove`] are removed, and no pack
+    /// is, because a repaired copy may need it.
     pub unreadable: Vec<BackupId>,
     /// The number of packs that were removed.
     pub packs: u64,
     /// Their size.
     pub bytes: u64,
+}
+
+/// What a prune has decided to remove.
+struct Selection {
+    pruned: Pruned,
+    /// The backups whose marker and checkpoint go.
+    stale: Vec<BackupId>,
+    newest_intact: Option<BackupId>,
 }
 
 /// What the remaining backups need.
@@ -91,25 +100,33 @@ impl Repository {
     /// It is safe to interrupt, and to run beside backups and other prunes.
     ///
     /// # Errors
-    /// Before anything is removed: [`Error::Newest`], [`Error::NoBackup`] for an unknown id, and
-    /// those of [`Repository::list`]. Later, if the storage fails.
+    /// Before anything is removed: [`Error::Newest`], [`Error::NoBackup`] for an unknown id,
+    /// [`Error::OnlyPacks`], and those of [`Repository::list`]. Later, if the storage fails.
     pub async fn prune(&self, options: &PruneOptions) -> Result<Pruned, Error> {
         // Listed first, so that the backup which wrote one of them is in every later inventory.
         let packs = self.packs_in("packs").await?;
         let notes = self.packs_in("damaged").await?;
-        let (mut pruned, stale) = self.select(options).await?;
-        if !options.dry_run {
-            self.delete(stale.iter().map(|id| id.marker())).await?;
-            self.delete(stale.iter().map(|id| id.progress())).await?;
-            self.delete(pruned.removed.iter().map(|id| id.manifest())).await?;
+        let inventory = self.stable_inventory().await?;
+        // A folder that is not mounted, or not copied yet, looks empty. Every pack would then seem
+        // to be unused.
+        if inventory.is_empty() && !packs.is_empty() {
+            return Err(Error::OnlyPacks { location: self.storage().to_string() });
         }
-        let in_use = self.in_use(&pruned.removed, &stale).await?;
+        let selection = self.select(&inventory, options).await?;
+        if !options.dry_run {
+            self.delete(selection.stale.iter().map(|id| id.marker())).await?;
+            self.delete(selection.stale.iter().map(|id| id.progress())).await?;
+            self.delete(selection.pruned.removed.iter().map(|id| id.manifest())).await?;
+        }
+        let mut in_use = self.in_use(&selection, options).await?;
+        let mut pruned = selection.pruned;
+        in_use.unreadable.extend(&pruned.unreadable);
         pruned.unreadable = in_use.unreadable.iter().copied().collect();
-        let is_unused = |pack: &PackId| {
-            in_use.unreadable.is_empty()
-                && !in_use.packs.contains(pack)
-                && !in_use.running.contains(&pack.backup)
-        };
+        if !pruned.unreadable.is_empty() {
+            return Ok(pruned);
+        }
+        let is_unused =
+            |pack: &PackId| !in_use.packs.contains(pack) && !in_use.running.contains(&pack.backup);
         let unused: Vec<_> = packs.into_iter().filter(|(pack, _)| is_unused(pack)).collect();
         pruned.packs = unused.len() as u64;
         pruned.bytes = unused.iter().map(|(_, size)| size).sum();
@@ -121,9 +138,12 @@ impl Repository {
         Ok(pruned)
     }
 
-    /// Decides which backups to remove. Also returns those whose marker and checkpoint go.
-    async fn select(&self, options: &PruneOptions) -> Result<(Pruned, Vec<BackupId>), Error> {
-        let inventory = self.stable_inventory().await?;
+    /// Reads all backups, and decides which to remove.
+    async fn select(
+        &self,
+        inventory: &Inventory,
+        options: &PruneOptions,
+    ) -> Result<Selection, Error> {
         let is_named = |id: &BackupId| options.remove.contains(id);
         let is_known =
             |id| inventory.manifests.contains(id) || inventory.last_active_ms.contains_key(id);
@@ -137,50 +157,124 @@ impl Repository {
                     >= options.abandon_after.as_millis()
         };
         let active = inventory.last_active_ms.iter();
-        let stale: Vec<_> = active.filter(|(id, ms)| is_stale(id, **ms)).map(|it| *it.0).collect();
-        let mut candidates = self.candidates(&inventory).await?;
+        let mut stale: Vec<_> =
+            active.filter(|(id, ms)| is_stale(id, **ms)).map(|it| *it.0).collect();
+        let mut unreadable = self.unreadable_checkpoints(inventory, &stale).await?;
+        let mut candidates = self.candidates(inventory, &mut unreadable).await?;
+        unreadable.retain(|id| !is_named(id));
+        let newest_intact =
+            candidates.iter().rfind(|backup| backup.is_intact).map(|backup| backup.id);
         let committing = inventory.manifests.last().filter(|id| inventory.markers.contains(id));
-        let newest = candidates.iter().rfind(|it| it.is_intact).or(candidates.last());
-        let mut newest = newest.map(|it| &it.id).into_iter().chain(committing);
-        if let Some(&id) = newest.find(|id| is_named(id)) {
+        let newest = newest_intact.or(candidates.last().map(|backup| backup.id));
+        if let Some(&id) = newest.iter().chain(committing).find(|id| is_named(id)) {
             return Err(Error::Newest(id));
         }
         candidates.retain(|it| !is_named(&it.id));
-        let expired = retention::expired(&candidates, options, now_ms);
+        let mut expired = retention::expired(&candidates, options, now_ms);
+        // The rules apply only to a complete view. Named backups still go, because that is how an
+        // unreadable one is removed.
+        if !unreadable.is_empty() {
+            expired.clear();
+            stale.retain(is_named);
+        }
         let damaged = candidates.iter().filter(|it| !it.is_intact).map(|it| it.id);
         let damaged = damaged.filter(|id| !expired.contains(id)).collect();
         let complete = inventory.manifests.iter();
         let (removed, kept) = complete.partition(|id| is_named(id) || expired.contains(id));
         let unfinished = inventory.unfinished().into_iter().map(|it| it.id);
         let (abandoned, unfinished) = unfinished.partition(|id| stale.contains(id));
-        Ok((Pruned { removed, abandoned, kept, damaged, unfinished, ..Pruned::default() }, stale))
+        let unreadable = unreadable.into_iter().collect();
+        let pruned = Pruned {
+            removed,
+            abandoned,
+            kept,
+            damaged,
+            unfinished,
+            unreadable,
+            packs: 0,
+            bytes: 0,
+        };
+        Ok(Selection { pruned, stale, newest_intact })
     }
 
     /// The complete backups that retention applies to. One that still has its marker is left out:
     /// it withdraws its manifest if it finds that a prune has cancelled it.
-    async fn candidates(&self, inventory: &Inventory) -> Result<Vec<Candidate>, Error> {
+    async fn candidates(
+        &self,
+        inventory: &Inventory,
+        unreadable: &mut BTreeSet<BackupId>,
+    ) -> Result<Vec<Candidate>, Error> {
         let sizes = self.usable_packs().await?;
         let is_usable = |(pack, size)| sizes.get(&pack).is_some_and(|stored| *stored >= size);
         let mut candidates = Vec::new();
-        for &id in inventory.manifests.difference(&inventory.markers) {
+        for &id in &inventory.manifests {
             match self.manifest(id).await {
+                Ok(_) if inventory.markers.contains(&id) => {}
                 Ok(manifest) => {
                     let is_intact = manifest.packs().into_iter().all(is_usable);
                     candidates.push(Candidate { id, ended_ms: manifest.ended_ms, is_intact });
                 }
-                Err(error) if error.is_not_found() || matches!(error, Error::Corrupt { .. }) => {}
+                Err(Error::Corrupt { .. }) => drop(unreadable.insert(id)),
+                // Another prune has removed it.
+                Err(error) if error.is_not_found() => {}
                 Err(error) => return Err(error),
             }
         }
         Ok(candidates)
     }
 
-    /// Finds what the backups need, apart from those that are, or would be, removed.
-    async fn in_use(&self, removed: &[BackupId], stale: &[BackupId]) -> Result<InUse, Error> {
+    /// The backups that may still be running, and whose checkpoint cannot be read.
+    async fn unreadable_checkpoints(
+        &self,
+        inventory: &Inventory,
+        stale: &[BackupId],
+    ) -> Result<BTreeSet<BackupId>, Error> {
+        let mut unreadable = BTreeSet::new();
+        let unfinished = inventory.checkpoints.intersection(&inventory.markers);
+        for &id in unfinished.filter(|id| !stale.contains(id)) {
+            match self.read_document::<Checkpoint>(&id.progress()).await {
+                Ok(_) => {}
+                Err(Error::Corrupt { .. }) => drop(unreadable.insert(id)),
+                // The backup has ended.
+                Err(error) if error.is_not_found() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(unreadable)
+    }
+
+    /// Lists the backups that remain, or would remain, after the selected ones are removed.
+    async fn remaining(
+        &self,
+        selection: &Selection,
+        options: &PruneOptions,
+    ) -> Result<Inventory, Error> {
+        let mut inventory = self.stable_inventory().await?;
+        // No prune removes the newest intact backup until there is a newer one. If neither is
+        // listed, the listing is incomplete, and their packs would seem to be unused.
+        if let Some(newest) = selection.newest_intact
+            && inventory.manifests.last() < Some(&newest)
+        {
+            return Err(self.missing(&newest.manifest()));
+        }
+        // A backup that has survived its removal must not lose its packs.
+        for id in &selection.pruned.removed {
+            if inventory.manifests.remove(id) && !options.dry_run {
+                return Err(Error::NotDeleted { object: self.path(&id.manifest()) });
+            }
+        }
+        for id in &selection.stale {
+            if inventory.markers.remove(id) && !options.dry_run {
+                return Err(Error::NotDeleted { object: self.path(&id.marker()) });
+            }
+        }
+        Ok(inventory)
+    }
+
+    /// Finds what the remaining backups need.
+    async fn in_use(&self, selection: &Selection, options: &PruneOptions) -> Result<InUse, Error> {
         'attempts: for _ in 0..MAX_ATTEMPTS {
-            let mut inventory = self.stable_inventory().await?;
-            inventory.manifests.retain(|id| !removed.contains(id));
-            inventory.markers.retain(|id| !stale.contains(id));
+            let inventory = self.remaining(selection, options).await?;
             let mut in_use = InUse::default();
             let complete = inventory.manifests.iter().map(|id| (*id, true));
             let running = inventory.checkpoints.intersection(&inventory.markers);

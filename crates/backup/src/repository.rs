@@ -3,17 +3,17 @@
 pub(crate) mod inventory;
 
 use std::collections::BTreeMap;
-use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::inventory::MAX_ATTEMPTS;
 use crate::format::document::{self, Unreadable};
 use crate::format::manifest::Manifest;
 use crate::format::pack::{self, Block};
 use crate::format::seal::Seal;
-use crate::id::PackId;
+use crate::id::{PackId, utc};
 use crate::{Backup, BackupId, BackupInfo, Error, Key, Storage};
 
 /// The backups of one cluster in one location. Any number of processes may use them at once.
@@ -44,7 +44,7 @@ pub struct Listing {
     pub backups: Vec<BackupInfo>,
     /// The backups that are running, or that failed.
     pub unfinished: Vec<Unfinished>,
-    /// The backups whose manifest is corrupt.
+    /// The backups whose manifest is corrupt, or is listed but missing.
     pub unreadable: Vec<BackupId>,
 }
 
@@ -62,7 +62,7 @@ impl Repository {
     /// The backups in `storage`, which are encrypted if there is a `key`. Reads nothing yet.
     #[must_use]
     pub fn new(storage: Storage, key: Option<Key>) -> Repository {
-        Repository { storage, seal: Seal(key) }
+        Repository { storage, seal: Seal::new(key) }
     }
 
     /// Where the backups are.
@@ -89,24 +89,39 @@ impl Repository {
         Ok(listing)
     }
 
-    /// Opens a complete backup for reading. It never falls back from a corrupt one to an older one.
+    /// Opens a complete backup for reading. It never falls back to an older backup from one that is
+    /// listed but cannot be read.
     ///
     /// # Errors
     /// [`Error::NoBackup`] if none matches, [`Error::Corrupt`], and those of [`Self::list`].
     pub async fn open(&self, selector: &Selector) -> Result<Backup, Error> {
+        for _ in 0..MAX_ATTEMPTS {
+            match self.select_manifest(selector).await {
+                // A prune has removed the backup, so the listing is stale: it may lack a newer one.
+                Err(error) if error.is_not_found() => {}
+                manifest => return Backup::new(self, manifest?),
+            }
+        }
+        Err(self.busy())
+    }
+
+    async fn select_manifest(&self, selector: &Selector) -> Result<Manifest, Error> {
         for &id in self.inventory().await?.manifests.iter().rev() {
             if matches!(selector, Selector::Id(wanted) if *wanted != id) {
                 continue;
             }
             match (self.manifest(id).await, *selector) {
                 (Ok(manifest), Selector::At(ms)) if manifest.ended_ms > ms => {}
-                (Ok(manifest), _) => return Backup::new(self, manifest),
                 (Err(Error::Corrupt { .. }), Selector::At(ms)) if id.unix_ms() > ms => {}
-                (Err(error), _) if error.is_not_found() => {}
-                (Err(error), _) => return Err(error),
+                (manifest, _) => return manifest,
             }
         }
         Err(self.no_backup(selector))
+    }
+
+    /// A repository in `storage` that is sealed like this one.
+    pub(crate) fn with_storage(&self, storage: Storage) -> Repository {
+        Repository { storage, seal: self.seal.clone() }
     }
 
     pub(crate) fn seal(&self) -> &Seal {
@@ -117,7 +132,23 @@ impl Repository {
         self.read_document(&id.manifest()).await
     }
 
+    /// Reads a manifest or a checkpoint. The error [is "not found"](Error::is_not_found) only if
+    /// the document has really been removed, so callers may go on without it.
     pub(crate) async fn read_document<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
+        let error = match confirming_damage(|| self.decode_document(name)).await {
+            Err(error) if error.is_not_found() => error,
+            document => return document,
+        };
+        // A prune also removes the name. If that is still listed, the backup exists, and the
+        // storage fails to deliver it.
+        let listed = self.storage.list("backups").await?;
+        if listed.iter().any(|object| name.strip_prefix("backups/") == Some(&object.name)) {
+            return Err(self.missing(name));
+        }
+        Err(error)
+    }
+
+    async fn decode_document<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
         let stored = self.read(name).await?;
         let location = self.storage.to_string();
         document::decode(&self.seal, name, &stored).map_err(|why| match why {
@@ -142,12 +173,33 @@ impl Repository {
 
     pub(crate) async fn read_block(&self, block: Block) -> Result<Bytes, Error> {
         let name = block.pack.object();
-        match self.storage.get_range(&name, block.range()).await {
-            Ok(stored) => block.decode(&self.seal, &stored).ok_or_else(|| self.corrupt(&name)),
-            Err(error) if error.is_not_found() => Err(self.missing(&name)),
-            Err(error) if error.is_too_large() => Err(self.corrupt(&name)),
-            Err(error) => Err(error.into()),
-        }
+        let read = || async {
+            match self.storage.get_range(&name, block.range()).await {
+                Ok(stored) => block.decode(&self.seal, &stored).ok_or_else(|| self.corrupt(&name)),
+                Err(error) if error.is_not_found() => Err(self.missing(&name)),
+                Err(error) if error.is_too_large() => Err(self.corrupt(&name)),
+                Err(error) => Err(error.into()),
+            }
+        };
+        confirming_damage(read).await
+    }
+
+    /// Downloads a pack, and checks its blocks and that it has at least `needed_size` bytes.
+    /// Returns its size, or [`Error::Corrupt`].
+    pub(crate) async fn check_pack(&self, id: PackId, needed_size: u64) -> Result<u64, Error> {
+        let name = id.object();
+        let check = || async {
+            let stored = match self.read(&name).await {
+                Err(error) if error.is_not_found() => return Err(self.missing(&name)),
+                stored => stored?,
+            };
+            let size = stored.len() as u64;
+            if size < needed_size || !pack::is_intact(&self.seal, id, &stored) {
+                return Err(self.corrupt(&name));
+            }
+            Ok(size)
+        };
+        confirming_damage(check).await
     }
 
     /// The packs that the objects of a folder are named after, with the sizes of those objects.
@@ -180,9 +232,9 @@ impl Repository {
         &self,
         needed: &BTreeMap<PackId, u64>,
     ) -> Result<(), Error> {
-        for id in self.packs_in("damaged").await?.into_keys().filter(|id| needed.contains_key(id)) {
-            if !pack::is_intact(&self.seal, id, &self.read(&id.object()).await?) {
-                return Err(self.corrupt(&id.object()));
+        for id in self.packs_in("damaged").await?.into_keys() {
+            if let Some(&size) = needed.get(&id) {
+                self.check_pack(id, size).await?;
             }
         }
         Ok(())
@@ -195,10 +247,7 @@ impl Repository {
     pub(crate) fn no_backup(&self, selector: &Selector) -> Error {
         let wanted = match *selector {
             Selector::Latest => String::new(),
-            Selector::At(ms) => {
-                let time = UNIX_EPOCH + Duration::from_millis(ms.min(crate::id::MAX_MS));
-                format!(" that had ended by {}", humantime::format_rfc3339_seconds(time))
-            }
+            Selector::At(ms) => format!(" that had ended by {}", utc(ms).format("%FT%TZ")),
             Selector::Id(id) => format!(" {id}"),
         };
         Error::NoBackup { location: self.storage.to_string(), wanted }
@@ -211,11 +260,42 @@ impl Repository {
         }
     }
 
-    fn missing(&self, name: &str) -> Error {
+    pub(crate) fn missing(&self, name: &str) -> Error {
         Error::Corrupt { object: self.path(name), is_missing: true }
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(crate) fn path(&self, name: &str) -> String {
         format!("{}/{name}", self.storage.to_string().trim_end_matches('/'))
+    }
+}
+
+/// Repeats a read that finds its object corrupt or missing, because the fault may be in the
+/// response. Callers act on damage: they record it, or go on without the object.
+async fn confirming_damage<T, F>(read: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let first = read().await;
+    let Some(damage) = damage_in(&first) else { return first };
+    let second = read().await;
+    if damage_in(&second).is_none_or(|again| again == damage) {
+        return second;
+    }
+    // One of the two responses was wrong.
+    read().await
+}
+
+#[derive(PartialEq)]
+enum Damage {
+    Missing,
+    Corrupt,
+}
+
+fn damage_in<T>(result: &Result<T, Error>) -> Option<Damage> {
+    match result {
+        Err(Error::Corrupt { is_missing: false, .. }) => Some(Damage::Corrupt),
+        Err(Error::Corrupt { is_missing: true, .. }) => Some(Damage::Missing),
+        Err(error) if error.is_not_found() => Some(Damage::Missing),
+        _ => None,
     }
 }

@@ -92,7 +92,7 @@ impl Storage {
         Self::open_in(location, options, &|name| std::env::var(name).ok())
     }
 
-    fn open_in(
+    pub(crate) fn open_in(
         location: &Location,
         options: &StorageOptions,
         variable: &dyn Fn(&str) -> Option<String>,
@@ -192,11 +192,12 @@ impl Storage {
         }
     }
 
-    /// The objects directly in `folder`, sorted by name. A missing folder is empty.
+    /// The objects directly in `folder`, sorted by name. A missing folder is empty. A bucket is
+    /// listed at least twice, so that one wrong response cannot hide an object.
     ///
     /// # Errors
     ///
-    /// If the storage refuses the request or cannot be reached.
+    /// If the storage refuses the request, cannot be reached, or lists only a part of the folder.
     pub async fn list(&self, folder: &str) -> Result<Vec<Object>, StorageError> {
         let folder = folder.trim_end_matches('/');
         check_name(folder)?;

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 
 use crate::format::manifest::Manifest;
-use crate::format::pack;
 use crate::id::PackId;
 use crate::{BackupId, Error, Progress, Repository, Selector};
 
@@ -29,7 +28,7 @@ pub struct Verified {
     pub backups: Vec<BackupId>,
     /// The number of packs that they need.
     pub packs: u64,
-    /// The number of bytes that were read.
+    /// The size of the intact ones.
     pub bytes: u64,
     /// Empty if all backups are intact.
     pub problems: Vec<Problem>,
@@ -74,33 +73,34 @@ impl Repository {
         let total = uses.values().map(|it| it.size).sum();
         let mut done = 0;
         let noted = self.packs_in("damaged").await?;
-        let download = |(id, used): (PackId, Use)| async move {
-            (id, used, self.storage().get(&id.object()).await)
+        let check = |(id, used): (PackId, Use)| async move {
+            let checked = self.check_pack(id, used.size).await;
+            (id, used, checked)
         };
-        let mut downloads = stream::iter(uses).map(download).buffered(CONCURRENT_DOWNLOADS);
-        while let Some((id, Use { backups, size }, stored)) = downloads.next().await {
-            let stored = match stored {
-                Err(error) if error.is_not_found() => None,
-                // Corrupt, as an empty pack is.
-                Err(error) if error.is_too_large() => Some(Bytes::new()),
-                stored => Some(stored?),
-            };
-            verified.bytes += stored.as_ref().map_or(0, |it| it.len() as u64);
+        let mut checks = stream::iter(uses).map(check).buffered(CONCURRENT_DOWNLOADS);
+        while let Some((id, Use { backups, size }, checked)) = checks.next().await {
+            match checked {
+                Ok(bytes) => verified.bytes += bytes,
+                Err(Error::Corrupt { is_missing, .. }) => {
+                    let will_be_redone = is_missing
+                        || noted.contains_key(&id)
+                        || self.storage().put(&id.damage_note(), Bytes::new()).await.is_ok();
+                    let object = id.object();
+                    verified.problems.push(Problem { object, is_missing, backups, will_be_redone });
+                }
+                Err(error) => return Err(error),
+            }
             done += size;
             progress(Progress::new(done, total, 0, verified.bytes));
-            let is_intact =
-                |it: &Bytes| it.len() as u64 >= size && pack::is_intact(self.seal(), id, it);
-            if !stored.as_ref().is_some_and(is_intact) {
-                let is_missing = stored.is_none();
-                let will_be_redone = is_missing
-                    || noted.contains_key(&id)
-                    || self.storage().put(&id.damage_note(), Bytes::new()).await.is_ok();
-                let object = id.object();
-                verified.problems.push(Problem { object, is_missing, backups, will_be_redone });
-            }
         }
-        if !verified.problems.is_empty() {
+        if !verified.problems.is_empty()
+            && let Some(&newest) = verified.backups.last()
+        {
             verified.forget_pruned(&self.inventory().await?.manifests);
+            // A result without backups has no problems either, and must not pass for a success.
+            if verified.backups.is_empty() {
+                return Err(self.no_backup(&Selector::Id(newest)));
+            }
         }
         Ok(verified)
     }
@@ -127,9 +127,9 @@ impl Repository {
         for id in self.inventory().await?.manifests {
             match self.manifest(id).await {
                 Ok(manifest) => add(&manifest),
-                Err(Error::Corrupt { .. }) => verified.problems.push(Problem {
+                Err(Error::Corrupt { is_missing, .. }) => verified.problems.push(Problem {
                     object: id.manifest(),
-                    is_missing: false,
+                    is_missing,
                     backups: vec![id],
                     will_be_redone: true,
                 }),

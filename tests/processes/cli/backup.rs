@@ -201,3 +201,24 @@ fn oversized_packs_and_manifests_count_as_corrupt() {
         assert!(verified["bytes"].as_u64().unwrap() < 1 << 20, "{verified}");
     }
 }
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_latest_backup_that_cannot_be_read_stops_a_restore_and_a_prune() {
+    let shell = Shell::new();
+    let mut latest = String::new();
+    for day in ["monday", "tuesday", "wednesday"] {
+        shell.ok(&format!("put {day} paid"));
+        latest = shell.json("backup create here")["id"].as_str().unwrap().to_owned();
+    }
+    let manifest = shell.cluster.path(&format!("here/backups/{latest}.manifest"));
+    std::fs::remove_file(&manifest).unwrap();
+    std::os::unix::fs::symlink("unmounted", &manifest).unwrap();
+
+    let said = ends_with(shell.command("restore here -k default --replace --yes"), 5);
+    assert!(said.contains(&format!("{latest}.manifest is missing")), "{said}");
+    shell.ok("get wednesday");
+    let said = shell.ok("backup prune here --keep 1");
+    assert!(said.contains("kept 3 backups") && said.contains("cannot be read"), "{said}");
+}

@@ -17,6 +17,8 @@ pub(super) fn of(error: Error) -> Failure {
         Error::NotAllKeyspaces { .. }
         | Error::KeyNeeded { .. }
         | Error::WrongKey { .. }
+        | Error::UnfitKey { .. }
+        | Error::OnlyPacks { .. }
         | Error::NotEncrypted { .. }
         | Error::NewerFormat { .. }
         | Error::OtherCluster { .. }

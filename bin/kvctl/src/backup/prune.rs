@@ -84,7 +84,10 @@ fn damaged(id: &BackupId) -> String {
 }
 
 fn unreadable(id: &BackupId) -> String {
-    format!("no space is freed while backup {id} is corrupt; remove it with --backup {id}")
+    format!(
+        "no space is freed, and no backup expires, while backup {id} cannot be read; repair it, or \
+         remove it with --backup {id}"
+    )
 }
 
 fn as_text(pruned: &Pruned, is_dry_run: bool) -> String {

@@ -1,8 +1,7 @@
 //! The times of `--at` and of the output, in milliseconds since the Unix epoch. A time without an
 //! offset is UTC, as everywhere in `kvctl`.
 
-use std::time::{Duration, UNIX_EPOCH};
-
+use chrono::DateTime;
 use kvorum_cli::duration;
 
 use crate::output::unix_ms;
@@ -24,8 +23,8 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
 
 /// Formats a time: `2026-03-01 14:30:00`.
 pub(super) fn utc(ms: u64) -> String {
-    let time = UNIX_EPOCH + Duration::from_millis(ms.min(LATEST_MS));
-    humantime::format_rfc3339_seconds(time).to_string().replace('T', " ").replace('Z', "")
+    let time = DateTime::from_timestamp_millis(ms.min(LATEST_MS) as i64);
+    time.expect("chrono covers the year 9999").format("%F %T").to_string()
 }
 
 fn parse_at(text: &str, now_ms: u64) -> Option<u64> {
@@ -38,29 +37,18 @@ fn parse_at(text: &str, now_ms: u64) -> Option<u64> {
         return now_ms.checked_sub(age.as_millis().try_into().ok()?);
     }
     let text = text.to_ascii_uppercase();
-    let text = text.strip_suffix("UTC").or_else(|| text.strip_suffix('Z')).unwrap_or(&text);
-    let text = text.trim_end();
+    let text = text.trim_end_matches("UTC").trim_end().trim_end_matches('Z').trim_end();
     let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
     let (time, offset) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
-    let time = time.trim_end();
-    let seconds = if time.len() == "00:00".len() { ":00" } else { "" };
-    let local = humantime::parse_rfc3339(&format!("{date}T{time}{seconds}Z")).ok()?;
-    let local_ms = u64::try_from(local.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
-    local_ms.checked_add_signed(-offset_ms(offset)?)
-}
-
-/// Parses `+01:00`, `-0530`, `+01` or nothing.
-fn offset_ms(text: &str) -> Option<i64> {
-    let Some((sign, rest)) = text.split_at_checked(1) else { return Some(0) };
-    let (hours, minutes) = rest.split_at_checked(2)?;
-    let minutes = minutes.strip_prefix(':').unwrap_or(minutes);
-    let number = |text: &str, limit: i64| {
-        let is_number = text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_digit());
-        text.parse().ok().filter(|number| is_number && *number < limit)
-    };
-    let minutes = if rest.len() == 2 { 0 } else { number(minutes, 60)? };
-    let ms = (number(hours, 24)? * 60 + minutes) * 60_000;
-    Some(if sign == "-" { -ms } else { ms })
+    // chrono would take an offset that is cut off after its colon.
+    if offset.ends_with(':') {
+        return None;
+    }
+    let offset = if offset.is_empty() { "Z" } else { offset };
+    let time = time.trim_end().trim_end_matches(['.', 'Z']);
+    let format = if time.len() == "00:00".len() { "%F %R %#z" } else { "%F %T%.f %#z" };
+    let parsed = DateTime::parse_from_str(&format!("{date} {time} {offset}"), format).ok()?;
+    parsed.timestamp_millis().try_into().ok()
 }
 
 #[cfg(test)]
@@ -85,6 +73,12 @@ mod tests {
             ("2026-03-01T15:30:00+01:00", NOW),
             ("2026-03-01 09:00 -0530", NOW),
             ("2026-03-01 16:30+02", NOW),
+            ("2026-03-01Z", NOW - 870 * MINUTE),
+            ("2026-03-01 utc", NOW - 870 * MINUTE),
+            ("2026-03-01 14:30 Z", NOW),
+            ("2026-03-01 14:30:00.", NOW),
+            ("2026-03-01 15:30:00.123456789012 +0100 UTC", NOW + 123),
+            ("9999-12-31 23:59:59.999", LATEST_MS),
         ] {
             assert_eq!(parse_at(text, NOW), Some(expected), "{text}");
         }
@@ -99,7 +93,10 @@ mod tests {
             "100 years ago",
             "14:30",
             "01/03/2026",
+            "26-03-01",
+            "01-03-2026",
             "2026-02-30",
+            "2026-03-01 14:3",
             "2026-03-01 25:00",
             "2026-03-01 14:30 CET",
             "2026-03-01 14:30+1",

@@ -44,6 +44,9 @@ pub(super) async fn start(
             Err(error) if error.is_not_found() => continue,
             base => base?,
         };
+        if !repository.seal().is_fit_for_backups() {
+            return Err(Error::UnfitKey { location: storage.to_string() });
+        }
         let newest = inventory.manifests.last().max(inventory.markers.last()).copied();
         let random = getrandom::u32().map_err(|error| Error::Encoding(error.into()))?;
         let id = BackupId::new(cluster.started_ms, newest, random);

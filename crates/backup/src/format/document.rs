@@ -6,7 +6,8 @@ use std::io::{self, BufReader, BufWriter, Read};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::seal::{KeyId, Seal};
+use super::key::KeyId;
+use super::seal::Seal;
 use super::{COMPRESSION_LEVEL, FORMAT};
 use crate::storage::MAX_OBJECT_BYTES;
 
@@ -56,11 +57,14 @@ pub(crate) fn decode<T: DeserializeOwned>(
     if format > FORMAT {
         return Err(Unreadable::NewerFormat(format));
     }
-    match &seal.0 {
-        _ if key == seal.key_id() => {}
-        None => return Err(Unreadable::KeyNeeded),
-        Some(_) if key == KeyId::default() => return Err(Unreadable::NotEncrypted),
-        Some(_) => return Err(Unreadable::WrongKey),
+    if !seal.adopt(key) {
+        return Err(if !seal.is_encrypted() {
+            Unreadable::KeyNeeded
+        } else if key == KeyId::default() {
+            Unreadable::NotEncrypted
+        } else {
+            Unreadable::WrongKey
+        });
     }
     let compressed = seal.open(name, sealed).ok_or(Unreadable::Corrupt)?;
     check_expansion(&compressed).map_err(|_| Unreadable::Corrupt)?;
@@ -106,15 +110,15 @@ mod tests {
     use crate::Key;
 
     fn keyed(byte: u8) -> Seal {
-        Seal(Some(Key::from_secret(&[byte; 32]).unwrap()))
+        Seal::new(Some(Key::from_secret(&[byte; 32]).unwrap()))
     }
 
     #[test]
     fn a_small_document_that_expands_beyond_the_limit_is_corrupt() {
         let json = io::repeat(b' ').take(SMALL_JSON_BYTES).chain(&b"7"[..]);
-        let sealed = Seal(None).close("name", zstd::encode_all(json, 1).unwrap()).unwrap();
+        let sealed = Seal::new(None).close("name", zstd::encode_all(json, 1).unwrap()).unwrap();
         let stored = [header(FORMAT, KeyId::default()), sealed].concat();
-        assert_eq!(decode::<u32>(&Seal(None), "name", &stored), Err(Unreadable::Corrupt));
+        assert_eq!(decode::<u32>(&Seal::new(None), "name", &stored), Err(Unreadable::Corrupt));
     }
 
     #[test]
@@ -137,20 +141,20 @@ mod tests {
             (pack, random(0) >> 8, 800_000 + (random(1) >> 16), (1 << 20) + (random(2) >> 22))
         };
         let blocks: Vec<_> = (0..SAMPLE).map(block).collect();
-        let bytes = encode(&Seal(None), "name", 1, &blocks).unwrap().len() * (BLOCKS / SAMPLE);
+        let bytes = encode(&Seal::new(None), "name", 1, &blocks).unwrap().len() * (BLOCKS / SAMPLE);
         assert!(bytes < MAX_OBJECT_BYTES, "{bytes}");
     }
 
     #[test]
     fn key_mistakes_and_newer_formats_are_told_apart_from_corruption() {
         let read = |seal: &Seal, stored: &[u8]| decode::<u32>(seal, "name", stored);
-        let plain = encode(&Seal(None), "name", 1, &7).unwrap();
+        let plain = encode(&Seal::new(None), "name", 1, &7).unwrap();
         let encrypted = encode(&keyed(1), "name", FORMAT, &7).unwrap();
-        assert_eq!(read(&Seal(None), &plain), Ok(7));
+        assert_eq!(read(&Seal::new(None), &plain), Ok(7));
         assert_eq!(read(&keyed(1), &encrypted), Ok(7));
         assert_eq!(read(&keyed(1), &plain), Err(Unreadable::NotEncrypted));
         assert_eq!(read(&keyed(2), &encrypted), Err(Unreadable::WrongKey));
-        assert_eq!(read(&Seal(None), &encrypted), Err(Unreadable::KeyNeeded));
+        assert_eq!(read(&Seal::new(None), &encrypted), Err(Unreadable::KeyNeeded));
         assert_eq!(read(&keyed(1), &header(4, [0; 8])), Err(Unreadable::NewerFormat(4)));
         for at in 0..encrypted.len() {
             let mut flipped = encrypted.clone();

@@ -22,6 +22,10 @@ impl Inventory {
         all.map(|(&id, &last_active_ms)| Unfinished { id, last_active_ms }).collect()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.names().iter().all(|ids| ids.is_empty())
+    }
+
     fn names(&self) -> [&BTreeSet<BackupId>; 3] {
         [&self.manifests, &self.markers, &self.checkpoints]
     }

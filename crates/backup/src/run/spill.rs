@@ -23,7 +23,7 @@ pub(crate) struct Spill {
 
 impl Spill {
     pub(crate) fn new(storage: Storage, sealed_like: &Repository, backup: BackupId) -> Spill {
-        let repository = Repository::new(storage, sealed_like.seal().0.clone());
+        let repository = sealed_like.with_storage(storage);
         let packs = PackWriter::new(&repository, backup);
         Spill { repository, packs, runs: Vec::new() }
     }

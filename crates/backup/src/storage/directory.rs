@@ -87,7 +87,7 @@ impl Directory {
         blocking("list", self.0.join(folder), |folder| {
             let mut objects = Vec::new();
             for (name, metadata) in entries(folder)? {
-                if metadata.is_file() && !name.starts_with(TEMPORARY) {
+                if !metadata.is_dir() && !name.starts_with(TEMPORARY) {
                     let modified_ms = unix_ms(metadata.modified()?);
                     objects.push(Object { name, size: metadata.len(), modified_ms });
                 }
@@ -211,13 +211,26 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Skips entries that vanish meanwhile, and names that are not UTF-8, which are not ours.
+/// Skips entries that vanish meanwhile, and names that are not UTF-8, which are not ours. A link
+/// whose target is missing has not vanished: it may lead to a disk that is not mounted.
 fn entries(folder: &Path) -> io::Result<Vec<(String, Metadata)>> {
+    let Some(listing) = if_present(fs::read_dir(folder))? else {
+        if folder.is_symlink() {
+            return Err(io::Error::other("it is a link whose target is missing"));
+        }
+        return Ok(Vec::new());
+    };
     let mut found = Vec::new();
-    for entry in if_present(fs::read_dir(folder))?.into_iter().flatten() {
+    for entry in listing {
         let entry = entry?;
-        let name = entry.file_name().into_string().ok();
-        found.extend(name.zip(if_present(fs::metadata(entry.path()))?));
+        let Ok(name) = entry.file_name().into_string() else { continue };
+        let metadata = match if_present(fs::metadata(entry.path()))? {
+            Some(metadata) => Some(metadata),
+            None => if_present(fs::symlink_metadata(entry.path()))?,
+        };
+        if let Some(metadata) = metadata {
+            found.push((name, metadata));
+        }
     }
     Ok(found)
 }

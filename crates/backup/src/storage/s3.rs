@@ -1,11 +1,14 @@
-//! Objects in an S3-compatible bucket. `object_store` builds and signs the requests. Only the
-//! plainest are used: no multipart upload, conditional write, bulk delete or checksum trailer.
+//! Objects in an S3-compatible bucket. `object_store` signs the requests, and builds all but
+//! listings. Only the plainest are used: no multipart upload, conditional write, bulk delete or
+//! checksum trailer.
 
 mod cache;
 mod connect;
 mod failure;
+mod listing;
 mod profile;
 mod retry;
+mod role;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -16,18 +19,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential, Checksum};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AwsAuthorizer, AwsCredential, Checksum};
+use object_store::client::HttpRequestBody;
 use object_store::path::Path;
-use object_store::{
-    ObjectStore, ObjectStoreExt, PutPayload, RetryConfig, StaticCredentialProvider,
-};
+use object_store::{ObjectStoreExt, PutPayload, RetryConfig, StaticCredentialProvider};
 use tokio::time::Instant;
 
 use self::cache::Cache;
 use self::connect::Connector;
 use self::failure::Failure;
+use self::listing::{Listing, Objects, Page};
 use self::retry::Retries;
-use self::settings::{Settings, Source};
+use self::role::Role;
+use self::settings::{Settings, Source, fit_in_headers};
 use self::transport::Transport;
 use super::location::BucketPath;
 use super::{Object, StorageError, StorageErrorKind, StorageOptions, copy_range};
@@ -43,6 +47,7 @@ pub(super) struct Bucket {
     checksum_store: AmazonS3,
     /// Whether the server has refused an upload without that header, and accepted it with one.
     needs_checksum: AtomicBool,
+    transport: Transport,
     path: BucketPath,
     settings: Settings,
     /// Whether a request has succeeded. Until then a failure is probably a wrong setting.
@@ -74,10 +79,12 @@ impl Bucket {
                 let provider = Arc::new(StaticCredentialProvider::new(credential));
                 AmazonS3Builder::new().with_credentials(provider)
             }
-            Source::Instance(config) => {
-                config.iter().fold(AmazonS3Builder::new(), |builder, (key, value)| {
-                    builder.with_config(*key, value)
-                })
+            Source::Role(issuer) => {
+                let role = Role::new(issuer.clone(), transport.clone());
+                AmazonS3Builder::new().with_credentials(Arc::new(role))
+            }
+            Source::Metadata { endpoint } => {
+                AmazonS3Builder::new().with_metadata_endpoint(endpoint)
             }
         };
         let builder = builder
@@ -87,7 +94,7 @@ impl Bucket {
             .with_virtual_hosted_style_request(false)
             .with_disable_bulk_delete(true)
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-            .with_http_connector(transport);
+            .with_http_connector(transport.clone());
         let invalid = |error| StorageError::usage(format!("cannot open {path}: {error}"));
         let store = builder.clone().build().map_err(invalid)?;
         let checksum_store = builder
@@ -99,6 +106,7 @@ impl Bucket {
             store,
             checksum_store,
             needs_checksum: AtomicBool::new(false),
+            transport,
             path: path.clone(),
             settings,
             has_worked,
@@ -163,23 +171,33 @@ impl Bucket {
 
     pub(super) async fn exists(&self, name: &str) -> Result<bool, StorageError> {
         let key = &self.key(name)?;
-        match self.request("read", name, || async { Ok(self.store.head(key).await?) }).await {
+        let probe = || async {
+            match self.store.head(key).await.map_err(Failure::from) {
+                Ok(_) => return Ok(()),
+                // A response to HEAD has no body, and so no error code. Only a GET can tell a
+                // missing object from a gateway's 404.
+                Err(Failure::Status { .. }) => {}
+                Err(failure) => return Err(failure),
+            }
+            self.store.get(key).await?;
+            Ok(())
+        };
+        match self.request("read", name, probe).await {
             Err(error) if error.is_not_found() => Ok(false),
-            outcome => outcome.map(|_| true),
+            outcome => outcome.map(|()| true),
         }
     }
 
+    /// Unlike objects, listings have no checksum, and a name that one lacks would pass for a backup
+    /// that does not exist. So a listing counts only as far as another confirms it.
     pub(super) async fn list(&self, folder: &str) -> Result<Vec<Object>, StorageError> {
-        let key = &self.key(folder)?;
-        let list = || async { Ok(self.store.list_with_delimiter(Some(key)).await?) };
-        let listed = self.request("list", folder, list).await?.objects.into_iter();
-        // Consoles mark a folder with an empty object that has its name.
-        let objects = listed.filter(|object| object.location != *key).map(|object| Object {
-            name: object.location.filename().unwrap_or_default().to_owned(),
-            size: object.size,
-            modified_ms: object.last_modified.timestamp_millis().try_into().unwrap_or(0),
-        });
-        Ok(objects.collect())
+        let first = self.list_once(folder).await?;
+        let second = self.list_once(folder).await?;
+        if first == second {
+            return Ok(second.into_values().collect());
+        }
+        let third = self.list_once(folder).await?;
+        Ok(listing::majority([first, second, third]))
     }
 
     pub(super) async fn delete(&self, name: &str) -> Result<(), StorageError> {
@@ -188,6 +206,24 @@ impl Bucket {
         let outcome = self.request("delete", name, delete).await;
         self.cache.remove(name);
         outcome.or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
+    }
+
+    async fn list_once(&self, folder: &str) -> Result<Objects, StorageError> {
+        let mut listing = Listing::new(self.key(folder)?.into());
+        while let Some(query) = listing.next_query() {
+            let page = self.request("list", folder, || self.page(&query)).await?;
+            listing.add(page).map_err(|failure| self.error("list", folder, &failure))?;
+        }
+        Ok(listing.into_objects())
+    }
+
+    async fn page(&self, query: &str) -> Result<Page, Failure> {
+        let url = format!("{}/{}?{query}", self.settings.endpoint, self.path.bucket);
+        let mut request = http::Request::get(url).body(HttpRequestBody::empty())?;
+        let credential = self.credential().await?;
+        AwsAuthorizer::new(&credential, "s3", &self.settings.region)
+            .try_authorize(&mut request, None)?;
+        Page::parse(self.transport.exchange(request).await?.body())
     }
 
     async fn upload(&self, key: &Path, payload: &PutPayload) -> Result<(), Failure> {
@@ -236,8 +272,8 @@ impl Bucket {
         loop {
             let started = Instant::now();
             // Credentials are cached. Asking first tells their failures from the bucket's.
-            let failure = match self.store.credentials().get_credential().await {
-                Err(error) => Failure::Credentials(Box::new(error.into())),
+            let failure = match self.credential().await {
+                Err(failure) => failure,
                 Ok(_) => match attempt().await {
                     Ok(value) => {
                         self.has_worked.store(true, Relaxed);
@@ -249,13 +285,23 @@ impl Bucket {
             let random = getrandom::u32().unwrap_or_default();
             match retries.pause(self.has_worked.load(Relaxed), started.elapsed(), random) {
                 Some(pause) if failure.is_transient() => tokio::time::sleep(pause).await,
-                _ => {
-                    let (kind, reason) = failure.explain(action, &self.path.bucket, &self.settings);
-                    let message = format!("cannot {action} {}/{name}: {reason}", self.path);
-                    return Err(StorageError::new(kind, message));
-                }
+                _ => return Err(self.error(action, name, &failure)),
             }
         }
+    }
+
+    async fn credential(&self) -> Result<Arc<AwsCredential>, Failure> {
+        let cause = match self.store.credentials().get_credential().await {
+            Ok(keys) if fit_in_headers(&keys.key_id, keys.token.as_deref()) => return Ok(keys),
+            Ok(_) => Failure::Malformed("the keys have invalid characters".to_owned()),
+            Err(error) => error.into(),
+        };
+        Err(Failure::Credentials(Box::new(cause)))
+    }
+
+    fn error(&self, action: &str, name: &str, failure: &Failure) -> StorageError {
+        let (kind, reason) = failure.explain(action, &self.path.bucket, &self.settings);
+        StorageError::new(kind, format!("cannot {action} {}/{name}: {reason}", self.path))
     }
 
     fn key(&self, name: &str) -> Result<Path, StorageError> {

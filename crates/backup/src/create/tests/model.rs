@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use fastrand::Rng;
 use kvorum_client::{Root, Timestamp, ValueType, Version};
 use kvorum_ring::{Partitions, Placement};
 
@@ -21,10 +22,6 @@ const NAMES: [&str; 2] = ["first", "second"];
 /// The type, and the values with their expiry, by keyspace and key.
 pub(super) type Content = BTreeMap<(String, Bytes), (ValueType, Vec<(Bytes, Option<u64>)>)>;
 
-/// The generator `splitmix64`.
-#[derive(Clone, Default)]
-pub(super) struct Random(pub(super) u64);
-
 #[derive(Clone)]
 pub(super) struct Model {
     /// The id and the keys of each of [`NAMES`].
@@ -37,7 +34,7 @@ pub(super) struct Model {
 }
 
 /// The journal that the first keyspace has with placement `single` or `range`.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Journal {
     /// The rows of each transfer. Their versions count from 1.
     pub(super) commits: Vec<[Row; 2]>,
@@ -47,16 +44,7 @@ pub(super) struct Journal {
     pub(super) is_busy: bool,
     /// The number of polls for changes that will find their cursor expired.
     pub(super) expiries: u32,
-    random: Random,
-}
-
-impl Random {
-    pub(super) fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % limit
-    }
+    random: Rng,
 }
 
 impl Model {
@@ -66,7 +54,13 @@ impl Model {
             keyspaces,
             placement: Cell::default(),
             latency: Duration::from_millis(300),
-            journal: RefCell::default(),
+            journal: RefCell::new(Journal {
+                commits: Vec::new(),
+                is_paged: false,
+                is_busy: false,
+                expiries: 0,
+                random: Rng::with_seed(0),
+            }),
         }
     }
 
@@ -75,19 +69,19 @@ impl Model {
     }
 
     /// Writes, deletes and expires keys. Timestamps are random, so they are of no help to a backup.
-    pub(super) fn change(&self, random: &mut Random, count: u32) {
+    pub(super) fn change(&self, random: &mut Rng, count: u32) {
         for _ in 0..count {
-            let (_, rows) = &mut self.keyspaces.borrow_mut()[random.below(2) as usize];
-            let key = Bytes::from(random.below(150).to_string());
+            let (_, rows) = &mut self.keyspaces.borrow_mut()[random.u64(..2) as usize];
+            let key = Bytes::from(random.u64(..150).to_string());
             let mut versions = rows.remove(&key).map(|row| row.versions).unwrap_or_default();
-            let length = [0, 5, 30, 200][random.below(4) as usize];
+            let length = [0, 5, 30, 200][random.u64(..4) as usize];
             let version = Version {
-                value: (0..length).map(|_| random.below(256) as u8).collect(),
-                actor: random.below(3),
-                timestamp: Timestamp(random.below(u64::MAX)),
-                expires_at_ms: (random.below(3) == 0).then(|| random.below(1 << 50)),
+                value: (0..length).map(|_| random.u64(..256) as u8).collect(),
+                actor: random.u64(..3),
+                timestamp: Timestamp(random.u64(..u64::MAX)),
+                expires_at_ms: (random.u64(..3) == 0).then(|| random.u64(..1 << 50)),
             };
-            match random.below(8) {
+            match random.u64(..8) {
                 0 => versions.clear(),
                 1 => drop(versions.pop()),
                 2 => versions.insert(0, version),
@@ -108,7 +102,7 @@ impl Model {
         else {
             return;
         };
-        let mut account = || Bytes::from(random.below(ACCOUNTS).to_string());
+        let mut account = || Bytes::from(random.u64(..ACCOUNTS).to_string());
         let from = from.cloned().unwrap_or_else(&mut account);
         let to = std::iter::repeat_with(account).find(|to| *to != from).unwrap();
         let rows = &mut self.keyspaces.borrow_mut()[0].1;
@@ -117,7 +111,7 @@ impl Model {
             rows.remove(key).map_or(10, |row| row.versions[0].value.len() - extent_bytes)
         };
         let total = withdraw(&from) + withdraw(&to);
-        let kept = random.below(total as u64 / 5 + 1) as usize * 5;
+        let kept = random.u64(..total as u64 / 5 + 1) as usize * 5;
         let timestamp = Timestamp(commits.len() as u64 + 1);
         let written = [(from, kept), (to, total - kept)].map(|(key, balance)| {
             let id = blake3::hash(&key);

@@ -20,6 +20,30 @@ const CODES_WITH_SAFE_MESSAGE: [&str; 8] = [
     "MissingContentMD5",
     "NotImplemented",
 ];
+/// The error codes that are repeated whatever their status, which is often 400. They are those of
+/// botocore's standard mode, its `BadDigest` for S3, and two more passing failures of S3.
+const TRANSIENT_CODES: [&str; 20] = [
+    "BadDigest",
+    "BandwidthLimitExceeded",
+    "EC2ThrottledException",
+    "IDPCommunicationError",
+    "IncompleteBody",
+    "LimitExceededException",
+    "OperationAborted",
+    "PriorRequestNotComplete",
+    "ProvisionedThroughputExceededException",
+    "RequestLimitExceeded",
+    "RequestThrottled",
+    "RequestThrottledException",
+    "RequestTimeout",
+    "RequestTimeoutException",
+    "SlowDown",
+    "ThrottledException",
+    "Throttling",
+    "ThrottlingException",
+    "TooManyRequestsException",
+    "TransactionInProgressException",
+];
 /// Enough for a denial that names a role, an action and a resource.
 const MAX_MESSAGE_CHARS: usize = 600;
 
@@ -48,6 +72,11 @@ pub(super) enum Failure {
     Malformed(String),
     #[error("it exceeds {} MiB", MAX_OBJECT_BYTES >> 20)]
     TooLarge,
+    #[error("the listing is incomplete")]
+    IncompleteListing,
+    /// The token of a role cannot be read or sent.
+    #[error("{0}")]
+    Token(String),
     /// Fetching instance credentials failed.
     #[error("{0}")]
     Credentials(Box<Failure>),
@@ -80,14 +109,22 @@ impl Failure {
         match self {
             Self::Status { status, code, .. } => {
                 matches!(status.as_u16(), 408 | 429 | 500 | 502..=504 | 520..)
-                    || matches!(&**code, "RequestTimeout" | "OperationAborted" | "IncompleteBody")
+                    || TRANSIENT_CODES.contains(&code.as_str())
+                    || self.is_404_without_code()
             }
             Self::Connect(_) | Self::Timeout | Self::Broken(_) => true,
             // A server that is shutting down closes the connection as one without TLS does.
             Self::Tls(error) => matches!(error.kind(), Tls::Io | Tls::NotTls),
-            Self::Malformed(_) | Self::TooLarge => false,
-            Self::Credentials(cause) => cause.is_transient(),
+            Self::Malformed(_) | Self::TooLarge | Self::IncompleteListing | Self::Token(_) => false,
+            // A metadata service answers with a plain 404 if the machine has no role.
+            Self::Credentials(cause) => cause.is_transient() && !cause.is_404_without_code(),
         }
+    }
+
+    /// S3 says `NoSuchKey` for a missing object. A 404 without a code comes from something else,
+    /// such as a gateway that has lost its route, and says nothing about the object.
+    fn is_404_without_code(&self) -> bool {
+        matches!(self, Self::Status { status: StatusCode::NOT_FOUND, code, .. } if code.is_empty())
     }
 
     pub(super) fn is_past_the_end(&self) -> bool {
@@ -97,6 +134,7 @@ impl Failure {
     /// Whether a ranged read may have failed only because it asked for a range.
     pub(super) fn may_be_due_to_range(&self) -> bool {
         match self {
+            Self::Status { code, .. } if TRANSIENT_CODES.contains(&code.as_str()) => false,
             Self::Status { status, .. } => matches!(status.as_u16(), 400 | 405 | 500 | 501),
             other => matches!(other, Self::Broken(_) | Self::Malformed(_)),
         }
@@ -150,13 +188,23 @@ impl Failure {
                 format!("the response of {endpoint} is not valid S3: {self}; check the endpoint"),
             ),
             Self::TooLarge => (Kind::TooLarge, self.to_string()),
-            Self::Credentials(_) => (
-                if self.is_transient() { Kind::Unavailable } else { Kind::Denied },
-                format!(
-                    "cannot get instance credentials: {self}; check that this machine or pod has \
-                     a role, or use keys without --credentials instance"
-                ),
+            Self::IncompleteListing => (
+                Kind::Other,
+                format!("{self}, and {endpoint} does not send its next page; check the server"),
             ),
+            Self::Token(reason) => (Kind::Denied, reason.clone()),
+            Self::Credentials(cause) => {
+                let remedy = match **cause {
+                    Self::Token(_) => return cause.explain(action, bucket, settings),
+                    Self::Status { .. } if self.is_transient() => "try again later",
+                    _ => {
+                        "check that this machine or pod has a role, or use keys without \
+                         --credentials instance"
+                    }
+                };
+                let kind = if self.is_transient() { Kind::Unavailable } else { Kind::Denied };
+                (kind, format!("cannot get instance credentials: {self}; {remedy}"))
+            }
         }
     }
 
@@ -171,7 +219,7 @@ impl Failure {
         let endpoint = &settings.endpoint;
         let credentials = match &settings.credentials {
             Source::Keys(keys) => format!("the credentials in {}", keys.origin),
-            Source::Instance(_) => "the instance credentials".to_owned(),
+            Source::Role(_) | Source::Metadata { .. } => "the instance credentials".to_owned(),
         };
         let permission = match action {
             "list" => "s3:ListBucket",
@@ -185,9 +233,13 @@ impl Failure {
                 let reason = format!("the bucket {bucket} does not exist at {endpoint}");
                 return (Kind::Usage, format!("{reason}; check its name, or create it"));
             }
-            (404, _) if matches!(action, "read" | "delete") => {
+            (404, "NoSuchKey") if matches!(action, "read" | "delete") => {
                 return (Kind::NotFound, "it does not exist".to_owned());
             }
+            (404, "") => (
+                Kind::Unavailable,
+                "that has no S3 error code, so check the endpoint and any gateway before it".into(),
+            ),
             (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken") => {
                 (Kind::Denied, format!("check {credentials}"))
             }
@@ -221,6 +273,12 @@ impl Failure {
 impl From<object_store::Error> for Failure {
     fn from(error: object_store::Error) -> Self {
         Self::find(&error).unwrap_or_else(|| Self::Malformed(root_cause(&error)))
+    }
+}
+
+impl From<http::Error> for Failure {
+    fn from(error: http::Error) -> Self {
+        Self::Malformed(format!("cannot build the request: {error}"))
     }
 }
 

@@ -4,18 +4,23 @@
 #[cfg(test)]
 mod tests;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
-use object_store::aws::AmazonS3ConfigKey as Config;
+use url::{Host, Url};
 
-use super::profile::Profile;
+use super::profile::Profiles;
+use super::role::{Issuer, Token};
 use crate::storage::{Credentials, StorageError, StorageOptions};
 
+/// Where the agents of ECS and of EKS Pod Identity listen.
+const ECS_HOST: &str = "169.254.170.2";
+const EKS_HOSTS: [&str; 2] = ["169.254.170.23", "[fd00:ec2::23]"];
+
 /// Looks up an environment variable.
-type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Not `Debug`, because it holds secrets.
 pub(super) struct Settings {
@@ -30,8 +35,12 @@ pub(super) struct Settings {
 
 pub(super) enum Source {
     Keys(Keys),
-    /// Settings with which `object_store` fetches temporary keys over the network.
-    Instance(Vec<(Config, String)>),
+    /// The role of a pod or container.
+    Role(Issuer),
+    /// The role of a machine, from the instance metadata service.
+    Metadata {
+        endpoint: String,
+    },
 }
 
 pub(super) struct Keys {
@@ -65,78 +74,29 @@ impl Settings {
         }
         let credentials = match options.credentials {
             Credentials::Auto => Source::Keys(keys(variable, &profiles)?),
-            Credentials::Instance => Source::Instance(instance(variable, &region)?),
+            Credentials::Instance => instance(variable, &profiles, &region)?,
         };
-        let endpoint = (options.endpoint.clone())
-            .or_else(|| first(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))
-            .or_else(|| profiles.get("s3.endpoint_url"))
-            .or_else(|| profiles.get("endpoint_url"));
-        if endpoint.is_none() && profiles.get("services").is_some() {
-            return Err(StorageError::usage(
-                "the AWS profile's setting `services` is not supported; give --s3-endpoint",
-            ));
-        }
-        let endpoint = endpoint.unwrap_or_else(|| aws_endpoint("s3", &region));
+        let endpoint = match &options.endpoint {
+            Some(endpoint) => url("the S3 endpoint", endpoint)?,
+            None => endpoint("s3", variable, &profiles, &region)?,
+        };
         let ca_file = options.ca_file.clone().or_else(|| {
             variable("AWS_CA_BUNDLE").or_else(|| profiles.get("ca_bundle")).map(PathBuf::from)
         });
-        let max_attempts = variable("AWS_MAX_ATTEMPTS").map_or(Ok(u32::MAX), |text| {
-            let attempts = text.parse().ok().filter(|attempts| *attempts > 0);
-            attempts
-                .ok_or_else(|| StorageError::usage("AWS_MAX_ATTEMPTS must be a positive number"))
+        let max_attempts = variable("AWS_MAX_ATTEMPTS").or_else(|| profiles.get("max_attempts"));
+        let max_attempts = max_attempts.map_or(Ok(u32::MAX), |text| {
+            text.parse().ok().filter(|attempts| *attempts > 0).ok_or_else(|| {
+                StorageError::usage(
+                    "AWS_MAX_ATTEMPTS, or the profile's max_attempts, must be a positive number",
+                )
+            })
         })?;
         let proxies = Matcher::builder()
             .https(first(&["HTTPS_PROXY", "https_proxy"]).unwrap_or_default())
             .no(first(&["NO_PROXY", "no_proxy"]).unwrap_or_default())
             .build()
             .into();
-        let endpoint = url("the S3 endpoint", &endpoint)?;
         Ok(Self { endpoint, region, ca_file, credentials, max_attempts, proxies })
-    }
-}
-
-/// The selected profile in the credentials file, then in the configuration file.
-struct Profiles {
-    name: String,
-    found: Vec<(PathBuf, Profile)>,
-    /// Why a file could not be read. It matters only if keys are looked for there.
-    unreadable: Option<StorageError>,
-}
-
-impl Profiles {
-    fn read(variable: Variables<'_>) -> Result<Self, StorageError> {
-        let chosen = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
-        let name = chosen.clone().unwrap_or_else(|| "default".to_owned());
-        let mut profiles = Self { name, found: Vec::new(), unreadable: None };
-        for (setting, file) in
-            [("AWS_SHARED_CREDENTIALS_FILE", "credentials"), ("AWS_CONFIG_FILE", "config")]
-        {
-            let in_home = |path: &str| variable("HOME").map(|home| Path::new(&home).join(path));
-            let path = variable(setting).unwrap_or_else(|| format!("~/.aws/{file}"));
-            let Some(path) =
-                path.strip_prefix("~/").map_or_else(|| Some(PathBuf::from(&path)), in_home)
-            else {
-                continue;
-            };
-            match Profile::read(&path, &profiles.name) {
-                Ok(profile) => profiles.found.extend(profile.map(|profile| (path, profile))),
-                Err(error) if chosen.is_some() || variable(setting).is_some() => return Err(error),
-                // A hardened service may have no access to its home directory.
-                Err(error) => profiles.unreadable = Some(error),
-            }
-        }
-        if chosen.is_some() && profiles.found.is_empty() {
-            return Err(StorageError::usage(format!(
-                "the AWS profile {:?} does not exist; check AWS_PROFILE, AWS_DEFAULT_PROFILE, \
-                 ~/.aws/credentials and ~/.aws/config",
-                profiles.name
-            )));
-        }
-        Ok(profiles)
-    }
-
-    fn get(&self, setting: &str) -> Option<String> {
-        self.found.iter().find_map(|(_, profile)| profile.get(setting))
     }
 }
 
@@ -177,8 +137,7 @@ fn keys_in(setting: Variables<'_>, origin: String) -> Result<Option<Keys>, Stora
         (None, None) => return Ok(None),
     };
     let token = setting("AWS_SESSION_TOKEN");
-    // These go into headers, and `object_store` panics on an invalid one.
-    if !token.iter().chain([&id]).all(|text| text.chars().all(|c| c.is_ascii_graphic())) {
+    if !fit_in_headers(&id, token.as_deref()) {
         return Err(StorageError::denied(format!(
             "the access key or session token in {origin} has invalid characters; copy it again"
         )));
@@ -186,46 +145,116 @@ fn keys_in(setting: Variables<'_>, origin: String) -> Result<Option<Keys>, Stora
     Ok(Some(Keys { id, secret, token, origin }))
 }
 
-/// Picks one provider. An incomplete one is an error, where `object_store` would go on to the
-/// instance metadata service.
-fn instance(variable: Variables<'_>, region: &str) -> Result<Vec<(Config, String)>, StorageError> {
-    let required = |name: &str, by: &str| {
-        variable(name).ok_or_else(|| StorageError::usage(format!("{by} is set, but {name} is not")))
-    };
-    let url_in = |name: &str| variable(name).map(|text| url(name, &text)).transpose();
-    let mut config = Vec::new();
+/// A key's id and its session token go into headers, and `object_store` panics on an invalid one.
+pub(super) fn fit_in_headers(id: &str, token: Option<&str>) -> bool {
+    id.chars().chain(token.unwrap_or_default().chars()).all(|c| c.is_ascii_graphic())
+}
+
+/// Picks one source, in the order of the AWS SDKs. An incomplete one is an error, and no reason to
+/// go on to the instance metadata service.
+fn instance(
+    variable: Variables<'_>,
+    profiles: &Profiles,
+    region: &str,
+) -> Result<Source, StorageError> {
     if let Some(file) = variable("AWS_WEB_IDENTITY_TOKEN_FILE") {
-        config.push((Config::WebIdentityTokenFile, file));
-        config.push((Config::RoleArn, required("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE")?));
-        config
-            .extend(variable("AWS_ROLE_SESSION_NAME").map(|name| (Config::RoleSessionName, name)));
-        let sts = url_in("AWS_ENDPOINT_URL_STS")?.unwrap_or_else(|| aws_endpoint("sts", region));
-        config.push((Config::StsEndpoint, sts));
-    } else if let Some(path) = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
+        let role_arn = variable("AWS_ROLE_ARN").ok_or_else(|| {
+            StorageError::usage("AWS_WEB_IDENTITY_TOKEN_FILE is set, but AWS_ROLE_ARN is not")
+        })?;
+        return Ok(Source::Role(Issuer::WebIdentity {
+            sts: endpoint("sts", variable, profiles, region)?,
+            token_file: file.into(),
+            role_arn,
+            session_name: variable("AWS_ROLE_SESSION_NAME")
+                .unwrap_or_else(|| "WebIdentitySession".to_owned()),
+        }));
+    }
+    if let Some(url) = container_url(variable)? {
+        let token = match variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
+            Some(file) => Some(Token::File(file.into())),
+            None => variable("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(Token::Text),
+        };
+        return Ok(Source::Role(Issuer::Container { url, token }));
+    }
+    if is_true(variable("AWS_EC2_METADATA_DISABLED")) {
+        return Err(StorageError::denied(
+            "--credentials instance needs the instance metadata service; unset \
+             AWS_EC2_METADATA_DISABLED",
+        ));
+    }
+    let configured = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT")
+        .or_else(|| profiles.get("ec2_metadata_service_endpoint"));
+    let mode = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE")
+        .or_else(|| profiles.get("ec2_metadata_service_endpoint_mode"));
+    let endpoint = match (configured, mode) {
+        (Some(text), _) => url("AWS_EC2_METADATA_SERVICE_ENDPOINT", &text)?,
+        (None, Some(mode)) if mode.eq_ignore_ascii_case("ipv6") => "http://[fd00:ec2::254]".into(),
+        (None, _) => "http://169.254.169.254".into(),
+    };
+    Ok(Source::Metadata { endpoint })
+}
+
+/// The URL of a container's credentials, if the platform has set one.
+fn container_url(variable: Variables<'_>) -> Result<Option<String>, StorageError> {
+    if let Some(path) = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
         if !path.starts_with('/') || path.parse::<Uri>().is_err() {
             return Err(StorageError::usage(
                 "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI is not a path",
             ));
         }
-        config.push((Config::ContainerCredentialsRelativeUri, path));
-    } else if let Some(url) = url_in("AWS_CONTAINER_CREDENTIALS_FULL_URI")? {
-        let file = required(
-            "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-        )?;
-        config.push((Config::ContainerCredentialsFullUri, url));
-        config.push((Config::ContainerAuthorizationTokenFile, file));
-    } else if variable("AWS_EC2_METADATA_DISABLED").is_some_and(|v| v.eq_ignore_ascii_case("true"))
-    {
-        return Err(StorageError::denied(
-            "--credentials instance needs the instance metadata service; unset \
-             AWS_EC2_METADATA_DISABLED",
-        ));
-    } else {
-        let endpoint = url_in("AWS_EC2_METADATA_SERVICE_ENDPOINT")?;
-        config.extend(endpoint.map(|url| (Config::MetadataEndpoint, url)));
+        return Ok(Some(format!("http://{ECS_HOST}{path}")));
     }
-    Ok(config)
+    let Some(text) = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") else { return Ok(None) };
+    // The token and the keys must not cross a network unencrypted.
+    match Url::parse(&text) {
+        Ok(url) if url.scheme() == "https" || url.scheme() == "http" && is_local(&url) => {
+            Ok(Some(url.into()))
+        }
+        _ => Err(StorageError::usage(
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI must start with https://, or with http:// and a \
+             loopback address or that of the ECS or EKS agent",
+        )),
+    }
+}
+
+fn is_local(url: &Url) -> bool {
+    let is_loopback = match url.host() {
+        Some(Host::Domain(name)) => name == "localhost",
+        Some(Host::Ipv4(address)) => address.is_loopback(),
+        Some(Host::Ipv6(address)) => address.is_loopback(),
+        None => false,
+    };
+    is_loopback || url.host_str().is_some_and(|host| host == ECS_HOST || EKS_HOSTS.contains(&host))
+}
+
+/// The endpoint of `s3` or `sts`, in the order of the AWS SDKs: the service's own variable, the
+/// general one, the profile, and Amazon's.
+fn endpoint(
+    service: &str,
+    variable: Variables<'_>,
+    profiles: &Profiles,
+    region: &str,
+) -> Result<String, StorageError> {
+    let ignore = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
+        .or_else(|| profiles.get("ignore_configured_endpoint_urls"));
+    if is_true(ignore) {
+        return Ok(aws_endpoint(service, region));
+    }
+    let name = service.to_ascii_uppercase();
+    let in_variables =
+        variable(&format!("AWS_ENDPOINT_URL_{name}")).or_else(|| variable("AWS_ENDPOINT_URL"));
+    let configured = match in_variables {
+        Some(text) => Some(text),
+        None => profiles.endpoint(service)?,
+    };
+    match configured {
+        Some(text) => url(&format!("the {name} endpoint"), &text),
+        None => Ok(aws_endpoint(service, region)),
+    }
+}
+
+fn is_true(setting: Option<String>) -> bool {
+    setting.is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 /// The default endpoint of a service. Its domain depends on the region's AWS partition.
@@ -241,7 +270,7 @@ fn aws_endpoint(service: &str, region: &str) -> String {
 /// Validates a URL, on which `object_store` would panic. The error does not repeat the text,
 /// which may hold a password.
 fn url(what: &str, text: &str) -> Result<String, StorageError> {
-    let parsed = url::Url::parse(text).ok().filter(|url| {
+    let parsed = Url::parse(text).ok().filter(|url| {
         matches!(url.scheme(), "http" | "https")
             && url.username().is_empty()
             && url.password().is_none()

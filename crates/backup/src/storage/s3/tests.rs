@@ -3,21 +3,23 @@
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU32;
 
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
+use super::role::Issuer;
 use super::*;
-use crate::storage::{Credentials, Storage, StorageErrorKind as Kind};
+use crate::storage::{Backend, Credentials, Storage, StorageErrorKind as Kind};
+use crate::tests::marked_encodings;
 
-struct Mock {
-    url: String,
-    /// The heads of the requests, in lower case.
+pub(super) struct Mock {
+    pub(super) url: String,
+    /// The requests, in lower case.
     requests: Arc<Mutex<Vec<String>>>,
 }
 
 impl Mock {
-    /// Sends what `respond` returns for a request without a body, and closes the connection.
-    async fn start(respond: impl Fn(&str) -> String + Send + 'static) -> Self {
+    /// Sends what `respond` returns for a request, and closes the connection.
+    pub(super) async fn start(mut respond: impl FnMut(&str) -> String + Send + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let requests = Arc::<Mutex<Vec<String>>>::default();
@@ -28,6 +30,10 @@ impl Mock {
                 let mut head = String::new();
                 while stream.read_line(&mut head).await.unwrap() > 2 {}
                 head.make_ascii_lowercase();
+                let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+                let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+                stream.read_exact(&mut body).await.unwrap();
+                head += &String::from_utf8(body).unwrap().to_ascii_lowercase();
                 let response = respond(&head);
                 seen.lock().unwrap().push(head);
                 let _ = stream.write_all(response.as_bytes()).await;
@@ -36,35 +42,78 @@ impl Mock {
         Self { url, requests }
     }
 
-    fn count(&self, part: &str) -> usize {
+    pub(super) fn count(&self, part: &str) -> usize {
         self.requests.lock().unwrap().iter().filter(|head| head.contains(part)).count()
     }
 
-    /// Both the bucket and the metadata service are this mock.
     fn storage(&self, credentials: Credentials, max_attempts: u32) -> Storage {
+        self.storage_with(credentials, &[("AWS_MAX_ATTEMPTS", &max_attempts.to_string())])
+    }
+
+    pub(super) fn bucket(&self, credentials: Credentials) -> Arc<Bucket> {
+        let Backend::Bucket(bucket) = self.storage(credentials, 1).0 else { panic!("no bucket") };
+        bucket
+    }
+
+    /// The bucket, STS and the metadata service are all this mock.
+    fn storage_with(&self, credentials: Credentials, variables: &[(&str, &str)]) -> Storage {
         let variable = |name: &str| match name {
             "AWS_ENDPOINT_URL" | "AWS_EC2_METADATA_SERVICE_ENDPOINT" => Some(self.url.clone()),
             "AWS_ACCESS_KEY_ID" => Some("id".to_owned()),
             "AWS_SECRET_ACCESS_KEY" | "AWS_SESSION_TOKEN" => Some("hidden".to_owned()),
-            "AWS_MAX_ATTEMPTS" => Some(max_attempts.to_string()),
-            _ => None,
+            _ => variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).into()),
         };
         let options = StorageOptions { credentials, ..StorageOptions::default() };
         // Checked before any request, so that a bug in the settings cannot send one elsewhere.
         let settings = Settings::resolve(&options, &variable).unwrap();
         assert_eq!(settings.endpoint, self.url);
-        if let Source::Instance(config) = settings.credentials {
-            let key = object_store::aws::AmazonS3ConfigKey::MetadataEndpoint;
-            assert_eq!(config, [(key, self.url.clone())]);
+        match settings.credentials {
+            Source::Keys(_) => {}
+            Source::Metadata { endpoint: url }
+            | Source::Role(Issuer::WebIdentity { sts: url, .. })
+            | Source::Role(Issuer::Container { url, .. }) => {
+                assert_eq!(url.trim_end_matches('/'), self.url);
+            }
         }
         Storage::open_in(&"s3://b/p".parse().unwrap(), &options, &variable).unwrap()
     }
 }
 
 /// `status` may be followed by header lines.
-fn response(status: &str, body: &str) -> String {
+pub(super) fn response(status: &str, body: &str) -> String {
     let length = body.len();
     format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}")
+}
+
+pub(super) fn container_keys(id: &str) -> String {
+    let keys = serde_json::json!({
+        "AccessKeyId": id,
+        "SecretAccessKey": "s",
+        "Token": "t",
+        "Expiration": "2999-01-01T00:00:00Z",
+    });
+    response("200 OK", &keys.to_string())
+}
+
+fn sts_keys() -> String {
+    let body = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+                <AccessKeyId>sts-id</AccessKeyId><SecretAccessKey>s</SecretAccessKey>\
+                <SessionToken>t</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration>\
+                </Credentials></AssumeRoleWithWebIdentityResult>\
+                </AssumeRoleWithWebIdentityResponse>";
+    response("200 OK", body)
+}
+
+/// A page of the folder `f`, with `elements` before the objects.
+fn page(elements: &str, names: &[&str]) -> String {
+    let mut body = format!("<ListBucketResult>{elements}");
+    for name in names {
+        body += &format!(
+            "<Contents><Key>p/f/{name}</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified>\
+             <Size>1</Size></Contents>"
+        );
+    }
+    response("200 OK", &(body + "</ListBucketResult>"))
 }
 
 fn error(status: &str, code: &str) -> String {
@@ -201,4 +250,121 @@ async fn the_metadata_service_is_asked_only_for_instance_credentials() {
     let without_role = Mock::start(|_| response("404 No", "")).await;
     let error = without_role.storage(Credentials::Instance, 1).get("x").await.unwrap_err();
     assert_eq!(error.kind(), Kind::Denied, "{error}");
+}
+
+#[tokio::test]
+async fn only_no_such_key_means_that_an_object_is_missing() {
+    for answer in [response("404 No", "404 page not found"), error("404 No", "NoSuchRoute")] {
+        let mock = Mock::start(move |_| answer.clone()).await;
+        let storage = mock.storage(Credentials::Auto, 1);
+        assert!(!storage.get("x").await.unwrap_err().is_not_found());
+        assert!(!storage.get_range("x", 0..1).await.unwrap_err().is_not_found());
+        storage.exists("x").await.unwrap_err();
+        storage.delete("x").await.unwrap_err();
+    }
+    let mock = Mock::start(|_| error("404 No", "NoSuchKey")).await;
+    let storage = mock.storage(Credentials::Auto, 1);
+    assert!(!storage.exists("x").await.unwrap());
+    storage.delete("x").await.unwrap();
+}
+
+#[tokio::test]
+async fn passing_failures_are_retried_whatever_their_status() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    let variables =
+        [("AWS_WEB_IDENTITY_TOKEN_FILE", token.path().to_str().unwrap()), ("AWS_ROLE_ARN", "role")];
+    for (method, failure) in [
+        ("post ", error("400 No", "Throttling")),
+        ("post ", error("400 No", "IDPCommunicationError")),
+        ("put ", error("400 No", "ThrottlingException")),
+        ("put ", error("400 No", "BadDigest")),
+        ("put ", response("404 No", "404 page not found")),
+    ] {
+        let mut failure = Some(failure);
+        let mock =
+            Mock::start(move |request| match failure.take_if(|_| request.starts_with(method)) {
+                Some(failure) => failure,
+                None if request.starts_with("post ") => sts_keys(),
+                None => response("200 OK\r\nETag: 1", ""),
+            })
+            .await;
+        mock.storage_with(Credentials::Instance, &variables).put("x", "x".into()).await.unwrap();
+        assert_eq!(mock.count(method), 2);
+    }
+}
+
+const TRUNCATED: &str = "<IsTruncated>true</IsTruncated>";
+
+#[tokio::test]
+async fn a_listing_follows_a_token_a_marker_or_the_last_key() {
+    for (elements, cursor) in [
+        ("<NextContinuationToken>a+b=</NextContinuationToken>", "&continuation-token=a%2bb%3d&"),
+        ("<NextMarker>p/f/b0</NextMarker>", "?marker=p%2ff%2fb0&"),
+        ("", "?marker=p%2ff%2fb&"),
+    ] {
+        let first = page(&format!("{TRUNCATED}{elements}"), &["", "a", "b"]);
+        let respond = move |request: &str| {
+            if request.contains(cursor) { page("", &["c"]) } else { first.clone() }
+        };
+        let mock = Mock::start(respond).await;
+        let listed = mock.storage(Credentials::Auto, 1).list("f").await.unwrap();
+        assert_eq!(Vec::from_iter(listed.iter().map(|object| &object.name)), ["a", "b", "c"]);
+    }
+}
+
+#[tokio::test]
+async fn a_listing_that_cannot_be_continued_is_an_error() {
+    for names in [&[][..], &["a"]] {
+        let mock = Mock::start(|_| page(TRUNCATED, names)).await;
+        let error = mock.storage(Credentials::Auto, 1).list("f").await.unwrap_err();
+        assert!(error.to_string().contains("the listing is incomplete"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_token_file_is_read_in_any_encoding_and_without_its_newline() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().to_str().unwrap();
+    for saved in marked_encodings("a+token\r\n") {
+        std::fs::write(path, saved).unwrap();
+        let respond = |request: &str| {
+            if request.starts_with("post ") { sts_keys() } else { container_keys("pod-id") }
+        };
+        let mock = Mock::start(respond).await;
+        let web = [("AWS_WEB_IDENTITY_TOKEN_FILE", path), ("AWS_ROLE_ARN", "role")];
+        mock.storage_with(Credentials::Instance, &web).get("x").await.unwrap();
+        assert!(mock.requests.lock().unwrap()[0].ends_with("&webidentitytoken=a%2btoken"));
+        assert_eq!(mock.count("credential=sts-id/"), 1);
+
+        let container = [
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", mock.url.as_str()),
+            ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", path),
+            ("AWS_CONTAINER_AUTHORIZATION_TOKEN", "overridden"),
+        ];
+        mock.storage_with(Credentials::Instance, &container).get("x").await.unwrap();
+        assert_eq!(mock.count("authorization: a+token\r\n"), 1);
+        assert_eq!(mock.count("credential=pod-id/"), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_container_has_a_token_in_a_variable_or_none_and_invalid_ones_are_errors() {
+    let get = async |mock: &Mock, token: &str| {
+        let variables = [
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", mock.url.as_str()),
+            ("AWS_CONTAINER_AUTHORIZATION_TOKEN", token),
+        ];
+        mock.storage_with(Credentials::Instance, &variables).get("x").await
+    };
+    let mock = Mock::start(|_| container_keys("pod-id")).await;
+    get(&mock, "").await.unwrap();
+    assert!(!mock.requests.lock().unwrap()[0].contains("authorization"));
+    get(&mock, "Basic abc").await.unwrap();
+    assert_eq!(mock.count("authorization: basic abc\r\n"), 1);
+
+    let error = get(&mock, "hidden\nline").await.unwrap_err().to_string();
+    assert!(error.contains("line break") && !error.contains("hidden"), "{error}");
+    let broken = Mock::start(|_| container_keys("two\nlines")).await;
+    let error = get(&broken, "").await.unwrap_err().to_string();
+    assert!(error.contains("invalid characters"), "{error}");
 }

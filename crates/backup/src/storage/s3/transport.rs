@@ -48,11 +48,14 @@ impl Transport {
         Self { client, has_worked }
     }
 
-    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
+    /// Sends a request, and reads the response. An error status is a failure.
+    pub(super) async fn exchange(
+        &self,
+        request: HttpRequest,
+    ) -> Result<http::Response<Bytes>, Failure> {
         let silence = if self.has_worked.load(Relaxed) { SILENCE } else { FIRST_SILENCE };
         let size = request.body().content_length() as u64;
         let is_head = request.method() == http::Method::HEAD;
-        let is_list = request.uri().query().is_some_and(|query| query.contains("list-type=2"));
         let start = Instant::now();
         let last_chunk_ms = Arc::new(AtomicU64::new(0));
         let progress = Arc::clone(&last_chunk_ms);
@@ -95,21 +98,19 @@ impl Transport {
         if data.len() > limit {
             return Err(Failure::TooLarge);
         }
-        // `object_store` would take a web page for an empty listing.
-        if is_list && !String::from_utf8_lossy(&data).contains("ListBucketResult") {
-            return Err(Failure::Malformed("it is not a listing".to_owned()));
-        }
         // `object_store` requires the length, which a proxy that streams leaves out.
         head.headers.entry(CONTENT_LENGTH).or_insert(data.len().into());
-        Ok(HttpResponse::from_parts(head, data.into()))
+        Ok(http::Response::from_parts(head, data.into()))
     }
 }
 
 #[async_trait::async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = self.exchange(request).await;
-        response.map_err(|failure| HttpError::new(HttpErrorKind::Unknown, failure))
+        match self.exchange(request).await {
+            Ok(response) => Ok(response.map(Into::into)),
+            Err(failure) => Err(HttpError::new(HttpErrorKind::Unknown, failure)),
+        }
     }
 }
 

@@ -1,7 +1,9 @@
 use super::*;
 use crate::storage::StorageErrorKind as Kind;
+use crate::tests::marked_encodings;
 
 const KEYS: &str = "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=hidden";
+const WEB_IDENTITY: &str = "AWS_WEB_IDENTITY_TOKEN_FILE=t AWS_ROLE_ARN=r";
 
 /// `variables` is a list of `NAME=value`.
 fn resolve(options: &StorageOptions, variables: &str) -> Result<Settings, StorageError> {
@@ -13,6 +15,19 @@ fn resolve(options: &StorageOptions, variables: &str) -> Result<Settings, Storag
 
 fn auto(variables: &str) -> Result<Settings, StorageError> {
     resolve(&StorageOptions::default(), variables)
+}
+
+/// The URL that instance credentials would be requested from.
+fn issuer(variables: &str) -> Result<String, StorageError> {
+    let options =
+        StorageOptions { credentials: Credentials::Instance, ..StorageOptions::default() };
+    match resolve(&options, variables)?.credentials {
+        Source::Keys(_) => panic!("keys were used"),
+        Source::Metadata { endpoint: url }
+        | Source::Role(Issuer::WebIdentity { sts: url, .. } | Issuer::Container { url, .. }) => {
+            Ok(url)
+        }
+    }
 }
 
 fn home() -> (tempfile::TempDir, String) {
@@ -73,35 +88,27 @@ fn options_override_variables_which_override_the_profile() {
 
 #[test]
 fn instance_credentials_are_chosen_only_on_request() {
-    let instance =
-        StorageOptions { credentials: Credentials::Instance, ..StorageOptions::default() };
-    for (variables, provider) in [
-        ("", None),
-        ("AWS_EC2_METADATA_SERVICE_ENDPOINT=http://mock", Some(Config::MetadataEndpoint)),
-        ("AWS_WEB_IDENTITY_TOKEN_FILE=t AWS_ROLE_ARN=r", Some(Config::WebIdentityTokenFile)),
-        (
-            "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/c",
-            Some(Config::ContainerCredentialsRelativeUri),
-        ),
-        (
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://mock \
-             AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=t",
-            Some(Config::ContainerCredentialsFullUri),
-        ),
+    for (variables, url) in [
+        ("", "http://169.254.169.254"),
+        ("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE=IPv6", "http://[fd00:ec2::254]"),
+        ("AWS_EC2_METADATA_SERVICE_ENDPOINT=http://mock", "http://mock"),
+        (WEB_IDENTITY, "https://sts.us-east-1.amazonaws.com"),
+        ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/c", "http://169.254.170.2/c"),
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI=https://mock/c/?a=b", "https://mock/c/?a=b"),
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI=http://localhost:1/c", "http://localhost:1/c"),
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI=http://[fd00:ec2::23]/c", "http://[fd00:ec2::23]/c"),
     ] {
         let error = auto(variables).err().expect(variables);
         assert_eq!(error.kind(), Kind::Denied);
         assert!(error.to_string().contains("--credentials instance"), "{error}");
-        let settings = resolve(&instance, &format!("{variables} {KEYS}")).unwrap();
-        let Source::Instance(config) = settings.credentials else { panic!("keys were used") };
-        assert_eq!(config.first().map(|(key, _)| *key), provider);
+        assert_eq!(issuer(&format!("{variables} {KEYS}")).unwrap(), url);
     }
-    for incomplete in [
+    for refused in [
         "AWS_WEB_IDENTITY_TOKEN_FILE=t",
         "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://mock",
         "AWS_EC2_METADATA_DISABLED=true",
     ] {
-        assert!(resolve(&instance, incomplete).is_err(), "{incomplete}");
+        assert!(issuer(refused).is_err(), "{refused}");
     }
 }
 
@@ -145,8 +152,63 @@ fn s3_and_sts_default_to_the_domain_of_the_region() {
         let variables = format!("AWS_WEB_IDENTITY_TOKEN_FILE=t AWS_ROLE_ARN=r AWS_REGION={region}");
         let settings = resolve(&options, &variables).unwrap();
         assert_eq!(settings.endpoint, format!("https://s3.{region}.amazonaws.{suffix}"));
-        let Source::Instance(config) = settings.credentials else { panic!("keys were used") };
-        let sts = format!("https://sts.{region}.amazonaws.{suffix}");
-        assert_eq!(config.last(), Some(&(Config::StsEndpoint, sts)));
+        assert_eq!(issuer(&variables).unwrap(), format!("https://sts.{region}.amazonaws.{suffix}"));
     }
+}
+
+#[test]
+fn s3_and_sts_take_their_endpoints_in_the_order_of_the_aws_sdks() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let config = "[services local]\ns3 =\n  endpoint_url = http://s3\n\
+                  sts =\n  endpoint_url = http://sts\n\
+                  [services partial]\nsts =\n  endpoint_url = http://sts\n\
+                  [default]\nendpoint_url = http://all\n\
+                  [profile local]\nendpoint_url = http://all\nservices = local\n\
+                  [profile partial]\nendpoint_url = http://all\nservices = partial\n\
+                  [profile off]\nservices = local\nignore_configured_endpoint_urls = true\n\
+                  [profile typo]\nservices = typo\n";
+    std::fs::write(&file, config).unwrap();
+    let common = format!("{KEYS} {WEB_IDENTITY} AWS_CONFIG_FILE={}", file.path().display());
+    let amazon = "https://s3.us-east-1.amazonaws.com https://sts.us-east-1.amazonaws.com";
+    for (variables, expected) in [
+        ("", "http://all http://all"),
+        ("AWS_PROFILE=local", "http://s3 http://sts"),
+        ("AWS_PROFILE=partial", "http://all http://sts"),
+        ("AWS_PROFILE=local AWS_ENDPOINT_URL=http://a", "http://a http://a"),
+        ("AWS_ENDPOINT_URL=http://a AWS_ENDPOINT_URL_STS=http://b", "http://a http://b"),
+        ("AWS_ENDPOINT_URL=http://a AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=True", amazon),
+        ("AWS_PROFILE=off AWS_ENDPOINT_URL_S3=http://a", amazon),
+        ("AWS_PROFILE=off AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "http://s3 http://sts"),
+    ] {
+        let variables = format!("{common} {variables}");
+        let (s3, sts) = (auto(&variables).unwrap().endpoint, issuer(&variables).unwrap());
+        assert_eq!(format!("{s3} {sts}"), expected, "{variables}");
+    }
+    let flag = StorageOptions { endpoint: Some("http://flag".into()), ..StorageOptions::default() };
+    let settings = resolve(&flag, &format!("{common} AWS_PROFILE=off")).unwrap();
+    assert_eq!(settings.endpoint, "http://flag");
+    let error = auto(&format!("{common} AWS_PROFILE=typo")).err().unwrap();
+    assert!(error.to_string().contains("[services typo]"), "{error}");
+}
+
+#[test]
+fn the_files_are_read_with_any_byte_order_mark_and_never_skipped_for_their_content() {
+    let (folder, home) = home();
+    let write = |name: &str, content: &[u8]| {
+        std::fs::write(folder.path().join(".aws").join(name), content).unwrap();
+    };
+    let credentials = "[default]\r\naws_access_key_id = a\r\naws_secret_access_key = b\r\n";
+    let config = "[default]\r\nendpoint_url = http://c\r\nmax_attempts = 4\r\n";
+    for (credentials, config) in marked_encodings(credentials).iter().zip(marked_encodings(config))
+    {
+        write("credentials", credentials);
+        write("config", &config);
+        let settings = auto(&home).unwrap();
+        let Source::Keys(keys) = settings.credentials else { panic!("no keys") };
+        assert_eq!([keys.id, keys.secret, settings.endpoint], ["a", "b", "http://c"]);
+        assert_eq!(settings.max_attempts, 4);
+    }
+    write("config", b"[default]\n# caf\xe9\nendpoint_url = http://c\n");
+    let error = auto(&format!("{home} {KEYS}")).err().unwrap();
+    assert!(error.to_string().contains("line 2"), "{error}");
 }
