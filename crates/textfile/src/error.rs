@@ -30,6 +30,12 @@ pub enum Error {
     /// The file is UTF-32, which is too rare to support.
     #[error("it is UTF-32; save it as UTF-8, or convert it with `iconv -f UTF-32 -t UTF-8`")]
     Utf32,
+    /// The file seems to be UTF-16, but has no byte-order mark, and no encoding was specified.
+    #[error("it looks like UTF-16 without a byte-order mark; save it as UTF-8")]
+    UnmarkedUtf16 {
+        /// The encoding that would read it.
+        likely: crate::Encoding,
+    },
     /// The file must be valid UTF-8 throughout, and is not.
     #[error("line {line} is not valid UTF-8; save the file as UTF-8")]
     NotText {

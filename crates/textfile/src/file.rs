@@ -6,22 +6,21 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::containers::{TAR_HEADER, may_be_tar};
+use encoding_rs::UTF_8;
+use flate2::bufread::MultiGzDecoder;
+
 use crate::convert::Converted;
-use crate::frames::Frames;
-use crate::members::Members;
 use crate::start::{SNIFF_BYTES, Start};
-use crate::{Encoding, Error};
+use crate::{Encoding, Error, zstd};
 
 const BUFFER: usize = 64 * 1024;
-/// How far to look for the end of a skippable zstd frame at the start of a file.
-const LOOKAHEAD: usize = 16 << 20;
 
 type Source = Box<dyn BufRead + Send>;
 
 /// A file's text, decompressed and converted to UTF-8, without a byte-order mark.
 pub struct TextFile {
     text: Source,
+    has_mark: bool,
     length: Option<u64>,
     position: Position,
 }
@@ -56,14 +55,18 @@ impl TextFile {
     /// Reads text from any source, such as standard input. Blocks until the first few bytes arrive.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Compressed`], [`Error::Archive`], [`Error::Container`] and
-    /// [`Error::Utf32`].
+    /// [`Error::Io`], [`Error::Compressed`], [`Error::Archive`], [`Error::Container`],
+    /// [`Error::Utf32`] and [`Error::UnmarkedUtf16`].
     pub fn new(source: impl Read + Send + 'static, encoding: Encoding) -> Result<Self, Error> {
         let position = Position::default();
         let source = Counted { source, position: position.clone() };
         let source: Source = Box::new(BufReader::with_capacity(BUFFER, source));
-        let text = if encoding == Encoding::Bytes { source } else { text(source, encoding)? };
-        Ok(Self { text, length: None, position })
+        if encoding == Encoding::Bytes {
+            return Ok(Self { text: source, has_mark: false, length: None, position });
+        }
+        let (start, source) = decompressed(source)?;
+        let has_mark = matches!(start, Start::Marked(..));
+        Ok(Self { text: decoded(source, start, encoding)?, has_mark, length: None, position })
     }
 
     /// Peeks at up to `length` bytes at the start of the text, without consuming them.
@@ -96,6 +99,12 @@ impl TextFile {
     #[must_use]
     pub fn with_newlines(self) -> Self {
         Self { text: buffered(Newlines(self.text)), ..self }
+    }
+
+    /// Whether a byte-order mark was removed from the start of the text.
+    #[must_use]
+    pub fn has_mark(&self) -> bool {
+        self.has_mark
     }
 
     /// The size of the file in bytes, before decompression; `None` unless it is a regular file.
@@ -137,29 +146,30 @@ pub fn read_to_string(path: &Path, longest: u64) -> Result<String, Error> {
     })
 }
 
-/// Decompresses the source, then decodes it.
-fn text(source: Source, encoding: Encoding) -> Result<Source, Error> {
+/// Removes one layer of compression, if there is any, and classifies the content.
+fn decompressed(source: Source) -> Result<(Start, Source), Error> {
     let (start, source) = sniff(source)?;
-    let (start, source) = match start {
-        Start::Gzip => sniff(buffered(Members::new(source)))?,
-        Start::Zstd => sniff(buffered(Frames::new(source)))?,
-        _ => (start, source),
-    };
-    Ok(match (start, encoding) {
-        (Start::Gzip, _) => {
-            return Err(Error::Compressed { with: "gzip, twice", unpack: "gzip -d" });
-        }
-        (Start::Zstd | Start::Skippable, _) => {
-            return Err(Error::Compressed { with: "zstd, twice", unpack: "zstd -d" });
-        }
+    match start {
+        Start::Gzip => sniff(buffered(MultiGzDecoder::new(source))),
+        Start::Zstd => sniff(buffered(zstd::Decoder::new(source)?)),
+        _ => Ok((start, source)),
+    }
+}
+
+fn decoded(mut source: Source, start: Start, encoding: Encoding) -> Result<Source, Error> {
+    match (start, encoding) {
+        (Start::Gzip, _) => Err(Error::Compressed { with: "gzip, twice", unpack: "gzip -d" }),
+        (Start::Zstd, _) => Err(Error::Compressed { with: "zstd, twice", unpack: "zstd -d" }),
         (Start::Marked(found, length), _) => {
-            let mut source = source;
             io::copy(&mut source.by_ref().take(length as u64), &mut io::sink())?;
-            if start.is_utf8() { source } else { buffered(Converted::new(source, found)) }
+            Ok(if found == UTF_8 { source } else { buffered(Converted::new(source, found)) })
         }
-        (Start::Plain, Encoding::Named(named)) => buffered(Converted::new(source, named)),
-        (Start::Plain, _) => source,
-    })
+        (_, Encoding::Named(named)) => Ok(buffered(Converted::new(source, named))),
+        (Start::Unmarked(likely), _) => {
+            Err(Error::UnmarkedUtf16 { likely: Encoding::Named(likely) })
+        }
+        (Start::Plain, _) => Ok(source),
+    }
 }
 
 /// Classifies the first bytes, and returns the source with them unconsumed.
@@ -167,30 +177,8 @@ fn sniff(mut source: Source) -> Result<(Start, Source), Error> {
     // One complete line is enough, unless it may be UTF-16, which has NUL bytes and may start with
     // an empty line.
     let is_line = |first: &[u8]| first.len() > 1 && first.ends_with(b"\n") && !first.contains(&0);
-    let needed = |first: &[u8]| if may_be_tar(first) { TAR_HEADER } else { SNIFF_BYTES };
-    let mut first = first(&mut source, |first| first.len() >= needed(first) || is_line(first))?;
-    let start = match Start::of(&first)? {
-        Start::Skippable => after_skippable(&mut first, &mut source)?,
-        start => start,
-    };
-    Ok((start, Box::new(Cursor::new(first).chain(source))))
-}
-
-/// Distinguishes zstd that starts with a skippable frame, as `pzstd` writes it, from text that
-/// starts with the same four bytes. Appends the bytes that it reads to `head`.
-fn after_skippable(head: &mut Vec<u8>, source: &mut Source) -> Result<Start, Error> {
-    let Some(&[a, b, c, d]) = head.get(4..8) else { return Ok(Start::Plain) };
-    let end = (u32::from_le_bytes([a, b, c, d]) as usize).saturating_add(8);
-    if end > LOOKAHEAD {
-        // In text, the length's highest byte would be a tab or above.
-        return Ok(if d < b'\t' { Start::Zstd } else { Start::Plain });
-    }
-    let missing = (end + 4).saturating_sub(head.len());
-    head.extend(first(source, |more| more.len() >= missing)?);
-    Ok(match head.get(end..).map(Start::of).transpose()? {
-        Some(Start::Zstd | Start::Skippable) => Start::Zstd,
-        _ => Start::Plain,
-    })
+    let first = first(&mut source, |first| first.len() >= SNIFF_BYTES || is_line(first))?;
+    Ok((Start::of(&first)?, Box::new(Cursor::new(first).chain(source))))
 }
 
 /// Reads the available bytes repeatedly, until `suffices` returns true or the input ends.

@@ -4,7 +4,8 @@
 //! [`TextFile`] reads all of these as UTF-8, in bounded memory. It handles opening and decoding,
 //! not lines or formats.
 //!
-//! - A byte-order mark is removed, and UTF-16 is converted.
+//! - A byte-order mark is removed, and UTF-16 is converted. Without a mark, UTF-16 is an error
+//!   unless it is specified.
 //! - gzip and zstd are decompressed. For other archives, the error explains how to unpack them.
 //! - All other input is passed through unchanged, even if it is not valid UTF-8. A legacy code page
 //!   cannot be detected, so it is converted only if it is specified ([`Encoding`]).
@@ -27,9 +28,8 @@ mod convert;
 mod encoding;
 mod error;
 mod file;
-mod frames;
-mod members;
 mod start;
+mod zstd;
 
 pub use encoding::{Encoding, UnknownEncoding};
 pub use error::Error;

@@ -1,14 +1,14 @@
 //! Detects a file's encoding or compression from its first bytes. It performs no I/O.
 
-use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{UTF_16BE, UTF_16LE};
 
 use crate::{Error, containers};
 
 /// The UTF-8 byte-order mark. The bytes after it are read unchanged.
 pub const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// The number of bytes that identify an encoding or a compression.
-pub(crate) const SNIFF_BYTES: usize = 64;
+/// The number of bytes that identify an encoding, a compression or an archive.
+pub(crate) const SNIFF_BYTES: usize = containers::TAR_HEADER;
 
 const GZIP: &[u8] = b"\x1f\x8b\x08";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
@@ -20,15 +20,14 @@ pub(crate) enum Start {
     Plain,
     /// Text in this encoding, after a byte-order mark of this length.
     Marked(&'static encoding_rs::Encoding, usize),
+    /// No signature, but the first line looks like UTF-16 in this byte order.
+    Unmarked(&'static encoding_rs::Encoding),
     Gzip,
     Zstd,
-    /// The magic number of a skippable zstd frame. What follows the frame decides.
-    Skippable,
 }
 
 impl Start {
-    /// `first` holds at least [`SNIFF_BYTES`] bytes, a whole header if it may be tar, or the entire
-    /// input.
+    /// `first` holds at least [`SNIFF_BYTES`] bytes, whole lines, or the entire input.
     pub(crate) fn of(first: &[u8]) -> Result<Self, Error> {
         // Check UTF-32 first: its little-endian mark starts with that of UTF-16. An empty UTF-16
         // file does not match.
@@ -42,26 +41,45 @@ impl Start {
             return Err(rejection);
         }
         let first = &first[..first.len().min(SNIFF_BYTES)];
-        match first {
-            _ if first.starts_with(GZIP) => Ok(Self::Gzip),
-            _ if first.starts_with(ZSTD) => Ok(Self::Zstd),
-            [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Ok(Self::Skippable),
-            _ if has_alternating_zeros(first, 1) => Ok(Self::Marked(UTF_16LE, 0)),
-            _ if has_alternating_zeros(first, 0) => Ok(Self::Marked(UTF_16BE, 0)),
-            _ => Ok(Self::Plain),
-        }
+        Ok(match first {
+            _ if first.starts_with(GZIP) => Self::Gzip,
+            _ if first.starts_with(ZSTD) => Self::Zstd,
+            // `pzstd` starts with a skippable frame. In text, the highest byte of the frame's
+            // length would not be 0.
+            [0x50..=0x5f, 0x2a, 0x4d, 0x18, _, _, _, 0, ..] => Self::Zstd,
+            _ if is_utf16_line(first, u16::from_le_bytes) => Self::Unmarked(UTF_16LE),
+            _ if is_utf16_line(first, u16::from_be_bytes) => Self::Unmarked(UTF_16BE),
+            _ => Self::Plain,
+        })
     }
 }
 
-/// Whether exactly every second byte, starting at `zero`, is 0, as for Latin letters in UTF-16. No
-/// UTF-8 text has that pattern.
-fn has_alternating_zeros(first: &[u8], zero: usize) -> bool {
-    let alternate = |(at, byte): (usize, &u8)| (*byte == 0) == (at % 2 == zero);
-    first.len() >= 4 && first.len().is_multiple_of(2) && first.iter().enumerate().all(alternate)
+/// Whether the bytes start with a line of UTF-16 text. A NUL byte alone does not tell, because
+/// tab-separated files may hold binary keys and values.
+fn is_utf16_line(first: &[u8], to_unit: fn([u8; 2]) -> u16) -> bool {
+    let (pairs, _) = first.as_chunks::<2>();
+    // The characters of ASCII, and `None` for all others.
+    let characters: Vec<Option<u8>> =
+        pairs.iter().map(|pair| u8::try_from(to_unit(*pair)).ok().filter(u8::is_ascii)).collect();
+    // In UTF-16, the tab of a tab-separated line is a whole character.
+    let line_bytes = first.iter().position(|byte| *byte == b'\n').unwrap_or(first.len());
+    let has_tab = characters.iter().take(line_bytes / 2).any(|found| *found == Some(b'\t'));
+    if first[..line_bytes].contains(&b'\t') && !has_tab {
+        return false;
+    }
+    let mut printable = 0;
+    for character in characters.iter().flatten() {
+        match character {
+            b'\n' | b'\r' => return true,
+            b'\t' | b' '..=b'~' => printable += 1,
+            _ => return false,
+        }
+    }
+    // Without the end of a line, only text that is mostly ASCII is recognisable.
+    line_bytes == first.len() && printable >= 2 && 2 * printable > characters.len()
 }
 
-/// Whether a file that starts with these bytes needs a [`MARK`] to be read back unchanged. A few
-/// bytes suffice; with too few, the result errs on the safe side.
+/// Whether a file that starts with these whole lines needs a [`MARK`] to be read back unchanged.
 ///
 /// ```
 /// use kvorum_textfile::needs_mark;
@@ -71,17 +89,7 @@ fn has_alternating_zeros(first: &[u8], zero: usize) -> bool {
 /// ```
 #[must_use]
 pub fn needs_mark(first: &[u8]) -> bool {
-    let few = &first[..first.len().min(4)];
-    has_alternating_zeros(few, 0)
-        || has_alternating_zeros(few, 1)
-        || !matches!(Start::of(first), Ok(Start::Plain))
-}
-
-impl Start {
-    /// Whether the text needs no conversion.
-    pub(crate) fn is_utf8(self) -> bool {
-        matches!(self, Self::Marked(encoding, _) if encoding == UTF_8)
-    }
+    !matches!(Start::of(first), Ok(Start::Plain))
 }
 
 #[cfg(test)]
@@ -95,8 +103,6 @@ mod tests {
         for (first, advice) in [
             (&b"\xfd7zXZ\0\0\x04"[..], "`xz -d`"),
             (b"BZh91AY&SY", "`bzip2 -d`"),
-            (b"\x04\x22\x4d\x18", "`lz4 -d`"),
-            (b"7z\xbc\xaf\x27\x1c", "`7z x`"),
             (b"PK\x03\x04\x14\0", "save the sheet as CSV"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
             (b"\0\0\xfe\xff\0\0\0a", "UTF-32"),
@@ -116,24 +122,32 @@ mod tests {
         }
     }
 
+    #[test]
+    fn lines_with_binary_keys_and_values_are_not_taken_for_utf_16() {
+        for first in [
+            &b"key\tstring of C\0\n"[..],
+            b"key\tstring of C.\0\n",
+            b"\0\0\0\x01\tval\n\0\0\0\x02\tval\n",
+            b"k1\t\0a\nk2\t\0b\n",
+            b"key\th\0e\0l\0l\0o\0\n",
+            b"id\t\0h\0e\0l\0l\0o\n",
+        ] {
+            assert_eq!(Start::of(first).unwrap(), Start::Plain, "{}", first.escape_ascii());
+        }
+    }
+
     proptest! {
-        /// If a prefix needs no mark, it is read unchanged regardless of the bytes that follow.
+        /// A writer decides on the mark before it knows the later lines.
         #[test]
-        fn a_prefix_that_needs_no_mark_stays_plain_with_any_suffix(
-            first in prop::collection::vec(
-                prop_oneof![Just(0), Just(b'a'), Just(0xff), Just(0xfe), any::<u8>()],
-                4..20,
+        fn a_line_of_text_stays_plain_with_any_suffix(
+            line in "[a-z]{1,5}\t[a-z]{0,5}\n",
+            suffix in prop::collection::vec(
+                prop_oneof![Just(0), Just(b'\t'), Just(b'\n'), any::<u8>()],
+                0..44,
             ),
-            suffix in prop::collection::vec(prop_oneof![Just(0), Just(b'a'), any::<u8>()], 0..44),
         ) {
-            prop_assume!(!needs_mark(&first));
-            // Signatures longer than four bytes do not start a line of text.
-            prop_assume!(
-                !first.starts_with(b"BZh")
-                    && !first.starts_with(b"7z")
-                    && !first.starts_with(b"\xfd7zX")
-            );
-            prop_assert_eq!(Start::of(&[first, suffix].concat()).unwrap(), Start::Plain);
+            prop_assert!(!needs_mark(line.as_bytes()));
+            prop_assert_eq!(Start::of(&[line.into_bytes(), suffix].concat()).unwrap(), Start::Plain);
         }
     }
 }

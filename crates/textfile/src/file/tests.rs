@@ -25,7 +25,7 @@ fn gzip(text: &[u8]) -> Vec<u8> {
 }
 
 fn zstd(text: &[u8]) -> Vec<u8> {
-    ruzstd::encoding::compress_to_vec(text, ruzstd::encoding::CompressionLevel::Fastest)
+    ::zstd::encode_all(text, 1).unwrap()
 }
 
 fn utf16(text: &str, to_bytes: impl Fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -45,13 +45,26 @@ fn only_one_byte_order_mark_is_removed() {
 }
 
 #[test]
-fn utf_16_is_converted_in_both_byte_orders_with_and_without_a_mark() {
+fn utf_16_is_converted_in_both_byte_orders() {
     let marked = format!("\u{feff}{TEXT}");
     assert_eq!(read(&utf16(&marked, u16::to_le_bytes)), TEXT.as_bytes());
     assert_eq!(read(&utf16(&marked, u16::to_be_bytes)), TEXT.as_bytes());
+}
+
+#[test]
+fn utf_16_without_a_mark_is_converted_only_if_specified() {
     let long = format!("{}{TEXT}", "letters\tof Latin\n".repeat(20_000));
-    assert_eq!(read(&utf16(&long, u16::to_le_bytes)), long.as_bytes());
-    assert_eq!(read(&utf16(&long, u16::to_be_bytes)), long.as_bytes());
+    for text in [&long, "price\t5 \u{20ac}", "\u{540d}\u{524d}\t\u{5024}\n", "\r\na,b"] {
+        for (saved, name) in [
+            (utf16(text, u16::to_le_bytes), "utf-16le"),
+            (utf16(text, u16::to_be_bytes), "utf-16be"),
+        ] {
+            assert_eq!(read_as(&saved, name).unwrap(), text.as_bytes());
+            let error = TextFile::new(Cursor::new(saved), Encoding::Detect).unwrap_err();
+            let Error::UnmarkedUtf16 { likely } = error else { panic!("{error}") };
+            assert_eq!(likely.to_string(), name);
+        }
+    }
 }
 
 #[test]
