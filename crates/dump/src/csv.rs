@@ -1,162 +1,164 @@
 //! CSV as spreadsheets write it: cells separated by commas, semicolons, tabs or bars, quoted if
-//! they contain a separator or a line break, with a header that names the columns. `csv/rows.rs`
-//! finds row boundaries, and `csv/header.rs` maps the columns.
+//! they contain a separator or a line break, with a header that names the columns. `csv/dialect.rs`
+//! determines the separator, `csv/rows.rs` finds row boundaries, and `csv/header.rs` maps the
+//! columns.
 
+mod cqlsh;
+mod dialect;
 mod header;
+mod key;
 mod rows;
 
 use std::io::{self, BufRead};
 
-use ::csv::{ByteRecord, ReaderBuilder};
 use bytes::Bytes;
 
-pub(crate) use header::Columns;
-use header::{Header, Layout};
-use rows::Rows;
+use dialect::Dialect;
+pub use dialect::{BadSeparator, Separator};
+use header::{Header, Layout, Repetition};
+use rows::{Row, Rows, first_rows};
 
+use crate::error::malformed;
 use crate::format::content::{
     LEGACY_TEXT_NOTE, TOTAL_NOTE, looks_like_legacy_text, looks_like_total,
 };
-use crate::limits::MAX_HEADER;
 use crate::read::Parser;
-use crate::{BadLine, Entry, Expiry, Record, Value, expiry};
+use crate::{BadLine, Entry, Expiry, Format, ReadOptions, Record, Value, expiry};
 
-/// The header must be within this many rows of the start, after any title rows.
-const HEADER_WITHIN: usize = 10;
+const BACKSLASH_QUOTE: &str = "\
+    has a backslash before a quote, but CSV doubles its quotes; use --format cqlsh for the output \
+    of cqlsh, or --no-escapes if the backslashes are data";
+const BACKSLASHES_NOTE: &str = "\
+    doubled backslashes are stored unchanged; if cqlsh wrote the file, --format cqlsh decodes them";
+const SPACES_NOTE: &str = "the key starts or ends with a space, which is stored";
+const HEADER_NOTE: &str = "a repetition of the header is skipped, here and below";
 
 /// Reads a file row by row.
 pub(crate) struct CsvReader<R> {
-    rows: ::csv::Reader<Rows<R>>,
+    /// The rows that were read in the search for the header, and the others.
+    rows: std::iter::Chain<std::vec::IntoIter<io::Result<Row>>, Rows<R>>,
     header: Header,
-    /// Rows read ahead while searching for the header, in reverse order.
-    read: Vec<(u64, ByteRecord)>,
-    note: Option<String>,
-    has_noted_legacy_text: bool,
-    has_noted_total: bool,
+    from_line: u64,
+    /// Whether a backslash before a stray quote is data.
+    has_literal_backslashes: bool,
+    /// The notes for the next entry.
+    notes: Vec<String>,
+    /// The notes that are not given again.
+    noted: Vec<&'static str>,
 }
 
 impl<R: BufRead> CsvReader<R> {
     /// # Errors
-    /// If the key and value columns cannot be determined.
-    pub(crate) fn open(text: R, head: &[u8], columns: Columns) -> io::Result<CsvReader<R>> {
-        let separator = rows::separator(head);
-        // `Rows` yields one row at a time, without preceding blank lines.
-        let mut builder = ReaderBuilder::new();
-        let builder = builder.has_headers(false).flexible(true).delimiter(separator);
-        let mut rows = builder.from_reader(Rows::new(text, separator));
-        let (mut first, mut bytes) = (Vec::new(), 0);
-        while first.len() < HEADER_WITHIN && bytes <= MAX_HEADER {
-            let Some(row) = next_row(&mut rows)? else { break };
-            bytes += row.1.as_slice().len();
-            first.push(row);
+    /// If the separator, or the key and value columns cannot be determined.
+    pub(crate) fn open(
+        text: R,
+        head: &[u8],
+        format: Format,
+        options: &ReadOptions,
+    ) -> io::Result<CsvReader<R>> {
+        let dialect = match format {
+            Format::Cqlsh => Dialect::of_cqlsh(options),
+            _ => Dialect::of(head, options).map_err(malformed)?,
+        };
+        let may_have_escapes = !dialect.is_cqlsh && !options.no_escapes && head.contains(&b'\\');
+        if may_have_escapes
+            && let Some(row) = dialect.rows_in(head).find(|row| row.quotes.after_backslash)
+        {
+            return Err(malformed(format!("line {} {BACKSLASH_QUOTE}", row.line)));
         }
-        let (header, above) = Header::find(&first, &columns)
-            .map_err(|message| io::Error::new(io::ErrorKind::InvalidData, message))?;
-        let note = header.note(&first, above);
-        let read = first.split_off(above).into_iter().rev().collect();
+        let mut rows = Rows::new(text, dialect);
+        let first = first_rows(&mut rows, options.from_line)?;
+        let (mut header, above) = Header::find(&first, options).map_err(malformed)?;
+        let mut notes = std::mem::take(&mut header.notes);
+        if may_have_escapes && head.windows(3).any(|text| matches!(text, br"\\\" | br"\\n")) {
+            notes.push(BACKSLASHES_NOTE.into());
+        }
+        let first: Vec<_> = first.into_iter().skip(above).map(Ok).collect();
         Ok(CsvReader {
-            rows,
+            rows: first.into_iter().chain(rows),
             header,
-            read,
-            note,
-            has_noted_legacy_text: false,
-            has_noted_total: false,
+            from_line: options.from_line,
+            has_literal_backslashes: options.no_escapes,
+            notes,
+            noted: Vec::new(),
         })
     }
 
-    fn note(&mut self, row: &ByteRecord) -> Option<String> {
-        let mut labels = [0, self.header.key].into_iter().filter_map(|column| row.get(column));
-        if self.note.is_none() && !self.has_noted_total && labels.any(looks_like_total) {
-            self.has_noted_total = true;
-            return Some(TOTAL_NOTE.into());
+    fn note_once(&mut self, note: &'static str) {
+        if !self.noted.contains(&note) {
+            self.noted.push(note);
+            self.notes.push(note.into());
         }
-        let is_first = self.note.is_none()
-            && !self.has_noted_legacy_text
-            && row.iter().any(looks_like_legacy_text);
-        self.has_noted_legacy_text |= is_first;
-        self.note.take().or_else(|| is_first.then(|| LEGACY_TEXT_NOTE.into()))
     }
-}
 
-fn next_row<R: BufRead>(
-    rows: &mut ::csv::Reader<Rows<R>>,
-) -> io::Result<Option<(u64, ByteRecord)>> {
-    let mut row = ByteRecord::new();
-    let is_there = rows.read_byte_record(&mut row).map_err(|error| match error.into_kind() {
-        // The csv crate's own conversion would hide the error kind.
-        ::csv::ErrorKind::Io(error) => error,
-        other => io::Error::new(io::ErrorKind::InvalidData, format!("{other:?}")),
-    })?;
-    Ok(is_there.then(|| (rows.get_ref().line(), row)))
-}
-
-impl<R: BufRead + Send> Parser for CsvReader<R> {
-    fn next(&mut self) -> io::Result<Option<Entry>> {
-        loop {
-            let next =
-                self.read.pop().map_or_else(|| next_row(&mut self.rows), |row| Ok(Some(row)))?;
-            let Some((line, row)) = next else { return Ok(None) };
-            if row.iter().any(|cell| !cell.is_empty()) {
-                let note = self.note(&row);
-                return Ok(Some(Entry {
-                    line,
-                    next_line: line + 1,
-                    record: self.header.pair(&row),
-                    note,
-                }));
+    fn entry(&mut self, row: &Row) -> Entry {
+        let record = self.record(row);
+        if let Ok(Record { key, .. }) = &record {
+            if looks_like_total(key) || looks_like_total(&row.cells[0]) {
+                self.note_once(TOTAL_NOTE);
+            }
+            if key.starts_with(b" ") || key.ends_with(b" ") {
+                self.note_once(SPACES_NOTE);
+            }
+            if !row.cells.as_slice().is_ascii() && row.cells.iter().any(looks_like_legacy_text) {
+                self.note_once(LEGACY_TEXT_NOTE);
             }
         }
+        let note = (!self.notes.is_empty()).then(|| std::mem::take(&mut self.notes).join("; "));
+        Entry { line: row.line, next_line: row.line + 1, record, note }
     }
-}
 
-impl Header {
-    fn pair(&self, row: &ByteRecord) -> Result<Record, BadLine> {
-        let filled = row.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
-        if filled > self.width || row.len() < self.width {
-            let cells = row.len();
-            let message = format!(
-                "the row has {cells} cells, but there are {} columns; quote cells that contain the \
-                 separator or a quote",
-                self.width
-            );
-            return Err(BadLine(message));
+    fn record(&self, row: &Row) -> Result<Record, BadLine> {
+        if row.quotes.after_backslash && !self.has_literal_backslashes {
+            return Err(BadLine(format!("the row {BACKSLASH_QUOTE}")));
         }
-        let without_blanks: ByteRecord;
-        let row = if self.is_spaced {
-            without_blanks = row.iter().map(strip_leading_space).collect();
-            &without_blanks
-        } else {
-            row
-        };
-        let cell = |column: usize| row.get(column).unwrap_or_default();
-        let key = Bytes::copy_from_slice(cell(self.key));
-        if key.is_empty() {
-            return Err(BadLine("the key is empty".into()));
+        if row.quotes.before_text {
+            let message = "text follows a closing quote; quote the whole cell, and double the \
+                           quotes within it";
+            return Err(BadLine(message.into()));
         }
-        let (bytes, expiry) = match &self.layout {
+        let columns = self.header.names.len();
+        if !row.fits(columns) {
+            return Err(BadLine(format!(
+                "the row has {} cells, but there are {columns} columns; quote cells that contain \
+                 the separator or a quote",
+                row.cells.len()
+            )));
+        }
+        let cell = |column: usize| &row.cells[column];
+        let key =
+            self.header.key.of(&row.cells).ok_or_else(|| BadLine("the key is empty".into()))?;
+        let (bytes, expiry) = match &self.header.layout {
             Layout::Value { value, end } => {
                 let expiry = end.map_or(Ok(Expiry::Unspecified), |end| parse_expiry(cell(end)))?;
                 (Bytes::copy_from_slice(cell(*value)), expiry)
             }
             Layout::Object(names) => (object(names, cell)?.into(), Expiry::Unspecified),
         };
-        Ok(Record { key, values: vec![Value::new(bytes, expiry)] })
+        Ok(Record { key: key.into(), values: vec![Value::new(bytes, expiry)] })
     }
 }
 
-/// Strips a cell's leading space, and the quotes that the space hid from the parser.
-fn strip_leading_space(cell: &[u8]) -> Vec<u8> {
-    let cell = cell.strip_prefix(b" ").unwrap_or(cell);
-    let Some(inner) = cell.strip_prefix(b"\"").and_then(|cell| cell.strip_suffix(b"\"")) else {
-        return cell.to_vec();
-    };
-    let mut after_quote = false;
-    let is_kept = |byte: &u8| {
-        // Collapse doubled quotes.
-        after_quote = *byte == b'"' && !after_quote;
-        *byte != b'"' || after_quote
-    };
-    inner.iter().copied().filter(is_kept).collect()
+impl<R: BufRead + Send> Parser for CsvReader<R> {
+    fn next(&mut self) -> io::Result<Option<Entry>> {
+        while let Some(row) = self.rows.next().transpose()? {
+            match self.header.repetition(&row) {
+                // This applies to skipped rows too: the rows below would be read with their
+                // columns swapped.
+                Some(Repetition::Reordered) => {
+                    return Err(malformed(format!(
+                        "line {} is a header with the columns in another order; import the table \
+                         below it from a file of its own",
+                        row.line
+                    )));
+                }
+                _ if row.line < self.from_line => {}
+                Some(Repetition::Same) if self.header.line.is_some() => self.note_once(HEADER_NOTE),
+                _ => return Ok(Some(self.entry(&row))),
+            }
+        }
+        Ok(None)
+    }
 }
 
 fn parse_expiry(cell: &[u8]) -> Result<Expiry, BadLine> {
@@ -193,5 +195,7 @@ fn object<'a>(
     Ok(object)
 }
 
+#[cfg(test)]
+mod saved;
 #[cfg(test)]
 mod tests;

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::Format;
 use crate::limits::shortened;
+use crate::{Encoding, Format};
 
 /// Why a dump cannot be read or written. The caller adds the file's name.
 #[derive(Debug, thiserror::Error)]
@@ -18,14 +18,17 @@ pub enum Error {
     /// Decompression failed. Records that were read earlier may be corrupt too.
     #[error(transparent)]
     Corrupt(io::Error),
+    /// The input seems to be UTF-16, but has no byte-order mark. This encoding would read it.
+    #[error("it looks like UTF-16 without a byte-order mark; specify the encoding {0}")]
+    UnmarkedUtf16(Encoding),
     /// The input is an archive or another kind of file that is not text.
     #[error(transparent)]
     NotText(kvorum_textfile::Error),
-    /// Key or value columns were named, but the input has this format.
-    #[error("columns can be named only for csv, not for {0}")]
+    /// Columns or a separator were named, but the input has this format.
+    #[error("columns and a separator can be named only for csv, not for {0}")]
     ColumnsNeedCsv(Format),
     /// Escapes were disabled, but the input has this format.
-    #[error("escapes can be disabled only for tsv, not for {0}")]
+    #[error("escapes can be disabled only for tsv and csv, not for {0}")]
     EscapesNeedTsv(Format),
     /// No format was specified, and the content contradicts the file's name.
     #[error("expected {expected}, but the content looks like {found}; specify the format")]
@@ -55,7 +58,13 @@ impl Error {
     pub(crate) fn opening(error: kvorum_textfile::Error) -> Error {
         match error {
             kvorum_textfile::Error::Io(error) => Error::reading(error),
+            kvorum_textfile::Error::UnmarkedUtf16 { likely } => Error::UnmarkedUtf16(likely),
             other => Error::NotText(other),
         }
     }
+}
+
+/// A parser's error that becomes [`Error::Malformed`].
+pub(crate) fn malformed(message: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }

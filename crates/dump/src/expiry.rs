@@ -1,39 +1,24 @@
 //! Parses expiry times in the formats that people and spreadsheets use, and detects seconds given
 //! instead of milliseconds.
 
-use std::time::{Duration, UNIX_EPOCH};
+use chrono::{DateTime, FixedOffset};
 
 use crate::{BadLine, Expiry};
 
 /// March 1973. No real expiry is earlier, so a smaller number is assumed to be in seconds.
 const MIN_EXPIRY_MS: u64 = 100_000_000_000;
 
-const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
+/// The number of digits of a time down to its seconds.
+const SECOND_DIGITS: usize = 10;
 
 /// Validates an expiry in milliseconds since 1970.
 pub(crate) fn checked(unix_ms: u64) -> Result<Expiry, BadLine> {
     if unix_ms >= MIN_EXPIRY_MS {
         return Ok(Expiry::At(unix_ms));
     }
-    let date =
-        humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string();
-    let (year, month) =
-        (&date[..4], date[5..7].parse::<usize>().map_or("", |month| MONTHS[month - 1]));
+    let month = DateTime::from_timestamp_millis(unix_ms as i64).unwrap_or_default().format("%B %Y");
     let never = if unix_ms == 0 { "; null means that it never expires" } else { "" };
-    Err(BadLine(format!("expires_at is in milliseconds; {unix_ms} is in {month} {year}{never}")))
+    Err(BadLine(format!("expires_at is in milliseconds; {unix_ms} is in {month}{never}")))
 }
 
 /// Parses milliseconds, as an integer or in a spreadsheet's float notation, or an RFC 3339 time.
@@ -48,10 +33,20 @@ pub(crate) fn parse(text: &str) -> Result<Expiry, BadLine> {
         .ok()
         .filter(|number| number.fract() == 0.0 && (0.0..9e15).contains(number));
     if let Some(number) = whole {
+        // A spreadsheet saves a long number as it shows it, and `4.10244E+12` is hours off.
+        if let Some((mantissa, _)) = text.split_once(['e', 'E'])
+            && mantissa.bytes().filter(u8::is_ascii_digit).count() < SECOND_DIGITS
+        {
+            return Err(BadLine(format!(
+                "expires_at is `{text}`, which a spreadsheet may have rounded; format the column \
+                 as a number with all its digits, and save it again"
+            )));
+        }
         return checked(number as u64);
     }
     // A date cannot be mistaken for seconds, so an early one has simply expired.
-    rfc3339(text).map(|unix_ms| Expiry::At(unix_ms.max(MIN_EXPIRY_MS))).ok_or_else(|| {
+    let unix_ms = parse_time(text).map(|time| u64::try_from(time.timestamp_millis()).unwrap_or(0));
+    unix_ms.map(|unix_ms| Expiry::At(unix_ms.max(MIN_EXPIRY_MS))).ok_or_else(|| {
         BadLine(format!(
             "expires_at is `{text}`; write milliseconds since 1970, such as 4102444800000, or \
              2100-01-01T00:00:00Z"
@@ -59,31 +54,15 @@ pub(crate) fn parse(text: &str) -> Result<Expiry, BadLine> {
     })
 }
 
-/// Returns milliseconds since 1970, or 0 for earlier times. Applies the offset itself, because
-/// `humantime` parses only UTC.
-fn rfc3339(text: &str) -> Option<u64> {
-    if !text.is_ascii() || !matches!(text.get(10..11)?, "T" | "t" | " ") {
+/// Parses a date, a time and an offset such as `Z`, `UTC`, `+01`, `+0100` or `+01:00`.
+fn parse_time(text: &str) -> Option<DateTime<FixedOffset>> {
+    // `chrono` would read `30-01-01` as a day in the year 30, which has expired.
+    if text.find('-') != Some(4) {
         return None;
     }
-    let number = |digits: &str, max: i64| {
-        let is_digits = digits.bytes().all(|byte| byte.is_ascii_digit());
-        digits.parse::<i64>().ok().filter(|number| is_digits && *number <= max)
-    };
-    let (local, minutes_ahead) = if let Some(local) = text.strip_suffix(['Z', 'z']) {
-        (local, 0)
-    } else {
-        let (local, offset) = text.split_at(text.rfind(['+', '-'])?);
-        let (hours, minutes) = offset[1..].split_once(':')?;
-        let minutes = number(hours, 23)? * 60 + number(minutes, 59)?;
-        (local, if offset.starts_with('-') { -minutes } else { minutes })
-    };
-    // Validate the rest of a pre-1970 date against a leap year.
-    let is_early = number(local.get(..4)?, 9999)? < 1970;
-    let year = if is_early { "1972" } else { &local[..4] };
-    let utc = format!("{year}{}T{}Z", local.get(4..10)?, local.get(11..)?);
-    let time = humantime::parse_rfc3339(&utc).ok()?.duration_since(UNIX_EPOCH).ok()?;
-    let unix_ms = u64::try_from(time.as_millis()).ok()?;
-    Some(if is_early { 0 } else { unix_ms.saturating_add_signed(-minutes_ahead * 60_000) })
+    let text = text.to_ascii_uppercase().replace("UTC", "Z").replacen('T', " ", 1);
+    let formats = ["%Y-%m-%d %H:%M:%S%.f%#z", "%Y-%m-%d %H:%M%#z"];
+    formats.iter().find_map(|format| DateTime::parse_from_str(&text, format).ok())
 }
 
 #[cfg(test)]
@@ -96,7 +75,11 @@ mod tests {
             "4102444800000",
             " 4102444800000 ",
             "4102444800000.0",
-            "4.1024448E+12",
+            "4.102444800E+12",
+            "2100-01-01T01:00:00+0100",
+            "2100-01-01 00:00:00+00",
+            "2100-01-01 00:00:00.000000+0000",
+            "2100-01-01 00:00 UTC",
             "2100-01-01T00:00:00Z",
             "2100-01-01t00:00:00.000z",
             "2100-01-01 05:30:00+05:30",
@@ -116,11 +99,19 @@ mod tests {
     }
 
     #[test]
+    fn a_rounded_number_is_rejected() {
+        for text in ["4.10244E+12", "4.1024448e12", "4E+12"] {
+            assert!(parse(text).unwrap_err().0.contains("rounded"), "{text}");
+        }
+    }
+
+    #[test]
     fn ambiguous_dates_are_rejected() {
         for text in [
             "2100-01-01T00:00:00",
             "2100-01-01T00:00:00+24:00",
             "01/02/2100",
+            "30-01-01T00:00:00Z",
             "2100-01-01",
             "tomorrow",
             "-1",

@@ -15,6 +15,12 @@ pub enum Format {
     Jsonl,
     /// CSV as spreadsheets write it.
     Csv,
+    /// CSV as cqlsh's `COPY TO` writes it, with backslash escapes.
+    Cqlsh,
+    /// The output of `etcdctl get -w json`, or the entries of its array `kvs`.
+    Etcd,
+    /// The output of `consul kv export`.
+    Consul,
 }
 
 /// A format that can be written.
@@ -42,6 +48,9 @@ impl fmt::Display for Format {
             Format::Tsv => "tsv",
             Format::Jsonl => "jsonl",
             Format::Csv => "csv",
+            Format::Cqlsh => "cqlsh",
+            Format::Etcd => "etcd",
+            Format::Consul => "consul",
         })
     }
 }

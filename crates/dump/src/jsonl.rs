@@ -1,22 +1,26 @@
 //! JSON Lines: one object per line. It can represent any bytes, expiry times and siblings.
 //! `jsonl/document.rs` splits arrays and multi-line objects, `jsonl/loose.rs` parses objects that
 //! deviate from the export format, and `jsonl/collection.rs` has the lines of Redis collections.
+//! `jsonl/foreign.rs` has the objects of etcd and Consul.
 
 pub(crate) mod collection;
 mod document;
+pub(crate) mod foreign;
 mod loose;
 mod text;
 
 use std::io::{self, BufRead, Cursor, Read};
 
 use bytes::Bytes;
+use kvorum_textfile::MARK;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::error::malformed;
 use crate::format::content::HEAD;
 use crate::limits::{MAX_VALUES, check_json};
 use crate::lines::Lines;
 use crate::read::Parser;
-use crate::{BadLine, Entry, Expiry, Loss, Record, expiry};
+use crate::{BadLine, Entry, Expiry, Format, Loss, Record, expiry};
 use document::Documents;
 use text::Text;
 
@@ -71,6 +75,7 @@ enum Encoding {
 /// Reads a file of JSON objects.
 pub(crate) struct JsonReader<R> {
     objects: Objects<R>,
+    format: Format,
     ignores_unknown_fields: bool,
     has_noted_fields: bool,
 }
@@ -89,7 +94,79 @@ type Rewound<R> = io::Chain<Cursor<Vec<u8>>, R>;
 impl<R: BufRead> JsonReader<R> {
     pub(crate) fn new(text: R, ignores_unknown_fields: bool) -> JsonReader<R> {
         let objects = Objects::Unread(Some(text));
-        JsonReader { objects, ignores_unknown_fields, has_noted_fields: false }
+        let format = Format::Jsonl;
+        JsonReader { objects, format, ignores_unknown_fields, has_noted_fields: false }
+    }
+
+    /// Reads an export of etcd or Consul that starts with `head`.
+    ///
+    /// # Errors
+    /// If the export seems to lack its values, and the loss is not accepted.
+    pub(crate) fn foreign(
+        text: R,
+        head: &[u8],
+        format: Format,
+        ignores_unknown_fields: bool,
+    ) -> io::Result<JsonReader<R>> {
+        if !ignores_unknown_fields && foreign::has_only_keys(head) {
+            let message = "its entries have no values, as from `etcdctl get --keys-only`; export \
+                           them again, or pass --accept-loss to store empty values";
+            return Err(malformed(message.into()));
+        }
+        let mut documents = Documents::new(Cursor::new(Vec::new()).chain(text), 0);
+        if foreign::is_etcd_response(head) {
+            documents.keep_envelope();
+        }
+        let objects = Objects::Spread(documents);
+        Ok(JsonReader { objects, format, ignores_unknown_fields, has_noted_fields: false })
+    }
+
+    /// After the last object, returns a bad line if etcd's output says that it is incomplete.
+    fn check_envelope(&mut self) -> Option<Entry> {
+        let Objects::Spread(documents) = &mut self.objects else { return None };
+        let bad = match foreign::is_partial(&documents.take_envelope()?) {
+            Ok(true) if !self.ignores_unknown_fields => BadLine(
+                "etcd has more keys than this export; repeat it without --limit, or pass \
+                 --accept-loss"
+                    .into(),
+            ),
+            Ok(_) => return None,
+            Err(bad) => bad,
+        };
+        let line = documents.line();
+        Some(Entry { line, next_line: line, record: Err(bad), note: None })
+    }
+
+    /// Returns the record, unless it lacks the data of fields and that loss is not accepted.
+    fn record(&mut self, text: &[u8], note: &mut Option<String>) -> Result<Record, BadLine> {
+        let (record, lost) = match self.format {
+            Format::Etcd => foreign::parse_etcd(text)?,
+            Format::Consul => foreign::parse_consul(text)?,
+            _ => parse(text)?,
+        };
+        if lost.is_empty() || self.has_noted_fields {
+            return Ok(record);
+        }
+        let names = lost.join(", ");
+        let is_ours = self.format == Format::Jsonl;
+        let advice = if is_ours { foreign::advice(&lost) } else { "" };
+        if self.ignores_unknown_fields {
+            self.has_noted_fields = true;
+            *note = Some(format!("unknown fields are ignored: {names}{advice}"));
+            return Ok(record);
+        }
+        // Without a field such as `ttl`, a session would be stored forever.
+        Err(BadLine(if is_ours {
+            format!(
+                "unknown fields would be lost: {names}; an expiry belongs in \"expires_at\", and \
+                 --accept-loss ignores the fields{advice}"
+            )
+        } else {
+            format!(
+                "these fields of `{}` would be lost: {names}; --accept-loss ignores them",
+                record.key.escape_ascii()
+            )
+        }))
     }
 
     /// Returns the line number and text of the next object, or of the invalid input in its place.
@@ -101,7 +178,11 @@ impl<R: BufRead> JsonReader<R> {
                 }
                 Objects::Spread(documents) => return documents.next(),
                 Objects::Lines(lines) => {
-                    let Some(line) = lines.next().transpose()? else { return Ok(None) };
+                    let Some(mut line) = lines.next().transpose()? else { return Ok(None) };
+                    // Joined files have a mark at the start of each.
+                    if let Some(text) = line.text.as_mut().filter(|text| text.starts_with(MARK)) {
+                        text.drain(..MARK.len());
+                    }
                     if line.text.as_ref().is_none_or(|text| !text.trim_ascii().is_empty()) {
                         return Ok(Some((line.number, line.text)));
                     }
@@ -148,7 +229,7 @@ fn is_spread(first: &[u8]) -> bool {
 
 impl<R: BufRead + Send> Parser for JsonReader<R> {
     fn next(&mut self) -> io::Result<Option<Entry>> {
-        let Some((line, text)) = self.next_text()? else { return Ok(None) };
+        let Some((line, text)) = self.next_text()? else { return Ok(self.check_envelope()) };
         let next_line = match &self.objects {
             Objects::Spread(documents) => documents.line(),
             Objects::Unread(_) | Objects::Lines(_) => line + 1,
@@ -162,23 +243,7 @@ impl<R: BufRead + Send> Parser for JsonReader<R> {
             }));
         };
         let mut note = None;
-        let record = match parse(&text) {
-            Ok((record, unknown)) if unknown.is_empty() => Ok(record),
-            Ok((record, unknown)) if self.ignores_unknown_fields => {
-                if !self.has_noted_fields {
-                    self.has_noted_fields = true;
-                    note = Some(format!("unknown fields are ignored: {}", unknown.join(", ")));
-                }
-                Ok(record)
-            }
-            // Without a field such as `ttl`, a session would be stored forever.
-            Ok((_, unknown)) => Err(BadLine(format!(
-                "unknown fields would be lost: {}; an expiry belongs in \"expires_at\", and \
-                 --accept-loss ignores the fields",
-                unknown.join(", ")
-            ))),
-            Err(bad) => Err(bad),
-        };
+        let record = self.record(&text, &mut note);
         Ok(Some(Entry { line, next_line, record, note }))
     }
 }

@@ -21,6 +21,7 @@ mod testing;
 mod tsv;
 mod write;
 
+pub use csv::{BadSeparator, Separator};
 pub use elements::Elements;
 pub use error::Error;
 pub use format::{Format, OutputFormat};

@@ -13,7 +13,7 @@ pub(crate) const MAX_COLLECTION: usize = 1 << 20;
 pub(crate) const MAX_VALUES: usize = 1000;
 /// Maximum number of cells in a CSV row; the column limit of a spreadsheet.
 pub(crate) const MAX_COLUMNS: usize = 16_384;
-/// Maximum size of a CSV header, in bytes.
+/// Maximum size of a CSV header, and of the JSON around the entries of etcd, in bytes.
 pub(crate) const MAX_HEADER: usize = 1024 * 1024;
 /// Bytes kept at each end of a long message that quotes the file.
 const MESSAGE_END: usize = 400;

@@ -5,30 +5,37 @@ use std::{fmt, io};
 
 use kvorum_textfile::{Encoding, Position, TextFile, has_old_line_ends};
 
-use crate::csv::{Columns, CsvReader};
+use crate::csv::CsvReader;
 use crate::format::content::{HEAD, looks_like, mentions_expiry};
-use crate::jsonl::JsonReader;
+use crate::jsonl::{JsonReader, foreign};
 use crate::limits::shortened;
-use crate::tsv::{self, TsvOptions, TsvReader};
-use crate::{Error, Format, Record};
+use crate::tsv::{self, TsvReader};
+use crate::{Error, Format, Record, Separator};
 
 /// How a dump is read.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ReadOptions {
     /// The format; by default the one that the file's extension implies. Without such an extension,
-    /// input that starts like JSON and has no tab is JSON Lines, and any other is TSV.
+    /// input is CSV if an option for CSV is set, JSON if it starts like that, and otherwise TSV.
+    /// By default, exports of etcd and Consul are told from other JSON by their fields.
     pub format: Option<Format>,
     /// The text encoding; detected by default.
     pub encoding: Encoding,
-    /// CSV: the column that holds the keys; `key` by default.
+    /// CSV: the character between cells; by default the only usual one that fits.
+    pub separator: Option<Separator>,
+    /// CSV: the names of the columns, for a table without a header.
+    pub column_names: Option<Vec<String>>,
+    /// CSV: the column that holds the keys; `key` by default. A template such as `{a}/{b}` combines
+    /// columns, and in it `{{` and `}}` stand for braces.
     pub key_column: Option<String>,
     /// CSV: the column that holds the values. If only the key column is named, the value is a JSON
     /// object of all other columns.
     pub value_column: Option<String>,
-    /// TSV: reads every backslash literally.
+    /// TSV and CSV: reads every backslash literally.
     pub no_escapes: bool,
     /// JSON: drops unknown fields with a note. By default, an object that has any is a bad line.
+    /// Also accepts an export of etcd that lacks values or keys.
     pub ignore_unknown_fields: bool,
     /// Skips entries that start before this line. Lines count from 1.
     pub from_line: u64,
@@ -136,31 +143,36 @@ impl Reader {
         named: Option<Format>,
         options: ReadOptions,
     ) -> Result<Reader, Error> {
-        let format = match options.format.or(named) {
+        let describes_table = options.key_column.is_some()
+            || options.value_column.is_some()
+            || options.column_names.is_some()
+            || options.separator.is_some();
+        let mut format = match options.format.or(named) {
             Some(format) => format,
+            None if describes_table => Format::Csv,
             None => detect(&mut text).map_err(Error::reading)?,
         };
         // TSV may arrive line by line through a pipe, and must not wait for more. The other formats
         // need the whole head to find a header or an expiry.
         let suffices = |head: &[u8]| format == Format::Tsv && head.contains(&b'\n');
         let head = text.head_until(HEAD, suffices).map_err(Error::reading)?;
-        let columns = Columns { key: options.key_column, value: options.value_column };
-        if (columns.key.is_some() || columns.value.is_some()) && format != Format::Csv {
+        if describes_table && !matches!(format, Format::Csv | Format::Cqlsh) {
             return Err(Error::ColumnsNeedCsv(format));
         }
-        if options.no_escapes && format != Format::Tsv {
+        if options.no_escapes && !matches!(format, Format::Tsv | Format::Csv) {
             return Err(Error::EscapesNeedTsv(format));
         }
         let looks_like = looks_like(&head, format);
         if let Some(found) = looks_like.filter(|_| options.format.is_none()) {
             return Err(Error::FormatMismatch { expected: format, found });
         }
+        if options.format.is_none() && format == Format::Jsonl {
+            format = foreign::detect(&head);
+        }
         let from_line = options.from_line.max(1);
         let length = text.length();
         let position = text.position();
-        let tsv = TsvOptions { has_escapes: !options.no_escapes, from_line };
-        let parser = parser(format, text, &head, columns, tsv, options.ignore_unknown_fields)
-            .map_err(Error::reading)?;
+        let parser = parser(format, text, &head, &options).map_err(Error::reading)?;
         let has_expiries = format == Format::Jsonl && mentions_expiry(&head);
         Ok(Reader {
             parser: Some(parser),
@@ -219,18 +231,22 @@ fn detect(text: &mut TextFile) -> io::Result<Format> {
 /// The parser for a text that starts with `head`.
 pub(crate) fn parser(
     format: Format,
-    text: TextFile,
+    mut text: TextFile,
     head: &[u8],
-    columns: Columns,
-    options: TsvOptions,
-    ignores_unknown_fields: bool,
+    options: &ReadOptions,
 ) -> io::Result<Box<dyn Parser>> {
-    let is_old = has_old_line_ends(head) && (format != Format::Tsv || tsv::has_old_line_ends(head));
-    let text = if is_old { text.with_newlines() } else { text };
+    let mut head = head.to_vec();
+    if has_old_line_ends(&head) && (format != Format::Tsv || tsv::has_old_line_ends(&head)) {
+        text = text.with_newlines();
+        head = text.head(HEAD)?;
+    }
     Ok(match format {
-        Format::Tsv => Box::new(TsvReader::new(text, head, options)),
-        Format::Jsonl => Box::new(JsonReader::new(text, ignores_unknown_fields)),
-        Format::Csv => Box::new(CsvReader::open(text, head, columns)?),
+        Format::Tsv => Box::new(TsvReader::open(text, &head, options)?),
+        Format::Csv | Format::Cqlsh => Box::new(CsvReader::open(text, &head, format, options)?),
+        Format::Jsonl => Box::new(JsonReader::new(text, options.ignore_unknown_fields)),
+        Format::Etcd | Format::Consul => {
+            Box::new(JsonReader::foreign(text, &head, format, options.ignore_unknown_fields)?)
+        }
     })
 }
 

@@ -4,43 +4,94 @@
 
 mod notes;
 
-use std::io::{self, BufRead};
+use std::io;
 
+use kvorum_textfile::{MARK, TextFile, needs_mark};
+
+use crate::error::malformed;
 use crate::format::content::HEAD;
 use crate::lines::Lines;
 use crate::read::Parser;
-use crate::{BadLine, Entry, Expiry, Loss, Record, Value};
+use crate::{BadLine, Entry, Expiry, Loss, ReadOptions, Record, Value};
 use notes::Notes;
+
+/// The number of lines in which a header is sought.
+const HEADER_WITHIN: usize = 10;
 
 /// How TSV is read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct TsvOptions {
+struct TsvOptions {
     /// If false, every backslash is literal.
-    pub(crate) has_escapes: bool,
+    has_escapes: bool,
     /// Earlier lines are not imported, and get no notes.
-    pub(crate) from_line: u64,
+    from_line: u64,
 }
 
 /// Reads a file line by line.
 #[derive(Debug)]
-pub(crate) struct TsvReader<R> {
-    lines: Lines<R>,
+pub(crate) struct TsvReader {
+    lines: Lines<TextFile>,
     has_escapes: bool,
+    /// Whether a byte-order mark at the start of a line stems from joining files.
+    strips_marks: bool,
     notes: Notes,
 }
 
-impl<R: BufRead> TsvReader<R> {
-    pub(crate) fn new(text: R, head: &[u8], options: TsvOptions) -> TsvReader<R> {
-        let notes = Notes::new(head, options);
-        TsvReader { lines: Lines::new(text, 0), has_escapes: options.has_escapes, notes }
+impl TsvReader {
+    /// # Errors
+    /// If the format was not specified, and the file has a header.
+    pub(crate) fn open(
+        text: TextFile,
+        head: &[u8],
+        options: &ReadOptions,
+    ) -> io::Result<TsvReader> {
+        // An export has a mark only if it needs one, and its keys may start with U+FEFF.
+        let is_from_editor = text.has_mark() && !needs_mark(head);
+        if options.format.is_none() {
+            check_header(head, is_from_editor, options.from_line)?;
+        }
+        let options = TsvOptions { has_escapes: !options.no_escapes, from_line: options.from_line };
+        Ok(TsvReader {
+            lines: Lines::new(text, 0),
+            has_escapes: options.has_escapes,
+            strips_marks: is_from_editor,
+            notes: Notes::new(head, options),
+        })
     }
 }
 
-impl<R: BufRead + Send> Parser for TsvReader<R> {
+/// Refuses a table whose header names the columns `key` and `value`, because TSV would store the
+/// header, and ignore the order of the columns.
+fn check_header(head: &[u8], is_from_editor: bool, from_line: u64) -> io::Result<()> {
+    for (line, text) in (1..).zip(head.split(|byte| *byte == b'\n').take(HEADER_WITHIN)) {
+        let cells = text.trim_ascii_end().split(|byte| *byte == b'\t');
+        let names: Vec<_> = cells.map(|cell| cell.trim_ascii().to_ascii_lowercase()).collect();
+        if !names.contains(&b"key".to_vec()) || !names.contains(&b"value".to_vec()) {
+            continue;
+        }
+        let is_pair = names.len() == 2 && names[0] == b"key";
+        // An export may hold this very pair, and must import. It gets a note instead.
+        let is_exported = |line: &[u8]| {
+            line.iter().filter(|byte| **byte == b'\t').count() == 1 && !line.contains(&b'\r')
+        };
+        let mut lines = head.split(|byte| *byte == b'\n').take(line as usize);
+        let may_be_export = !is_from_editor && lines.all(is_exported);
+        if is_pair && (may_be_export || line < from_line) {
+            return Ok(());
+        }
+        return Err(malformed(format!(
+            "line {line} looks like a header, which tsv would store as an entry; use --format csv \
+             to read the table by its header, or --format tsv to store every line"
+        )));
+    }
+    Ok(())
+}
+
+impl Parser for TsvReader {
     fn next(&mut self) -> io::Result<Option<Entry>> {
         for line in self.lines.by_ref() {
             let line = line?;
-            let Some(text) = line.text else {
+            let Some(mut text) = line.text else {
                 return Ok(Some(Entry {
                     line: line.number,
                     next_line: line.number + 1,
@@ -48,6 +99,9 @@ impl<R: BufRead + Send> Parser for TsvReader<R> {
                     note: None,
                 }));
             };
+            if self.strips_marks && text.starts_with(MARK) {
+                text.drain(..MARK.len());
+            }
             if !is_blank(&text) {
                 let note = self.notes.of(line.number, &text);
                 let (line, next_line) = (line.number, line.number + 1);
@@ -160,10 +214,9 @@ mod tests {
 
     use super::notes::HEADER;
     use super::*;
-    use crate::Format;
-    use crate::csv::Columns;
     use crate::format::content::LEGACY_TEXT_NOTE;
     use crate::testing::{row, shown};
+    use crate::{Format, Reader};
 
     fn parse(line: &[u8]) -> Result<Record, BadLine> {
         super::parse(line, true)
@@ -214,7 +267,7 @@ mod tests {
 
     #[test]
     fn blank_lines_are_skipped_and_all_line_endings_work() {
-        let tsv = |file: &str| shown(Format::Tsv, file.as_bytes(), Columns::default());
+        let tsv = |file: &str| shown(Format::Tsv, file.as_bytes(), ReadOptions::default());
         let pair = |line, key: &str, value: &str| (line, key.to_owned(), value.to_owned());
         assert_eq!(tsv("a\tb\n\n  \r\nc\td"), [pair(1, "a", "b"), pair(4, "c", "d")]);
         assert_eq!(tsv("a\tb\rc\td\r"), [pair(1, "a", "b"), pair(2, "c", "d")]);
@@ -240,7 +293,7 @@ mod tests {
         let entries = crate::testing::read(
             Format::Tsv,
             b"Key\tValue\na\t\xe9\nb\t\xe9\n",
-            Columns::default(),
+            ReadOptions::default(),
         );
         let notes: Vec<_> =
             entries.unwrap().into_iter().map(|entry| (entry.record.is_ok(), entry.note)).collect();
@@ -249,19 +302,20 @@ mod tests {
             [(true, Some(HEADER.into())), (true, Some(LEGACY_TEXT_NOTE.into())), (true, None)]
         );
         let quoted = b"a\t\"b\"\n\"a\"\tb\nc\t\"{\"\"d\"\":1}\"\n";
-        let quoted = crate::testing::read(Format::Tsv, quoted, Columns::default()).unwrap();
+        let quoted = crate::testing::read(Format::Tsv, quoted, ReadOptions::default()).unwrap();
         assert_eq!(
             quoted.iter().map(|entry| entry.note.is_some()).collect::<Vec<_>>(),
             [false, true, false]
         );
-        let binary = crate::testing::read(Format::Tsv, b"a\t\xe9\x00\n", Columns::default());
+        let binary = crate::testing::read(Format::Tsv, b"a\t\xe9\x00\n", ReadOptions::default());
         assert_eq!(binary.unwrap()[0].note, None);
     }
 
     #[test]
     fn a_title_the_header_below_it_and_a_total_are_noted() {
         let notes = |file: &str| -> Vec<_> {
-            let entries = crate::testing::read(Format::Tsv, file.as_bytes(), Columns::default());
+            let entries =
+                crate::testing::read(Format::Tsv, file.as_bytes(), ReadOptions::default());
             entries.unwrap().into_iter().filter_map(|entry| entry.note).collect()
         };
         let found = notes("Stock 2026\t\n\t\nsku\tcount\na\t1\nb\t\nTotal\t1\n");
@@ -270,6 +324,39 @@ mod tests {
             assert!(note.contains(part), "{note}");
         }
         assert!(notes("a\t\nb\t\n").is_empty(), "a list of keys has no title");
+    }
+
+    fn keys(file: &'static str, from_line: u64) -> Result<Vec<String>, String> {
+        let options = ReadOptions { from_line, ..ReadOptions::default() };
+        let reader = Reader::new(file.as_bytes(), options).map_err(|error| error.to_string())?;
+        let keys = reader.map(|entry| entry.unwrap().record.unwrap().key);
+        Ok(keys.map(|key| String::from_utf8(key.to_vec()).unwrap()).collect())
+    }
+
+    #[test]
+    fn a_header_is_refused_unless_it_is_skipped_or_may_be_an_exported_entry() {
+        for file in [
+            "value\tkey\n1\ta\n",
+            "Key\tValue\r\na\t1\r\n",
+            "\u{feff}key\tvalue\na\t1\n",
+            "Stock\nkey\tvalue\na\t1\n",
+            "key\tvalue\texpires_at\na\t1\t\n",
+        ] {
+            assert!(keys(file, 1).unwrap_err().contains("--format csv"), "{file}");
+        }
+        assert!(keys("value\tkey\n1\ta\n", 2).is_err());
+        assert_eq!(keys("key\tvalue\r\na\t1\r\n", 2).unwrap(), ["a"]);
+        assert_eq!(keys("key\tvalue\na\t1\n", 1).unwrap(), ["key", "a"]);
+    }
+
+    #[test]
+    fn the_marks_of_joined_files_are_removed_but_not_those_of_exported_keys() {
+        assert_eq!(keys("\u{feff}a\t1\n\u{feff}b\t2\n", 1).unwrap(), ["a", "b"]);
+        let exported = "\u{feff}\u{feff}a\t1\n\u{feff}b\t2\n";
+        assert_eq!(keys(exported, 1).unwrap(), ["\u{feff}a", "\u{feff}b"]);
+        let file = "a\t1\n\u{feff}b\t2\n".as_bytes();
+        let entries = crate::testing::read(Format::Tsv, file, ReadOptions::default()).unwrap();
+        assert!(entries[1].note.as_ref().unwrap().contains("byte-order mark"));
     }
 
     #[test]

@@ -22,13 +22,15 @@ pub(crate) fn looks_like(head: &[u8], format: Format) -> Option<Format> {
     let is_json =
         first.starts_with(b"{\"") || first == b"{" || first.starts_with(b"[{") || first == b"[";
     match format {
+        // The later lines of JSON may be indented with tabs.
+        Format::Tsv if is_json && !lines[0].contains(&b'\t') => Some(Format::Jsonl),
         Format::Tsv if !none_has(b'\t') => None,
-        Format::Tsv if is_json => Some(Format::Jsonl),
         Format::Tsv => all_have(b",;").then_some(Format::Csv),
         Format::Jsonl if first.starts_with(b"{") || first.starts_with(b"[") => None,
         Format::Jsonl if all_have(b"\t") => Some(Format::Tsv),
         Format::Jsonl => (lines.len() > 1 && all_have(b",;")).then_some(Format::Csv),
-        Format::Csv => is_json.then_some(Format::Jsonl),
+        Format::Csv | Format::Cqlsh => is_json.then_some(Format::Jsonl),
+        Format::Etcd | Format::Consul => None,
     }
 }
 

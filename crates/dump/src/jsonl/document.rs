@@ -3,7 +3,10 @@
 
 use std::io::{self, BufRead};
 
-use crate::limits::MAX_DEPTH;
+use kvorum_textfile::MARK;
+
+use crate::error::malformed;
+use crate::limits::{MAX_DEPTH, MAX_HEADER};
 use crate::lines::{MAX_LINE_BYTES, MAX_SKIPPED_BYTES, endless};
 
 /// Iterates over the objects of an input, skipping the delimiters between them.
@@ -13,6 +16,8 @@ pub(super) struct Documents<R> {
     line: u64,
     /// The starting lines of the currently open arrays.
     arrays: Vec<u64>,
+    /// The text outside arrays, if only their elements are wanted.
+    envelope: Option<Vec<u8>>,
 }
 
 /// The object being extracted.
@@ -29,7 +34,18 @@ struct Extractor {
 impl<R: BufRead> Documents<R> {
     /// `lines` is the number of lines already consumed.
     pub(super) fn new(text: R, lines: u64) -> Documents<R> {
-        Documents { text, line: lines + 1, arrays: Vec::new() }
+        Documents { text, line: lines + 1, arrays: Vec::new(), envelope: None }
+    }
+
+    /// Returns only the elements of arrays, such as those in `{"kvs":[...]}`, and sets the other
+    /// text aside. Its strings must not contain brackets.
+    pub(super) fn keep_envelope(&mut self) {
+        self.envelope = Some(Vec::new());
+    }
+
+    /// Takes the text that was set aside, in which the arrays are empty.
+    pub(super) fn take_envelope(&mut self) -> Option<Vec<u8>> {
+        self.envelope.take()
     }
 
     /// Returns the line that is read next, possibly from its middle.
@@ -87,13 +103,24 @@ impl<R: BufRead> Documents<R> {
             }
             let (mut passed, mut is_found) = (0, false);
             for byte in bytes {
+                let is_outside =
+                    self.arrays.is_empty() || (self.arrays.len() == 1 && *byte == b']');
+                let mut is_set_aside = false;
+                if let Some(envelope) = self.envelope.as_mut().filter(|_| is_outside) {
+                    if envelope.len() == MAX_HEADER {
+                        return Err(large_envelope(self.line));
+                    }
+                    envelope.push(*byte);
+                    is_set_aside = true;
+                }
                 match byte {
                     b'[' if self.arrays.len() == MAX_DEPTH => return Err(too_deep(self.line)),
                     b'[' => self.arrays.push(self.line),
                     b']' => drop(self.arrays.pop()),
                     b'\n' => self.line += 1,
                     b',' => {}
-                    byte if byte.is_ascii_whitespace() => {}
+                    // Joined files have a mark at the start of each.
+                    byte if byte.is_ascii_whitespace() || MARK.contains(byte) || is_set_aside => {}
                     _ => {
                         is_found = true;
                         break;
@@ -113,6 +140,13 @@ fn too_deep(line: u64) -> io::Error {
     let message =
         format!("line {line} is nested more than {MAX_DEPTH} levels deep; is it the right file?");
     io::Error::new(io::ErrorKind::InvalidData, message)
+}
+
+fn large_envelope(line: u64) -> io::Error {
+    malformed(format!(
+        "more than {} MiB up to line {line} are outside the entries; is it the right file?",
+        MAX_HEADER >> 20
+    ))
 }
 
 fn unended(line: u64) -> io::Error {

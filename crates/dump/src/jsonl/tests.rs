@@ -1,9 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::Format;
-use crate::csv::Columns;
 use crate::testing::{pair, read, row, shown};
+use crate::{Format, ReadOptions};
 
 fn line(key: &[u8], values: &[(&[u8], Option<u64>)], has_default_ttl: bool) -> String {
     let mut line = Vec::new();
@@ -18,7 +17,7 @@ fn line(key: &[u8], values: &[(&[u8], Option<u64>)], has_default_ttl: bool) -> S
 }
 
 fn only(file: &str) -> Entry {
-    let mut entries = read(Format::Jsonl, file.as_bytes(), Columns::default()).unwrap();
+    let mut entries = read(Format::Jsonl, file.as_bytes(), ReadOptions::default()).unwrap();
     assert_eq!(entries.len(), 1, "{file}");
     entries.remove(0)
 }
@@ -69,7 +68,7 @@ fn siblings_are_read_as_one_record() {
 #[test]
 fn objects_are_read_from_lines_an_array_or_over_lines() {
     let both = [(1, "a".to_owned(), "1".to_owned()), (2, "b".to_owned(), "2".to_owned())];
-    let jsonl = |file: &str| shown(Format::Jsonl, file.as_bytes(), Columns::default());
+    let jsonl = |file: &str| shown(Format::Jsonl, file.as_bytes(), ReadOptions::default());
     let (a, b) = (r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#);
     for file in [
         format!("{a}\n{b}"),
@@ -77,6 +76,8 @@ fn objects_are_read_from_lines_an_array_or_over_lines() {
         format!("{a}\r{b}\r"),
         format!("[{a},\n{b}]"),
         format!("{a},\n{b}"),
+        format!("{a}\n\u{feff}{b}"),
+        format!("[{a}]\n\u{feff}[{b}]"),
     ] {
         assert_eq!(jsonl(&file), both, "{file}");
     }
@@ -97,7 +98,7 @@ fn a_bad_line_is_isolated_after_a_long_first_line() {
     let first = format!(r#"{{"key":"a","value":"{}"}}"#, "v".repeat(70_000));
     let good = "{\"key\":\"b\",\"value\":\"2\"}\n".repeat(1000);
     let file = format!("{first}\n{{\"key\":\"x\",\"value\":\"\n{good}");
-    let entries = read(Format::Jsonl, file.as_bytes(), Columns::default()).unwrap();
+    let entries = read(Format::Jsonl, file.as_bytes(), ReadOptions::default()).unwrap();
     assert_eq!(entries.len(), 1002);
     assert_eq!(
         entries
@@ -109,7 +110,7 @@ fn a_bad_line_is_isolated_after_a_long_first_line() {
     );
     // An array may be on a single line.
     let array = format!("[{first},{first}]");
-    assert_eq!(read(Format::Jsonl, array.as_bytes(), Columns::default()).unwrap().len(), 2);
+    assert_eq!(read(Format::Jsonl, array.as_bytes(), ReadOptions::default()).unwrap().len(), 2);
 }
 
 #[test]
@@ -176,7 +177,7 @@ fn invalid_objects_get_readable_errors() {
         }
     }
     let old =
-        read(Format::Jsonl, b"{\"key\":\"k\",\"value\":\"\xe9\"}", Columns::default()).unwrap();
+        read(Format::Jsonl, b"{\"key\":\"k\",\"value\":\"\xe9\"}", ReadOptions::default()).unwrap();
     assert!(old[0].record.as_ref().unwrap_err().0.contains("--encoding windows-1252"));
 }
 

@@ -1,6 +1,8 @@
 //! Warns about TSV lines that are probably misinterpreted, such as the output of spreadsheets and
 //! other programs. It never changes a record, because an export may contain the same bytes.
 
+use kvorum_textfile::MARK;
+
 use super::{TsvOptions, is_blank, unescaped};
 use crate::format::content::{
     LEGACY_TEXT_NOTE, TOTAL_NOTE, looks_like_legacy_text, looks_like_total,
@@ -15,6 +17,8 @@ const ESCAPES: &str = "the escapes \\t, \\n, \\r and \\\\ are decoded, here and 
                        are plain backslashes, as in Windows paths, use --no-escapes";
 const EMPTY_COLUMNS: &str =
     "the line ends with empty columns, whose tabs are stored in the value; --format csv drops them";
+const MARKED_KEY: &str = "the key starts with a byte-order mark, which is stored; if files were \
+                          joined, delete that key, and import them one by one";
 
 /// Words that are common in column names.
 const COLUMN_WORDS: [&str; 12] = [
@@ -45,6 +49,7 @@ enum Kind {
     Quotes,
     Escapes,
     LegacyText,
+    MarkedKey,
 }
 
 /// Gives each kind of note once.
@@ -99,6 +104,7 @@ impl Notes {
             Kind::Quotes,
             Kind::Escapes,
             Kind::LegacyText,
+            Kind::MarkedKey,
         ] {
             if self.given.contains(&kind) {
                 continue;
@@ -122,6 +128,7 @@ impl Notes {
                 Kind::Quotes if is_quoted(text) => QUOTES.into(),
                 Kind::Escapes if self.options.has_escapes && has_escape(text) => ESCAPES.into(),
                 Kind::LegacyText if looks_like_legacy_text(text) => LEGACY_TEXT_NOTE.into(),
+                Kind::MarkedKey if text.starts_with(MARK) => MARKED_KEY.into(),
                 _ => continue,
             });
             self.given.push(kind);
