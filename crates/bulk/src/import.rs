@@ -4,6 +4,7 @@ mod builder;
 mod input;
 mod pipeline;
 pub(crate) mod redis;
+mod repeats;
 mod store;
 mod writes;
 
@@ -62,6 +63,14 @@ pub enum ImportEvent<'a> {
         /// The problem.
         reason: &'a str,
     },
+    /// A record was stored whose key an earlier record of the input had. Beyond a million keys,
+    /// only some of these are noticed.
+    Repeated {
+        /// The line number.
+        line: u64,
+        /// The record's key.
+        key: &'a [u8],
+    },
     /// A record was skipped because all its values have expired.
     Expired {
         /// The line number.
@@ -81,6 +90,11 @@ pub struct ImportSummary {
     pub bad_lines: u64,
     /// The number of records that had expired.
     pub expired: u64,
+    /// The number of stored records whose key an earlier one had. They replace its values, or in a
+    /// causal keyspace become its siblings.
+    pub repeated: u64,
+    /// Whether `repeated` is an estimate, because the input has more than a million keys.
+    pub is_repeated_estimate: bool,
     /// The number of values to which [`ImportOptions::ttl`] applied.
     pub unspecified_expiries: u64,
 }

@@ -6,6 +6,7 @@ use kvorum_client::{Bytes, Client, Error, Keyspace};
 use kvorum_dump::{Entry, Expiry, Reader, Record, Value};
 
 use super::builder::{Builder, Capacity};
+use super::repeats::Repeats;
 use super::store::unix_ms;
 use super::writes::{Done, Write, Writes};
 use super::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, input};
@@ -14,9 +15,10 @@ use crate::{MAX_SIBLINGS, StopSignal, writable_siblings};
 
 /// Writes the records of a dump to the client's keyspace, whose settings are `keyspace`.
 ///
-/// Records of one key are written in order, so the last one wins. In a causal keyspace, only values
-/// that are not already present are added. Failed and indeterminate writes are retried within the
-/// client's timeout. A collection in [parts](kvorum_dump::Part) is stored whole or not at all.
+/// Records of one key are written in order, so the last one wins, and the summary counts such
+/// repeats. In a causal keyspace, only values that are not already present are added. Failed and
+/// indeterminate writes are retried within the client's timeout. A collection in
+/// [parts](kvorum_dump::Part) is stored whole or not at all.
 ///
 /// # Errors
 /// If a record cannot be stored, the input cannot be read, or a stop is requested. Bad lines are
@@ -41,6 +43,7 @@ pub async fn import(
         summary: ImportSummary::default(),
         writes: Writes::new(client, keyspace, options.level, ttl),
         lines: BTreeMap::new(),
+        repeats: Repeats::default(),
         next_line: reader.start_line(),
         failed: None,
         capacity: None,
@@ -79,6 +82,8 @@ struct Pipeline<F> {
     writes: Writes<u64>,
     /// The number of these writes on each line.
     lines: BTreeMap<u64, usize>,
+    /// The keys that were stored.
+    repeats: Repeats,
     /// All earlier lines have been started or skipped.
     next_line: u64,
     /// The first line that could not be stored, with its key and error.
@@ -248,6 +253,9 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         }
         match result {
             Ok(()) => {
+                if self.repeats.add(&key) {
+                    (self.on_event)(ImportEvent::Repeated { line, key: &key });
+                }
                 self.summary.totals.count(size);
                 (self.on_event)(ImportEvent::Stored(self.summary.totals));
             }
@@ -271,7 +279,11 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         }
         match read_error {
             Some(source) => Err(ImportError::Read { resume_line: self.next_line, source }),
-            None => Ok(self.summary),
+            None => Ok(ImportSummary {
+                repeated: self.repeats.count(),
+                is_repeated_estimate: self.repeats.is_estimate(),
+                ..self.summary
+            }),
         }
     }
 }

@@ -122,20 +122,7 @@ impl fmt::Debug for RedisUrl {
 
 /// Decodes `%41`. Any other percent sign stands for itself.
 fn unescape(text: &str) -> Vec<u8> {
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    let (mut bytes, mut rest) = (Vec::new(), text.as_bytes());
-    while let [first, tail @ ..] = rest {
-        if let [b'%', high, low, tail @ ..] = rest
-            && let Some((high, low)) = digit(*high).zip(digit(*low))
-        {
-            bytes.push((high << 4 | low) as u8);
-            rest = tail;
-        } else {
-            bytes.push(*first);
-            rest = tail;
-        }
-    }
-    bytes
+    percent_encoding::percent_decode_str(text).collect()
 }
 
 #[cfg(test)]
