@@ -236,6 +236,7 @@ Counting scans every matching key, without its value.")]
   kvctl import dump.jsonl.gz -w all
   kvctl import customers.csv --key id          store the other columns as JSON
   kvctl import customers.csv --key id --value name
+  kvctl import carts.csv --columns user,item,count --key '{user}/{item}'
   kvctl import dump.tsv --from-line 40001      resume an interrupted import
   kvctl import redis://10.0.0.5:6379/0         copy a Redis database to db0
   kvctl import redis://10.0.0.5/2 -k sessions  copy it to another keyspace
@@ -247,18 +248,21 @@ jsonl (also .ndjson, .json): objects {\"key\":..,\"value\":..}, one per line or
 in an array. Data that is not UTF-8 needs \"key_encoding\":\"base64\" or
 \"encoding\":\"base64\". \"expires_at\" is in milliseconds since 1970; null
 means no expiry. An object with unknown fields needs --accept-loss.
-csv: the header names the columns. Without a header, the two columns are key and
-value.
+csv: the header names the columns. Without a header or --columns, the two
+columns are key and value. cqlsh: the same, with the escapes of COPY TO.
+etcd, consul: the output of `etcdctl get -w json` and of `consul kv export`.
 
-Byte-order marks, UTF-16, gzip and zstd are detected; --encoding bytes disables
-decoding. A value without an expiry gets the keyspace's default TTL, except in a
+gzip, zstd and byte-order marks, also of UTF-16, are detected; --encoding bytes
+disables decoding. If the encoding, separator or header is ambiguous, nothing is
+stored. A value without an expiry gets the keyspace's default TTL, except in a
 jsonl file in which other values specify one: there it never expires.
 
 Invalid lines are skipped, the first ten are reported with their line numbers,
-and the exit code is 4. If a key occurs more than once, the last line wins.
-Indeterminate writes are retried within the timeout. If an entry cannot be
-stored, or on Ctrl-C or SIGTERM, the import stops and prints how to resume. In a
-causal keyspace, it adds the values that are not present yet.
+and the exit code is 4. If a key occurs more than once, the last line wins, and
+the summary counts such lines. Indeterminate writes are retried within the
+timeout. If an entry cannot be stored, or on Ctrl-C or SIGTERM, the import stops
+and prints how to resume. In a causal keyspace, it adds the values that are not
+present yet.
 
 redis://[USER:PASSWORD@]HOST[:PORT][/DB] (rediss:// for TLS) copies strings,
 collections and streams with their TTLs. The default keyspace is dbN for

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kvorum_bulk::{BadRedisUrl, RedisUrl};
 use kvorum_cli::duration;
 use kvorum_client::{Bytes, Consistency, Level};
-use kvorum_dump::{Encoding, Format, OutputFormat};
+use kvorum_dump::{Encoding, Format, OutputFormat, Separator};
 
 use crate::data::token;
 
@@ -174,19 +174,25 @@ pub(crate) struct ImportArgs {
     /// Write consistency level for each entry
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
-    /// Input format [default: from the file extension, otherwise tsv or jsonl from the content]
+    /// Input format [default: from the file extension and the content]
     #[arg(long, value_enum, ignore_case = true)]
     pub(crate) format: Option<ImportFormat>,
     /// Text encoding: auto, bytes (no decoding), or a name such as windows-1252
     #[arg(long, value_name = "NAME", default_value = "auto")]
     pub(crate) encoding: Encoding,
-    /// csv: the column that holds the keys
+    /// csv: the character between cells, or tab [default: the one of , ; tab | that fits]
+    #[arg(long, value_name = "CHARACTER")]
+    pub(crate) separator: Option<Separator>,
+    /// csv: the names of the columns, for a table without a header
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    pub(crate) columns: Option<Vec<String>>,
+    /// csv: the column that holds the keys, or a template of several, such as '{user}/{article}'
     #[arg(long, value_name = "COLUMN")]
     pub(crate) key: Option<String>,
     /// csv: the column that holds the values [default: all other columns as a JSON object]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) value: Option<String>,
-    /// tsv: treat every backslash as literal, as in Windows paths
+    /// tsv, csv: treat every backslash as literal, as in Windows paths
     #[arg(long)]
     pub(crate) no_escapes: bool,
     /// TTL for values that have no expiry in the file
@@ -195,8 +201,8 @@ pub(crate) struct ImportArgs {
     /// Never expire values that have no expiry in the file, even if the keyspace has a default TTL
     #[arg(long, conflicts_with = "ttl")]
     pub(crate) no_ttl: bool,
-    /// Import even if something may be lost: older siblings, unknown JSON fields, or recent writes
-    /// of a Redis that refuses INFO
+    /// Import even if something may be lost: older siblings, unknown JSON fields, etcd's leases,
+    /// or recent writes of a Redis that refuses INFO
     #[arg(long)]
     pub(crate) accept_loss: bool,
     /// Start at this line, skipping earlier ones
@@ -250,6 +256,9 @@ pub(crate) enum ImportFormat {
     #[value(aliases = ["json", "ndjson"])]
     Jsonl,
     Csv,
+    Cqlsh,
+    Etcd,
+    Consul,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -264,6 +273,9 @@ impl From<ImportFormat> for Format {
             ImportFormat::Tsv => Format::Tsv,
             ImportFormat::Jsonl => Format::Jsonl,
             ImportFormat::Csv => Format::Csv,
+            ImportFormat::Cqlsh => Format::Cqlsh,
+            ImportFormat::Etcd => Format::Etcd,
+            ImportFormat::Consul => Format::Consul,
         }
     }
 }

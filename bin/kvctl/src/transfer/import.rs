@@ -64,6 +64,8 @@ async fn open(file: Option<PathBuf>, args: &ImportArgs) -> Result<Reader, Error>
     let mut options = ReadOptions::default();
     options.format = args.format.map(Into::into);
     options.encoding = args.encoding;
+    options.separator = args.separator;
+    options.column_names.clone_from(&args.columns);
     options.key_column.clone_from(&args.key);
     options.value_column.clone_from(&args.value);
     options.no_escapes = args.no_escapes;
@@ -86,16 +88,23 @@ fn unreadable(name: &str, error: Error) -> Failure {
         Error::Corrupt(error) => {
             (Exit::Refused, format!("cannot read {name}: {error}; the file is corrupt"))
         }
+        Error::UnmarkedUtf16(likely) => (
+            Exit::Refused,
+            format!(
+                "cannot import {name}: it looks like UTF-16 without a byte-order mark; use \
+                 --encoding {likely}, or --encoding bytes if it holds binary data"
+            ),
+        ),
         Error::ColumnsNeedCsv(format) => (
             Exit::Usage,
             format!(
-                "--key and --value select CSV columns, but {name} is read as {format}; add \
-                 --format csv"
+                "--key, --value, --columns and --separator are for CSV, but {name} is read as \
+                 {format}; add --format csv"
             ),
         ),
         Error::EscapesNeedTsv(format) => (
             Exit::Usage,
-            format!("--no-escapes is for tsv, but {name} is read as {format}; remove it"),
+            format!("--no-escapes is for tsv and csv, but {name} is read as {format}; remove it"),
         ),
         Error::FormatMismatch { expected, found } => {
             let by =

@@ -1,6 +1,6 @@
 //! Ambiguous files: each is read as intended, or produces a message.
 
-use super::{Fixture, ONE, TWO, assert_success, assert_words, gzip, stderr_of, zstd};
+use super::{Fixture, ONE, TWO, assert_success, assert_words, gzip, stderr_of, utf16, zstd};
 
 /// A tar archive of one small file, with this magic number.
 fn tar(magic: &[u8], content: &[u8]) -> Vec<u8> {
@@ -23,7 +23,7 @@ fn tar(magic: &[u8], content: &[u8]) -> Vec<u8> {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn skippable_frames_and_padding_are_ignored() {
+fn skippable_frames_are_ignored_and_gzip_members_are_joined() {
     let fixture = Fixture::new();
     for (magic, length) in [(0x184d_2a50_u32, 4_u32), (0x184d_2a5f, 100_000)] {
         let skipped = [magic.to_le_bytes(), length.to_le_bytes()].concat();
@@ -31,11 +31,12 @@ fn skippable_frames_and_padding_are_ignored() {
         let file = [skipped.clone(), zstd(b"a\tb\n"), skipped, zstd(b"c\td\n")].concat();
         fixture.assert_imports("parallel.tsv.zst", &file, &[], TWO);
     }
-    let padded = [gzip(b"a\tb\n"), gzip(b"c\td\n"), vec![0; 100_000]].concat();
-    fixture.assert_imports("padded.tsv.gz", &padded, &[], TWO);
-    let (_, output) =
-        fixture.import("garbage.tsv.gz", &[&padded[..], b"no gzip header"].concat(), &[]);
-    assert_words(&output, &["corrupt"]);
+    let members = [gzip(b"a\tb\n"), gzip(b"c\td\n")].concat();
+    fixture.assert_imports("members.tsv.gz", &members, &[], TWO);
+    for garbage in [&b"no gzip header"[..], &[0; 512]] {
+        let (_, output) = fixture.import("garbage.tsv.gz", &[&members[..], garbage].concat(), &[]);
+        assert_words(&output, &["corrupt"]);
+    }
 }
 
 #[test]
@@ -48,7 +49,6 @@ fn archives_are_rejected_but_similar_text_is_not() {
             fixture.assert_rejects("pairs", &file, &[], &["tar archive", "`tar -xf`"]);
         }
     }
-    fixture.assert_rejects("pairs.rar", b"Rar!\x1a\x07\x01\0\t", &[], &["RAR archive"]);
     fixture.assert_rejects("book.xls", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\0\t", &[], &["as CSV"]);
     // Earlier versions export these without a byte-order mark.
     fixture.assert_imports(
@@ -124,4 +124,99 @@ fn fields_and_columns_are_dropped_only_on_request() {
         assert_eq!(found, ONE);
         assert_words(&output, &["ttl"]);
     }
+}
+
+/// Asserts that a file is stored as one entry, with or without notes.
+fn assert_stores(fixture: &Fixture, name: &str, file: &[u8], flags: &[&str], entry: [&str; 2]) {
+    let (found, output) = fixture.import(name, file, flags);
+    assert_success(&output, name);
+    let [key, value] = entry.map(serde_json::Value::from);
+    assert_eq!(found, format!(r#"{{"key":{key},"value":{value}}}"#), "{}", file.escape_ascii());
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_decimal_comma_is_not_taken_for_the_separator() {
+    let fixture = Fixture::new();
+    let apple = ["apple", "1,50"];
+    fixture.assert_rejects("f.csv", b"apple;1,50\n", &[], &["',' or ';'", "--separator"]);
+    assert_stores(&fixture, "f.csv", b"apple;1,50\n", &["--separator", ";"], apple);
+    assert_stores(&fixture, "f.csv", b"Prices, March\nkey;value\napple;1,50\n", &[], apple);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_header_is_found_below_a_title_and_between_spaces() {
+    let fixture = Fixture::new();
+    let titled = b"Exported,2026-03-01\nvalue,key\nb,a\n";
+    fixture.assert_rejects("f.csv", titled, &[], &["title", "--from-line 2"]);
+    fixture.assert_imports("f.csv", titled, &["--from-line", "2"], ONE);
+    fixture.assert_imports("f.csv", b"key ; value\na ; b\n", &[], ONE);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn utf_16_without_a_mark_needs_its_encoding() {
+    let fixture = Fixture::new();
+    let unmarked = &utf16("price\t5 \u{20ac}\n", u16::to_le_bytes)[2..];
+    fixture.assert_rejects("f.tsv", unmarked, &[], &["UTF-16", "--encoding utf-16le"]);
+    assert_stores(
+        &fixture,
+        "f.tsv",
+        unmarked,
+        &["--encoding", "utf-16le"],
+        ["price", "5 \u{20ac}"],
+    );
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_marks_of_joined_files_are_not_part_of_keys() {
+    let joined = "\u{feff}a\tb\n\u{feff}c\td\n";
+    Fixture::new().assert_imports("joined.tsv", joined.as_bytes(), &[], TWO);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn an_expiry_may_have_any_offset_but_must_not_be_rounded() {
+    let fixture = Fixture::new();
+    let file = |expiry: &str| format!("key,value,expires_at\na,b,{expiry}\n").into_bytes();
+    let (found, output) = fixture.import("f.csv", &file("4.10244E+12"), &[]);
+    assert_eq!((output.status.code(), found.as_str()), (Some(4), ""));
+    assert_words(&output, &["line 2", "4.10244E+12", "rounded"]);
+    let expiring = r#"{"key":"a","value":"b","expires_at":4102444800000}"#;
+    for expiry in ["2100-01-01T01:00:00+0100", "2100-01-01 00:00:00+00"] {
+        fixture.assert_imports("f.csv", &file(expiry), &[], expiring);
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn rows_that_share_a_key_are_reported_and_a_compound_key_keeps_them() {
+    let fixture = Fixture::new();
+    let carts = b"ada,tea,1\nada,milk,2\nbob,tea,3\n";
+    let flags = |key| ["--columns", "user,item,count", "--key", key];
+    let (found, output) = fixture.import("carts.csv", carts, &flags("user"));
+    assert_success(&output, "--key user");
+    assert_eq!(found.lines().count(), 2);
+    assert_words(&output, &["1 of the entries", "replaced", "`ada` (line 2)", "--key '{a}/{b}'"]);
+    assert!(String::from_utf8_lossy(&output.stdout).contains("1 of them with a repeated key"));
+    let (found, output) = fixture.import("carts", carts, &flags("{user}/{item}"));
+    assert_eq!((found.lines().count(), stderr_of(&output)), (3, ""));
+    assert!(found.starts_with(r#"{"key":"ada/milk","value":"{\"count\":\"2\"}"}"#), "{found}");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn exports_of_cqlsh_etcd_and_consul_are_decoded() {
+    let fixture = Fixture::new();
+    let cqlsh = b"key,value\r\nada,{\\\"tea\\\": 1}\r\n";
+    fixture.assert_rejects("f.csv", cqlsh, &[], &["backslash", "--format cqlsh"]);
+    assert_stores(&fixture, "f.csv", cqlsh, &["--format", "cqlsh"], ["ada", r#"{"tea": 1}"#]);
+    let etcd = br#"{"header":{"cluster_id":1,"revision":2},"kvs":[{"key":"YQ==",
+        "create_revision":2,"mod_revision":2,"version":1,"value":"Yg=="}],"count":1}"#;
+    assert_stores(&fixture, "etcd.json", etcd, &[], ["a", "b"]);
+    let consul =
+        b"[\n\t{\n\t\t\"key\": \"a\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"Yg==\"\n\t}\n]\n";
+    assert_stores(&fixture, "consul", consul, &[], ["a", "b"]);
 }

@@ -77,6 +77,8 @@ fn file_flag(args: &ImportArgs) -> Option<&'static str> {
     let flags = [
         ("--format", args.format.is_some()),
         ("--encoding", args.encoding != Encoding::Detect),
+        ("--separator", args.separator.is_some()),
+        ("--columns", args.columns.is_some()),
         ("--key", args.key.is_some()),
         ("--value", args.value.is_some()),
         ("--no-escapes", args.no_escapes),

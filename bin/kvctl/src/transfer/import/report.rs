@@ -10,9 +10,9 @@ use crate::output::quoted;
 use crate::target::Target;
 use crate::transfer::progress::{Progress, print_summary};
 
-/// Further bad lines and expired keys are only counted.
+/// Further bad lines, and expired or repeated keys, are only counted.
 const BAD_LINES_SHOWN: u64 = 10;
-const EXPIRED_KEYS_SHOWN: usize = 3;
+const KEYS_SHOWN: usize = 3;
 
 pub(super) struct Report<'a> {
     pub(super) progress: Progress,
@@ -25,6 +25,8 @@ pub(super) struct Report<'a> {
     has_expiries: bool,
     bad_lines: u64,
     expired_keys: Vec<String>,
+    repeated_keys: Vec<String>,
+    is_table: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -34,6 +36,7 @@ struct Imported {
     seconds: f64,
     bad_lines: u64,
     expired: u64,
+    repeated: u64,
 }
 
 impl<'a> Report<'a> {
@@ -47,6 +50,11 @@ impl<'a> Report<'a> {
                  it is"
             ));
         }
+        if matches!(format, Format::Etcd | Format::Consul) {
+            progress.complain(&format!(
+                "note: {name} is read as an export of {format}, and its base64 is decoded"
+            ));
+        }
         Report {
             progress,
             name,
@@ -56,6 +64,8 @@ impl<'a> Report<'a> {
             has_expiries: reader.has_expiries(),
             bad_lines: 0,
             expired_keys: Vec::new(),
+            repeated_keys: Vec::new(),
+            is_table: matches!(format, Format::Csv | Format::Cqlsh),
         }
     }
 
@@ -75,32 +85,41 @@ impl<'a> Report<'a> {
                         .complain(&format!("further bad lines of {name} are only counted"));
                 }
             }
-            ImportEvent::Expired { line, key } if self.expired_keys.len() < EXPIRED_KEYS_SHOWN => {
+            ImportEvent::Expired { line, key } if self.expired_keys.len() < KEYS_SHOWN => {
                 self.expired_keys.push(format!("{} (line {line})", quoted(key)));
+            }
+            ImportEvent::Repeated { line, key } if self.repeated_keys.len() < KEYS_SHOWN => {
+                self.repeated_keys.push(format!("{} (line {line})", quoted(key)));
             }
             _ => {}
         }
     }
 
     pub(super) fn finish(self, done: &ImportSummary, target: &Target) -> Result<(), Failure> {
-        let ImportSummary { totals, bad_lines, expired, unspecified_expiries, .. } = *done;
+        let ImportSummary { totals, bad_lines, expired, repeated, unspecified_expiries, .. } =
+            *done;
         let notes = [
             (totals.records + bad_lines + expired == 0).then(|| self.empty_note()),
             (expired > 0).then(|| self.expired_note(expired)),
+            (repeated > 0).then(|| self.repeated_note(done)),
             self.ttl_note(unspecified_expiries),
         ];
         notes.iter().flatten().for_each(|note| self.progress.complain(&format!("note: {note}")));
         let summary = self.progress.summary(totals);
-        let text = match expired {
-            0 => format!("imported {}", summary.text()),
-            _ => format!("imported {}, skipped {expired} that had expired", summary.text()),
-        };
+        let mut text = format!("imported {}", summary.text());
+        if repeated > 0 {
+            text += &format!(", {} of them with a repeated key", repeated_count(done));
+        }
+        if expired > 0 {
+            text += &format!(", skipped {expired} that had expired");
+        }
         let json = Imported {
             imported: summary.pairs,
             bytes: summary.bytes,
             seconds: summary.seconds,
             bad_lines,
             expired,
+            repeated,
         };
         print_summary(&target.with_keyspace(&text), target.wants_json().then_some(&json), true)?;
         let lines = match bad_lines {
@@ -122,10 +141,30 @@ impl<'a> Report<'a> {
 
     fn expired_note(&self, count: u64) -> String {
         let keys = self.expired_keys.join(", ");
-        let more = if count > EXPIRED_KEYS_SHOWN as u64 { ", ..." } else { "" };
+        let more = if count > KEYS_SHOWN as u64 { ", ..." } else { "" };
         format!(
             "skipped {count} of the entries in {} because they had expired: {keys}{more}",
             self.name
+        )
+    }
+
+    fn repeated_note(&self, done: &ImportSummary) -> String {
+        let effect = if self.keyspace.mode == "causal" {
+            "added their values as siblings to"
+        } else {
+            "replaced"
+        };
+        let more = if done.repeated > self.repeated_keys.len() as u64 { ", ..." } else { "" };
+        let advice = if self.is_table {
+            "; to keep every row, build the key from several columns, as in --key '{a}/{b}'"
+        } else {
+            ""
+        };
+        format!(
+            "{} of the entries in {} {effect} an earlier one with the same key: {}{more}{advice}",
+            repeated_count(done),
+            self.name,
+            self.repeated_keys.join(", ")
         )
     }
 
@@ -146,4 +185,9 @@ impl<'a> Report<'a> {
             )
         })
     }
+}
+
+fn repeated_count(done: &ImportSummary) -> String {
+    let about = if done.is_repeated_estimate { "about " } else { "" };
+    format!("{about}{}", done.repeated)
 }
