@@ -3,6 +3,7 @@
 //! directions, so that a file of JSON values round-trips unchanged.
 
 mod notes;
+mod table;
 
 use std::io;
 
@@ -14,9 +15,6 @@ use crate::lines::Lines;
 use crate::read::Parser;
 use crate::{BadLine, Entry, Expiry, Loss, ReadOptions, Record, Value};
 use notes::Notes;
-
-/// The number of lines in which a header is sought.
-const HEADER_WITHIN: usize = 10;
 
 /// How TSV is read.
 #[derive(Debug, Clone, Copy)]
@@ -39,7 +37,7 @@ pub(crate) struct TsvReader {
 
 impl TsvReader {
     /// # Errors
-    /// If the format was not specified, and the file has a header.
+    /// If the format was not specified, and the file looks like a spreadsheet's table.
     pub(crate) fn open(
         text: TextFile,
         head: &[u8],
@@ -48,7 +46,7 @@ impl TsvReader {
         // An export has a mark only if it needs one, and its keys may start with U+FEFF.
         let is_from_editor = text.has_mark() && !needs_mark(head);
         if options.format.is_none() {
-            check_header(head, is_from_editor, options.from_line)?;
+            table::check(head, is_from_editor, options.from_line).map_err(malformed)?;
         }
         let options = TsvOptions { has_escapes: !options.no_escapes, from_line: options.from_line };
         Ok(TsvReader {
@@ -58,33 +56,6 @@ impl TsvReader {
             notes: Notes::new(head, options),
         })
     }
-}
-
-/// Refuses a table whose header names the columns `key` and `value`, because TSV would store the
-/// header, and ignore the order of the columns.
-fn check_header(head: &[u8], is_from_editor: bool, from_line: u64) -> io::Result<()> {
-    for (line, text) in (1..).zip(head.split(|byte| *byte == b'\n').take(HEADER_WITHIN)) {
-        let cells = text.trim_ascii_end().split(|byte| *byte == b'\t');
-        let names: Vec<_> = cells.map(|cell| cell.trim_ascii().to_ascii_lowercase()).collect();
-        if !names.contains(&b"key".to_vec()) || !names.contains(&b"value".to_vec()) {
-            continue;
-        }
-        let is_pair = names.len() == 2 && names[0] == b"key";
-        // An export may hold this very pair, and must import. It gets a note instead.
-        let is_exported = |line: &[u8]| {
-            line.iter().filter(|byte| **byte == b'\t').count() == 1 && !line.contains(&b'\r')
-        };
-        let mut lines = head.split(|byte| *byte == b'\n').take(line as usize);
-        let may_be_export = !is_from_editor && lines.all(is_exported);
-        if is_pair && (may_be_export || line < from_line) {
-            return Ok(());
-        }
-        return Err(malformed(format!(
-            "line {line} looks like a header, which tsv would store as an entry; use --format csv \
-             to read the table by its header, or --format tsv to store every line"
-        )));
-    }
-    Ok(())
 }
 
 impl Parser for TsvReader {
@@ -347,6 +318,20 @@ mod tests {
         assert!(keys("value\tkey\n1\ta\n", 2).is_err());
         assert_eq!(keys("key\tvalue\r\na\t1\r\n", 2).unwrap(), ["a"]);
         assert_eq!(keys("key\tvalue\na\t1\n", 1).unwrap(), ["key", "a"]);
+    }
+
+    #[test]
+    fn the_table_of_a_spreadsheet_is_refused_unless_it_may_be_an_export() {
+        for (file, cause) in [
+            ("Stock\t\n\t\na\t1\n", "--from-line 2"),
+            ("id\tname\ttown\n7\tAda\tLondon\n", "more than two columns"),
+            ("a\t1\t\nb\t2\t\n", "empty columns"),
+            ("\"a\"\t\"1\"\r\n", "quotes"),
+        ] {
+            assert!(keys(file, 1).unwrap_err().contains(cause), "{file}");
+        }
+        assert_eq!(keys("Stock\t\n\t\na\t1\n", 2).unwrap(), ["a"]);
+        assert_eq!(keys("Stock\t\n\"a\"\t\"1\"\n", 1).unwrap(), ["Stock", "\"a\""]);
     }
 
     #[test]

@@ -119,11 +119,13 @@ fn choose(head: &[u8], options: &ReadOptions) -> Result<Sample, String> {
     }
     if samples.len() > 1 {
         let names: Vec<String> = samples.iter().map(|sample| argument(sample.separator)).collect();
-        return Err(format!(
-            "the separator may be {}; name it with --separator, or name a column of the header \
-             with --key",
-            names.join(" or ")
-        ));
+        let names = names.join(" or ");
+        let by_header = if options.key_column.is_none() && options.column_names.is_none() {
+            ", or pick the key from the header with --key"
+        } else {
+            ""
+        };
+        return Err(format!("the separator may be {names}; name it with --separator{by_header}"));
     }
     Ok(samples.pop().unwrap_or_else(|| Sample::new(head, b',', options)))
 }
@@ -176,6 +178,10 @@ fn padding(rows: &[Row]) -> Padding {
         let mut neighbours = row.cells.iter().zip(row.cells.iter().skip(1));
         neighbours.any(|(left, right)| left.ends_with(b" ") || right.starts_with(b"  "))
     };
+    // The spaces of a first row that alone has a value may be the punctuation of a title.
+    if rows.len() > 1 && rows[1..].iter().all(|row| row.width() < 2) {
+        return Padding::None;
+    }
     let rows: Vec<&Row> = rows.iter().filter(|row| row.width() > 1).collect();
     // The widest cell of an aligned column needs no padding.
     let aligned = rows.iter().copied().filter(is_aligned).count();

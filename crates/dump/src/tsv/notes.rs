@@ -137,7 +137,7 @@ impl Notes {
     }
 }
 
-fn cells(line: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(super) fn cells(line: &[u8]) -> impl Iterator<Item = &[u8]> {
     line.split(|byte| *byte == b'\t')
 }
 
@@ -150,7 +150,7 @@ fn name(cell: &[u8]) -> Option<&str> {
 
 /// Whether the first two cells are names, and one of them is a common name or heads a column of
 /// numbers.
-fn has_header(lines: &[&[u8]]) -> bool {
+pub(super) fn has_header(lines: &[&[u8]]) -> bool {
     let [first, rest @ ..] = lines else { return false };
     let names: Vec<_> = cells(first).take(2).filter_map(name).collect();
     let is_usual = |word: &str| COLUMN_WORDS.iter().any(|usual| word.eq_ignore_ascii_case(usual));

@@ -68,8 +68,6 @@ fn ambiguous_input_gets_one_note() {
     let fixture = Fixture::new();
     for (name, file, stored, words) in [
         ("f.csv", "a\tb\t\t\n", ONE, &["each row is a key and its value"][..]),
-        ("f.tsv", "id\tname\ttown\n7\tA\tB\n", r"A\tB", &["line 1", "--format csv --key id"]),
-        ("f.tsv", "a\tb\t\t\nc\td\t\t\n", r"b\t\t", &["line 1", "empty columns"]),
         ("f.tsv", "a\tC:\\temp\nb\tC:\\new\n", r"C:\temp", &["decoded", "--no-escapes"]),
         ("f.tsv", "id\tname\n7\tAda\n", "Ada", &["if this is a header", "--key id"]),
         ("f.tsv", "Land\tJahr\nPeru\t1821\n", "Peru", &["if this is a header"]),
@@ -81,6 +79,17 @@ fn ambiguous_input_gets_one_note() {
         assert!(found.contains(stored), "{file}: {found}");
         assert_eq!(stderr_of(&output).lines().count(), 1, "{file}: {}", stderr_of(&output));
         assert_words(&output, words);
+    }
+    for (file, stored, words) in [
+        ("id\tname\ttown\n7\tA\tB\n", r"A\tB", ["line 1", "--format csv --key id"]),
+        ("a\tb\t\t\nc\td\t\t\n", r"b\t\t", ["line 1", "empty columns"]),
+    ] {
+        fixture.assert_rejects("f.tsv", file.as_bytes(), &[], &["line 1", "--format csv"]);
+        let (found, output) = fixture.import("f.tsv", file.as_bytes(), &["--format", "tsv"]);
+        assert_success(&output, file);
+        assert!(found.contains(stored), "{file}: {found}");
+        assert_eq!(stderr_of(&output).lines().count(), 1, "{file}: {}", stderr_of(&output));
+        assert_words(&output, &words);
     }
     let (_, output) = fixture.import("f.tsv", b"id\tname\ttown\n7\tA\tB\n", &["--from-line", "2"]);
     assert_words(&output, &["line 2", "3 columns"]);
