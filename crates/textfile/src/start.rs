@@ -147,7 +147,8 @@ mod tests {
             ),
         ) {
             prop_assert!(!needs_mark(line.as_bytes()));
-            prop_assert_eq!(Start::of(&[line.into_bytes(), suffix].concat()).unwrap(), Start::Plain);
+            let file = [line.into_bytes(), suffix].concat();
+            prop_assert_eq!(Start::of(&file).unwrap(), Start::Plain);
         }
     }
 }

@@ -85,9 +85,13 @@ fn unreadable(name: &str, error: Error) -> Failure {
             format!("cannot read {name}: {error}; check the path and its permissions"),
         ),
         Error::Malformed(why) => (Exit::Refused, format!("cannot read {name}: {why}")),
-        Error::Corrupt(error) => {
-            (Exit::Refused, format!("cannot read {name}: {error}; the file is corrupt"))
-        }
+        Error::Corrupt(error) => (
+            Exit::Refused,
+            format!(
+                "cannot read {name}: {error}. The file is corrupt, and nothing was stored. Import \
+                 all of it again from an intact copy"
+            ),
+        ),
         Error::UnmarkedUtf16(likely) => (
             Exit::Refused,
             format!(
