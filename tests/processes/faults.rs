@@ -7,6 +7,8 @@ mod degraded;
 mod failures;
 mod killing;
 #[cfg(feature = "slow")]
+mod outside;
+#[cfg(feature = "slow")]
 mod pausing;
 #[cfg(feature = "slow")]
 mod restarting;

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use self::network::Host;
 use crate::cargo;
-use crate::process::{Process, Programs, http_get, retry};
+use crate::process::{Process, Programs, http, retry};
 
 /// Above the ports of the process tests and below the ephemeral ones, so that a restarted node
 /// finds its ports free.
@@ -128,7 +128,7 @@ impl Cluster {
     pub(crate) fn metric(&self, name: &str) -> Result<f64> {
         let mut sum = 0.0;
         for node in &self.nodes {
-            let text = http_get(&node.http, "/metrics")?;
+            let text = http::get_body(&node.http, "/metrics")?;
             let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             sum += value.with_context(|| format!("{} has no {name}", node.http))?.parse::<f64>()?;
         }

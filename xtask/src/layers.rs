@@ -168,10 +168,13 @@ const TABLE: &[(&str, &[&str])] = &[
     // Command-line code shared by the programs.
     ("kvorum-cli", &["kvorum-auth", "kvorum-client", "kvorum-textfile", "kvorum-wire"]),
     // Local clusters, and load tests, which inject faults into them.
-    ("kvorum-devcluster", &["kvorum-auth", "kvorum-client", "kvorum-textfile", "kvorum-tls"]),
+    (
+        "kvorum-devcluster",
+        &["kvorum-auth", "kvorum-cli", "kvorum-client", "kvorum-textfile", "kvorum-tls"],
+    ),
     (
         "kvorum-loadgen",
-        &["kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
+        &["kvorum-cli", "kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
     ),
     // Dump files, bulk operations on a cluster, backups, and the autoscaling policy.
     ("kvorum-dump", &["kvorum-redis", "kvorum-textfile"]),

@@ -2,11 +2,10 @@
 
 mod child;
 mod dev;
+pub mod http;
 pub mod procfs;
 
 use std::fs::{self, File};
-use std::io::{self, Write};
-use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -182,15 +181,6 @@ impl Process {
         ensure!(status.success(), "{name}.log: the process ended with {status}\n{output}");
         Ok(output)
     }
-}
-
-/// A server's response to a GET, with its headers. With HTTP/1.0, the body is not chunked.
-pub fn http_get(address: &str, path: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(DEADLINE))?;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
-    stream.write_all(request.as_bytes())?;
-    io::read_to_string(stream)
 }
 
 /// Repeats `attempt` until it succeeds. After the deadline, returns its last error.

@@ -8,15 +8,10 @@ fn t(bits: u64) -> Timestamp {
     Timestamp::from_bits(bits)
 }
 
-/// A deterministic PRNG (splitmix64).
+/// A deterministic PRNG.
 fn numbers(seed: u64) -> impl FnMut() -> u64 {
-    let mut state = seed;
-    move || {
-        state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (state ^ state >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        mixed ^ mixed >> 31
-    }
+    let mut random = fastrand::Rng::with_seed(seed);
+    move || random.u64(..)
 }
 
 /// A record of many actors, or of one with many dots; values of up to three bytes.

@@ -121,14 +121,14 @@ pub(crate) fn ask(server: SocketAddr, command: &[u8]) -> io::Result<Vec<u8>> {
 struct Puts {
     records: u64,
     value: Vec<u8>,
-    random: u64,
+    random: fastrand::Rng,
     commands: Vec<u8>,
 }
 
 impl Puts {
     fn new(records: u64, value_size: u16, client: usize) -> Puts {
         let value = crate::drive::payload(value_size);
-        Puts { records, value, random: client as u64, commands: Vec::new() }
+        Puts { records, value, random: fastrand::Rng::with_seed(client as u64), commands: Vec::new() }
     }
 
     /// A random key, named as by `valkey-benchmark`.
@@ -136,13 +136,9 @@ impl Puts {
         format!("key:{:012}", self.next_record())
     }
 
-    /// A random record number (SplitMix64).
+    /// A random record number.
     fn next_record(&mut self) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.random;
-        mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ mixed >> 31) % self.records.max(1)
+        self.random.u64(..self.records.max(1))
     }
 }
 

@@ -20,6 +20,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const KVBENCH: Program = Program("kvbench");
 
 fn main() -> ExitCode {
+    kvorum_cli::signals::keep_default_actions();
     let line: Vec<_> = std::env::args_os().collect();
     match args::parse(line.iter().cloned()) {
         Ok(args) => perform(args).unwrap_or_else(|Error(failure)| KVBENCH.end(Err(failure))),
@@ -46,5 +47,8 @@ fn perform(args: Args) -> Result<ExitCode, Error> {
 fn block_on(command: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::other(format!("cannot start: {error}")))?;
-    runtime.block_on(command)
+    let result = runtime.block_on(command);
+    // A thread may still be looking up the name of a Redis or etcd server.
+    runtime.shutdown_background();
+    result
 }

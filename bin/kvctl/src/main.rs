@@ -25,6 +25,7 @@ use target::Target;
 const KVCTL: Program = Program("kvctl");
 
 fn main() -> ExitCode {
+    kvorum_cli::signals::keep_default_actions();
     let line: Vec<_> = std::env::args_os().collect();
     let args = match args::parse(line.iter().cloned()) {
         Ok(args) => args,

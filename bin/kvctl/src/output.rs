@@ -12,6 +12,7 @@ use kvorum_client::{Replicas, Written, json};
 use serde::Serialize;
 
 pub(crate) use kvorum_cli::internal::{Align, Cell, Table, quoted, size, supports_colour};
+pub(crate) use kvorum_cli::internal::{age, wrapped};
 pub(crate) use kvorum_cli::print;
 
 use crate::KVCTL;
@@ -92,36 +93,6 @@ pub(crate) fn amended(failure: Failure, amend: impl FnOnce(String) -> String) ->
         Failure::Said(exit, message) => Failure::Said(exit, amend(message)),
         Failure::BrokenPipe => failure,
     }
-}
-
-/// Formats a duration: `3 ms`, `2.1 s`, `5 min`.
-pub(crate) fn age(milliseconds: u64) -> String {
-    match milliseconds {
-        0..1000 => format!("{milliseconds} ms"),
-        1000..120_000 => format!("{:.1} s", milliseconds as f64 / 1000.0),
-        120_000..7_200_000 => format!("{} min", milliseconds / 60_000),
-        _ => format!("{} h", milliseconds / 3_600_000),
-    }
-}
-
-/// Wraps text at `width`, and indents continuation lines. A longer word gets its own line.
-pub(crate) fn wrapped(text: &str, width: usize) -> String {
-    let mut lines = String::new();
-    let mut length = 0;
-    for word in text.split_whitespace() {
-        let letters = word.chars().count();
-        if length > 0 && length + letters >= width {
-            lines += "\n ";
-            length = 1;
-        }
-        if length > 0 {
-            lines.push(' ');
-            length += 1;
-        }
-        lines += word;
-        length += letters;
-    }
-    lines + "\n"
 }
 
 /// Formats a count of keys: `1 key`, `2 keys`.

@@ -19,6 +19,7 @@ use args::{Args, Command};
 const KVNODE: Program = Program("kvnode");
 
 fn main() -> ExitCode {
+    kvorum_cli::signals::keep_default_actions();
     let line: Vec<_> = std::env::args_os().collect();
     let args = match Args::try_parse_from(&line) {
         Ok(args) => args,

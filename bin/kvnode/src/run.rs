@@ -5,9 +5,10 @@ use std::io::Write;
 use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, anyhow};
+use kvorum_cli::signals::listen;
 use kvorum_server::config::check_variables;
 use kvorum_server::{BootstrapSetting, ServerError};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 
 use crate::Failure;
 use crate::args::RunArgs;
@@ -103,7 +104,7 @@ fn raise_file_limit() {
 
 async fn signalled() {
     let [Ok(mut terminate), Ok(mut interrupt), Ok(mut hang_up)] =
-        [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()].map(signal)
+        [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()].map(listen)
     else {
         tracing::error!("cannot listen for signals: stop this node with SIGKILL");
         return std::future::pending().await;

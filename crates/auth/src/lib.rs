@@ -4,6 +4,7 @@
 mod change;
 mod error;
 mod import;
+mod key_file;
 mod limits;
 mod pattern;
 mod policy;
@@ -16,6 +17,7 @@ mod user;
 pub use change::{Change, Circumstances};
 pub use error::{AuthError, SecurityError};
 pub use import::Import;
+pub use key_file::{KeyFileError, parse_cluster_keys};
 pub use limits::RateLimits;
 pub use pattern::Pattern;
 pub use policy::Policy;

@@ -42,12 +42,10 @@ impl Token {
     }
 
     /// The token of the first key in the text of a cluster key file, which is the key that the
-    /// nodes use. `None` unless the text starts with a line of 64 hexadecimal digits.
+    /// nodes use. `None` if [`parse_cluster_keys`](crate::parse_cluster_keys) refuses the text.
     #[must_use]
     pub fn from_cluster_key_file(text: &str) -> Option<Self> {
-        let line = text.lines().map(str::trim).find(|it| !it.is_empty() && !it.starts_with('#'))?;
-        // A key has the same text form as a hash.
-        Some(Self::from_cluster_key(blake3::Hash::from_hex(line).ok()?.as_bytes()))
+        Some(Self::from_cluster_key(crate::parse_cluster_keys(text).ok()?.first()?))
     }
 
     fn from_secret(prefix: &str, secret: [u8; 32]) -> Self {

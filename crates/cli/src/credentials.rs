@@ -1,12 +1,10 @@
 //! The flags for TLS and authentication, and the files that they name.
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::builder::BoolishValueParser;
-use kvorum_auth::Token;
+use kvorum_auth::{Token, parse_cluster_keys};
 use kvorum_client::{AuthToken, ClientTls, Credentials, IdentityFiles};
-use kvorum_textfile::{Encoding, TextFile};
 
 use crate::{Exit, Failure};
 
@@ -108,14 +106,11 @@ impl CredentialArgs {
 
 /// Derives the token from the file's first key, which is the one that the nodes use.
 fn cluster_key_token(path: &Path) -> Result<String, String> {
-    let token = Token::from_cluster_key_file(&read(path, "--cluster-key-file")?).ok_or_else(|| {
-        format!(
-            "{} (--cluster-key-file) does not start with a key of 64 hexadecimal digits; use the \
-             file that the nodes have",
-            path.display()
-        )
+    let keys = parse_cluster_keys(&read(path, "--cluster-key-file")?).map_err(|problem| {
+        let path = path.display();
+        format!("{path} (--cluster-key-file) {problem}; use the file that the nodes have")
     })?;
-    Ok(token.expose().to_owned())
+    Ok(Token::from_cluster_key(&keys[0]).expose().to_owned())
 }
 
 /// Reads a small text file in any encoding that editors and shells produce.
@@ -128,10 +123,7 @@ fn read(path: &Path, flag: &str) -> Result<String, String> {
             format!("cannot read {name} ({flag}): {error}")
         }
     };
-    let file = TextFile::open(path, Encoding::Detect).map_err(|error| unreadable(&error))?;
-    let mut bytes = Vec::new();
-    file.take(MAX_FILE_BYTES).read_to_end(&mut bytes).map_err(|error| unreadable(&error))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    kvorum_textfile::read_to_string(path, MAX_FILE_BYTES).map_err(|error| unreadable(&error))
 }
 
 #[cfg(test)]
@@ -170,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_first_cluster_key_gives_the_token() {
-        let keys = format!("\u{feff}\r\n{}\r\n{}\r\n", "aB".repeat(32), "cd".repeat(32));
+        let keys = format!("\u{feff}# new\r\n{}\r\n{}\r\n", "aB".repeat(32), "cd".repeat(32));
         let expected = Token::from_cluster_key(&[0xab; 32]);
         assert_eq!(load(key_file, keys.as_bytes()).as_deref(), Ok(expected.expose()));
         assert!(load(key_file, b"abab\n").unwrap_err().contains("64 hexadecimal digits"));

@@ -50,8 +50,7 @@ impl Program {
 /// Escapes control characters, which would break the line or affect the terminal.
 #[must_use]
 pub fn one_line(text: &str) -> String {
-    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
-    text.chars().map(escape).collect()
+    crate::internal::escaped(text)
 }
 
 /// Writes all of `text` to standard output, and flushes it.

@@ -12,6 +12,8 @@ use tonic::{Response, Status};
 use crate::admin::calls;
 use crate::admin::change;
 use crate::convert::millis;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::transport::channel::Channel;
 use crate::{Client, Error};
 
@@ -35,6 +37,7 @@ impl BackupRecord {
 
 /// The last successful backup that a cluster has recorded.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct LastBackup {
     /// The backup's id.
@@ -44,6 +47,7 @@ pub struct LastBackup {
     /// When it ended, in milliseconds since the Unix epoch.
     pub ended_ms: u64,
     /// The time since it ended, on the responding node's clock.
+    #[cfg_attr(feature = "serde", serde(rename = "age_ms", serialize_with = "field::millis"))]
     pub age: Duration,
 }
 
@@ -75,6 +79,7 @@ impl ImportUsersOptions {
 
 /// The result of [`Client::import_users`]. All lists are sorted.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct ImportedUsers {
     /// The users that did not exist.

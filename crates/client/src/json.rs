@@ -9,7 +9,8 @@
 //! are not UTF-8 are base64 with an `encoding` or `key_encoding` field. Results from
 //! `strong` keyspaces have a `version`, which is a decimal string.
 
-/// Implements `Serialize` as an object with these fields, in this order.
+/// Implements `Serialize` as an object with these fields, in this order. It is for types whose JSON
+/// has computed fields; the others derive it.
 macro_rules! shape {
     ($type:ty, |$it:ident| { $($field:ident: $value:expr),+ $(,)? }) => {
         impl serde::Serialize for $type {
@@ -26,12 +27,10 @@ macro_rules! shape {
 }
 
 mod admin;
-mod backup;
-mod gc;
+pub(crate) mod field;
 mod keys;
 mod monitor;
 mod ranges;
-mod security;
 mod strong;
 
 pub use keys::{

@@ -46,9 +46,11 @@ pub struct Respondent {
 
 /// A change in the cluster, as one node observed it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct ClusterEvent {
     /// The observer's time, in milliseconds since the Unix epoch.
+    #[cfg_attr(feature = "serde", serde(rename = "at"))]
     pub at_ms: u64,
     /// A stable name, such as `down` or `rebalance_started`. Later versions may add names.
     pub kind: String,

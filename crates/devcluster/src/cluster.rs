@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::node::start_request;
@@ -237,7 +237,7 @@ impl fmt::Display for Event<'_> {
 
 /// Waits for SIGINT, SIGTERM, or SIGHUP from a closed terminal.
 async fn stop_signal() {
-    let received = async |kind| match signal(kind) {
+    let received = async |kind| match kvorum_cli::signals::listen(kind) {
         Ok(mut signals) => drop(signals.recv().await),
         Err(_) => std::future::pending().await,
     };

@@ -65,7 +65,7 @@ pub trait Completions: Send + Sync {
     fn durable(&self, shard: ShardIndex, seq: LogSeq);
     /// The write-ahead log failed. No further batch of any shard will become durable.
     fn failed(&self, error: &StoreError);
-    /// Why the log fails, if that is known; the first call counts. It precedes
+    /// Why the log or the opening fails, if that is known; the first call counts. It precedes
     /// [`failed`](Self::failed), unless a write on another thread notices the failure first.
     fn failure_cause(&self, _: FailureCause) {}
     /// A corrupt table was found. The same table may be reported repeatedly.

@@ -176,6 +176,7 @@ impl LsmEngine {
             .on_group(move |times| group_reports.on_group_done(times))
             .open();
         let db = db.map_err(|error| {
+            reports.report_cause(&error);
             reports.error(&error);
             opening_error(&error)
         })?;

@@ -13,7 +13,6 @@
 #![forbid(unsafe_code)]
 
 pub mod driver;
-mod duration;
 mod error;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]

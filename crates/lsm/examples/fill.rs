@@ -14,11 +14,8 @@ const VALUE: usize = 128;
 
 /// Derives a key from a number. Consecutive numbers give keys in random order.
 fn key(number: u64) -> [u8; KEY] {
-    let mut x = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    x ^= x >> 27;
     let mut key = [0; KEY];
-    key[..8].copy_from_slice(&x.to_be_bytes());
+    key[..8].copy_from_slice(&fastrand::Rng::with_seed(number).u64(..).to_be_bytes());
     key[8..].copy_from_slice(&number.to_be_bytes());
     key
 }

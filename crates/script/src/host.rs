@@ -6,6 +6,8 @@ use std::rc::Rc;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Context, Slot};
 use mlua::{IntoLuaMulti, Lua, MultiValue, Table};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::SeedableRng;
 
 use crate::arguments::Arguments;
 use crate::bridge::Bridge;
@@ -32,7 +34,7 @@ pub(crate) struct Session {
     /// The version that `redis.setresp` has selected.
     pub(crate) protocol: Protocol,
     /// The state of `math.random`.
-    pub(crate) random: u64,
+    pub(crate) random: SplitMix64,
     /// The text and the line of the error that has ended the script.
     pub(crate) failure: Option<(String, String)>,
 }
@@ -40,7 +42,7 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn new(key: Option<&[u8]>, mut slot: Slot, is_read_only: bool) -> Self {
         // Drawing from the slot gives each script of a program other numbers.
-        let random = slot.random_below(usize::MAX) as u64;
+        let random = SplitMix64::seed_from_u64(slot.random_below(usize::MAX) as u64);
         let key = key.map(<[u8]>::to_vec);
         Self {
             key,

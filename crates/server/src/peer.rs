@@ -5,7 +5,7 @@ mod call;
 pub mod cluster_key;
 pub(crate) mod control_lane;
 pub(crate) mod credentials;
-mod dial;
+pub(crate) mod dial;
 pub(crate) mod lane;
 pub(crate) mod protocols;
 pub(crate) mod rejection;

@@ -17,4 +17,5 @@ mod protection;
 pub(crate) mod running;
 pub(crate) mod server;
 pub(crate) mod shard_thread;
+mod standby;
 pub(crate) mod store;

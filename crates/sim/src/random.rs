@@ -3,10 +3,13 @@
 
 use core::time::Duration;
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 /// A SplitMix64 generator (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators",
 /// OOPSLA 2014).
 #[derive(Clone, Debug)]
-pub(crate) struct Random(u64);
+pub(crate) struct Random(SplitMix64);
 
 /// The purpose of a stream.
 #[derive(Clone, Copy, Debug)]
@@ -70,17 +73,13 @@ pub(crate) enum Purpose {
 impl Random {
     /// The stream of a run for one purpose.
     pub(crate) fn stream(seed: u64, purpose: Purpose) -> Self {
-        let mut base = Self(seed ^ (purpose as u64 + 1).wrapping_mul(0xd6e8_feb8_6659_fd93));
-        Self(base.next())
+        let base = seed ^ (purpose as u64 + 1).wrapping_mul(0xd6e8_feb8_6659_fd93);
+        Self(SplitMix64::seed_from_u64(SplitMix64::seed_from_u64(base).next_u64()))
     }
 
     /// Returns a uniformly distributed number.
     pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.next_u64()
     }
 
     /// Returns a number in `0..bound`, with negligible bias. `bound` must be positive.
@@ -133,7 +132,7 @@ mod tests {
 
     #[test]
     fn the_generator_is_splitmix64() {
-        let mut random = Random(1_234_567);
+        let mut random = Random(SplitMix64::seed_from_u64(1_234_567));
         assert_eq!(
             [random.next(), random.next(), random.next()],
             [6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423]

@@ -33,7 +33,9 @@ impl PemFile {
             let problem = "is larger than 1 MiB; give a PEM file with only certificates or a key";
             return Err(Error::unusable(path, problem));
         }
-        Ok(Self { path: path.to_owned(), text: normalize(&decode(&bytes)) })
+        // A byte-order mark overrides UTF-8: PowerShell's `>` writes UTF-16.
+        let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+        Ok(Self { path: path.to_owned(), text: normalize(&text) })
     }
 
     pub fn path(&self) -> &Path {
@@ -101,17 +103,6 @@ impl PemFile {
             pem::Error::MissingSectionEnd { .. } => "is cut short (no END line); copy it again",
             _ => "is not valid PEM; copy it again",
         })
-    }
-}
-
-/// PowerShell's `>` writes UTF-16.
-fn decode(bytes: &[u8]) -> String {
-    match bytes.strip_prefix(&[0xff, 0xfe]) {
-        Some(rest) => {
-            let units = rest.as_chunks::<2>().0.iter().map(|pair| u16::from_le_bytes(*pair));
-            String::from_utf16_lossy(&units.collect::<Vec<_>>())
-        }
-        None => String::from_utf8_lossy(bytes).into_owned(),
     }
 }
 

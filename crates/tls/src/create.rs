@@ -250,5 +250,5 @@ fn set_validity(params: &mut CertificateParams, valid_for: Duration) {
 fn new_cluster_key() -> Result<String, Error> {
     let mut key = [0; 32];
     PROVIDER.secure_random.fill(&mut key).map_err(|_| Error::library("no source of randomness"))?;
-    Ok(key.iter().map(|byte| format!("{byte:02x}")).chain(["\n".to_owned()]).collect())
+    Ok(data_encoding::HEXLOWER.encode(&key) + "\n")
 }

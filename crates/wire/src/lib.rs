@@ -8,6 +8,8 @@ mod cursor;
 #[cfg(test)]
 mod evolution;
 pub mod limits;
+#[doc(hidden)]
+pub mod names;
 pub mod plain;
 mod redacted;
 

@@ -49,6 +49,8 @@ pub use incoming::Incoming;
 use outgoing::Outgoing;
 use shared::Shared;
 
+use crate::names::Resolver;
+
 /// The first bytes of a connection, which identify the call.
 pub type Preface = [u8; 24];
 /// The preface of `Kv.Session`.
@@ -67,16 +69,16 @@ const CALLER_TIMEOUT_TICKS: u32 = 4;
 const SERVER_TIMEOUT_TICKS: u32 = 15;
 
 /// Connects to `HOST:PORT`. The timeout is divided among the host's addresses, so that an
-/// unresponsive one leaves time for the others.
+/// unresponsive one leaves time for the others. It starts when the name has been looked up.
 ///
 /// # Errors
-/// No address could be reached in time.
+/// The name is unknown, or no address could be reached in time.
 pub async fn connect(address: &str, timeout: Duration) -> Result<TcpStream, StdError> {
-    let mut connector = HttpConnector::new();
+    let mut connector = HttpConnector::new_with_resolver(Resolver);
     connector.set_connect_timeout(Some(timeout));
     connector.set_nodelay(true);
     let connecting = connector.call(format!("http://{address}").parse()?);
-    Ok(tokio::time::timeout(timeout, connecting).await??.into_inner())
+    Ok(connecting.await?.into_inner())
 }
 
 /// A call that the server has accepted. Requests are sent while waiting for responses.

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -45,15 +47,16 @@ fn import(cluster: &Cluster, keyspace: &str, format: &str, file: &[u8]) {
     assert_success(&kvctl(&cluster.node("n1").client, &arguments, file), keyspace);
 }
 
-/// SplitMix64 (Steele, Lea and Flood, 2014).
-struct Random(u64);
+/// A seeded generator.
+struct Random(SplitMix64);
 
 impl Random {
+    fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % bound
+        self.0.next_u64() % bound
     }
 
     /// Random text, rich in characters that are special in some format.
@@ -251,7 +254,8 @@ mod long {
                 .enumerate()
         {
             let is_causal = flags.contains(&"causal");
-            let (mut random, name) = (Random(seed as u64), |role: &str| format!("{role}{seed}"));
+            let (mut random, name) =
+                (Random::new(seed as u64), |role: &str| format!("{role}{seed}"));
             for role in ["from", "back", "text"] {
                 cluster.run("n1", &[&["keyspace", "create", &name(role)], *flags].concat());
             }

@@ -7,10 +7,11 @@ mod guards;
 mod retries;
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufReader, Write};
 use std::net::TcpStream;
 
 use serde_json::Value;
+use xtask::process::http;
 
 use crate::harness::{Cluster, Node, REQUEST_TIMEOUT, WAIT_TIMEOUT};
 
@@ -21,6 +22,12 @@ struct Response {
     status: u16,
     headers: BTreeMap<String, String>,
     body: bytes::Bytes,
+}
+
+impl From<http::Response> for Response {
+    fn from(http::Response { status, headers, body }: http::Response) -> Self {
+        Self { status, headers, body: body.into() }
+    }
 }
 
 impl Response {
@@ -71,26 +78,12 @@ impl Connection {
     }
 
     fn receive_head(&mut self) -> Response {
-        let status = self.line().split(' ').nth(1).expect("a status line").parse().unwrap();
-        let mut headers = BTreeMap::new();
-        while let Some((name, value)) = self.line().split_once(": ") {
-            headers.insert(name.to_owned(), value.to_owned());
-        }
-        Response { status, headers, body: Default::default() }
+        http::Response::read_head(&mut self.0).unwrap().into()
     }
 
-    fn receive_body(&mut self, head: Response) -> Response {
-        let mut body = Vec::new();
-        if let Some(length) = head.headers.get("content-length") {
-            self.0.by_ref().take(length.parse().unwrap()).read_to_end(&mut body).unwrap();
-        } else if head.headers.contains_key("transfer-encoding") {
-            while let length @ 1.. = u64::from_str_radix(&self.line(), 16).unwrap() {
-                self.0.by_ref().take(length).read_to_end(&mut body).unwrap();
-                self.line();
-            }
-            self.line();
-        }
-        Response { body: body.into(), ..head }
+    fn receive_body(&mut self, Response { status, headers, .. }: Response) -> Response {
+        let head = http::Response { status, headers, body: Vec::new() };
+        head.read_body(&mut self.0).unwrap().into()
     }
 
     fn ask(&mut self, line: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Response {
@@ -106,12 +99,6 @@ impl Connection {
     #[track_caller]
     fn post(&mut self, path: &str, body: &Value) -> Value {
         self.ask(&format!("POST {path}"), &[], body.to_string()).expect(200).json()
-    }
-
-    fn line(&mut self) -> String {
-        let mut line = String::new();
-        self.0.read_line(&mut line).unwrap();
-        line.trim_end().to_owned()
     }
 }
 

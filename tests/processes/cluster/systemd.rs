@@ -65,3 +65,19 @@ fn the_first_of_three_nodes_starts_alone_and_says_whom_it_waits_for() {
     assert!(first.process().wait().success());
     assert_eq!(systemd.lines.iter().filter(|line| *line == "READY=1").count(), 1);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_socket_in_the_abstract_namespace_is_notified() {
+    use std::os::linux::net::SocketAddrExt;
+
+    let directory = tempfile::tempdir().unwrap();
+    let name = directory.path().to_str().unwrap();
+    let address = std::os::unix::net::SocketAddr::from_abstract_name(name).unwrap();
+    let socket = UnixDatagram::bind_addr(&address).unwrap();
+    socket.set_nonblocking(true).unwrap();
+    let mut node = Node::configured(directory.path(), "n1", &["--engine", "memory"]);
+    node.variables.push(("NOTIFY_SOCKET", format!("@{name}")));
+    node.launch();
+    Notifications { socket, lines: Vec::new() }.wait_for("READY=1", |line| line == "READY=1");
+}

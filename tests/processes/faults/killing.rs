@@ -23,12 +23,9 @@ const KEYS: usize = 16;
 /// How long the node takes writes in each round before it is killed.
 const LIFE_MS: std::ops::RangeInclusive<u64> = 10..=150;
 
-/// The SplitMix64 mixing function (Steele, Lea and Flood).
+/// A number that looks random, and depends only on `number`.
 fn mix(number: u64) -> u64 {
-    let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
+    fastrand::Rng::with_seed(number).u64(..)
 }
 
 /// The value of a key at a version: up to 9 KB of incompressible bytes. Every ninth version is a

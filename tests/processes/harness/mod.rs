@@ -135,7 +135,7 @@ pub(crate) fn wait_for<T>(what: &str, mut condition: impl FnMut() -> Option<T>) 
 }
 
 /// Most polls start a `kvctl`. Without a growing pause, each waiting test would use up a core.
-fn pause_polling(start: Instant) {
+pub(crate) fn pause_polling(start: Instant) {
     let pause = start.elapsed() / 4;
     std::thread::sleep(pause.clamp(Duration::from_millis(20), Duration::from_millis(250)));
 }

@@ -1,8 +1,7 @@
 //! One node under test: its ports, data, log and process.
 
 use std::fs::File;
-use std::io::{self, Write};
-use std::net::TcpStream;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -314,12 +313,10 @@ impl Node {
         self.try_http(path, header).unwrap()
     }
 
-    /// A running node closes its ports too, when it takes over an identity or reopens its store.
+    /// A running node drops its connections too, when it takes over an identity or reopens its
+    /// store.
     fn try_http(&self, path: &str, header: &str) -> io::Result<String> {
-        let mut stream = TcpStream::connect(&self.http)?;
-        let headers = format!("Host: localhost\r\n{header}\r\nConnection: close");
-        write!(stream, "GET {path} HTTP/1.1\r\n{headers}\r\n\r\n")?;
-        io::read_to_string(stream)
+        xtask::process::http::get(&self.http, path, &[header])
     }
 
     /// The value of a metric, summed over all its series. Some appear only with their first

@@ -89,9 +89,8 @@ impl Process {
     /// The wait status of the process, or `None` while it runs.
     pub(crate) fn ended(&self) -> Option<String> {
         // An exited process is a zombie until it is reaped.
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.id())).ok()?;
-        let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-        (fields[0] == "Z").then(|| format!("its wait status is {}", fields[49]))
+        let stat = procfs::stat(self.id()).ok()?;
+        (stat.state == 'Z').then(|| format!("its wait status is {:?}", stat.exit_code))
     }
 
     pub(crate) fn wait(&mut self) -> ExitStatus {

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use xtask::process::http_get;
-
 use super::harness::{Raw, request, start_keyed};
 use crate::harness::Node;
 
@@ -143,5 +141,5 @@ fn counts(node: &Node) -> BTreeMap<String, u64> {
 }
 
 fn console_overview(node: &Node) -> String {
-    http_get(&node.http, "/api/cluster").unwrap()
+    node.http("/api/cluster")
 }

@@ -2,9 +2,6 @@
 //! side, and never disagree. Sloppy requests succeed on both sides, and all replicas converge after
 //! the partition heals.
 
-use std::io::Write as _;
-use std::net::TcpStream;
-
 use kvorum_client::{Client, Error, Place, Retry};
 
 use crate::harness::{
@@ -26,11 +23,7 @@ fn account(n: usize) -> String {
 
 /// The whole response to a read of a key in `carts` over HTTP.
 fn http_get(address: &str, n: usize) -> String {
-    let mut connection = TcpStream::connect(address).unwrap();
-    let path = format!("/v1/kv/carts/{}", account(n));
-    write!(connection, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
-        .unwrap();
-    std::io::read_to_string(connection).unwrap()
+    xtask::process::http::get(address, &format!("/v1/kv/carts/{}", account(n)), &[]).unwrap()
 }
 
 /// The number of a key's replicas on the minority side.

@@ -1,23 +1,31 @@
-//! The figures that Linux keeps for a process in `/proc`. Fields have their numbers from proc(5).
+//! The figures that Linux keeps for a process in `/proc`.
 
 use std::fs;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 
 /// The unit of the times in `stat`.
 const TICK_MS: u64 = 10;
-const PARENT_FIELD: usize = 4;
+
+/// The state, parent and times of a process.
+pub fn stat(process: u32) -> Result<Stat> {
+    Ok(Stat::from_file(format!("/proc/{process}/stat"))?)
+}
 
 /// The CPU time so far, in user and in kernel mode.
 pub fn cpu_time(process: u32) -> Result<Duration> {
-    sum_of_times(process, 14..=15)
+    let stat = stat(process)?;
+    Ok(Duration::from_millis((stat.utime + stat.stime) * TICK_MS))
 }
 
 /// Like [`cpu_time`], including the children that have ended.
 pub fn cpu_time_with_children(process: u32) -> Result<Duration> {
-    sum_of_times(process, 14..=17)
+    let stat = stat(process)?;
+    let children = u64::try_from(stat.cutime + stat.cstime)?;
+    Ok(Duration::from_millis((stat.utime + stat.stime + children) * TICK_MS))
 }
 
 /// A named number in one of the process's files, such as `rchar` in `io`. Memory is in KiB.
@@ -33,30 +41,17 @@ pub fn children(parents: &[u32]) -> Result<Vec<u32>> {
         let name = entry.context("cannot read /proc")?.file_name();
         let Some(process) = name.to_str().and_then(|name| name.parse().ok()) else { continue };
         // The process may have exited in the meantime.
-        let Ok(stat) = read(process, "stat") else { continue };
-        let its_parent = stat_field(&stat, PARENT_FIELD);
-        if parents.iter().any(|parent| its_parent == Some(u64::from(*parent))) {
+        let Ok(stat) = stat(process) else { continue };
+        if parents.contains(&stat.ppid.cast_unsigned()) {
             children.push(process);
         }
     }
     Ok(children)
 }
 
-fn sum_of_times(process: u32, fields: RangeInclusive<usize>) -> Result<Duration> {
-    let stat = read(process, "stat")?;
-    let ticks: Option<u64> = fields.map(|number| stat_field(&stat, number)).sum();
-    let ticks = ticks.with_context(|| format!("cannot find the CPU time in {stat:?}"))?;
-    Ok(Duration::from_millis(ticks * TICK_MS))
-}
-
 fn read(process: u32, file: &str) -> Result<String> {
     let path = format!("/proc/{process}/{file}");
     fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))
-}
-
-/// Parsing starts after the name, the second field, which may contain spaces and parentheses.
-fn stat_field(stat: &str, number: usize) -> Option<u64> {
-    stat.rsplit_once(") ")?.1.split(' ').nth(number - 3)?.parse().ok()
 }
 
 /// The number in a line such as `VmRSS: 12 kB`.
@@ -68,14 +63,6 @@ fn named_field(text: &str, name: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn fields_are_found_after_any_process_name() {
-        let stat = "17 (a) b) (c) S 4 17 17 0 -1 4194304 1 2 3 4 250 50 7 8 20 0 1 0 99";
-        assert_eq!(stat_field(stat, PARENT_FIELD), Some(4));
-        assert_eq!(stat_field(stat, 14), Some(250));
-        assert_eq!(stat_field("17 (a", 14), None);
-    }
 
     #[test]
     fn a_field_is_not_confused_with_one_whose_name_ends_alike() {

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
-use xtask::process::{OwnedChild, http_get, retry};
+use xtask::process::{OwnedChild, http, retry};
 
 use crate::cluster::NODES;
 use crate::processes::{free_ports, ids};
@@ -56,6 +56,6 @@ impl Etcd {
 }
 
 fn is_leader(member: SocketAddr) -> bool {
-    let metrics = http_get(&member.to_string(), "/metrics").unwrap_or_default();
+    let metrics = http::get_body(&member.to_string(), "/metrics").unwrap_or_default();
     metrics.lines().any(|line| line == "etcd_server_is_leader 1")
 }

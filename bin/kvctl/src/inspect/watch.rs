@@ -10,6 +10,7 @@ use kvorum_cli::{Failure, one_line};
 use kvorum_client::{
     Client, Config, MemberEvent, MemberTracker, Route, Status, StatusWatch, Watched,
 };
+use tokio::signal::unix::SignalKind;
 use tokio::time::{Instant, sleep};
 
 use crate::KVCTL;
@@ -44,10 +45,12 @@ pub(crate) async fn run(target: &Target, interval: Option<Duration>) -> Result<(
         (false, true) => Style::Terminal,
         (false, false) => Style::Lines,
     };
+    let mut interrupts = kvorum_cli::signals::listen(SignalKind::interrupt())
+        .map_err(|error| Failure::other(format!("cannot listen for Ctrl-C: {error}")))?;
     tokio::select! {
         ended = watch(target, interval, style) => ended,
         // Ctrl-C is the normal way to exit.
-        _ = tokio::signal::ctrl_c() => Ok(()),
+        _ = interrupts.recv() => Ok(()),
     }
 }
 

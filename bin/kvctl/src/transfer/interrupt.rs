@@ -2,7 +2,8 @@
 
 use kvorum_bulk::StopSignal;
 use kvorum_cli::internal::supervisor::is_hangup_ignored;
-use tokio::signal::unix::{SignalKind, signal};
+use kvorum_cli::signals::listen;
+use tokio::signal::unix::SignalKind;
 
 /// Installs the handlers, after which the signals no longer terminate the process. Requires a tokio
 /// runtime.
@@ -11,7 +12,7 @@ pub(crate) fn on_signals() -> StopSignal {
     let hangup = (!is_hangup_ignored()).then(SignalKind::hangup);
     let kinds = [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup);
     // A signal that cannot be handled keeps its default action.
-    for mut signals in kinds.filter_map(|kind| signal(kind).ok()) {
+    for mut signals in kinds.filter_map(|kind| listen(kind).ok()) {
         let handle = handle.clone();
         tokio::spawn(async move {
             while signals.recv().await.is_some() {

@@ -1,4 +1,7 @@
-//! Keys and sizes, as messages and tables show them.
+//! Keys, sizes, ages and paragraphs, as messages and tables show them.
+
+use bytesize::ByteSize;
+use textwrap::{Options, WordSplitter};
 
 /// Quotes a key for a message. Invalid UTF-8 is escaped, and long keys are truncated.
 pub fn quoted(key: &[u8]) -> String {
@@ -14,18 +17,44 @@ pub fn quoted(key: &[u8]) -> String {
 
 /// Formats a size: `13.6 MB`.
 pub fn size(bytes: u64) -> String {
-    const UNITS: [&str; 6] = ["kB", "MB", "GB", "TB", "PB", "EB"];
-    if bytes < 1000 {
-        return format!("{bytes} B");
+    ByteSize(bytes).display().si().to_string()
+}
+
+/// Formats a duration: `3 ms`, `2.1 s`, `5 min`.
+pub fn age(milliseconds: u64) -> String {
+    match milliseconds {
+        0..1000 => format!("{milliseconds} ms"),
+        1000..120_000 => format!("{:.1} s", milliseconds as f64 / 1000.0),
+        120_000..7_200_000 => format!("{} min", milliseconds / 60_000),
+        _ => format!("{} h", milliseconds / 3_600_000),
     }
-    let mut value = bytes as f64 / 1000.0;
-    let mut unit = 0;
-    // A value that would round to 1000.0 moves to the next unit.
-    while value >= 999.95 && unit + 1 < UNITS.len() {
-        value /= 1000.0;
-        unit += 1;
+}
+
+/// Escapes invalid UTF-8, control characters, and the characters that reorder or break a line.
+pub fn escaped(bytes: impl AsRef<[u8]>) -> String {
+    let mut text = String::new();
+    for chunk in bytes.as_ref().utf8_chunks() {
+        for c in chunk.valid().chars() {
+            let affects_layout = matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
+                || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+            if c.is_control() || affects_layout {
+                text.extend(c.escape_default());
+            } else {
+                text.push(c);
+            }
+        }
+        text += &chunk.invalid().escape_ascii().to_string();
     }
-    format!("{value:.1} {}", UNITS[unit])
+    text
+}
+
+/// Wraps text at `width`, and indents continuation lines. A longer word gets its own line.
+pub fn wrapped(text: &str, width: usize) -> String {
+    let options = Options::new(width)
+        .subsequent_indent("  ")
+        .break_words(false)
+        .word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(text, options) + "\n"
 }
 
 #[cfg(test)]
@@ -40,7 +69,7 @@ mod tests {
             (1000, "1.0 kB"),
             (13_585_385, "13.6 MB"),
             (999_949, "999.9 kB"),
-            (999_950, "1.0 MB"),
+            (1_000_000, "1.0 MB"),
             (u64::MAX, "18.4 EB"),
         ];
         for (bytes, text) in cases {

@@ -106,7 +106,7 @@ pub(crate) async fn trace(
     let (deadline, mut failures) = (Instant::now() + timeout, Failures::default());
     let mut candidates = routes.candidates(Target::Anything);
     while let Some(node) = candidates.next() {
-        match channel(&node, connect_by(deadline, candidates.has_next())).await {
+        match candidate_channel(&node, deadline, candidates.has_next()).await {
             Ok(channel) => {
                 let mut client = MaintenanceClient::new(channel);
                 let left = deadline.saturating_duration_since(Instant::now());
@@ -273,7 +273,7 @@ pub(crate) async fn ask_on<C, T>(
             break;
         }
         let wait = if candidates.has_next() { left / 2 } else { left };
-        let response = match channel(&node, connect_by(now + wait, candidates.has_next())).await {
+        let response = match candidate_channel(&node, now + wait, candidates.has_next()).await {
             Ok(channel) => {
                 let answer = timeout_at(now + wait, call(open(channel))).await;
                 convert_result(&node, wait, answer)
@@ -331,9 +331,20 @@ fn admin(channel: Channel) -> AdminClient<Channel> {
     AdminClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
 }
 
-/// A busy node gets the whole time for its handshake only if there is no other node to try.
-pub(crate) fn connect_by(deadline: Instant, has_next: bool) -> Instant {
-    if has_next { deadline.min(Instant::now() + CONNECT_TIMEOUT) } else { deadline }
+/// Connects to one of several candidates. A busy node gets the whole time for its handshake only if
+/// there is no other node to try. A slow lookup is awaited, because that of the next node's name
+/// would be as slow.
+pub(crate) async fn candidate_channel(
+    node: &Node,
+    deadline: Instant,
+    has_next: bool,
+) -> Result<Channel, Error> {
+    if !has_next {
+        return channel(node, deadline).await;
+    }
+    // Connecting reports a lookup that has failed or is unfinished.
+    let _ = timeout_at(deadline, kvorum_wire::names::resolve(node.address())).await;
+    channel(node, deadline.min(Instant::now() + CONNECT_TIMEOUT)).await
 }
 
 /// Opens a dedicated connection to a node.

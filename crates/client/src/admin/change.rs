@@ -39,8 +39,8 @@ pub(crate) async fn change<C, T>(
             break;
         }
         let wait = if candidates.has_next() { left / 2 } else { left };
-        let by = calls::connect_by(now + wait, candidates.has_next());
-        let client = match calls::channel(&node, by).await {
+        let client = match calls::candidate_channel(&node, now + wait, candidates.has_next()).await
+        {
             Ok(channel) => open(channel),
             Err(error) => {
                 failures.add(error);

@@ -11,6 +11,7 @@ use crate::{Client, Error};
 
 /// The cluster metadata, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct ClusterState {
     /// The cluster's id; empty if the node has not joined a cluster.
     pub cluster: String,
@@ -25,11 +26,13 @@ pub struct ClusterState {
     /// The reason why metadata changes are currently impossible; `None` if they are possible.
     pub undecidable: Option<String>,
     /// The name of the node that responded.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub answered_by: String,
 }
 
 /// One member in a [`ClusterState`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct ClusterMember {
     /// The member's name.
     pub name: String,
@@ -38,6 +41,7 @@ pub struct ClusterMember {
     /// As in [`Member::state`](crate::Member::state).
     pub state: String,
     /// Whether the member votes on metadata changes.
+    #[cfg_attr(feature = "serde", serde(rename = "voter"))]
     pub is_voter: bool,
     /// The member's metadata version; `None` if not known yet.
     pub version: Option<u64>,

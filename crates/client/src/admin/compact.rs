@@ -9,6 +9,8 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use crate::admin::calls;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::routing::node::Node;
 use crate::transport::session::OPEN_TIMEOUT;
 use crate::{Client, Error, Unanswered};
@@ -19,17 +21,20 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of compacting members.
 #[derive(Debug, Clone, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Compaction {
     /// The members that completed it, in the order of [`Status::members`](crate::Status::members).
     pub nodes: Vec<CompactedNode>,
     /// The members that did not, in the same order. One that is too old to compact on request has
     /// an [`Error::Protocol`].
+    #[cfg_attr(feature = "serde", serde(rename = "failed", serialize_with = "field::names"))]
     pub unanswered: Vec<Unanswered>,
 }
 
 /// The result of compacting one member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct CompactedNode {
     /// The member's name.

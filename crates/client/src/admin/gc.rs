@@ -4,6 +4,8 @@ use core::time::Duration;
 
 use kvorum_wire::v1;
 
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::{ConversionStatus, LastBackup, RedisStatus, Status, VerifyProgress};
 
 /// A [`Status`] with the state of garbage collection, the Redis port, backups and verification.
@@ -28,13 +30,19 @@ pub struct StatusReport {
 
 /// Garbage collection as the responding node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct GcStatus {
     /// Whether collection has started, which it does once the node has joined its cluster.
     pub started: bool,
     /// The node's grace period: the minimum age of a tombstone before it is purged.
+    #[cfg_attr(feature = "serde", serde(rename = "grace_ms", serialize_with = "field::millis"))]
     pub grace: Duration,
     /// The age of the horizon; `None` until every member has announced a time.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "horizon_age_ms", serialize_with = "field::optional_millis")
+    )]
     pub horizon_age: Option<Duration>,
     /// The members that hold collection back; empty in a healthy cluster.
     pub held_back_by: Vec<GcWait>,
@@ -42,6 +50,7 @@ pub struct GcStatus {
 
 /// A condition that garbage collection waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct GcWait {
     /// A stable name, such as `grace_period` or `down`. Later versions may add names.
@@ -49,6 +58,7 @@ pub struct GcWait {
     /// The name of the member that is waited for, if any.
     pub node: Option<String>,
     /// When the wait ends, in milliseconds since the Unix epoch, if that is known.
+    #[cfg_attr(feature = "serde", serde(rename = "until"))]
     pub until_ms: Option<u64>,
     /// A human-readable description, with the remedy if there is one.
     pub message: String,

@@ -29,6 +29,7 @@ pub struct Health {
 
 /// A condition that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Problem {
     /// The category, such as `node_down` or `rebalance_stuck`. Later versions may add more.

@@ -7,23 +7,30 @@ use kvorum_wire::v1;
 use tokio::time::Instant;
 
 use crate::admin::calls;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::routing::node::Node;
 use crate::{Client, Error, Unanswered};
 
 /// The undelivered hints of all members.
 #[derive(Debug, Clone)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Hints {
     /// The hint queues, grouped by holder in the order of
     /// [`Status::members`](crate::Status::members).
+    #[cfg_attr(feature = "serde", serde(rename = "hints"))]
     pub queues: Vec<HintQueue>,
     /// The number of members that responded.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub answered: usize,
     /// The members that did not respond, in the same order.
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::names"))]
     pub unanswered: Vec<Unanswered>,
 }
 
 /// The hints that one member stores for one other node.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct HintQueue {
     /// The name of the member that stores the hints.
     pub holder: String,
@@ -33,11 +40,15 @@ pub struct HintQueue {
     pub count: u64,
     /// The total size of the hints, in bytes.
     pub bytes: u64,
+    /// The age of the oldest hint.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "oldest_age_ms", serialize_with = "field::millis")
+    )]
+    pub oldest_age: Duration,
     /// The number of counted hints: those that counted towards W in a sloppy quorum. They are never
     /// dropped.
     pub owed: u64,
-    /// The age of the oldest hint.
-    pub oldest_age: Duration,
 }
 
 impl Client {

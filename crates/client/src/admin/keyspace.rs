@@ -24,6 +24,7 @@ use crate::{Admin, Client, Consistency, Level, Placement};
 
 /// All keyspaces, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Keyspaces {
     /// The keyspaces, in order of creation.
     pub keyspaces: Vec<Keyspace>,

@@ -37,6 +37,7 @@ pub struct Layout {
 
 /// One node in a [`Layout`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct LayoutNode {
     /// The node's name.
     pub name: String,
@@ -58,6 +59,7 @@ pub struct LayoutNode {
 
 /// A pending move of one replica between nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct ReplicaMove {
     /// The replica's partition.
     pub partition: u32,

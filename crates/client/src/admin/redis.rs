@@ -6,6 +6,7 @@ use kvorum_wire::v1;
 
 /// The Redis port of the responding node. Other nodes have their own figures.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct RedisStatus {
     /// The address that the port is bound to.
@@ -21,6 +22,7 @@ pub struct RedisStatus {
 
 /// Requests of one kind that were refused, or ran without the atomicity that Redis gives them.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct RedisIncompatibility {
     /// A stable name, such as `multi_key_script`. Later versions may add kinds.

@@ -11,6 +11,8 @@ use kvorum_wire::v1;
 use tokio::time::Instant;
 
 use crate::admin::calls;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::routing::node::Node;
 use crate::{Client, Error, Unanswered};
 
@@ -30,15 +32,18 @@ pub struct RepairOptions {
 
 /// The anti-entropy state of all members.
 #[derive(Debug, Clone)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Repairs {
     /// The members that responded, in the order of [`Status::members`](crate::Status::members).
     pub nodes: Vec<NodeRepair>,
     /// The members that did not respond, in the same order.
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::names"))]
     pub unanswered: Vec<Unanswered>,
 }
 
 /// The anti-entropy state of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct NodeRepair {
     /// The member's name.
     pub name: String,
@@ -56,24 +61,36 @@ pub struct NodeRepair {
     /// The repair rate limit in bytes per second; 0 uses the capacity that requests leave free.
     pub bytes_per_second: u64,
     /// The transfer rate limit for rebalancing, with the same meaning.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub transfer_bytes_per_second: u64,
     /// The memory used by Merkle trees, in bytes.
     pub tree_bytes: u64,
     /// The sync state of each of the member's partitions with each other replica.
+    #[cfg_attr(feature = "serde", serde(rename = "partitions"))]
     pub agreements: Vec<Agreement>,
 }
 
 /// The sync state of one partition between a node and one other replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Agreement {
     /// The partition.
     pub partition: u32,
     /// The name of the other node.
+    #[cfg_attr(feature = "serde", serde(rename = "with"))]
     pub node: String,
     /// How long the node has been in sync with the other replica, that is, missing none of its
     /// writes. `None` if it is missing some, or they have not been compared yet.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "in_step_for_ms", serialize_with = "field::optional_millis")
+    )]
     pub in_step_for: Option<Duration>,
     /// The time since the last comparison; `None` if there was none.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "compared_ms_ago", serialize_with = "field::optional_millis")
+    )]
     pub compared_ago: Option<Duration>,
 }
 

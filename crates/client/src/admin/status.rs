@@ -4,8 +4,12 @@ use core::time::Duration;
 
 use kvorum_ring::Token;
 
+#[cfg(feature = "serde")]
+use crate::json::field;
+
 /// The cluster as the responding node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Status {
     /// The cluster's id in hexadecimal; empty if the node has not joined a cluster.
     pub cluster: String,
@@ -24,6 +28,7 @@ pub struct Status {
     /// That node's software version.
     pub version: String,
     /// Whether that node serves data.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub ready: bool,
     /// The sync state of each partition that the node shares with other nodes.
     pub in_step: Vec<InStep>,
@@ -31,16 +36,22 @@ pub struct Status {
 
 /// The sync state of one partition of a node, relative to all other replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct InStep {
     /// The partition.
     pub partition: u32,
     /// How long the node has been in sync, that is, missing no write that another replica has.
     /// `None` if it is not in sync.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "for_ms", serialize_with = "field::optional_millis")
+    )]
     pub since: Option<Duration>,
 }
 
 /// One member of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Member {
     /// The member's name, unique in the cluster.
     pub name: String,
@@ -85,8 +96,10 @@ pub struct Member {
 
 /// The load of a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Load {
     /// Requests per second, from clients and from other coordinators.
+    #[cfg_attr(feature = "serde", serde(rename = "operations_per_second"))]
     pub operations: u64,
     /// The queueing delay of requests, in microseconds.
     pub queue_us: u64,
@@ -95,28 +108,33 @@ pub struct Load {
     /// Memory usage, in thousandths of the node's limit.
     pub memory_permille: u32,
     /// The size of the disk in bytes; 0 if unknown.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub disk_bytes: u64,
 }
 
 /// The balance of the layout, or the placement of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Ring {
-    /// The key's placement, if a key was given.
-    pub place: Option<Place>,
-    /// Each member's share, if no key was given.
-    pub shares: Vec<Share>,
-    /// The number of partitions.
-    pub partitions: u32,
     /// The layout's version; 0 if there is no layout yet.
     pub epoch: u64,
+    /// The number of partitions.
+    pub partitions: u32,
     /// The replication factor per data centre: `3`, or `dc1=3,dc2=2`.
     pub replication: String,
+    /// Each member's share, if no key was given.
+    pub shares: Vec<Share>,
+    /// The key's placement, if a key was given.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub place: Option<Place>,
 }
 
 /// The placement of a key: its partition and preference list.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Place {
     /// The key's position on the hash ring.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "field::display"))]
     pub token: Token,
     /// The key's partition.
     pub partition: u32,
@@ -128,6 +146,7 @@ pub struct Place {
 
 /// One member's share of the layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Share {
     /// The member's name.
     pub name: String,

@@ -10,6 +10,8 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use crate::admin::calls;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::routing::node::Node;
 use crate::transport::session::OPEN_TIMEOUT;
 use crate::{Client, Error, Unanswered};
@@ -30,6 +32,7 @@ pub struct Verification {
 
 /// The result of scrubbing one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct VerifiedNode {
     /// The member's name.
     pub name: String,
@@ -45,6 +48,7 @@ pub struct VerifiedNode {
 
 /// Background verification on one member. Its figures may be some seconds old.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct VerifyProgress {
     /// The member's name.
@@ -56,6 +60,10 @@ pub struct VerifyProgress {
     /// The partition that has gone longest without verification, if there is one.
     pub oldest_partition: Option<u32>,
     /// The time since that partition was verified, or else since the member first held it.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "oldest_age_ms", serialize_with = "field::optional_millis")
+    )]
     pub oldest_age: Option<Duration>,
     /// A lower bound on the keys for which other replicas have values that repair may not copy.
     pub diverged_keys: u64,

@@ -32,15 +32,18 @@ pub enum Watched {
 
 /// A membership change, as observed by one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct MemberEvent {
     /// The time by the observer's wall clock, in milliseconds since the Unix epoch.
+    #[cfg_attr(feature = "serde", serde(rename = "at"))]
     pub at_ms: u64,
+    /// `joined`, `changed` (from one state to another), `restarted` or `forgotten`.
+    #[cfg_attr(feature = "serde", serde(rename = "event"))]
+    pub kind: String,
     /// The member's name.
     pub name: String,
     /// The member's id.
     pub id: String,
-    /// `joined`, `changed` (from one state to another), `restarted` or `forgotten`.
-    pub kind: String,
     /// The member's previous state, if known.
     pub from: Option<String>,
     /// The member's new state, if the event has one.

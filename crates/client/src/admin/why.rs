@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use kvorum_wire::v1;
 
 use super::gc::waits;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::{Agreement, GcWait, Place, Timestamp, ValueType};
 
 /// The state of a key on each replica, and the hints stored for replicas that missed writes.
@@ -40,6 +42,7 @@ pub struct Why {
 
 /// The state of a key on one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct WhyReplica {
     /// The replica's node name.
     pub name: String,
@@ -59,6 +62,7 @@ pub struct WhyReplica {
 
 /// A hint that a member stores for a replica that missed a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct WhyHint {
     /// The name of the member that stores the hint.
     pub holder: String,
@@ -71,16 +75,20 @@ pub struct WhyHint {
 
 /// One version on a replica, or in a hint.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct WhyVersion {
     /// The writer: one incarnation of a node.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "field::actor"))]
     pub actor: u64,
     /// The time of the write.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "field::display"))]
     pub timestamp: Timestamp,
     /// The name of the actor's node, if still known.
     pub node: Option<String>,
     /// Whether the version is a tombstone.
     pub tombstone: bool,
     /// The expiry time, in milliseconds since the Unix epoch.
+    #[cfg_attr(feature = "serde", serde(rename = "expires_at"))]
     pub expires_at_ms: Option<u64>,
     /// Whether the version has expired.
     pub expired: bool,
@@ -90,10 +98,13 @@ pub struct WhyVersion {
 
 /// One entry of a replica's causal context.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct WhyEntry {
     /// One incarnation of a node.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "field::actor"))]
     pub actor: u64,
     /// The replica has seen all of the actor's writes up to this timestamp.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "field::display"))]
     pub timestamp: Timestamp,
     /// The name of the actor's node, if still known.
     pub node: Option<String>,
@@ -102,6 +113,7 @@ pub struct WhyEntry {
 /// Identifies a record of a `strong` keyspace. The record with the higher ballot is the newer one,
 /// whatever the timestamps say. Displayed as its four numbers, separated by dots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct WhyBallot {
     /// The version of the partition's replica set.

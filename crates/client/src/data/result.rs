@@ -99,6 +99,7 @@ impl Written {
 
 /// The number of replicas that took part in a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Replicas {
     /// The number of responses that the consistency level required.
     pub wanted: u32,

@@ -5,6 +5,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER_PERMISSIVE;
 use kvorum_wire::v1;
 
 use crate::convert::timeout_ms;
@@ -226,8 +227,7 @@ impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.partition)?;
         let Some(after) = &self.after else { return Ok(()) };
-        f.write_str(".")?;
-        after.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, ".{}", HEXLOWER_PERMISSIVE.encode(after))
     }
 }
 
@@ -238,21 +238,15 @@ impl FromStr for Cursor {
         let unknown = || UnknownCursor(text.into());
         let (partition, after) = match text.split_once('.') {
             None => (text, None),
-            Some((partition, key)) => (partition, Some(unhex(key).ok_or_else(unknown)?)),
+            Some((partition, key)) => {
+                let key = HEXLOWER_PERMISSIVE.decode(key.as_bytes()).map_err(|_| unknown())?;
+                (partition, Some(key))
+            }
         };
         let digits = partition.bytes().all(|byte| byte.is_ascii_digit());
         let partition = partition.parse().ok().filter(|_| digits).ok_or_else(unknown)?;
         Ok(Cursor { partition, after: after.map(Bytes::from) })
     }
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    let pairs = text.as_bytes().chunks(2).map(|pair| match *pair {
-        [high, low] => Some((digit(high)? << 4 | digit(low)?) as u8),
-        _ => None,
-    });
-    pairs.collect()
 }
 
 #[cfg(test)]

@@ -9,10 +9,11 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde::Serialize;
 
+use super::field::whole_micros;
 use crate::data::result::STRONG_ACTOR;
 use crate::{
     Got, Replicas, Row, Timestamp, Trace, TraceEvent, TraceStep, ValueType, Version, Why,
-    WhyBallot, WhyEntry, WhyHint, WhyReplica, WhyVersion, Written,
+    WhyBallot, Written,
 };
 
 /// The result of a get. `now_ms`, in milliseconds since the Unix epoch, gives the remaining TTLs.
@@ -187,13 +188,6 @@ impl Write {
     }
 }
 
-shape!(Replicas, |it| {
-    wanted: it.wanted,
-    answered: it.answered,
-    agreed: it.agreed,
-    sloppy: it.sloppy,
-});
-
 shape!(Why, |it| {
     mode: it.mode,
     partition: it.place.as_ref().map(|place| place.partition),
@@ -204,34 +198,6 @@ shape!(Why, |it| {
     purge_waits_for: it.purge_waits_for,
 });
 
-shape!(WhyReplica, |it| {
-    name: it.name,
-    error: it.error,
-    found: it.found,
-    versions: it.versions,
-    context: it.context,
-    bytes: it.bytes,
-    hints: it.hints,
-});
-
-shape!(WhyHint, |it| { holder: it.holder, versions: it.versions, owed: it.owed });
-
-shape!(WhyVersion, |it| {
-    actor: actor(it.actor),
-    timestamp: it.timestamp.to_string(),
-    node: it.node,
-    tombstone: it.tombstone,
-    expires_at: it.expires_at_ms,
-    expired: it.expired,
-    bytes: it.bytes,
-});
-
-shape!(WhyEntry, |it| {
-    actor: actor(it.actor),
-    timestamp: it.timestamp.to_string(),
-    node: it.node,
-});
-
 shape!(Trace, |it| {
     node: it.node,
     steps: it.steps,
@@ -239,7 +205,7 @@ shape!(Trace, |it| {
 });
 
 shape!(TraceStep, |it| {
-    us: u64::try_from(it.at.as_micros()).unwrap_or(u64::MAX),
+    us: whole_micros(it.at),
     event: event_name(it.event),
     node: it.node,
 });

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use serde::{Serialize, Serializer};
 
 use super::keys::{keyed, text};
-use crate::{Compared, Incremented, Replicas, ValueType, WhyBallot};
+use crate::{Compared, Incremented, Replicas, ValueType};
 
 /// The result of a compare-and-set.
 #[must_use]
@@ -58,17 +58,3 @@ impl Serialize for ValueType {
         serializer.collect_str(self)
     }
 }
-
-shape!(Incremented, |it| {
-    value: it.value,
-    version: it.version.to_string(),
-    expires_at: it.expires_at_ms,
-    replicas: it.replicas,
-});
-
-shape!(WhyBallot, |it| {
-    set_version: it.set_version,
-    round: it.round,
-    replica: it.replica,
-    counter: it.counter,
-});

@@ -4,18 +4,23 @@ use bytes::Bytes;
 use kvorum_wire::v1;
 
 use super::{Respondent, Service, convert_all};
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::{Client, Error};
 
 /// The big keys of a cluster, which its nodes follow as they store them.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct BigKeys {
-    /// The name of the node that responded.
-    pub answered_by: String,
-    /// The members, sorted by name. Those that did not answer are not covered.
-    pub members: Vec<Respondent>,
     /// The 20 largest and the 20 fastest-growing of each keyspace, the largest first.
     pub keys: Vec<BigKey>,
+    /// The members, sorted by name. Those that did not answer are not covered.
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    pub members: Vec<Respondent>,
+    /// The name of the node that responded.
+    #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
+    pub answered_by: String,
 }
 
 /// A key of at least 1 KiB. Its figures may be ten seconds old.

@@ -6,22 +6,27 @@ use bytes::Bytes;
 use kvorum_wire::v1;
 
 use super::{Respondent, Service, convert_all};
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::{Client, Error};
 
 /// The clients of all nodes.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Clients {
-    /// The name of the node that responded.
-    pub answered_by: String,
-    /// The members, sorted by name. Those that did not answer are not covered.
-    pub members: Vec<Respondent>,
     /// The number of connections, including those that are not listed.
     pub total: u64,
     /// Those that are stuck come first, and then the busiest.
     pub connections: Vec<ClientConnection>,
     /// The latest 128, the newest first.
     pub slow_commands: Vec<SlowCommand>,
+    /// The members, sorted by name. Those that did not answer are not covered.
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    pub members: Vec<Respondent>,
+    /// The name of the node that responded.
+    #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
+    pub answered_by: String,
 }
 
 /// One connection. Its rates cover the last five to ten seconds.

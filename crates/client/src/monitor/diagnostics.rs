@@ -45,6 +45,7 @@ pub struct NodeDiagnostics {
 
 /// A member as one node sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct SeenMember {
     /// The member's name.

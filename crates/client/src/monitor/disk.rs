@@ -6,16 +6,15 @@ use std::time::Duration;
 use kvorum_wire::v1;
 
 use super::{Respondent, Service, convert_all};
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::{Client, Error};
 
 /// The disk usage of a cluster.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct DiskUsage {
-    /// The name of the node that responded.
-    pub answered_by: String,
-    /// The members, sorted by name. Those that did not answer are not covered.
-    pub members: Vec<Respondent>,
     /// All members that have answered, and have measured their directory.
     pub nodes: Vec<NodeDisk>,
     /// The sum for the node and the keyspace that were asked for.
@@ -24,10 +23,17 @@ pub struct DiskUsage {
     pub history: Vec<DiskPoint>,
     /// By the name of a part: what will free it, and when.
     pub freed_by: BTreeMap<String, String>,
+    /// The members, sorted by name. Those that did not answer are not covered.
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    pub members: Vec<Respondent>,
+    /// The name of the node that responded.
+    #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
+    pub answered_by: String,
 }
 
 /// The data directory of one node.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct NodeDisk {
     /// The node's name.
@@ -44,6 +50,7 @@ pub struct NodeDisk {
 
 /// Bytes on disk, estimated from a sample. Keyspaces have only the first four.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct DiskParts {
     /// Current values, including those that are only in the write-ahead log so far.
@@ -64,9 +71,11 @@ pub struct DiskParts {
 
 /// An earlier measurement.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct DiskPoint {
     /// How long ago it was.
+    #[cfg_attr(feature = "serde", serde(rename = "age_ms", serialize_with = "field::millis"))]
     pub age: Duration,
     /// The parts at that time.
     pub parts: DiskParts,

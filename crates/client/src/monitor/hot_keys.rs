@@ -6,20 +6,26 @@ use bytes::Bytes;
 use kvorum_wire::v1;
 
 use super::{Respondent, Service, convert_all};
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::{Client, Error};
 
 /// The hot keys of a cluster, estimated from a sample of the requests.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct HotKeys {
-    /// The name of the node that responded.
-    pub answered_by: String,
-    /// The members, sorted by name. Requests to those that did not answer are not counted.
-    pub members: Vec<Respondent>,
-    /// The time that the figures cover: 10 to 20 seconds, or less after a start.
-    pub window: Duration,
     /// At most 20 for reads and 20 for writes, the highest rate first. Empty under even load.
     pub keys: Vec<HotKey>,
+    /// The time that the figures cover: 10 to 20 seconds, or less after a start.
+    #[cfg_attr(feature = "serde", serde(rename = "window_ms", serialize_with = "field::millis"))]
+    pub window: Duration,
+    /// The members, sorted by name. Requests to those that did not answer are not counted.
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    pub members: Vec<Respondent>,
+    /// The name of the node that responded.
+    #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
+    pub answered_by: String,
 }
 
 /// The reads, or the writes, of one hot key.

@@ -5,6 +5,8 @@ use core::time::Duration;
 use kvorum_wire::v1;
 
 use super::{ClusterEvent, Respondent, Service};
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::{Client, Error};
 
 /// Live statistics of a cluster. Missing data is `None`, never 0, and totals cover only the members
@@ -46,17 +48,23 @@ pub struct MemberStats {
 
 /// Client requests, counted by the node to which the client is connected.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Traffic {
     /// Gets and scans per second, with any outcome.
+    #[cfg_attr(feature = "serde", serde(rename = "reads_per_second"))]
     pub reads: f64,
     /// All other operations per second, with any outcome.
+    #[cfg_attr(feature = "serde", serde(rename = "writes_per_second"))]
     pub writes: f64,
     /// Requests per second that the cluster failed to serve. Excludes the client's own mistakes.
+    #[cfg_attr(feature = "serde", serde(rename = "errors_per_second"))]
     pub errors: f64,
     /// Bytes received per second.
+    #[cfg_attr(feature = "serde", serde(rename = "bytes_in_per_second"))]
     pub bytes_in: f64,
     /// Bytes sent per second.
+    #[cfg_attr(feature = "serde", serde(rename = "bytes_out_per_second"))]
     pub bytes_out: f64,
     /// The latency of all requests; `None` if there were none.
     pub latency: Option<Latency>,
@@ -70,16 +78,20 @@ pub struct Traffic {
 
 /// Quantiles of request latency.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Latency {
     /// The median.
+    #[cfg_attr(feature = "serde", serde(rename = "p50_us", serialize_with = "field::micros"))]
     pub p50: Duration,
     /// The 99th percentile.
+    #[cfg_attr(feature = "serde", serde(rename = "p99_us", serialize_with = "field::micros"))]
     pub p99: Duration,
 }
 
 /// The rate of one operation with one outcome, named as in the metric `kvorum_requests_total`.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct RequestRate {
     /// The operation, such as `get`.
@@ -92,21 +104,26 @@ pub struct RequestRate {
 
 /// Work other than client requests.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct NodeActivity {
     /// CPU time per second: 1 is one busy core. `None` if the system does not report it.
     pub cpu_cores: Option<f64>,
     /// Keys that anti-entropy repair fetches per second.
+    #[cfg_attr(feature = "serde", serde(rename = "repair_keys_per_second"))]
     pub repair_keys: f64,
     /// Bytes that anti-entropy repair reads and fetches per second.
+    #[cfg_attr(feature = "serde", serde(rename = "repair_bytes_per_second"))]
     pub repair_bytes: f64,
 }
 
 /// The current state of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct NodeGauges {
     /// The time since the process started.
+    #[cfg_attr(feature = "serde", serde(rename = "uptime_ms", serialize_with = "field::millis"))]
     pub uptime: Duration,
     /// Open client connections, of all protocols.
     pub connections: u64,
@@ -126,10 +143,10 @@ pub struct NodeGauges {
     pub hints: u64,
     /// The size of those hints.
     pub hint_bytes: u64,
-    /// Anti-entropy comparisons that are due, one per partition and peer.
-    pub repair_waiting: u64,
     /// The partitions of which the node is the first replica. Older nodes do not report it.
     pub leads: Option<u32>,
+    /// Anti-entropy comparisons that are due, one per partition and peer.
+    pub repair_waiting: u64,
     /// The partitions that the node has yet to stream from other replicas.
     pub streaming: Vec<u32>,
     /// The partitions in which the node is not known to have all data of the other replicas.
@@ -140,15 +157,19 @@ pub struct NodeGauges {
 
 /// The statistics of one keyspace, summed over the members.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct KeyspaceStats {
     /// The keyspace's name.
     pub name: String,
     /// As [`Traffic::reads`].
+    #[cfg_attr(feature = "serde", serde(rename = "reads_per_second"))]
     pub reads: f64,
     /// As [`Traffic::writes`].
+    #[cfg_attr(feature = "serde", serde(rename = "writes_per_second"))]
     pub writes: f64,
     /// As [`Traffic::errors`].
+    #[cfg_attr(feature = "serde", serde(rename = "errors_per_second"))]
     pub errors: f64,
     /// The estimated size of all replicas; `None` if no member's engine reports it.
     pub bytes: Option<u64>,
@@ -158,6 +179,7 @@ pub struct KeyspaceStats {
 
 /// The statistics of a keyspace with a size limit. Each member counts from its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct CacheStats {
     /// The limit.
@@ -174,11 +196,14 @@ pub struct CacheStats {
 
 /// The cluster's totals during one [step](Stats::step).
 #[derive(Debug, Clone, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct HistoryPoint {
     /// How long before [`Stats::at_ms`] the step ended.
+    #[cfg_attr(feature = "serde", serde(rename = "age_ms", serialize_with = "field::millis"))]
     pub age: Duration,
     /// The number of members that the point covers. A member's history starts with its process.
+    #[cfg_attr(feature = "serde", serde(rename = "nodes"))]
     pub members: u32,
     /// Their requests.
     pub traffic: Option<Traffic>,

@@ -3,35 +3,24 @@
 //! "Exponential Backoff And Jitter", 2015).
 
 use core::time::Duration;
-use std::hash::{BuildHasher, RandomState};
 
 /// Generates delays, each uniform between zero and a bound that doubles up to a maximum.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     bound: Duration,
     longest: Duration,
-    random: u64,
 }
 
 impl Backoff {
     pub(crate) fn new(first: Duration, longest: Duration) -> Backoff {
-        Backoff { bound: first, longest, random: RandomState::new().hash_one(first) }
+        Backoff { bound: first, longest }
     }
 
     /// Returns the next delay.
     pub(crate) fn pause(&mut self) -> Duration {
         let bound = self.bound;
         self.bound = (bound * 2).min(self.longest);
-        bound.mul_f64(self.draw())
-    }
-
-    /// Returns a random number in [0, 1) (SplitMix64: Steele, Lea and Flood, 2014).
-    fn draw(&mut self) -> f64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.random;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z >> 11) as f64 / (1u64 << 53) as f64
+        bound.mul_f64(fastrand::f64())
     }
 }
 

@@ -85,6 +85,10 @@ pub(crate) fn unreachable(address: &str, failure: Failure) -> Error {
     {
         return error;
     }
+    let failure = match failure {
+        Failure::Unaccepted if kvorum_wire::names::is_pending(address) => Failure::Unresolved,
+        failure => failure,
+    };
     let cause = failure.into_cause();
     let attempt = Attempt { endpoint: address.to_owned(), cause: cause.clone() };
     Error::Connect { attempts: vec![attempt], source: cause }

@@ -11,6 +11,8 @@ use kvorum_wire::v1::response::Result as Answer;
 
 use crate::client::{RESPONSE_MATCHES, new_attempt};
 use crate::data::options::Ttl;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::retry::perform::perform;
 use crate::routing::route::Target;
 use crate::{Client, Error, Replicas, ValueType};
@@ -59,13 +61,16 @@ pub struct Compared {
 
 /// The result of an increment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Incremented {
     /// The counter after the increment.
     pub value: i64,
     /// The version that was written.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "field::display"))]
     pub version: u64,
     /// The counter's expiry time in milliseconds since the Unix epoch, if it has one.
+    #[cfg_attr(feature = "serde", serde(rename = "expires_at"))]
     pub expires_at_ms: Option<u64>,
     /// The replica counts of the request.
     pub replicas: Replicas,

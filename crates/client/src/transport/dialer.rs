@@ -12,7 +12,7 @@ use crate::Credentials;
 use crate::transport::identity::ClusterPin;
 use crate::transport::socket::{Socket, TlsFailure};
 
-/// Timeout for name lookup and the TCP handshake, which need no work from the node's process.
+/// Timeout for the TCP handshake, which needs no work from the node's process.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What all connections of a client share.

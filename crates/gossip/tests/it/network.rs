@@ -9,6 +9,8 @@ use kvorum_gossip::{
     ClusterTag, Config, Effect, Envelope, Event, Gossip, Incarnation, Input, Member, Message,
     MessageKind, Setup, State,
 };
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 pub(crate) type Id = u64;
 pub(crate) type Node = Gossip<Id, SocketAddr>;
@@ -45,16 +47,17 @@ fn node_at(address: SocketAddr) -> usize {
     }
 }
 
-/// SplitMix64.
+/// A seeded generator.
 #[derive(Clone, Debug)]
-pub(crate) struct Random(pub(crate) u64);
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.next_u64()
     }
 
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
@@ -154,7 +157,7 @@ impl Network {
             sides: Vec::new(),
             queue: BinaryHeap::new(),
             queued: 0,
-            random: Random(seed ^ 0x6e65_7477_6f72_6b73),
+            random: Random::new(seed ^ 0x6e65_7477_6f72_6b73),
             seed,
             log: Vec::new(),
             counts_traffic: false,

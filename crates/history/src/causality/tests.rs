@@ -359,7 +359,7 @@ fn injected_bugs_are_detected_and_match_the_oracle() {
 
 #[test]
 fn mutated_histories_match_the_oracle() {
-    let mut random = Random(11);
+    let mut random = Random::new(11);
     let mut names = BTreeSet::new();
     let mut bad = 0;
     for seed in 0..600 {

@@ -118,7 +118,7 @@ fn draw(random: &mut Random) -> History<u8> {
 
 #[test]
 fn random_histories_match_the_oracle() {
-    let mut random = Random(5);
+    let mut random = Random::new(5);
     for order in [Order::RealTime, Order::Versions] {
         let (mut reads, mut violations) = (0, 0);
         for _ in 0..30_000 {

@@ -229,7 +229,7 @@ fn quorums_that_overlap_read_nothing_stale_and_others_do() {
     for n in 1..=5 {
         for w in 1..=n {
             for r in 1..=n {
-                let mut random = Random(7);
+                let mut random = Random::new(7);
                 let mut draw = |count: usize| {
                     let mut replicas: Vec<_> = (0..n).collect();
                     (0..n - count).for_each(|_| _ = replicas.remove(random.index(replicas.len())));

@@ -121,7 +121,7 @@ fn naive_repetitions(script: &Script, keeps: Keeps) -> Vec<OpId> {
 fn random_histories_match_the_oracle() {
     let mut counts = [0; 2];
     for seed in 0..3000 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut script = Script::default();
         let (mut writes, mut reads) = (Vec::new(), Vec::new());
         for at in 0..12 {

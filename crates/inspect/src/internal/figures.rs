@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+pub(super) use kvorum_cli::internal::escaped;
 use kvorum_cli::internal::size;
 use kvorum_client::Respondent;
 
@@ -42,12 +43,11 @@ pub(super) fn signed(change: f64, format: fn(f64) -> String) -> String {
     }
 }
 
-/// Formats a longer time: `45 s`, `12 min`, `3 h`.
+/// Formats a longer time in whole units: `45 s`, `12 min`, `3 h`.
 pub(super) fn age(age: Duration) -> String {
     match age.as_secs() {
         seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3600),
+        seconds => kvorum_cli::internal::age(seconds.saturating_mul(1000)),
     }
 }
 
@@ -75,24 +75,6 @@ pub(super) fn gaps(members: &[Respondent], has_hidden_names: bool) -> Vec<String
 
 pub(super) fn percent(fraction: f64) -> String {
     format!("{:.0}%", fraction * 100.0)
-}
-
-/// Escapes invalid UTF-8, control characters, and the characters that reorder or break a line.
-pub(super) fn escaped(bytes: impl AsRef<[u8]>) -> String {
-    let mut text = String::new();
-    for chunk in bytes.as_ref().utf8_chunks() {
-        for c in chunk.valid().chars() {
-            let affects_layout = matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
-                || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-            if c.is_control() || affects_layout {
-                text.extend(c.escape_default());
-            } else {
-                text.push(c);
-            }
-        }
-        text += &chunk.invalid().escape_ascii().to_string();
-    }
-    text
 }
 
 /// Cuts text to `width` terminal columns. Colours are kept.

@@ -10,6 +10,8 @@ mod rollbacks;
 mod world;
 
 use kvorum_journal::Mutant;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use world::World;
 
@@ -35,15 +37,16 @@ enum Bug {
     CheckByVotes,
 }
 
-/// SplitMix64.
-struct Random(u64);
+/// A seeded generator.
+struct Random(SplitMix64);
 
 impl Random {
+    fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ mixed >> 31) % bound
+        self.0.next_u64() % bound
     }
 
     fn percent(&mut self, chance: u64) -> bool {

@@ -2,7 +2,8 @@
 
 use std::io;
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use kvorum_cli::signals::listen;
+use tokio::signal::unix::{Signal, SignalKind};
 
 /// Once the handlers are installed, the signals no longer terminate the process, and none is lost.
 #[derive(Debug)]
@@ -14,7 +15,7 @@ impl Signals {
         if !handle {
             return Ok(Signals(None));
         }
-        Ok(Signals(Some((signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?))))
+        Ok(Signals(Some((listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?))))
     }
 
     /// Waits for the next signal; forever if there are no handlers.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::report::format::{one_line, wrapped};
+use crate::report::format::{one_line, paragraph};
 use crate::report::metric::Metric;
 use crate::report::saved::SavedReport;
 use crate::stats::latencies::FAILED_US;
@@ -158,7 +158,7 @@ fn text(names: &[String; 2], first: &SavedReport, second: &SavedReport) -> Strin
         text += &format!("{:<10}  {a:>one$}  {b:>other$}  {}\n", row.figure, row.difference());
     }
     if first.setting() != second.setting() {
-        text += &wrapped(&format!(
+        text += &paragraph(&format!(
             "note: the runs have different parameters: {}; {}",
             first.setting(),
             second.setting()
@@ -166,10 +166,10 @@ fn text(names: &[String; 2], first: &SavedReport, second: &SavedReport) -> Strin
     }
     let differences = first.differences(second);
     if !differences.is_empty() {
-        text += &wrapped(&format!("note: the options differ: {}", differences.join("; ")));
+        text += &paragraph(&format!("note: the options differ: {}", differences.join("; ")));
     }
     let runs = first.runs().len().min(second.runs().len());
-    text += &wrapped(&if runs > 1 {
+    text += &paragraph(&if runs > 1 {
         format!("Ranges are {CONFIDENCE_PERCENT}% confidence intervals.")
     } else {
         "note: a single run cannot show significance; measure both with `kvbench run --repeat 5`"

@@ -2,9 +2,10 @@
 
 use std::str::FromStr;
 
+use kvorum_cli::duration;
+
 use crate::Error;
 
-use crate::duration;
 use crate::report::metric::Metric;
 use crate::report::saved::SavedReport;
 

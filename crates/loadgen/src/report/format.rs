@@ -1,5 +1,7 @@
 //! Formats numbers and text for display.
 
+pub(crate) use kvorum_cli::one_line;
+
 use crate::stats::latencies::FAILED_US;
 
 /// The maximum line width of text output.
@@ -53,28 +55,9 @@ pub(crate) fn counted(count: u64, one: &str, more: &str) -> String {
     format!("{} {}", grouped(count), if count == 1 { one } else { more })
 }
 
-/// Wraps text at word boundaries, and indents continuation lines.
-pub(crate) fn wrapped(text: &str) -> String {
-    let (mut lines, mut width) = (String::new(), 0);
-    for word in text.split(' ') {
-        let length = word.chars().count();
-        if width > 0 && width + 1 + length > WIDTH {
-            lines.push_str("\n  ");
-            width = 2;
-        } else if width > 0 {
-            lines.push(' ');
-            width += 1;
-        }
-        lines.push_str(word);
-        width += length;
-    }
-    lines + "\n"
-}
-
-/// Escapes control characters in text from a file, which could otherwise corrupt the terminal.
-pub(crate) fn one_line(text: &str) -> String {
-    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
-    text.chars().map(escape).collect()
+/// Wraps text to the width of reports.
+pub(crate) fn paragraph(text: &str) -> String {
+    kvorum_cli::internal::wrapped(text, WIDTH)
 }
 
 #[cfg(test)]
@@ -117,13 +100,13 @@ mod tests {
 
     #[test]
     fn a_long_text_is_broken_between_words() {
-        let text = wrapped(&"four ".repeat(40));
+        let text = paragraph(&"four ".repeat(40));
         assert!(text.lines().all(|line| line.len() <= WIDTH), "{text}");
         assert_eq!(text.split_whitespace().count(), 40);
-        assert_eq!(wrapped("short"), "short\n");
-        let number = wrapped(&format!("{} 1,203,344 records", "x".repeat(72)));
+        assert_eq!(paragraph("short"), "short\n");
+        let number = paragraph(&format!("{} 1,203,344 records", "x".repeat(72)));
         assert!(number.ends_with("\n  1,203,344 records\n"), "{number}");
-        assert!(wrapped(&format!("{} 11%", "x".repeat(77))).ends_with("\n  11%\n"));
+        assert!(paragraph(&format!("{} 11%", "x".repeat(77))).ends_with("\n  11%\n"));
     }
 
     #[test]

@@ -4,11 +4,11 @@
 mod sum;
 
 use std::fmt;
-use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kvorum_textfile::{Encoding, TextFile};
 use serde_json::Value;
 
 use crate::report::file::ReportFile;
@@ -95,7 +95,7 @@ fn middle(entry: &Entry) -> Duration {
 /// A log that is being read, and its running totals.
 struct Log<'a> {
     path: &'a Path,
-    reader: Reader<BufReader<File>>,
+    reader: Reader<BufReader<TextFile>>,
     next: Option<Entry>,
     begin: Duration,
     length: Duration,
@@ -104,7 +104,8 @@ struct Log<'a> {
 
 impl Log<'_> {
     fn open(path: &Path) -> Result<Log<'_>, Error> {
-        let file = File::open(path).map_err(|error| unreadable(path, &error.to_string()))?;
+        let file = TextFile::open(path, Encoding::Detect)
+            .map_err(|error| unreadable(path, &error.to_string()))?;
         let mut reader = Reader::new(BufReader::new(file));
         let first = reader.next_entry().map_err(|error| unreadable(path, &error))?;
         let first = first.ok_or_else(|| unreadable(path, "it has no intervals"))?;

@@ -3,8 +3,6 @@
 mod config;
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
 use serde::de::{Error as _, SeqAccess, Visitor};
@@ -114,17 +112,14 @@ impl SavedReport {
             );
             Error::Invalid(message)
         };
-        let file = File::open(path).map_err(|error| unreadable(&error))?;
-        let (longest, mut text) = (MAX_MIB << 20, Vec::new());
-        // A pipe has no length in advance.
-        let length = file.metadata().map_or(0, |metadata| metadata.len());
-        if length <= longest {
-            file.take(longest + 1).read_to_end(&mut text).map_err(|error| unreadable(&error))?;
-        }
-        if length.max(text.len() as u64) > longest {
-            return Err(unreadable(&format!("it is larger than {MAX_MIB} MiB")));
-        }
-        serde_json::from_slice(&text).map_err(|error| unreadable(&error))
+        let text = match kvorum_textfile::read_to_string(path, MAX_MIB << 20) {
+            Ok(text) => text,
+            Err(kvorum_textfile::Error::TooLong { .. }) => {
+                return Err(unreadable(&format!("it is larger than {MAX_MIB} MiB")));
+            }
+            Err(error) => return Err(unreadable(&error)),
+        };
+        serde_json::from_str(&text).map_err(|error| unreadable(&error))
     }
 
     /// All repeated runs, or this run alone if there are none.
@@ -200,6 +195,25 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_report_is_read_with_any_byte_order_mark() {
+        let report = json!({
+            "target": "kvorum", "workload": "é", "clients": 1, "value_size": 1, "records": 1,
+            "ops": 7, "errors": 0, "misses": 0, "seconds": 1.0, "throughput": 7.0,
+            "latency_us": {}, "refusal_us": null, "open_loop": null, "intervals": [],
+        });
+        let text = format!("\u{feff}{report}");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for saved in [
+            text.as_bytes().to_vec(),
+            text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        ] {
+            std::fs::write(&file, saved).unwrap();
+            assert_eq!(SavedReport::read(file.path()).unwrap().workload, "é");
+        }
+    }
 
     #[test]
     fn a_report_of_an_earlier_version_is_read_and_downsampled() {

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use crate::report::faults::{Fault, faults};
-use crate::report::format::{counted, grouped, latency, percent, wrapped};
+use crate::report::format::{counted, grouped, latency, paragraph, percent};
 use crate::report::schema::Report;
 use crate::stats::generator::Limit;
 use crate::stats::latencies::{Latencies, Percentiles};
@@ -15,11 +15,11 @@ use crate::stats::recorder::Recorder;
 const OUTAGE_S: f64 = 0.5;
 
 pub(crate) fn text(report: &Report, recorder: &Recorder) -> String {
-    let mut text = wrapped(&heading(report));
+    let mut text = paragraph(&heading(report));
     text += &table(report, recorder);
-    text += &wrapped(&totals_line(report));
+    text += &paragraph(&totals_line(report));
     for note in notes(report) {
-        text += &wrapped(&format!("note: {note}"));
+        text += &paragraph(&format!("note: {note}"));
     }
     text
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::ledger::Counts;
 use super::{Mode, VerifyOptions};
 use crate::Error;
-use crate::report::format::{counted, wrapped};
+use crate::report::format::{counted, paragraph};
 use crate::report::history_file::HistoryFile;
 
 /// What the clients of a verification found.
@@ -73,7 +73,7 @@ impl Verdict {
     fn text(&self) -> String {
         let Counts { writes, reads, in_doubt, failed, stale_reads, lost_writes, invented, .. } =
             self.counts;
-        let mut text = wrapped(&format!(
+        let mut text = paragraph(&format!(
             "{}: {} to {} and {} by {} in {:.1} s; {in_doubt} indeterminate, {failed} failed",
             self.mode.name(),
             counted(writes, "write", "writes"),
@@ -87,7 +87,7 @@ impl Verdict {
             let violations = counted(self.counts.violations(), "violation", "violations");
             text += &format!("not clean: {violations} of {guarantee}\n");
         } else if self.counts.violations() > 0 {
-            text += &wrapped(&format!(
+            text += &paragraph(&format!(
                 "not clean: {}, {}, {}",
                 counted(stale_reads, "stale read", "stale reads"),
                 counted(lost_writes, "lost write", "lost writes"),
@@ -98,7 +98,7 @@ impl Verdict {
         } else if self.clean {
             text += "clean: no lost writes and no stale reads\n";
         }
-        self.violations.iter().for_each(|violation| text += &wrapped(violation));
+        self.violations.iter().for_each(|violation| text += &paragraph(violation));
         text
     }
 

@@ -1,9 +1,9 @@
 //! Parses workload files.
 
+use kvorum_cli::duration;
 use serde::Deserialize;
 
 use super::{Operation, Workload};
-use crate::duration;
 use crate::workload::Distribution;
 
 /// The schema of a workload file. Shares are in percent.

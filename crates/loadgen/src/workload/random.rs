@@ -1,23 +1,21 @@
 //! A fast, seeded PRNG that gives the same numbers on every machine. Not cryptographically secure.
 
-/// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
+/// A seeded generator.
 #[derive(Debug, Clone)]
-pub(crate) struct Random(u64);
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
     /// Different streams of the same seed are independent.
     pub(crate) fn new(seed: u64, stream: u64) -> Random {
-        let mut random = Random(seed);
-        random.0 = random.next() ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03);
-        random
+        let base = SplitMix64::seed_from_u64(seed).next_u64();
+        Random(SplitMix64::seed_from_u64(base ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03)))
     }
 
     pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.next_u64()
     }
 
     /// A uniform number in `[0, bound)`. The bias of one part in 2^64 / `bound` does not matter

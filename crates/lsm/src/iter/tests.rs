@@ -3,6 +3,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 use super::bounds::prefix_end;
 use super::*;
 use crate::cursor::Cursor;
@@ -10,16 +13,16 @@ use crate::error::{Error, Result};
 use crate::key::{self, Kind, Sequence};
 use crate::table::Scan;
 
-/// splitmix64 (Steele, Lea, Flood 2014).
-struct Random(u64);
+/// A seeded generator.
+struct Random(SplitMix64);
 
 impl Random {
+    fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut x = self.0;
-        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((x ^ (x >> 31)) % limit as u64) as usize
+        (self.0.next_u64() % limit as u64) as usize
     }
 
     fn one_in(&mut self, of: usize) -> bool {
@@ -195,7 +198,7 @@ fn sources(entries: &Entries, random: &mut Random) -> Vec<Box<dyn Cursor>> {
 #[test]
 fn a_merge_of_levels_and_lists_moves_as_one_list() {
     for seed in 0..2000 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let (_, entries) = random_writes(&mut random);
         let mut merged = MergeCursor::new(sources(&entries, &mut random));
         let mut list = ListCursor::new(entries);
@@ -225,7 +228,7 @@ fn a_merge_of_levels_and_lists_moves_as_one_list() {
 
 #[test]
 fn a_level_opens_only_tables_it_needs() {
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let entries: Entries = (0..100u8).map(|at| put(&[at], 1, &[at])).collect();
     let level = ListLevel::new(entries, &mut random);
     let opened = Rc::clone(&level.opened);
@@ -268,7 +271,7 @@ fn seen(
 #[test]
 fn a_snapshot_reads_the_same_from_both_ends() {
     for seed in 0..6000 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let (versions, entries) = random_writes(&mut random);
         let snapshot = random.below(entries.len() + 2) as Sequence;
         let edges = random_edges(&mut random);
@@ -388,7 +391,7 @@ fn an_error_is_returned_once_and_ends_iteration() {
     let entries: Entries = (0..50u8).map(|at| put(&[at], 1, &[at])).collect();
     for fail_at in 1..200 {
         for forward in [true, false] {
-            let mut random = Random(fail_at as u64);
+            let mut random = Random::new(fail_at as u64);
             let mut lists: Vec<Entries> = vec![Vec::new(); 3];
             for entry in &entries {
                 lists[random.below(3)].push(entry.clone());
@@ -482,7 +485,7 @@ fn measure_iter_speed() {
     };
     let (count, rounds): (Sequence, u64) = (4_000, 1000);
     for sources in [1, 4, 10] {
-        let mut random = Random(1);
+        let mut random = Random::new(1);
         let mut lists = vec![Entries::new(); sources];
         for sequence in 1..=count {
             let key = [random.below(usize::MAX).to_be_bytes(), sequence.to_be_bytes()].concat();

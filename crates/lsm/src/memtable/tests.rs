@@ -9,13 +9,10 @@ use crate::key::{LAST_SEQUENCE, encode, trailer};
 /// Miri is a few hundred times slower.
 const SCALE: u64 = if cfg!(miri) { 100 } else { 1 };
 
-/// splitmix64 (Steele, Lea, Flood 2014).
+/// Returns the next number, which is also the seed of the one after it.
 fn mix(state: &mut u64) -> u64 {
-    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mut x = *state;
-    x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    x ^ (x >> 31)
+    *state = fastrand::Rng::with_seed(*state).u64(..);
+    *state
 }
 
 fn internal(key: &[u8], sequence: Sequence, kind: Kind) -> Vec<u8> {

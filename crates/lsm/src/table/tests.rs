@@ -16,6 +16,8 @@ use crate::error::Result;
 use crate::key::{self, Kind, Sequence};
 use crate::options::Compression;
 use memory::MemoryDisk;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 /// Entries as they are added: internal key and value.
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
@@ -96,14 +98,15 @@ pub(crate) fn some_table(entries: u64) -> (impl crate::disk::Disk, &'static str)
 }
 
 /// A seeded PRNG (SplitMix64).
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
+    fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ mixed >> 31
+        self.0.next_u64()
     }
 
     fn below(&mut self, bound: usize) -> usize {

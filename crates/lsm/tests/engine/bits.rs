@@ -54,7 +54,7 @@ fn put(db: &Db, model: &mut Model, random: &mut Random, count: u64) -> Vec<Model
 /// manifest with several edits, and a checkpoint. Returns the states since the WAL segment was
 /// started, ending with the current one.
 fn database(closed: bool) -> (SimDisk, Vec<Model>) {
-    let (disk, random, mut model) = (SimDisk::new(5), &mut Random(5), Model::new());
+    let (disk, random, mut model) = (SimDisk::new(5), &mut Random::new(5), Model::new());
     let db = open(&disk, Path::new(DIR)).unwrap();
     put(&db, &mut model, random, 25);
     db.compact_range::<[u8]>(..).unwrap();
@@ -121,7 +121,7 @@ fn inspect(disk: &SimDisk, dir: &Path, random: &mut Random) -> Shown {
 /// Flips bits in all files of a directory. Returns the number of detected and total flips for each
 /// file.
 fn flip_bits(disk: &SimDisk, dir: &str) -> Vec<(String, u64, u64)> {
-    let (dir, random) = (Path::new(dir), &mut Random(9));
+    let (dir, random) = (Path::new(dir), &mut Random::new(9));
     let all = std::env::var_os("LSM_ALL_BITS").is_some();
     let expected = everything(&open(&disk.crash(0), dir).unwrap()).unwrap();
     let mut noticed_of = Vec::new();

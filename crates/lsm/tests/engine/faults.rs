@@ -52,7 +52,7 @@ fn after_a_failed_call_nothing_more_is_acknowledged_and_nothing_is_lost() {
     {
         for after in [0, 1, 2, 3, 5, 8, 13, 21, 34, 55, 89, 144] {
             let what = format!("{operation:?} fails after {after}");
-            let random = &mut Random(after * 7 + at as u64);
+            let random = &mut Random::new(after * 7 + at as u64);
             let disk = SimDisk::new(after);
             let db = open(&disk, Path::new(DIR)).unwrap();
             disk.fail(operation, after, ErrorKind::Other);
@@ -83,7 +83,7 @@ fn a_full_disk_is_an_error_and_loses_no_data() {
         let disk = SimDisk::new(seed);
         let db = open(&disk, Path::new(DIR)).unwrap();
         disk.fill_after(20_000 + 7_000 * seed);
-        let (acknowledged, failed) = fill(&db, &mut Random(seed), 5_000, Durability::Always);
+        let (acknowledged, failed) = fill(&db, &mut Random::new(seed), 5_000, Durability::Always);
         let error = failed.expect_err("the disk is too small for that");
         assert!(
             error.to_string().contains("write") || error.to_string().contains("cannot"),
@@ -113,7 +113,7 @@ fn a_flush_on_a_full_disk_leaves_no_table() {
     for free_bytes in (0..60_000).step_by(2_000) {
         let disk = SimDisk::new(5);
         let db = open(&disk, Path::new(DIR)).unwrap();
-        fill(&db, &mut Random(5), 45, Durability::Always).1.unwrap();
+        fill(&db, &mut Random::new(5), 45, Durability::Always).1.unwrap();
         let before = tables(&disk);
         disk.fill_after(free_bytes);
         if db.flush().is_err_and(|error| error.to_string().contains(".table")) {
@@ -130,7 +130,7 @@ fn a_failed_open_leaves_no_files() {
     for free_bytes in (0..60_000).step_by(3_000) {
         let disk = SimDisk::new(5);
         let db = open(&disk, Path::new(DIR)).unwrap();
-        let (acknowledged, _) = fill(&db, &mut Random(5), 200, Durability::Always);
+        let (acknowledged, _) = fill(&db, &mut Random::new(5), 200, Durability::Always);
         let disk = disk.crash(1);
         drop(db);
         let before = files(&disk);
@@ -161,7 +161,7 @@ fn files(disk: &SimDisk) -> Vec<(PathBuf, u64)> {
 fn a_missing_file_is_noticed() {
     let disk = SimDisk::new(9);
     let db = open(&disk, Path::new(DIR)).unwrap();
-    fill(&db, &mut Random(9), 300, Durability::Never).1.unwrap();
+    fill(&db, &mut Random::new(9), 300, Durability::Never).1.unwrap();
     db.close().unwrap();
     drop(db);
     // A segment may be obsolete, and earlier versions write no watermark.
@@ -185,7 +185,7 @@ fn a_missing_file_is_noticed() {
 fn a_corrupt_table_does_not_hide_the_others() {
     let disk = SimDisk::new(3);
     let db = open(&disk, Path::new(DIR)).unwrap();
-    let random = &mut Random(3);
+    let random = &mut Random::new(3);
     let mut noise = || (0..50).map(|_| random.next() as u8).collect::<Vec<_>>();
     for at in 0..200 {
         db.put(format!("a{at:03}"), noise()).unwrap();
@@ -215,7 +215,7 @@ fn a_corrupt_table_does_not_hide_the_others() {
 fn repair_salvages_readable_data() {
     for seed in 0..60 {
         let disk = SimDisk::new(seed);
-        let random = &mut Random(seed);
+        let random = &mut Random::new(seed);
         let db = open(&disk, Path::new(DIR)).unwrap();
         for at in 0..300 {
             db.put(format!("a{at:03}"), random.value(200)).unwrap();

@@ -41,7 +41,7 @@ fn churn(db: &Db, model: &mut Model, writes: u64, random: &mut Random) {
 fn backfills_agree_with_a_model_beside_writes_drops_and_crashes() {
     let mut added = 0;
     for seed in 0..6 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut disk = SimDisk::new(seed);
         let mut db = open(&disk, Path::new("db")).unwrap();
         let mut model = Model::new();
@@ -75,7 +75,7 @@ fn backfills_agree_with_a_model_beside_writes_drops_and_crashes() {
 
 #[test]
 fn a_crash_keeps_a_backfill_whole_and_after_the_earlier_writes_or_not_at_all() {
-    let new = entries(0, 100, &mut Random(1));
+    let new = entries(0, 100, &mut Random::new(1));
     for calls in 0.. {
         let disk = SimDisk::new(calls);
         let options = tiny().durability(Durability::Never);
@@ -96,7 +96,9 @@ fn backfills_need_sorted_keys_and_no_compaction() {
     let db = open(&SimDisk::new(1), Path::new("db")).unwrap();
     assert!(matches!(db.backfill(&[(b"b", b""), (b"a", b"")]), Err(Error::Invalid(_))));
     for first in (0..KEYS).step_by(100) {
-        assert!(db.backfill(&slices(&entries(first, 100, &mut Random(1)))).unwrap().is_empty());
+        assert!(
+            db.backfill(&slices(&entries(first, 100, &mut Random::new(1)))).unwrap().is_empty()
+        );
     }
     while db.run_one() {}
     assert_eq!(db.metrics().compactions, 0);
@@ -104,7 +106,7 @@ fn backfills_need_sorted_keys_and_no_compaction() {
 
 #[test]
 fn the_changes_since_a_baseline_survive_compactions_and_a_crash() {
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let disk = SimDisk::new(1);
     let db = open(&disk, Path::new("db")).unwrap();
     let mut model = Model::new();
@@ -142,7 +144,7 @@ fn what_a_baseline_has_kept_is_reclaimed_after_its_release_and_not_tried_before(
         }
         db.metrics()
     };
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let value: Vec<u8> = (0..10_000).map(|_| random.next() as u8).collect();
     db.put("key", value).unwrap();
     db.add_baseline();
@@ -158,7 +160,7 @@ fn what_a_baseline_has_kept_is_reclaimed_after_its_release_and_not_tried_before(
 fn only_some_tables_keep_their_descriptor() {
     let directory = tempfile::tempdir().unwrap();
     let db = Db::open(directory.path(), tiny().cache_bytes(0).open_tables(Some(4))).unwrap();
-    let all = entries(0, 12, &mut Random(1));
+    let all = entries(0, 12, &mut Random::new(1));
     for entry in slices(&all) {
         db.backfill(&[entry]).unwrap();
     }
@@ -175,7 +177,7 @@ fn only_some_tables_keep_their_descriptor() {
 fn the_size_of_a_range_is_read_once() {
     let disk = SimDisk::new(1);
     let db = Db::open_on(disk.clone(), "db", tiny().cache_bytes(0), Runner::Manual).unwrap();
-    db.backfill(&slices(&entries(0, 500, &mut Random(1)))).unwrap();
+    db.backfill(&slices(&entries(0, 500, &mut Random::new(1)))).unwrap();
     let sizes = || db.approximate_sizes(&[("key/01", "key/02"), ("key/02", "key/04")]).unwrap();
     let first = sizes();
     assert!(0 < first[0] && first[0] < first[1], "{first:?}");
@@ -187,7 +189,7 @@ fn a_lookup_far_beyond_the_cache_reads_little_of_the_index() {
     let disk = SimDisk::new(1);
     let options = tiny().cache_bytes(16 << 10).block_bytes(256).target_file_bytes(1 << 20);
     let db = Db::open_on(disk.clone(), "db", options, Runner::Manual).unwrap();
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     for first in [0, 5000] {
         let mut new = entries(first, 5000, &mut random);
         for value in new.values_mut() {

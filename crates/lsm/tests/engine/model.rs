@@ -32,7 +32,7 @@ fn compare(db: &Db, model: &Model, random: &mut Random, keys: u64) {
 }
 
 fn run(seed: u64, operations: u64, keys: u64) {
-    let random = &mut Random(seed);
+    let random = &mut Random::new(seed);
     let disk = SimDisk::new(seed);
     let dir = Path::new("db");
     let mut db = open(&disk, dir).unwrap();

@@ -54,7 +54,7 @@ fn bound(random: &mut Random) -> Bound<Vec<u8>> {
 #[test]
 fn scans_since_a_sequence_match_a_model() {
     for seed in 0..6 {
-        let random = &mut Random(seed);
+        let random = &mut Random::new(seed);
         let disk = SimDisk::new(seed);
         let open = || {
             let builder = Db::at(DIR).disk(disk.clone()).runner(Runner::Manual);
@@ -148,7 +148,7 @@ fn salvaged_entries_keep_their_sequence_numbers() {
 fn layered(disk: &SimDisk) -> Db {
     let options = Options::default().cache_bytes(256 << 10).durability(Durability::Never);
     let db = Db::open_on(disk.clone(), DIR, options, Runner::Manual).unwrap();
-    let random = &mut Random(1);
+    let random = &mut Random::new(1);
     for step in [1, 10, 100] {
         for number in (0..4000).step_by(step) {
             let value: Vec<_> = (0..120).flat_map(|_| random.next().to_le_bytes()).collect();
@@ -259,7 +259,7 @@ fn verified_pages_check_every_index_of_a_table() {
     let disk = SimDisk::new(1);
     let options = tiny().memtable_bytes(1 << 20).cache_bytes(4 << 20);
     let db = Db::open_on(disk.clone(), DIR, options, Runner::Manual).unwrap();
-    let random = &mut Random(1);
+    let random = &mut Random::new(1);
     // Long separators fill an index with a few blocks.
     for _ in 0..12 {
         let prefix: Vec<_> = (0..600).flat_map(|_| random.next().to_le_bytes()).collect();

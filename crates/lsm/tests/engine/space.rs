@@ -92,7 +92,7 @@ impl Store {
 
     /// Writes incompressible values in an order that makes every flush span all keys.
     fn fill(&self, prefix: &str, count: u64, bytes: usize) {
-        let random = &mut Random(count);
+        let random = &mut Random::new(count);
         for number in 0..count {
             let value: Vec<u8> = (0..bytes / 8).flat_map(|_| random.next().to_le_bytes()).collect();
             self.db.put(key(prefix, number * 7919 % count), value).unwrap();

@@ -7,21 +7,23 @@ use std::path::Path;
 use kvorum_lsm::disk::Disk;
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
 use kvorum_lsm::{Db, Options, Range, Result, Runner};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 /// All keys with their values.
 pub type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// A seeded PRNG (SplitMix64).
 #[derive(Clone)]
-pub struct Random(pub u64);
+pub struct Random(SplitMix64);
 
 impl Random {
+    pub fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut x = self.0;
-        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        x ^ (x >> 31)
+        self.0.next_u64()
     }
 
     pub fn below(&mut self, end: u64) -> u64 {

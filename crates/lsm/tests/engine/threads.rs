@@ -16,7 +16,7 @@ fn concurrent_readers_see_whole_batches() {
             .map(|writer| {
                 let db = &db;
                 scope.spawn(move || {
-                    let random = &mut Random(writer);
+                    let random = &mut Random::new(writer);
                     for round in 0..3_000_u64 {
                         let mut batch = Batch::new();
                         for key in ["left", "right"] {
@@ -136,7 +136,7 @@ fn close_does_not_hang_under_write_load() {
             for writer in 0..4_u64 {
                 let db = &db;
                 scope.spawn(move || {
-                    let random = &mut Random(writer);
+                    let random = &mut Random::new(writer);
                     let mut batch = Batch::new();
                     batch.put(&random.key(500), &random.value(500)).unwrap();
                     while db.write(batch.clone(), Durability::Never).is_ok() {}

@@ -3,6 +3,9 @@
 
 use core::time::Duration;
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 use super::{ControlEffect, Note};
 use crate::{Address, ClusterId, ControlBody, ControlMessage, NodeId, Now};
 
@@ -19,8 +22,7 @@ pub(super) struct Context {
     /// Set when this process is fenced: it sends no more messages.
     is_muted: bool,
     now: Now,
-    /// The state of the random number generator.
-    random: u64,
+    random: SplitMix64,
     effects: Vec<ControlEffect>,
     /// Building a view is linear in the members, and most inputs change nothing that it shows.
     view_is_stale: bool,
@@ -49,7 +51,7 @@ impl Context {
             cluster,
             is_muted: false,
             now,
-            random: seed,
+            random: SplitMix64::seed_from_u64(seed),
             effects: Vec::new(),
             view_is_stale: true,
             saves: Saves::default(),
@@ -78,12 +80,9 @@ impl Context {
         self.cluster = Some(cluster);
     }
 
-    /// The next pseudo-random number (SplitMix64).
+    /// The next pseudo-random number.
     pub(super) fn random_u64(&mut self) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.random.next_u64()
     }
 
     pub(super) fn emit(&mut self, effect: ControlEffect) {

@@ -1,5 +1,8 @@
 //! The functions of `math` that have state, or any number of arguments.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 use crate::arguments::Arguments;
 use crate::fault::Fault;
 use crate::host::Module;
@@ -9,7 +12,8 @@ pub(super) fn install(module: &Module<'_>) -> mlua::Result<()> {
     module.define("min", |args| extreme(args, f64::lt))?;
     module.define("random", random)?;
     module.define("randomseed", |args| {
-        args.host.session.borrow_mut().random = args.integer(0)?.cast_unsigned();
+        let seed = args.integer(0)?.cast_unsigned();
+        args.host.session.borrow_mut().random = SplitMix64::seed_from_u64(seed);
         Ok(())
     })
 }
@@ -35,10 +39,7 @@ fn random(args: &Arguments<'_>) -> Result<f64, Fault> {
     Ok((fraction * (high - low + 1.0)).floor() + low)
 }
 
-/// A number from 0 up to but excluding 1 (SplitMix64).
-fn next_fraction(state: &mut u64) -> f64 {
-    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let bits = (*state ^ (*state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    ((bits ^ (bits >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
+/// A number from 0 up to but excluding 1.
+fn next_fraction(random: &mut SplitMix64) -> f64 {
+    (random.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
 }

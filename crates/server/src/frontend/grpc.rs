@@ -66,6 +66,10 @@ const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// The maximum size of a health or reflection request, which holds only a name.
 const MAX_LOOKUP: usize = 16 << 10;
 const STREAMS_PER_CONNECTION: u32 = 256;
+/// How many calls of one connection may be cancelled before the node has seen them. More close the
+/// connection, as a "rapid reset" attack (CVE-2023-44487). A cancelled call frees its stream for
+/// the next, so a client with short deadlines cancels several rounds during one pause of the node.
+const CANCELLED_PER_CONNECTION: usize = 16 * STREAMS_PER_CONNECTION as usize;
 
 /// Serves the client connections of one shard thread. Returns when the node is stopping and all of
 /// them have ended.
@@ -149,6 +153,7 @@ pub(super) fn builder() -> Server {
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(STREAMS_PER_CONNECTION)
+        .http2_max_pending_accept_reset_streams(Some(CANCELLED_PER_CONNECTION))
         .http2_keepalive_interval(Some(Duration::from_secs(20)))
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
 }

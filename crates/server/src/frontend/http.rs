@@ -6,6 +6,7 @@ mod lease;
 mod listener;
 pub(crate) mod metrics;
 mod rules;
+pub(crate) mod standby;
 
 use std::sync::Arc;
 
@@ -75,7 +76,11 @@ fn router(
         named.map(|named| ([(CONTENT_TYPE, format.content_type())], named + &metrics.text(format)))
     };
     Router::new()
-        .route("/livez", get(|| async { "alive\n" }))
+        .route("/livez", get(alive))
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
+}
+
+async fn alive() -> &'static str {
+    "alive\n"
 }

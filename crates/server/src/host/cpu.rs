@@ -3,6 +3,8 @@
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use rustix::time::{ClockId, clock_gettime};
 
 /// User and system time of all threads.
@@ -12,12 +14,8 @@ pub(crate) fn cpu_time() -> Option<Duration> {
 
 /// The part of that time that was spent in the kernel; `None` on systems without `/proc`.
 pub(crate) fn system_share() -> Option<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The 14th and 15th fields. The second is the program's name, which may contain anything.
-    let mut ticks = stat.rsplit_once(") ")?.1.split(' ').skip(11).map(str::parse::<u64>);
-    let user = ticks.next()?.ok()?;
-    let system = ticks.next()?.ok()?;
-    Some(system as f64 / (user + system).max(1) as f64)
+    let stat = Stat::from_file("/proc/self/stat").ok()?;
+    Some(stat.stime as f64 / (stat.utime + stat.stime).max(1) as f64)
 }
 
 /// The time of the first call, since the Unix epoch. A node calls this as it starts.

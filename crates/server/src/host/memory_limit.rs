@@ -3,7 +3,12 @@
 //! `cgroup-v1/memory.rst` and `cgroup-v2.rst`). The lowest limit applies.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use procfs_core::process::MountInfo;
+use procfs_core::{FromRead, ProcessCGroup, ProcessCGroups};
+
+use super::mounts;
 
 /// The files with a cgroup's limits, in bytes or `max`. Exceeding `memory.high` only throttles a
 /// process, but until it barely runs.
@@ -37,14 +42,15 @@ fn physical_memory() -> u64 {
 
 /// The lowest limit of this process's cgroups, if any. All paths are resolved under `root`.
 fn container(root: &Path) -> Option<u64> {
-    let groups = fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
-    let mounts = fs::read_to_string(root.join("proc/self/mountinfo")).ok()?;
-    let limits = groups.lines().filter_map(Group::parse).filter_map(|group| {
-        let mount = mounts.lines().filter_map(Mount::parse).find(|mount| mount.shows(&group))?;
-        let top = root.join(mount.point.strip_prefix("/").ok()?);
+    let groups = ProcessCGroups::from_file(root.join("proc/self/cgroup")).ok()?;
+    let mounts = mounts::read(root);
+    let limits = groups.into_iter().filter_map(|group| {
+        let mount = mounts.iter().find(|mount| shows_memory(mount, &group))?;
+        let top = root.join(mount.mount_point.strip_prefix("/").ok()?);
         // A container may see only its own subtree, which need not match the cgroup's path.
-        let below = Path::new(group.path).strip_prefix(&mount.root).unwrap_or(Path::new(""));
-        let (location, names) = (top.join(below), if group.is_v2 { LIMITS_V2 } else { LIMITS_V1 });
+        let below = Path::new(&group.pathname).strip_prefix(&mount.root).unwrap_or(Path::new(""));
+        let location = top.join(below);
+        let names = if mount.fs_type == "cgroup2" { LIMITS_V2 } else { LIMITS_V1 };
         let levels = location.ancestors().take_while(|level| level.starts_with(&top));
         levels.flat_map(|level| names.iter().filter_map(|name| limit(&level.join(name)))).min()
     });
@@ -55,49 +61,15 @@ fn limit(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// A cgroup of this process, from `/proc/self/cgroup`: `4:cpu,memory:/path` in v1, or `0::/path` in
-/// v2.
-struct Group<'a> {
-    is_v2: bool,
-    path: &'a str,
-}
-
-impl<'a> Group<'a> {
-    /// Returns `None` for a v1 hierarchy without the memory controller.
-    fn parse(line: &'a str) -> Option<Self> {
-        let mut fields = line.splitn(3, ':');
-        let (_, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
-        let is_v2 = controllers.is_empty();
-        (is_v2 || controllers.split(',').any(|controller| controller == "memory"))
-            .then_some(Self { is_v2, path })
-    }
-}
-
-/// A mount, from `/proc/self/mountinfo`.
-struct Mount<'a> {
-    /// The cgroup that appears at the mount point.
-    root: PathBuf,
-    point: PathBuf,
-    kind: &'a str,
-    options: &'a str,
-}
-
-impl<'a> Mount<'a> {
-    fn parse(line: &'a str) -> Option<Self> {
-        let (location, system) = line.split_once(" - ")?;
-        let mut location = location.split(' ').skip(3);
-        let mut system = system.split(' ');
-        // The kernel escapes spaces in octal.
-        let mut path = || Some(PathBuf::from(location.next()?.replace("\\040", " ")));
-        Some(Self { root: path()?, point: path()?, kind: system.next()?, options: system.nth(1)? })
-    }
-
-    fn shows(&self, group: &Group<'_>) -> bool {
-        match self.kind {
-            "cgroup2" => group.is_v2,
-            "cgroup" => !group.is_v2 && self.options.split(',').any(|option| option == "memory"),
-            _ => false,
+/// Whether a mount has the memory limits of a group. A group of cgroup v2 names no controllers.
+fn shows_memory(mount: &MountInfo, group: &ProcessCGroup) -> bool {
+    match mount.fs_type.as_str() {
+        "cgroup2" => group.controllers.is_empty(),
+        "cgroup" => {
+            group.controllers.iter().any(|controller| controller == "memory")
+                && mount.super_options.contains_key("memory")
         }
+        _ => false,
     }
 }
 

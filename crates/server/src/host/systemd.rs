@@ -4,10 +4,13 @@
 //! node of a cluster would otherwise block a rollout that starts the nodes one by one. A thread of
 //! its own sends the messages, because opening the store blocks the control thread.
 
+use std::ffi::OsStr;
+use std::io;
+#[cfg(target_os = "linux")]
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::{Duration, Instant};
-
-use sd_notify::NotifyState;
 
 /// How often the status is checked for a change, and a timeout is extended.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -38,14 +41,12 @@ struct Reporter {
 
 impl Systemd {
     /// Starts in [`Phase::Opening`]. Fails if the thread cannot be started.
-    pub(crate) fn connect() -> std::io::Result<Self> {
-        if std::env::var_os("NOTIFY_SOCKET").is_none() {
-            return Ok(Self(None));
-        }
+    pub(crate) fn connect() -> io::Result<Self> {
+        let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return Ok(Self(None)) };
         let (phases, receiver) = mpsc::sync_channel(QUEUE);
         let (alive, ended) = mpsc::sync_channel(0);
         std::thread::Builder::new().name("kvorum-systemd".to_owned()).spawn(move || {
-            report(&receiver);
+            report(&socket, &receiver);
             drop(alive);
         })?;
         Ok(Self(Some(Reporter { phases, ended })))
@@ -69,13 +70,13 @@ impl Drop for Systemd {
     }
 }
 
-fn report(phases: &Receiver<Phase>) {
+fn report(socket: &OsStr, phases: &Receiver<Phase>) {
     let (mut phase, mut since) = (Phase::Opening, Instant::now());
     let (mut delivered, mut has_warned) = (Delivered::default(), false);
     loop {
         let mut next = delivered.clone();
         let message = next.advance(&phase, since.elapsed());
-        let result = if message.is_empty() { Ok(()) } else { sd_notify::notify(&message) };
+        let result = if message.is_empty() { Ok(()) } else { notify(socket, &message) };
         match result {
             Ok(()) => delivered = next,
             Err(_) if has_warned => {}
@@ -92,6 +93,18 @@ fn report(phases: &Receiver<Phase>) {
     }
 }
 
+/// Sends assignments as one datagram, as `sd_notify(3)` describes.
+fn notify(socket: &OsStr, message: &[String]) -> io::Result<()> {
+    let address = match socket.as_encoded_bytes() {
+        #[cfg(target_os = "linux")]
+        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
+        _ => SocketAddr::from_pathname(socket)?,
+    };
+    let text = message.join("\n") + "\n";
+    UnixDatagram::unbound()?.send_to_addr(text.as_bytes(), &address)?;
+    Ok(())
+}
+
 /// What systemd has been told.
 #[derive(Clone, Default)]
 struct Delivered {
@@ -102,7 +115,7 @@ struct Delivered {
 
 impl Delivered {
     /// The message for a node that has been in `phase` for `elapsed`; empty if nothing is new.
-    fn advance(&mut self, phase: &Phase, elapsed: Duration) -> Vec<NotifyState<'_>> {
+    fn advance(&mut self, phase: &Phase, elapsed: Duration) -> Vec<String> {
         let mut message = Vec::new();
         let (status, extends) = match phase {
             Phase::Opening => {
@@ -111,24 +124,24 @@ impl Delivered {
             }
             Phase::Listening(status) => {
                 if !std::mem::replace(&mut self.ready, true) {
-                    message.push(NotifyState::Ready);
+                    message.push("READY=1".to_owned());
                 }
                 // A line break would start another assignment.
                 (status().replace(char::is_control, " "), false)
             }
             Phase::Stopping => {
                 if !std::mem::replace(&mut self.stopping, true) {
-                    message.push(NotifyState::Stopping);
+                    message.push("STOPPING=1".to_owned());
                 }
                 ("not ready: the node is stopping".to_owned(), elapsed < MAX_STOP)
             }
         };
         if extends {
-            message.push(NotifyState::ExtendTimeoutUsec(EXTENSION_US));
+            message.push(format!("EXTEND_TIMEOUT_USEC={EXTENSION_US}"));
         }
         if status != self.status {
+            message.push(format!("STATUS={status}"));
             self.status = status;
-            message.push(NotifyState::Status(&self.status));
         }
         message
     }
@@ -140,17 +153,13 @@ mod tests {
 
     const EXTEND: &str = "EXTEND_TIMEOUT_USEC=30000000";
 
-    fn advance(delivered: &mut Delivered, phase: &Phase, elapsed: Duration) -> Vec<String> {
-        delivered.advance(phase, elapsed).iter().map(ToString::to_string).collect()
-    }
-
     #[test]
     fn timeouts_are_extended_until_the_node_counts_as_hung() {
         for (phase, limit) in [(Phase::Opening, MAX_START), (Phase::Stopping, MAX_STOP)] {
             let delivered = &mut Delivered::default();
-            advance(delivered, &phase, Duration::ZERO);
-            assert_eq!(advance(delivered, &phase, limit - INTERVAL), [EXTEND]);
-            assert_eq!(advance(delivered, &phase, limit), [""; 0]);
+            delivered.advance(&phase, Duration::ZERO);
+            assert_eq!(delivered.advance(&phase, limit - INTERVAL), [EXTEND]);
+            assert_eq!(delivered.advance(&phase, limit), [""; 0]);
         }
     }
 
@@ -158,9 +167,9 @@ mod tests {
     fn readiness_is_sent_once_and_a_status_is_one_line() {
         let delivered = &mut Delivered::default();
         let listening = Phase::Listening(Box::new(|| "a\nb".to_owned()));
-        assert_eq!(advance(delivered, &listening, INTERVAL), ["READY=1", "STATUS=a b"]);
-        assert_eq!(advance(delivered, &listening, INTERVAL), [""; 0]);
-        assert_eq!(advance(delivered, &Phase::Opening, INTERVAL).len(), 1);
-        assert_eq!(advance(delivered, &listening, INTERVAL), ["STATUS=a b"]);
+        assert_eq!(delivered.advance(&listening, INTERVAL), ["READY=1", "STATUS=a b"]);
+        assert_eq!(delivered.advance(&listening, INTERVAL), [""; 0]);
+        assert_eq!(delivered.advance(&Phase::Opening, INTERVAL).len(), 1);
+        assert_eq!(delivered.advance(&listening, INTERVAL), ["STATUS=a b"]);
     }
 }

@@ -122,8 +122,6 @@ pub(super) async fn channel(address: &str, trust: Trust) -> Result<(Link, Channe
     let unreachable = |error| DialError::Unreachable(describe(&error));
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(unreachable)?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .http2_keep_alive_interval(Duration::from_secs(10))
@@ -131,22 +129,28 @@ pub(super) async fn channel(address: &str, trust: Trust) -> Result<(Link, Channe
         .keep_alive_while_idle(true);
     let (link, stream) = secure(address, trust).await?;
     let channel = match stream {
-        None => endpoint.connect().await,
-        Some(stream) => {
-            // A channel reconnects by itself, but `link` describes only this connection.
-            let stream = Mutex::new(Some(TokioIo::new(stream)));
-            let once = tower::service_fn(move |_| {
-                let stream = stream.lock().unwrap_or_else(PoisonError::into_inner).take();
-                std::future::ready(stream.ok_or(io::Error::from(io::ErrorKind::ConnectionReset)))
-            });
-            endpoint.connect_with_connector(once).await
-        }
+        None => channel_on(&endpoint, tcp(address).await?).await,
+        Some(stream) => channel_on(&endpoint, stream).await,
     };
     Ok((link, channel.map_err(unreachable)?))
 }
 
+/// A channel that ends with this connection. It must not reconnect by itself, because a [`Link`]
+/// describes only one connection.
+async fn channel_on(
+    endpoint: &Endpoint,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+) -> Result<Channel, tonic::transport::Error> {
+    let stream = Mutex::new(Some(TokioIo::new(stream)));
+    let once = tower::service_fn(move |_| {
+        let stream = stream.lock().unwrap_or_else(PoisonError::into_inner).take();
+        std::future::ready(stream.ok_or(io::Error::from(io::ErrorKind::ConnectionReset)))
+    });
+    endpoint.connect_with_connector(once).await
+}
+
 /// Formats an error with its causes, since a transport error alone gives no detail.
-pub(super) fn describe(error: &dyn std::error::Error) -> String {
+pub(crate) fn describe(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     let mut messages: Vec<String> = causes.map(ToString::to_string).collect();
     messages.dedup();

@@ -29,9 +29,9 @@ pub(crate) async fn resolve(
 ) {
     loop {
         if needs_seeds(&snapshots)
-            && let Ok(found) = tokio::net::lookup_host(seed.to_string()).await
+            && let Ok(found) = kvorum_wire::names::resolve(&seed).await
         {
-            let addresses = found.map(|address| address.to_string().into()).collect();
+            let addresses = found.iter().map(|address| address.to_string().into()).collect();
             let event =
                 ControlInput::SeedResolved { seed: Address::clone(&seed), addresses }.into();
             if control.send(event).await.is_err() {

@@ -33,9 +33,13 @@ struct State {
 
 impl State {
     fn is_transient(self) -> bool {
-        let is_cause = |errno: &Errno| self.cause == Some(FailureCause::Os(errno.raw_os_error()));
-        TRANSIENT_ERRORS.iter().any(is_cause)
+        matches!(self.cause, Some(FailureCause::Os(errno)) if is_transient(errno))
     }
+}
+
+/// Whether the cause of an OS error can pass without a restart.
+pub(crate) fn is_transient(errno: i32) -> bool {
+    TRANSIENT_ERRORS.iter().any(|transient| transient.raw_os_error() == errno)
 }
 
 impl Default for StoreFailure {
@@ -66,6 +70,10 @@ impl StoreFailure {
             StoreError::Corruption(why) => StoreError::Corruption(format!("{why}; {advice}")),
             other => other.clone(),
         }
+    }
+
+    pub(crate) fn is_transient(&self) -> bool {
+        self.state.borrow().is_transient()
     }
 
     pub(crate) fn has_failed(&self) -> bool {

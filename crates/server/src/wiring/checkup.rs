@@ -2,7 +2,6 @@
 //! unsynchronised clock, or a file system that is not durable. [`Machine::warnings`] decides; the
 //! rest gathers the facts.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use kvorum_engine::Shares;
 
 use crate::config::Config;
 use crate::host::descriptors;
-use crate::host::memory_limit;
+use crate::host::{memory_limit, mounts};
 use crate::storage::disk_space::{DiskSpace, Reading};
 use kvorum_engine::EngineKind;
 
@@ -42,8 +41,8 @@ pub(crate) struct FileSystem {
     pub(crate) disk_space: (u64, u64),
     /// The file system type, such as `ext4`.
     pub(crate) kind: String,
-    /// The mount options.
-    pub(crate) options: String,
+    /// Whether it is mounted without write barriers.
+    pub(crate) lacks_barriers: bool,
 }
 
 impl Machine {
@@ -91,18 +90,21 @@ impl FileSystem {
         let path = config.data_dir.canonicalize().ok()?;
         let disk_space = DiskSpace::for_store(&Shares::of(config.memory));
         disk_space.update(Reading::of(&path).ok()?);
-        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-        let (kind, options) = mount_of(&path, &mounts).unwrap_or_default();
+        let mount = mounts::holding(&path, mounts::read(Path::new("/")));
+        let (kind, options) =
+            mount.map(|mount| (mount.fs_type, mount.super_options)).unwrap_or_default();
+        let lacks_barriers = options.contains_key("nobarrier")
+            || options.get("barrier").is_some_and(|value| value.as_deref() == Some("0"));
         Some(Self {
             path: path.display().to_string(),
             disk_space: disk_space.free_and_reserved()?,
             kind,
-            options,
+            lacks_barriers,
         })
     }
 
     fn warnings(&self) -> Vec<String> {
-        let Self { path, disk_space: (free, reserved), kind, options } = self;
+        let Self { path, disk_space: (free, reserved), kind, lacks_barriers } = self;
         let mut warnings = Vec::new();
         if *free < reserved.saturating_mul(LOW_SPACE_FACTOR) {
             warnings.push(format!(
@@ -122,30 +124,15 @@ impl FileSystem {
             "nfs" | "nfs4" | "cifs" | "smb3" | "9p" | "virtiofs" => {
                 Some("is remote, so durability depends on another machine; use a local disk")
             }
-            _ if options.split(',').any(|option| matches!(option, "nobarrier" | "barrier=0")) => {
-                Some(
-                    "is mounted without barriers, so a power failure can lose acknowledged writes; \
+            _ if *lacks_barriers => Some(
+                "is mounted without barriers, so a power failure can lose acknowledged writes; \
                      mount it with barriers",
-                )
-            }
+            ),
             _ => None,
         };
         warnings.extend(lost.map(|lost| format!("the file system of {path} ({kind}) {lost}")));
         warnings
     }
-}
-
-/// The type and options of the file system that holds a path, from `/proc/self/mountinfo`.
-fn mount_of(path: &Path, mounts: &str) -> Option<(String, String)> {
-    let parse = |line: &str| {
-        let (file_system, system) = line.split_once(" - ")?;
-        let point = file_system.split(' ').nth(4)?.replace("\\040", " ");
-        let mut system = system.split(' ');
-        let (kind, options) = (system.next()?, system.nth(1)?);
-        path.starts_with(&point).then(|| (point.len(), (kind.to_owned(), options.to_owned())))
-    };
-    // Pick the deepest mount. Among mounts at the same point, the last one hides the others.
-    mounts.lines().filter_map(parse).max_by_key(|(depth, _)| *depth).map(|(_, found)| found)
 }
 
 /// Logs the startup warnings, then keeps watching the memory limit.
@@ -199,7 +186,7 @@ mod tests {
             path: "/data".to_owned(),
             disk_space: (1000 * MIB, 100 * MIB),
             kind: "ext4".to_owned(),
-            options: "rw,errors=remount-ro".to_owned(),
+            lacks_barriers: false,
         };
         Machine { files: 65_536, memory: (64 * MIB, 80 * MIB), file_system: Some(file_system) }
     }
@@ -235,7 +222,7 @@ mod tests {
             (kind("overlay"), "belongs to a container", "mount a volume"),
             (kind("nfs4"), "is remote", "use a local disk"),
             (
-                with(|file_system| file_system.options = "rw,nobarrier".to_owned()),
+                with(|file_system| file_system.lacks_barriers = true),
                 "without barriers",
                 "mount it with barriers",
             ),
@@ -245,20 +232,5 @@ mod tests {
             assert!(warning.starts_with("this machine: ") && warning.contains(word), "{warning}");
             assert!(warning.contains(advice) && !warning.contains('\n'), "{warning}");
         }
-    }
-
-    #[test]
-    fn the_mount_of_a_path_is_the_deepest_and_newest() {
-        let mounts = "\
-            21 1 8:1 / / rw - ext4 /dev/sda1 rw,a\n\
-            22 21 8:2 / /var/lib\\040x rw shared:1 - xfs /dev/sdb rw,b\n\
-            23 21 0:5 / /var/lib\\040x rw - tmpfs tmpfs rw,c\n\
-            24 21 0:6 / /variety rw - btrfs x rw,d\n";
-        let kind = |path: &str| mount_of(Path::new(path), mounts).unwrap().0;
-        assert_eq!(
-            [kind("/var"), kind("/var/lib x/data"), kind("/variety")],
-            ["ext4", "tmpfs", "btrfs"]
-        );
-        assert_eq!(mount_of(Path::new("/x"), ""), None);
     }
 }

@@ -33,18 +33,19 @@ pub(crate) fn load(
     Ok(Some(certificate))
 }
 
-/// The acceptor of a port that speaks `protocol`, and those with the ALPN ids in `guests`.
+/// The acceptor of a port that speaks `protocol`, and those with the ALPN ids in `guests`. A node
+/// whose store is not open has no `snapshot`.
 pub(crate) fn acceptor(
     protocol: Protocol,
     guests: Vec<&'static [u8]>,
     certificate: Option<&ServerCertificate>,
-    snapshot: &watch::Receiver<Snapshot>,
+    snapshot: Option<&watch::Receiver<Snapshot>>,
 ) -> Arc<dyn Acceptor> {
     Arc::new(ClientPort {
         protocol,
         guests,
         certificate: certificate.cloned(),
-        snapshot: snapshot.clone(),
+        snapshot: snapshot.cloned(),
     })
 }
 
@@ -52,7 +53,7 @@ struct ClientPort {
     protocol: Protocol,
     guests: Vec<&'static [u8]>,
     certificate: Option<ServerCertificate>,
-    snapshot: watch::Receiver<Snapshot>,
+    snapshot: Option<watch::Receiver<Snapshot>>,
 }
 
 impl Acceptor for ClientPort {
@@ -67,7 +68,8 @@ impl Acceptor for ClientPort {
     }
 
     fn must_authenticate(&self) -> bool {
-        self.snapshot.borrow().view.catalog.security().anonymous().rights().is_empty()
+        let Some(snapshot) = &self.snapshot else { return false };
+        snapshot.borrow().view.catalog.security().anonymous().rights().is_empty()
     }
 
     fn on_handshake_failure(&self, caller: Option<SocketAddr>, error: Option<&io::Error>) {

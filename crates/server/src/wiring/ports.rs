@@ -25,14 +25,16 @@ pub(crate) struct Port {
 
 impl Ports {
     /// Writes the bound addresses back to the settings, so that a port chosen by the OS is reused
-    /// when the node restarts within this process.
+    /// when the node restarts within this process. `lasting_http` keeps the HTTP port open between
+    /// the runs.
     pub(crate) async fn open(
         config: &mut Config,
         protocols: &mut [PortSettings],
+        lasting_http: &mut Option<std::net::TcpListener>,
     ) -> Result<Self, ServerError> {
         let client = Port::open(&mut config.listen, "listen").await?;
         let peer = Port::open(&mut config.peer_listen, "peer-listen").await?;
-        let http = Port::open(&mut config.http_listen, "http-listen").await?;
+        let http = Port::open_lasting(&mut config.http_listen, "http-listen", lasting_http).await?;
         let mut listeners = Vec::new();
         for settings in protocols {
             let mut sockets = Vec::new();
@@ -64,5 +66,21 @@ impl Port {
         let listener = TcpListener::bind(address).await.map_err(rejected)?;
         *wanted = listener.local_addr().map_err(rejected)?;
         Ok(Self { listener, address: *wanted })
+    }
+
+    /// Opens a duplicate of the socket in `lasting`, which is bound first if there is none.
+    async fn open_lasting(
+        wanted: &mut SocketAddr,
+        flag: &'static str,
+        lasting: &mut Option<std::net::TcpListener>,
+    ) -> Result<Self, ServerError> {
+        let address = *wanted;
+        let rejected = |source| ServerError::Listen { address, flag, source };
+        let socket = match lasting.take() {
+            Some(socket) => socket,
+            None => Self::open(wanted, flag).await?.listener.into_std().map_err(rejected)?,
+        };
+        let duplicate = lasting.insert(socket).try_clone().and_then(TcpListener::from_std);
+        Ok(Self { listener: duplicate.map_err(rejected)?, address: *wanted })
     }
 }

@@ -17,9 +17,10 @@ use crate::host::cpu;
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
 use crate::peer::cluster_key::ClusterKeyError;
+use crate::peer::dial::describe;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
-use crate::storage::store_failure::ReopenBackoff;
+use crate::storage::store_failure::{self, ReopenBackoff};
 use crate::wiring::bootstrap_settings::BootstrapSetting;
 use crate::wiring::built_in::{self, Serving};
 use crate::wiring::components::Lasting;
@@ -27,6 +28,7 @@ use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
 use crate::wiring::running::{Ended, Running};
 use crate::wiring::shard_thread::runtime;
+use crate::wiring::standby::Standby;
 use crate::wiring::{checkup, client_tls, protection};
 
 /// Why a node could not start, or stopped with an error.
@@ -117,6 +119,9 @@ pub enum ServerError {
     /// The store cannot be opened, or could not be closed.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The store cannot be opened for lack of disk space, quota or file descriptors.
+    #[error(transparent)]
+    Exhausted(StoreError),
     /// The OS could not provide a thread, a runtime or random numbers.
     #[error("cannot get {what} from the operating system: {why}")]
     System {
@@ -125,6 +130,19 @@ pub enum ServerError {
         /// The OS error.
         why: String,
     },
+}
+
+impl ServerError {
+    /// Whether the cause can pass without a restart.
+    fn is_transient(&self) -> bool {
+        match self {
+            Self::Exhausted(_) => true,
+            Self::DataDir(DataDirError::Io { source, .. }) => {
+                source.raw_os_error().is_some_and(store_failure::is_transient)
+            }
+            _ => false,
+        }
+    }
 }
 
 /// The identity and addresses of a node that has started serving.
@@ -192,7 +210,7 @@ pub fn serve_with(
             protocols,
         };
         // The identity comes first, because its format says whether the state can be read.
-        lasting.data_dir.identity()?;
+        let has_run_before = lasting.data_dir.identity()?.is_some();
         let saved = lasting.data_dir.state()?;
         protection::check_upgrade(&settings, &lasting.ports, saved.cluster.as_deref())?;
         drop(saved);
@@ -208,13 +226,19 @@ pub fn serve_with(
         };
         let backoff = Mutex::new(ReopenBackoff::default());
         let mut is_reopening = false;
+        let mut http_port = None;
+        let mut standby: Option<Standby> = None;
         loop {
             let run = async {
-                let mut ports = Ports::open(&mut settings, &mut lasting.ports).await?;
+                let mut ports =
+                    Ports::open(&mut settings, &mut lasting.ports, &mut http_port).await?;
                 if settings.is_listen_detected {
                     ports.open_loopback().await;
                 }
                 let mut running = Running::start(&settings, &lasting, ports)?;
+                if let Some(standby) = standby.take() {
+                    standby.stop();
+                }
                 running.check_bootstrap_settings(&settings, explicit);
                 // The first poll installs the caller's signal handlers. systemd may send SIGHUP as
                 // soon as it hears that the node is ready.
@@ -225,7 +249,20 @@ pub fn serve_with(
                 systemd.enter(if is_last { Phase::Stopping } else { Phase::Opening });
                 running.stop(ended).await.map(|()| ended)
             };
-            match run.await {
+            let result = run.await;
+            if standby.is_none()
+                && !stop.is_asked
+                && let Some(port) = &http_port
+            {
+                match Standby::start(port, lasting.certificate.as_ref()) {
+                    Ok(started) => standby = Some(started),
+                    Err(error) => tracing::warn!("cannot serve probes without a store: {error}"),
+                }
+            }
+            // A node that has data waits for space, so that its probes and metrics name the cause.
+            // A new node fails, because its operator is still watching it.
+            is_reopening |= has_run_before && result.as_ref().is_err_and(ServerError::is_transient);
+            match result {
                 Ok(Ended::Stopped) => return Ok(()),
                 Ok(Ended::TookOver) => tracing::info!("restarting the node"),
                 Ok(Ended::StoreFailed) => {
@@ -243,7 +280,11 @@ pub fn serve_with(
                         && lasting.corrupt_tables.mark_after_failed_open(&lasting.data_dir) => {}
                 Err(error) if is_reopening && !stop.is_asked => {
                     let pause = backoff.lock().unwrap_or_else(PoisonError::into_inner).next();
-                    tracing::error!("cannot reopen the store: {error}; retrying in {pause:?}");
+                    let why = describe(&error);
+                    tracing::error!("cannot open the store: {why}; retrying in {pause:?}");
+                    if let Some(standby) = &standby {
+                        standby.report(why);
+                    }
                     if tokio::time::timeout(pause, &mut stop).await.is_ok() {
                         return Err(error);
                     }

@@ -98,7 +98,11 @@ impl Store {
             completions: Arc::<PostCompletions>::clone(&completions),
             damaged,
         };
-        let engine = config.engine.open_with(opening, lsm)?;
+        let engine = match config.engine.open_with(opening, lsm) {
+            Ok(engine) => engine,
+            Err(error) if failure.is_transient() => return Err(ServerError::Exhausted(error)),
+            Err(error) => return Err(error.into()),
+        };
         // The engine also reports the cause, which the running node handles like any other.
         let openings = engine.record_opening(random()?).unwrap_or_else(|error| {
             tracing::error!("cannot record the opening of the store: {error}");

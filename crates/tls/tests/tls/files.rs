@@ -73,9 +73,10 @@ fn byte_order_marks_and_other_traces_of_editors_are_ignored() {
     let dir = with_chain();
     let parts = ["leaf.crt", "intermediate.crt", "leaf.key"].map(|name| dir.read(name));
     let utf16 = format!("\u{feff}{}", parts.concat());
-    let variants: [(&str, Vec<u8>); 5] = [
+    let variants: [(&str, Vec<u8>); 6] = [
         ("marks", parts.each_ref().map(|part| format!("\u{feff}{part}")).concat().into()),
         ("utf16", utf16.encode_utf16().flat_map(u16::to_le_bytes).collect()),
+        ("utf16be", utf16.encode_utf16().flat_map(u16::to_be_bytes).collect()),
         ("joined", parts.each_ref().map(|part| part.trim_end()).concat().into()),
         ("indented", parts.concat().replace('\n', " \n    ").into()),
         ("annotated", parts.join("Bag Attributes\n    friendlyName: db\n").into()),

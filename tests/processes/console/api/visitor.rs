@@ -1,13 +1,16 @@
 //! A minimal HTTP client for the console.
 
+use std::collections::BTreeMap;
 use std::io::BufRead;
+use std::time::Instant;
 
 use kvorum_tls::{ClientTls, IdentityFiles, Protocol};
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use xtask::process::http::Response;
 
-use crate::harness::{WAIT_TIMEOUT, block_on, wait_for};
+use crate::harness::{WAIT_TIMEOUT, block_on, pause_polling, wait_for};
 
 #[derive(Clone)]
 pub(crate) struct Visitor {
@@ -19,7 +22,7 @@ pub(crate) struct Visitor {
 
 pub(super) struct Answer {
     pub(super) status: u16,
-    head: String,
+    headers: BTreeMap<String, String>,
     pub(super) body: Vec<u8>,
 }
 
@@ -73,7 +76,15 @@ impl Visitor {
 
     /// Polls until the document satisfies `condition`.
     pub(crate) fn json_when(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        wait_for(path, || Some(self.json(path)).filter(&condition))
+        let start = Instant::now();
+        loop {
+            let document = self.json(path);
+            if condition(&document) {
+                return document;
+            }
+            assert!(start.elapsed() < WAIT_TIMEOUT, "{path} stays {document}");
+            pause_polling(start);
+        }
     }
 }
 
@@ -86,18 +97,12 @@ async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str
 
 impl Answer {
     pub(super) fn read(stream: &mut impl BufRead) -> Self {
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            assert!(stream.read_line(&mut head).unwrap() > 0, "the connection ended: {head}");
-        }
-        let mut answer = Self { status: head[9..12].parse().unwrap(), head, body: Vec::new() };
-        answer.body.resize(answer.header("content-length").map_or(0, |it| it.parse().unwrap()), 0);
-        stream.read_exact(&mut answer.body).unwrap();
-        answer
+        let Response { status, headers, body } = Response::read(stream).unwrap();
+        Self { status, headers, body }
     }
 
     pub(super) fn header(&self, name: &str) -> Option<&str> {
-        self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+        self.headers.get(name).map(String::as_str)
     }
 
     pub(super) fn text(&self) -> String {

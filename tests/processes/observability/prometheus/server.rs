@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use xtask::process::http_get;
+use xtask::process::http;
 
 use super::project_file;
 use super::rules::{CONFIGURATION, RULES};
@@ -67,9 +67,9 @@ impl Prometheus {
 
     /// The body of a successful response.
     fn get(&self, path: &str) -> Option<String> {
-        let response = http_get(&self.address, path).ok()?;
-        let (head, body) = response.split_once("\r\n\r\n")?;
-        head.starts_with("HTTP/1.0 200").then(|| body.to_owned())
+        let response = http::get(&self.address, path, &[]).ok()?;
+        let response = http::Response::read(&mut response.as_bytes()).ok()?;
+        (response.status == 200).then(|| String::from_utf8(response.body).unwrap())
     }
 }
 

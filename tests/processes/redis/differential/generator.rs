@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kvorum_redis::{Command, Group, Route};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use super::grammar::{
     GEO_KEYS, HYPERLOGLOG_KEYS, JOURNAL_SETUP, JUNK, KEY_NAMES, RARE, RULES, SETUP, STREAM_KEYS,
@@ -27,7 +29,7 @@ const SEQUENCE: &str = "local replies, at = {}, 2 while ARGV[at] do \
     at = at + ARGV[at] + 1 end return replies";
 
 pub(super) struct Generator {
-    state: u64,
+    random: SplitMix64,
     placement: Placement,
     preferred: &'static str,
 }
@@ -36,7 +38,11 @@ impl Generator {
     pub(super) fn new(seed: u64, placement: Placement) -> Self {
         let groups = placement.groups();
         // Each group gets an even and an odd seed in turn, and so both protocols.
-        Self { state: seed, placement, preferred: groups[(seed / 2) as usize % groups.len()] }
+        Self {
+            random: SplitMix64::seed_from_u64(seed),
+            placement,
+            preferred: groups[(seed / 2) as usize % groups.len()],
+        }
     }
 
     /// Commands that remove all data and scripts, and create keys of all types.
@@ -252,12 +258,8 @@ impl Generator {
         }
     }
 
-    /// SplitMix64.
     fn below(&mut self, bound: usize) -> usize {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let bits = (self.state ^ (self.state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((bits ^ (bits >> 31)) % bound as u64) as usize
+        (self.random.next_u64() % bound as u64) as usize
     }
 }
 

@@ -7,8 +7,12 @@ use std::io::{self, IsTerminal};
 use std::task::Poll;
 use std::time::Duration;
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, wait};
 use tokio::signal::unix::{self, SignalKind};
+
+use crate::signals::listen;
 
 pub(super) const FORWARDED: [Signal; 6] =
     [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
@@ -23,7 +27,7 @@ impl Signals {
         let mut signals = Vec::new();
         for signal in FORWARDED.into_iter().chain([Signal::CHILD]) {
             if signal != Signal::HUP || !is_hangup_ignored() {
-                signals.push((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
+                signals.push((signal, listen(SignalKind::from_raw(signal.as_raw()))?));
             }
         }
         Ok(Signals(signals))
@@ -46,10 +50,10 @@ impl Signals {
 /// Whether SIGHUP is ignored, as under `nohup`; installing a handler would undo that. Without
 /// `/proc`, this is inferred from standard error not being a terminal, since `nohup` redirects it.
 pub fn is_hangup_ignored() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
-    mask.map_or_else(|| !io::stderr().is_terminal(), |mask| mask & 1 == 1)
+    match Stat::from_file("/proc/self/stat") {
+        Ok(stat) => stat.sigignore & 1 == 1,
+        Err(_) => !io::stderr().is_terminal(),
+    }
 }
 
 /// An entry of the process table.
@@ -63,13 +67,13 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn read(pid: Pid) -> Option<Process> {
-        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
-        // The fields follow the program's name, which may contain any byte.
-        let fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?;
-        let fields: Vec<&str> = fields.split_whitespace().take(6).collect();
-        let [_state, parent, group, _session, _tty, foreground] = fields[..] else { return None };
-        let is_foreground = group == foreground;
-        Some(Process { pid, parent: parse_pid(parent), group: parse_pid(group), is_foreground })
+        let stat = Stat::from_file(format!("/proc/{pid}/stat")).ok()?;
+        Some(Process {
+            pid,
+            parent: Pid::from_raw(stat.ppid.max(0)),
+            group: Pid::from_raw(stat.pgrp.max(0)),
+            is_foreground: stat.pgrp == stat.tpgid,
+        })
     }
 }
 

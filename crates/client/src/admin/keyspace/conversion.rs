@@ -35,6 +35,7 @@ pub struct Conversion {
 
 /// The progress of a conversion.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct ConversionStatus {
     /// The keyspace's name.

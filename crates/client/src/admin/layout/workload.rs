@@ -14,11 +14,13 @@ pub struct Workload {
 
 /// One node in a [`Workload`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct NodeWorkload {
     /// The node's name.
     pub name: String,
     /// The node's id.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub id: String,
     /// The partitions of which it is the first replica.
     pub leads: u32,

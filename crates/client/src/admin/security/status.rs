@@ -10,11 +10,14 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Service, nonzero, service};
 use crate::admin::calls;
+#[cfg(feature = "serde")]
+use crate::json::field;
 use crate::routing::node::Node;
 use crate::{Client, Error, Rights, Unanswered};
 
 /// What the cluster requires of connections, and what it audits.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct SecurityPolicy {
     /// Whether nodes refuse clients without TLS.
@@ -27,6 +30,7 @@ pub struct SecurityPolicy {
 
 /// The security of a cluster and of its members.
 #[derive(Debug, Clone)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct SecurityStatus {
     /// Whether the cluster's peer protocol supports users.
@@ -42,11 +46,13 @@ pub struct SecurityStatus {
     /// The members that responded, by name.
     pub nodes: Vec<NodeSecurity>,
     /// The members that did not, by name.
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::names"))]
     pub unanswered: Vec<Unanswered>,
 }
 
 /// The security of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct NodeSecurity {
     /// The member's name.
@@ -58,6 +64,7 @@ pub struct NodeSecurity {
     /// Whether it offers TLS to clients.
     pub client_tls: bool,
     /// When its certificate for clients expires, in milliseconds since the Unix epoch.
+    #[cfg_attr(feature = "serde", serde(rename = "certificate_expires_at"))]
     pub certificate_expires_ms: Option<u64>,
     /// Its recent clients that [`Client::require_security`] would shut out, most recent first.
     pub clients: Vec<InsecureClient>,
@@ -67,6 +74,7 @@ pub struct NodeSecurity {
 
 /// A client that sent no token, did not use TLS, or both.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct InsecureClient {
     /// Its IP address.
@@ -78,6 +86,7 @@ pub struct InsecureClient {
     /// Whether it did not use TLS.
     pub unencrypted: bool,
     /// The time since its last request.
+    #[cfg_attr(feature = "serde", serde(rename = "idle_ms", serialize_with = "field::millis"))]
     pub idle: Duration,
 }
 

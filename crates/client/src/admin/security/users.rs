@@ -12,6 +12,7 @@ use crate::{AuthToken, Error, SecurityPolicy};
 /// A set of rights. Each string is a keyspace name, or a prefix followed by `*`. `Display` gives
 /// `write carts, monitor`, or `none`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Rights {
     /// Get and scan keys.
@@ -28,6 +29,7 @@ pub struct Rights {
 
 /// How much a user may ask of each node. `None` means unlimited.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct RateLimits {
     /// Reads and writes per second.
@@ -60,6 +62,7 @@ pub struct NewUser {
 
 /// A user.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct User {
     /// The name.
@@ -74,19 +77,23 @@ pub struct User {
 
 /// The public part of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct TokenInfo {
     /// 16 hexadecimal digits; also the part of the token between its underscores.
     pub id: String,
     /// When it was created, in milliseconds since the Unix epoch.
+    #[cfg_attr(feature = "serde", serde(rename = "created_at"))]
     pub created_ms: u64,
     /// When it expires, if it does.
+    #[cfg_attr(feature = "serde", serde(rename = "expires_at"))]
     pub expires_ms: Option<u64>,
     /// Whether it has expired, by the node's clock.
     pub expired: bool,
 }
 
 /// A new token. The cluster keeps only its hash, and cannot show it again.
+// It has no JSON form, so that its secret is never serialised by accident.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct IssuedToken {
@@ -102,6 +109,7 @@ pub struct IssuedToken {
 
 /// The result of a change to a user or to the policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct SecurityChange {
     /// The affected user after the change; none if it was dropped, or if the policy changed.
@@ -115,6 +123,7 @@ pub struct SecurityChange {
 
 /// Who a client is to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Identity {
     /// `anonymous` without credentials, and `cluster-key` for a holder of the cluster key.

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use kvorum_tls_client::Protocol;
+use kvorum_wire::names;
 use kvorum_wire::plain::{self, Call};
 use kvorum_wire::v1::kv_client::KvClient;
 use kvorum_wire::v1::{Anchor, SessionResponse};
 use tokio::time::timeout;
+use tonic::codegen::StdError;
+use tonic::codegen::http::uri::Authority;
 use tonic::transport::Endpoint;
 use tonic::{Response, Status, Streaming};
 
@@ -29,6 +32,15 @@ pub(crate) enum Transport {
     Grpc(Box<Endpoint>),
     /// A raw TCP stream to this address.
     Plain(String),
+}
+
+impl Transport {
+    fn address(&self) -> &str {
+        match self {
+            Self::Grpc(endpoint) => endpoint.uri().authority().map_or("", Authority::as_str),
+            Self::Plain(address) => address,
+        }
+    }
 }
 
 /// The metadata that a node sends when it accepts a session.
@@ -55,6 +67,8 @@ impl Connection {
         transport: Transport,
         dialer: &Dialer,
     ) -> Result<(Self, Handshake), Failure> {
+        // The timeout is for the node, so it starts when the name servers have answered.
+        names::resolve(transport.address()).await.map_err(StdError::from)?;
         let accepted = match transport {
             Transport::Grpc(endpoint) => {
                 timeout(OPEN_TIMEOUT, Self::grpc(session, &endpoint, dialer)).await

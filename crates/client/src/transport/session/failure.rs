@@ -17,6 +17,8 @@ pub(crate) enum Failure {
     Connect(Cause),
     #[error("the node did not respond in time")]
     Unaccepted,
+    #[error("the lookup of its name has not finished; check the name servers, or wait longer")]
+    Unresolved,
     /// The node has not answered a probe.
     #[error("the node has stopped responding")]
     Stalled,

@@ -74,7 +74,7 @@ fn draw(random: &mut Random) -> Vec<(Register, Vec<ExplicitVersion<u32>>)> {
 
 #[test]
 fn a_register_holds_the_maximal_versions() {
-    let mut random = Random(3);
+    let mut random = Random::new(3);
     for _ in 0..2000 {
         for (register, seen) in draw(&mut random) {
             let maximal = |version: &&ExplicitVersion<u32>| {
@@ -89,7 +89,7 @@ fn a_register_holds_the_maximal_versions() {
 
 #[test]
 fn merging_commutes_associates_and_is_idempotent() {
-    let mut random = Random(4);
+    let mut random = Random::new(4);
     let merged = |a: &Register, b: &Register| {
         let mut merged = a.clone();
         merged.merge(b);

@@ -77,7 +77,7 @@ struct Cluster {
 pub(super) fn run(seed: u64, fault: Fault) -> History<u8> {
     let mut cluster = Cluster {
         fault,
-        random: Random(seed),
+        random: Random::new(seed),
         now: 0,
         history: History::default(),
         replicas: vec![BTreeMap::new(); N],

@@ -1,20 +1,23 @@
 //! Generates random histories of one object, in which each operation takes effect atomically
 //! between its invocation and its return. They are linearizable until a result is mutated.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 use crate::linearizability::Call;
 use crate::model::{Model, Register, Set, Text, register, set, text};
 use crate::operation::Moment;
 
-/// SplitMix64.
-pub(crate) struct Random(pub(crate) u64);
+/// A seeded generator.
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.next_u64()
     }
 
     /// Returns a number in `0..limit`.

@@ -30,7 +30,7 @@ enum Mutation {
 }
 
 fn build<M: Generate>(model: &M, load: &Load, mutation: Mutation, seed: u64) -> Calls<M> {
-    let random = &mut Random(seed);
+    let random = &mut Random::new(seed);
     let mut calls = history(model, load, random);
     match mutation {
         Mutation::Nothing => {}

@@ -118,7 +118,7 @@ fn compare<M: Generate>(model: M, rounds: u64, load: impl Fn(&mut Random) -> Loa
     let (mut verdicts, mut lenient) = ([0, 0], 0);
     let model = Bare(model);
     for seed in 0..rounds {
-        let random = &mut Random(seed);
+        let random = &mut Random::new(seed);
         let load = load(random);
         let mut calls = history(&model.0, &load, random);
         for _ in 0..random.below(4) {

@@ -3,10 +3,11 @@
 use std::io::{self, IsTerminal};
 
 use console::Term;
+use kvorum_cli::signals::listen;
 use rustix::process::{Signal, getpgrp, getpid, kill_process};
 use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
 use tokio::io::{AsyncReadExt, Stdin};
-use tokio::signal::unix::{self, SignalKind, signal};
+use tokio::signal::unix::{self, SignalKind};
 
 /// Switches to the alternate screen and turns line wrapping off, in case the terminal thinks a
 /// character wider than we do. `console` has no call for either.
@@ -116,7 +117,7 @@ impl Events {
             (SignalKind::from_raw(Signal::TSTP.as_raw()), Event::Suspend),
             (SignalKind::window_change(), Event::Resize),
         ];
-        let signals = kinds.into_iter().map(|(kind, event)| Ok((signal(kind)?, event)));
+        let signals = kinds.into_iter().map(|(kind, event)| Ok((listen(kind)?, event)));
         Ok(Events { signals: signals.collect::<io::Result<_>>()?, keys: Some(tokio::io::stdin()) })
     }
 

@@ -108,7 +108,7 @@ impl Disk {
 
 impl World {
     fn new(seed: u64, bug: Option<Bug>) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         Self {
             dying: random.pick(&[2, 10, 25]),
             pulling: random.pick(&[0, 3, 10]),

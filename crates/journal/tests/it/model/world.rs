@@ -92,7 +92,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(seed: u64, bug: Option<Bug>) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut config = Config::default();
         config.entry_bytes = random.pick(&[120, 300, 2000]);
         config.slots = if config.entry_bytes < 300 { 16 } else { random.pick(&[10, 40]) };

@@ -3,8 +3,9 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use kvorum_cli::duration;
+
 use crate::Error;
-use crate::duration;
 
 /// The size limit of a script.
 const MAX_SCRIPT_KIB: usize = 64;

@@ -1,24 +1,23 @@
 //! A small seeded PRNG, which makes the simulated disk reproducible.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 /// A SplitMix64 generator (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators",
 /// OOPSLA 2014).
 #[derive(Clone, Debug)]
-pub(crate) struct Random(u64);
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
     /// Creates an independent stream of `seed` for one purpose.
     pub(crate) fn new(seed: u64, purpose: u64) -> Self {
-        let mut base = Self(seed ^ purpose.wrapping_add(1).wrapping_mul(0xd6e8_feb8_6659_fd93));
-        Self(base.next())
+        let base = seed ^ purpose.wrapping_add(1).wrapping_mul(0xd6e8_feb8_6659_fd93);
+        Self(SplitMix64::seed_from_u64(SplitMix64::seed_from_u64(base).next_u64()))
     }
 
     /// Returns a uniformly distributed number.
     pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.next_u64()
     }
 
     /// Returns a number below `bound`, which must not be zero. The bias is negligible for

@@ -7,7 +7,7 @@ use crate::error::Error;
 /// Returns entries that produce several partitions, filters, blocks with restart points and
 /// buckets, and versions that span blocks.
 fn entries() -> Entries {
-    let mut random = Random(3);
+    let mut random = Random::new(3);
     let mut entries: Entries = (0..40_u64)
         .map(|number| {
             (
@@ -193,7 +193,7 @@ fn forged_content_never_panics() {
     let entries = entries();
     for seed in 0..4000 {
         let _print = Seed(seed);
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let form = Form {
             options: TableOptions { compression: random.pick(&compressions()), ..SMALL.options },
             ..SMALL

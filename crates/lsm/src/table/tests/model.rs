@@ -195,7 +195,7 @@ fn check_offsets(table: &Table, model: &Model, meta: &TableMeta) {
 fn a_table_matches_a_sorted_map() {
     for seed in 0..150 {
         let _print = Seed(seed);
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let model = random_model(&mut random);
         let (form, disk, entries) =
             (random_form(&mut random), MemoryDisk::default(), entries_of(&model));
@@ -244,7 +244,7 @@ fn a_table_matches_a_sorted_map() {
 
 #[test]
 fn large_values_have_blocks_of_their_own() {
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let entries: Entries = (0..6_u64)
         .map(|key| {
             let value =
@@ -305,7 +305,7 @@ fn concurrent_reads_are_correct_during_eviction() {
             for seed in 0..4 {
                 let table = &table;
                 threads.spawn(move || {
-                    let mut random = Random(seed);
+                    let mut random = Random::new(seed);
                     for _ in 0..5000 {
                         // Often pick from a few hot keys, so that threads contend.
                         let among = random.pick(&[10, 20_000]);

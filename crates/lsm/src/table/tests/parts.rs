@@ -45,7 +45,7 @@ fn similar_keys_have_dissimilar_hashes() {
 
 #[test]
 fn numbers_survive_encoding() {
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let numbers = (0..64)
         .map(|shift| u64::MAX >> shift)
         .chain((0..200).map(|shift| random.next() >> (shift % 64)));
@@ -65,7 +65,7 @@ fn numbers_survive_encoding() {
 
 #[test]
 fn separators_lie_between_their_keys() {
-    let mut random = Random(5);
+    let mut random = Random::new(5);
     for _ in 0..20_000 {
         let mut key = || {
             let len = random.below(5);
@@ -94,7 +94,7 @@ fn separators_lie_between_their_keys() {
 fn separator_search_matches_linear_search() {
     for seed in 0..300 {
         let _print = Seed(seed);
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let prefix_len = random.below(12);
         let prefix = random.bytes(prefix_len);
         let any_key = |random: &mut Random| {
@@ -146,7 +146,7 @@ fn a_hostile_length_allocates_nothing() {
 
 #[test]
 fn blocks_are_compressed_if_that_saves_enough() {
-    let mut random = Random(9);
+    let mut random = Random::new(9);
     for compression in compressions() {
         for compressible in [0, 300, 600, 4000] {
             let mut raw = random.bytes(4000 - compressible);

@@ -50,7 +50,7 @@ fn cpu_nanos() -> u64 {
 fn entries() -> Entries {
     let mut numbers: Vec<u64> = (0..ENTRIES).collect();
     numbers.sort_by_key(|number| key_of(*number));
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     // Half of each value is zeros, so it compresses to about 50%.
     let mut value = move || {
         let mut value = random.bytes(128);
@@ -72,7 +72,7 @@ fn reads_from_a_hot_cache() {
     let table = open(&disk, 7, Arc::new(QuickCache::new(1 << 30))).unwrap();
     println!("pinned: {:.2} bytes per entry", table.pinned_bytes() as f64 / ENTRIES as f64);
     let mut order: Vec<u64> = (0..ENTRIES).collect();
-    let mut random = Random(2);
+    let mut random = Random::new(2);
     for at in (1..order.len()).rev() {
         order.swap(at, random.below(at + 1));
     }
@@ -174,7 +174,7 @@ fn misses() {
             ("lru", Arc::new(LruCache::new(44 << 20))),
         ];
         for (name, cache) in caches {
-            let (table, mut random) = (open(&disk, 7, cache).unwrap(), Random(4));
+            let (table, mut random) = (open(&disk, 7, cache).unwrap(), Random::new(4));
             let mut read = |count: u64| {
                 let before = table.reads().blocks;
                 for _ in 0..count {

@@ -102,7 +102,7 @@ impl Checker<'_> {
                 *calls += 1;
                 // Reservoir sampling: each call is equally likely, although their number is
                 // unknown.
-                if Random(seed ^ *calls).one_in(*calls) {
+                if Random::new(seed ^ *calls).one_in(*calls) {
                     *crashed = Some(disk.crash(seed ^ *calls));
                 }
                 Ok(())

@@ -35,7 +35,7 @@ fn unwatched(disk: &SimDisk) -> Watched {
 
 /// Creates a closed database with one flipped bit in a table.
 fn corrupt(seed: u64) -> (SimDisk, PathBuf, Written) {
-    let (disk, random, mut written) = (SimDisk::new(seed), &mut Random(seed), Written::new());
+    let (disk, random, mut written) = (SimDisk::new(seed), &mut Random::new(seed), Written::new());
     let db = open(&disk, Path::new(DIR)).unwrap();
     for round in 0..4 {
         for _ in 0..60 {

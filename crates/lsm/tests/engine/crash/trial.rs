@@ -33,13 +33,13 @@ struct Watching {
 
 /// Runs the trial for a seed. Returns the crash counts, or the first violation.
 pub fn trial(seed: u64, skip: Option<SkipSync>, observer: &Observer) -> Result<Counts, String> {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let settings = Settings::draw(&mut random);
     let (mut start, ledger, mut counts) =
         (SimDisk::new(seed), Arc::new(Mutex::new(Ledger::default())), Counts::default());
     for workload in 0..WORKLOADS {
         let watching = Watching {
-            random: Random(random.next()),
+            random: Random::new(random.next()),
             counts: Counts::default(),
             next: None,
             wrong: None,

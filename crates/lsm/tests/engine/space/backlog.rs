@@ -26,7 +26,7 @@ fn deleted_values_do_not_pile_up_behind_a_backlog() {
     // With this runner, only a write that would stall does background work.
     let db = Db::at("db").disk(SimDisk::new(1)).options(options).runner(Runner::Manual);
     let db = db.compaction_filter(Expiring::default()).open().unwrap();
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let mut noise = |bytes: u64| -> Vec<u8> {
         (0..bytes / 8).flat_map(|_| random.next().to_le_bytes()).collect()
     };

@@ -88,6 +88,13 @@ impl Metrics {
         Self { registry }
     }
 
+    /// The metrics of a node whose store is not open.
+    pub(crate) fn without_store(has_failed: bool) -> Self {
+        let mut registry = Registry::default();
+        registry.register_collector(Box::new(WithoutStore { has_failed }));
+        Self { registry }
+    }
+
     /// Renders all metrics.
     pub(crate) fn text(&self, format: Format) -> String {
         let mut text = String::with_capacity(16 << 10);
@@ -111,11 +118,7 @@ impl Sources {
         ];
         let budget = budget.map(|(name, bytes)| (name.to_owned(), bytes));
         let mut figures = vec![
-            Figure::gauge(
-                "kvorum_store_failed",
-                "Whether the store has failed, so that this node serves no data",
-                self.store_failure.has_failed().into(),
-            ),
+            store_failed(self.store_failure.has_failed()),
             Figure::counter(
                 "kvorum_damaged_tables",
                 "Corrupt tables found since the process started",
@@ -413,23 +416,7 @@ impl Collector for Sources {
         info.encode_info(&self.node)?;
         let totals = self.usage.totals();
         let figures = self.figures().into_iter().chain(requests::figures(&totals));
-        for Figure { name, help, unit, kind, numbers } in figures {
-            let unit = unit.map(|unit| match unit {
-                FigureUnit::Bytes => Unit::Bytes,
-                FigureUnit::Seconds => Unit::Seconds,
-            });
-            let metric_type = match kind {
-                FigureKind::Counter => MetricType::Counter,
-                FigureKind::Gauge => MetricType::Gauge,
-            };
-            let mut figure = encoder.encode_descriptor(name, help, unit.as_ref(), metric_type)?;
-            for (part, number) in numbers {
-                match part {
-                    None => encode(&mut figure, kind, number)?,
-                    Some(part) => encode(&mut figure.encode_family(&[part])?, kind, number)?,
-                }
-            }
-        }
+        encode_figures(figures, &mut encoder)?;
         requests::encode_families(&totals, &mut encoder)?;
         let disk = self.disk_usage.current().unwrap_or_default();
         causes::encode_keyspace_parts(&disk, &totals, &mut encoder)?;
@@ -464,6 +451,46 @@ impl Sources {
 }
 
 const NO_EXEMPLARS: Option<&HashMap<usize, Exemplar<NoLabelSet, f64>>> = None;
+
+#[derive(Debug)]
+struct WithoutStore {
+    has_failed: bool,
+}
+
+impl Collector for WithoutStore {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        encode_figures([store_failed(self.has_failed), cluster::ready(false)], &mut encoder)
+    }
+}
+
+fn store_failed(has_failed: bool) -> Figure {
+    let help = "Whether the store has failed, so that this node serves no data";
+    Figure::gauge("kvorum_store_failed", help, has_failed.into())
+}
+
+fn encode_figures(
+    figures: impl IntoIterator<Item = Figure>,
+    encoder: &mut DescriptorEncoder<'_>,
+) -> fmt::Result {
+    for Figure { name, help, unit, kind, numbers } in figures {
+        let unit = unit.map(|unit| match unit {
+            FigureUnit::Bytes => Unit::Bytes,
+            FigureUnit::Seconds => Unit::Seconds,
+        });
+        let metric_type = match kind {
+            FigureKind::Counter => MetricType::Counter,
+            FigureKind::Gauge => MetricType::Gauge,
+        };
+        let mut figure = encoder.encode_descriptor(name, help, unit.as_ref(), metric_type)?;
+        for (part, number) in numbers {
+            match part {
+                None => encode(&mut figure, kind, number)?,
+                Some(part) => encode(&mut figure.encode_family(&[part])?, kind, number)?,
+            }
+        }
+    }
+    Ok(())
+}
 
 fn encode(figure: &mut MetricEncoder<'_>, kind: FigureKind, number: Number) -> fmt::Result {
     const NO_EXEMPLAR: Option<&Exemplar<NoLabelSet, f64>> = None;

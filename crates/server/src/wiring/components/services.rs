@@ -198,8 +198,9 @@ pub(crate) fn start_listener(
     let config = parts.settings;
     let Config { console, .. } = config;
     let certificate = parts.lasting.certificate.as_ref();
-    let acceptor =
-        |protocol, guests| client_tls::acceptor(protocol, guests, certificate, &parts.snapshots);
+    let acceptor = |protocol, guests| {
+        client_tls::acceptor(protocol, guests, certificate, Some(&parts.snapshots))
+    };
     let guests = parts.lasting.ports.iter().filter_map(|settings| settings.sharing);
     let acceptors = Acceptors {
         clients: acceptor(Protocol::Grpc, guests.flat_map(|guest| guest.alpn).copied().collect()),

@@ -106,7 +106,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn new(seed: u64, mutant: Option<Mutant>) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut config = Config::default();
         config.set_mutant(mutant);
         config.entry_bytes = random.pick(&[96, 4096]);

@@ -61,7 +61,7 @@ impl World {
     pub(super) fn new(seed: u64, faults: Faults) -> Self {
         let count = if faults.absence { 5 } else { 4 };
         let mut world = Self {
-            random: Random(seed),
+            random: Random::new(seed),
             faults,
             step: 0,
             elapsed: Duration::ZERO,

@@ -29,6 +29,10 @@ const PROBLEMS: [ProblemKind; 17] = [
     ProblemKind::JournalBlocked,
 ];
 
+pub(super) fn ready(is_ready: bool) -> Figure {
+    Figure::gauge("kvorum_ready", "Whether this node serves data", is_ready.into())
+}
+
 pub(super) fn figures(
     Snapshot { view, ready, problems, journal_copies, .. }: &Snapshot,
 ) -> Vec<Figure> {
@@ -38,7 +42,7 @@ pub(super) fn figures(
     }
     let layout = view.layout.as_deref();
     vec![
-        Figure::gauge("kvorum_ready", "Whether this node serves data", (*ready).into()),
+        self::ready(*ready),
         Figure::gauge(
             "kvorum_disk_stalled",
             "Whether this node's disk has recently made no progress for a second",
