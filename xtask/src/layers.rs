@@ -48,7 +48,36 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-textfile", &[]),
     // Plain protobuf types; conversions live in the crates that use them.
     ("kvorum-wire", &[]),
-    // One node without I/O: storage is an effect.
+    // One node without I/O, from its data to its control plane and its shards.
+    (
+        "kvorum-record",
+        &["kvorum-gossip", "kvorum-journal", "kvorum-register", "kvorum-ring", "kvorum-vclock"],
+    ),
+    (
+        "kvorum-cluster",
+        &[
+            "kvorum-auth",
+            "kvorum-gossip",
+            "kvorum-journal",
+            "kvorum-quorum",
+            "kvorum-record",
+            "kvorum-ring",
+            "kvorum-vclock",
+        ],
+    ),
+    (
+        "kvorum-control",
+        &[
+            "kvorum-auth",
+            "kvorum-cluster",
+            "kvorum-gossip",
+            "kvorum-paxos",
+            "kvorum-record",
+            "kvorum-ring",
+            "kvorum-vclock",
+        ],
+    ),
+    ("kvorum-split", &["kvorum-cluster", "kvorum-journal", "kvorum-record"]),
     (
         "kvorum-node",
         &[
@@ -58,16 +87,16 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-gossip",
             "kvorum-hints",
             "kvorum-merkle",
-            "kvorum-paxos",
             "kvorum-checkpoint",
             "kvorum-register",
             "kvorum-journal",
-            "kvorum-auth",
             "kvorum-wire",
+            "kvorum-cluster",
+            "kvorum-record",
         ],
     ),
     // Storage engines behind one trait.
-    ("kvorum-engine", &["kvorum-node", "kvorum-lsm"]),
+    ("kvorum-engine", &["kvorum-node", "kvorum-lsm", "kvorum-cluster", "kvorum-record"]),
     // What any protocol needs, and Redis: on a leader, and on a client's node.
     (
         "kvorum-frontend",
@@ -78,11 +107,21 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-ring",
             "kvorum-tls",
             "kvorum-wire",
+            "kvorum-cluster",
+            "kvorum-record",
         ],
     ),
     (
         "kvorum-redis-leader",
-        &["kvorum-node", "kvorum-journal", "kvorum-redis", "kvorum-ring", "kvorum-script"],
+        &[
+            "kvorum-node",
+            "kvorum-journal",
+            "kvorum-redis",
+            "kvorum-ring",
+            "kvorum-script",
+            "kvorum-cluster",
+            "kvorum-record",
+        ],
     ),
     (
         "kvorum-redis-port",
@@ -96,13 +135,23 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-redis",
             "kvorum-ring",
             "kvorum-script",
+            "kvorum-cluster",
+            "kvorum-record",
         ],
     ),
     // The HTTP API, and the JSON that it shares with `kvctl`.
     ("kvorum-json", &["kvorum-dump", "kvorum-redis"]),
     (
         "kvorum-memcached",
-        &["kvorum-frontend", "kvorum-journal", "kvorum-node", "kvorum-redis", "kvorum-ring"],
+        &[
+            "kvorum-frontend",
+            "kvorum-journal",
+            "kvorum-node",
+            "kvorum-redis",
+            "kvorum-ring",
+            "kvorum-cluster",
+            "kvorum-record",
+        ],
     ),
     (
         "kvorum-http",
@@ -114,6 +163,8 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-quorum",
             "kvorum-ring",
             "kvorum-wire",
+            "kvorum-cluster",
+            "kvorum-record",
         ],
     ),
     (
@@ -129,11 +180,30 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-vclock",
             "kvorum-quorum",
             "kvorum-gossip",
-            "kvorum-merkle",
             "kvorum-checkpoint",
             "kvorum-register",
             "kvorum-journal",
             "kvorum-history",
+            "kvorum-wire",
+            "kvorum-cluster",
+            "kvorum-control",
+            "kvorum-record",
+            "kvorum-split",
+        ],
+    ),
+    // A node's settings, which include those of its engine and its protocols.
+    (
+        "kvorum-config",
+        &[
+            "kvorum-cluster",
+            "kvorum-engine",
+            "kvorum-gossip",
+            "kvorum-memcached",
+            "kvorum-node",
+            "kvorum-redis-leader",
+            "kvorum-redis-port",
+            "kvorum-ring",
+            "kvorum-textfile",
             "kvorum-wire",
         ],
     ),
@@ -149,7 +219,6 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-vclock",
             "kvorum-quorum",
             "kvorum-gossip",
-            "kvorum-merkle",
             "kvorum-paxos",
             "kvorum-auth",
             "kvorum-tls",
@@ -161,6 +230,11 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-memcached",
             "kvorum-stats",
             "kvorum-journal",
+            "kvorum-cluster",
+            "kvorum-config",
+            "kvorum-control",
+            "kvorum-record",
+            "kvorum-split",
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
@@ -197,7 +271,7 @@ const TABLE: &[(&str, &[&str])] = &[
     // Watching a cluster, and debug bundles.
     ("kvorum-inspect", &["kvorum-cli", "kvorum-client"]),
     // The programs.
-    ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster"]),
+    ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster", "kvorum-config"]),
     (
         "kvctl",
         &[

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 19] = [
+const PURE: [&str; 23] = [
     "ring",
     "vclock",
     "quorum",
@@ -22,6 +22,10 @@ const PURE: [&str; 19] = [
     "redis",
     "auth",
     "history",
+    "record",
+    "cluster",
+    "control",
+    "split",
     "node",
     "redis-leader",
     "sim",

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
-use kvorum_server::config::{Settings, SettingsError};
+use kvorum_config::{Settings, SettingsError};
 
 use crate::flags::Flags;
 
@@ -150,7 +150,7 @@ mod tests {
     use std::os::unix::ffi::OsStringExt;
 
     use clap::CommandFactory;
-    use kvorum_server::config::Setting;
+    use kvorum_config::Setting;
 
     use super::*;
 

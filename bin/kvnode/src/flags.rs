@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
-use kvorum_server::config::{Setting, Settings};
+use kvorum_config::{Setting, Settings};
 
 /// The settings given as flags.
 #[derive(Debug, Default, PartialEq)]

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
 use kvorum_cli::{Exit, Program};
-use kvorum_server::config::check_variables;
+use kvorum_config::check_variables;
 
 use args::{Args, Command};
 

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, anyhow};
 use kvorum_cli::signals::listen;
-use kvorum_server::config::check_variables;
+use kvorum_config::check_variables;
 use kvorum_server::{BootstrapSetting, ServerError};
 use tokio::signal::unix::SignalKind;
 

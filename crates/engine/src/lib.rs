@@ -13,10 +13,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_node::{
-    ChangePage, KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, Rows, ScanPage,
-    ScanSince, ShardIndex, StoreError, StoredKey,
-};
+use kvorum_cluster::StoreError;
+use kvorum_node::{ChangePage, LogSeq, Page, Phases, Rows, ScanPage, ScanSince};
+use kvorum_record::{KeyRange, KeyspaceId, Openings, Record, ShardIndex, StoredKey};
 
 pub use figure::{Figure, FigureKind, Number, Unit};
 pub use kvorum_lsm::Space;

@@ -25,14 +25,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
 use kvorum_lsm::{
     Batch as LogBatch, Compression, Db, Error, GroupTimes, OnMiss, Options, PageOptions,
     TryGet as Found, Value,
 };
-use kvorum_node::{
-    ChangePage, KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, RequestPhase, Rows,
-    ScanPage, ScanSince, ShardIndex, StoreError, StoredKey,
-};
+use kvorum_node::{ChangePage, LogSeq, Page, Phases, RequestPhase, Rows, ScanPage, ScanSince};
+use kvorum_record::{KeyRange, KeyspaceId, Openings, Record, ShardIndex, StoredKey};
 
 use self::hot::HotRecords;
 use super::{
@@ -508,7 +507,7 @@ impl fmt::Debug for LsmEngine {
 
 /// Whether a key's record may enter the hot-record cache. Hints and checkpoint marks are read once.
 fn is_cached(key: &StoredKey) -> bool {
-    key.keyspace() != kvorum_node::HINTS_KEYSPACE
+    key.keyspace() != kvorum_record::HINTS_KEYSPACE
 }
 
 fn log_batch(changes: &[(StoredKey, Option<Record>)]) -> kvorum_lsm::Result<LogBatch> {

@@ -6,7 +6,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use kvorum_node::{KeyRange, KeyspaceId, Page, Record, ScanPage, ScanSince, StoreError, StoredKey};
+use kvorum_cluster::StoreError;
+use kvorum_node::{Page, ScanPage, ScanSince};
+use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
 
 use super::{
     Batch, Checked, Engine, Submitted, TryGet, bounds, fill_page, fill_scan_page, keyspace_range,

@@ -17,7 +17,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_node::{KeyRange, KeyspaceId, Page, Record, ScanPage, ScanSince, StoreError, StoredKey};
+use kvorum_cluster::StoreError;
+use kvorum_node::{Page, ScanPage, ScanSince};
+use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
 
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, FailureCause, Opening, Submitted,

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use kvorum_node::{
-    ActorId, KeyRange, KeyspaceId, LogSeq, Record, ScanSince, ShardIndex, StoreError, StoredKey,
-};
+use kvorum_cluster::StoreError;
+use kvorum_node::{LogSeq, ScanSince};
+use kvorum_record::{ActorId, KeyRange, KeyspaceId, Record, ShardIndex, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 

@@ -7,8 +7,9 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_journal::Range;
-use kvorum_node::{ClientOperation, View};
+use kvorum_node::ClientOperation;
 use kvorum_ring::PartitionId;
 
 use crate::watch::WatchCursor;

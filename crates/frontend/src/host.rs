@@ -8,14 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use kvorum_cluster::{Address, CacheSettings, Now, View};
 use kvorum_engine::Durability;
 use kvorum_journal::{Changes, Cursor};
-use kvorum_node::strong::CacheSettings;
-use kvorum_node::{
-    ActorId, Address, ClientOperation, ClientRequest, ClientResponse, KeyspaceId, NodeId, Now,
-    Placement, RequestError, View,
-};
-use kvorum_ring::PartitionId;
+use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, RequestError};
+use kvorum_record::{ActorId, KeyspaceId, NodeId};
+use kvorum_ring::{PartitionId, Placement};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

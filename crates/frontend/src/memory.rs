@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Waker;
 use std::time::Duration;
 
-use kvorum_node::strong::CacheSettings;
+use kvorum_cluster::CacheSettings;
 
 use crate::lock;
 

@@ -10,7 +10,8 @@ use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, Response, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use kvorum_engine::Figure;
-use kvorum_node::{Record, ShardConfig, StoredKey};
+use kvorum_node::ShardConfig;
+use kvorum_record::{Record, StoredKey};
 
 use crate::Host;
 use crate::arrival::{Backlog, SharedBacklog};

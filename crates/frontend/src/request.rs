@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::strong::{ClientAnchor, Transaction, Update};
-use kvorum_node::{Attempt, ClientOperation, ClientResponse, Placement, RangeRead, request};
+use kvorum_node::{Attempt, ClientOperation, ClientResponse, RangeRead, request};
+use kvorum_ring::Placement;
 
 use crate::coverage::Coverage;
 use crate::{RefusalKind, Right};

@@ -13,7 +13,7 @@ use kvorum_frontend::memory::{Account, Cost, MEMORY_TIMEOUT, Permit, Reservation
 use kvorum_frontend::{
     ApiRequest, Failure, Host, Link, Part, Principal, RequestKind, Retry, Right, Session, lock,
 };
-use kvorum_node::KeyspaceId;
+use kvorum_record::KeyspaceId;
 use prost::Message;
 
 use crate::combiner::{Admitted, Group};

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use kvorum_frontend::pipeline_collector::{Caller, Member, Size};
 use kvorum_frontend::{DEFAULT_TIMEOUT, Failure, Host};
-use kvorum_node::{ClientRequest, KeyspaceId};
+use kvorum_node::ClientRequest;
+use kvorum_record::KeyspaceId;
 use kvorum_ring::Token;
 
 use crate::command::{Answers, Call, Pipeline};

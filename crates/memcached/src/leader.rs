@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kvorum_frontend::ShardAccess;
 use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_node::strong::{Interpreter, Procedure, ProcedureInput};
-use kvorum_node::{Record, StoredKey};
+use kvorum_record::{Record, StoredKey};
 use prost::Message;
 
 use crate::command::{Answers, Call, Output, Pipeline};

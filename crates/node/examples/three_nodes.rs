@@ -9,8 +9,10 @@ use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use kvorum_cluster::*;
 use kvorum_gossip::State;
 use kvorum_node::*;
+use kvorum_record::*;
 use kvorum_ring::{Partitions, Replication};
 use kvorum_vclock::Timestamp;
 

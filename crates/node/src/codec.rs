@@ -13,6 +13,10 @@ mod tests;
 
 use bytes::Bytes;
 use kvorum_merkle::{BadListing, Listing};
+use kvorum_record::{
+    ActorId, BadRecord, BadStoredKey, Digest, HINTS_KEYSPACE, KeyRange, NodeId, Outline, PeerShard,
+    Record, RowVersion, ShardIndex, StoredKey,
+};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 use kvorum_wire::v1;
@@ -20,11 +24,7 @@ use v1::frame::Message as Wire;
 
 use crate::message::repair::{Details, Since, WindowPage};
 use crate::message::{RangeOrder, batch};
-use crate::{
-    ActorId, BadRecord, BadStoredKey, Body, ClientResponse, Digest, HINTS_KEYSPACE, KeptHint,
-    KeyRange, NodeId, Op, Outline, PeerMessage, PeerShard, Record, RequestError, RowVersion, Rows,
-    ShardIndex, StoredKey,
-};
+use crate::{Body, ClientResponse, KeptHint, Op, PeerMessage, RequestError, Rows};
 use client::{error_from_wire, error_to_wire};
 
 /// A frame that cannot be decoded, because it is corrupt or comes from a newer peer.

@@ -1,24 +1,23 @@
 //! Messages between the shards of different nodes.
 
 pub(crate) mod batch;
-mod control;
 pub(crate) mod history;
 pub(crate) mod repair;
 pub(crate) mod strong;
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_merkle::{Answer, Listing, Mine, Part, Question};
+use kvorum_record::{
+    ActorId, Digest, KeyRange, KeyspaceId, NodeId, Outline, PeerShard, Record, ShardIndex,
+    StoreSeq, StoredKey,
+};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
-use crate::data::openings::StoreSeq;
 use crate::message::repair::{Details, Since, Targets, TreeNeed};
 use crate::strong::Outcome;
-use crate::{
-    ActorId, ClientRequest, ClientResponse, KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline,
-    PeerShard, Record, RequestError, ShardIndex, StoredKey, View,
-};
-pub use control::{ControlBody, ControlMessage, VoteAnswer, VoteRequest};
+use crate::{ClientRequest, ClientResponse, KeptHint, Op, RequestError};
 use strong::{KeyRequest, Leadership, Reply};
 
 /// A message between shards. Only they know its content.
@@ -296,33 +295,6 @@ pub(crate) struct RangeOrder {
     pub(crate) limit_rows: u32,
 }
 
-/// A 128-bit digest of a record or a page of records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Digest(pub [u8; 16]);
-
-impl Digest {
-    /// Hashes byte strings together with their lengths.
-    pub(crate) fn of<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Self {
-        let mut hasher = blake3::Hasher::new();
-        for part in parts {
-            hasher.update(&(part.len() as u64).to_be_bytes());
-            hasher.update(part);
-        }
-        let mut digest = [0; 16];
-        digest.copy_from_slice(&hasher.finalize().as_bytes()[..16]);
-        Self(digest)
-    }
-
-    /// The digest of a page of entries.
-    #[must_use]
-    pub fn of_rows(rows: &Rows) -> Self {
-        Self::of(
-            rows.iter()
-                .flat_map(|(key, record)| [key.as_bytes().as_ref(), record.as_bytes().as_ref()]),
-        )
-    }
-}
-
 /// Stored keys with their records, in key order.
 pub type Rows = Vec<(StoredKey, Record)>;
 
@@ -506,7 +478,9 @@ impl Body {
     /// Whether this is a request on behalf of a client, to which background work yields.
     pub(crate) fn is_load(&self) -> bool {
         match self.subject() {
-            Subject::Key(key) => self.is_request() && key.keyspace() != crate::HINTS_KEYSPACE,
+            Subject::Key(key) => {
+                self.is_request() && key.keyspace() != kvorum_record::HINTS_KEYSPACE
+            }
             Subject::Request(_) => true,
             Subject::Range(_) | Subject::Partition(_) | Subject::Nothing => false,
         }
@@ -643,7 +617,7 @@ pub fn row_weight(key: &StoredKey, record: &Record) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::strong::update::Status;
+    use kvorum_record::Status;
 
     #[test]
     fn the_outcome_of_an_applied_update_never_becomes_a_refusal() {

@@ -1,10 +1,11 @@
 //! Client requests and their responses.
 
-use core::fmt;
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::{Consistency, StoreError, View};
 use kvorum_quorum::Level;
+use kvorum_record::{ActorId, KeyRange, KeyspaceId, NodeId, Outline, Record, StoredKey};
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Dot;
 
@@ -13,7 +14,6 @@ use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
 use crate::strong::journal::range_after;
 use crate::strong::{KeyCommand, Outcome, Update};
-use crate::{ActorId, KeyspaceId, NodeId, Outline, Record, View};
 
 /// A decoded request with its keyspace resolved. Its limits have not been checked yet.
 #[derive(Clone, Debug, PartialEq)]
@@ -63,28 +63,6 @@ impl ClientRequest {
             ClientOperation::Broadcast(Broadcast::Subscribe(_)) => Some(PartitionId(0)),
             operation => view.partition_in(self.keyspace, operation.key()?),
         }
-    }
-}
-
-/// A kind of quorum that a request or its keyspace names. If neither does, only replicas count, and
-/// a read of a majority responds once its result is durable on a majority.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Consistency {
-    /// If too few replicas are reachable, fallback nodes may accept writes as hints, and serve
-    /// reads from those hints. This favours availability, and gives up the guarantee of R + W > N
-    /// (Dynamo, section 4.6).
-    Sloppy,
-    /// Only replicas count, and a read responds only once its result is durable on as many replicas
-    /// as a write requires.
-    Strict,
-}
-
-impl fmt::Display for Consistency {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Sloppy => "sloppy",
-            Self::Strict => "strict",
-        })
     }
 }
 
@@ -140,7 +118,7 @@ pub enum ClientOperation {
         consistency: Option<Consistency>,
         /// Identifies the attempt, if the client may retry.
         attempt: Option<Attempt>,
-        /// The causal [`context`](crate::data::context) from an earlier read; empty for a blind
+        /// The causal [`context`](kvorum_record::context) from an earlier read; empty for a blind
         /// write.
         context: Bytes,
         /// In a `causal` keyspace, makes repeated writes of this value produce a single sibling.
@@ -205,6 +183,16 @@ pub struct RangeRead {
 }
 
 impl RangeRead {
+    /// The stored keys of a partition that this read has yet to cover.
+    pub(crate) fn key_range(&self, keyspace: KeyspaceId, partition: PartitionId) -> KeyRange {
+        let stored = |key: &Bytes| StoredKey::new(keyspace, partition, key);
+        let after = self.after.as_deref().filter(|_| !self.reverse);
+        let before = self.after.iter().filter(|_| self.reverse);
+        let end = self.end.iter().chain(before).min().map(stored);
+        KeyRange::of_partition(keyspace, partition, &self.prefix, after)
+            .narrowed(stored(&self.start), end)
+    }
+
     pub(crate) fn bounds(&self) -> kvorum_journal::Range {
         let mut range = range_after(&self.prefix, self.after.as_ref(), self.reverse);
         range.start = range.start.max(self.start.clone());
@@ -352,7 +340,7 @@ pub enum ClientResponse {
         /// The record, if any of its versions is live. The caller must filter out tombstones and
         /// expired versions.
         record: Option<Record>,
-        /// The causal [`context`](crate::data::context) of this read.
+        /// The causal [`context`](kvorum_record::context) of this read.
         context: Bytes,
         /// The wall-clock time at which expiry is evaluated, in milliseconds since the Unix epoch.
         as_of_ms: u64,
@@ -521,5 +509,14 @@ impl RequestError {
 
     pub(crate) fn with_cause(self, cause: Cause) -> Self {
         Self { cause: Some(cause), ..self }
+    }
+}
+
+impl From<&StoreError> for FailureKind {
+    fn from(error: &StoreError) -> Self {
+        match error {
+            StoreError::Io(_) | StoreError::TooLate => Self::Rejected,
+            StoreError::Corruption(_) => Self::DataLoss,
+        }
     }
 }

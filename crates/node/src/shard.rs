@@ -25,23 +25,23 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::Phases;
 #[cfg(feature = "mutants")]
-use crate::{GcMutant, strong::StrongMutant};
-use crate::{NodeId, Phases, View};
+use crate::strong::StrongMutant;
 use context::Context;
 use dispatch::operations::{Operations, Parts};
 use dispatch::peers::Parked;
+#[cfg(feature = "mutants")]
+use kvorum_cluster::GcMutant;
+use kvorum_cluster::View;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 pub use context::trace::{TraceEvent, TraceStep};
 pub use io::{
-    Agreement, ChangePage, ClientRef, ConversionReport, DiskSpace, Divergence, HINTS_KEYSPACE,
-    HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant,
-    RepairProgress, Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, Situation,
-    Situations, StoreError, VerifyReport,
+    ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant, RangeDelete,
+    RepairMutant, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, Situation, Situations,
 };
-pub(crate) use io::{HighestVersion, Progress};
-pub use store::disk_space::DISK_LOW;
 
 /// The data plane of a node: a state machine that turns [`ShardInput`]s into [`ShardEffect`]s.
 #[derive(Debug)]
@@ -161,7 +161,7 @@ impl Shard {
         self.parts.cx.followed(client)
     }
 
-    /// The Merkle trees and the index of garbage, for [`Openings::seal`](crate::Openings::seal). It
+    /// The Merkle trees and the index of garbage, for [`Openings::seal`](kvorum_record::Openings::seal). It
     /// is valid only if all appends reach the store, and no input follows.
     pub fn save(&mut self) -> Vec<u8> {
         if let Some(tree) = self.parts.store.backfill_place() {
@@ -186,7 +186,10 @@ impl Shard {
     /// A tree in use that does not have exactly its share of `rows`. Only for simulations.
     #[doc(hidden)]
     #[must_use]
-    pub fn wrong_tree(&self, rows: &crate::Rows) -> Option<(crate::KeyspaceId, PartitionId)> {
+    pub fn wrong_tree(
+        &self,
+        rows: &crate::Rows,
+    ) -> Option<(kvorum_record::KeyspaceId, PartitionId)> {
         self.parts.store.trees().find_wrong(rows)
     }
 
@@ -225,7 +228,7 @@ impl Shard {
 
     /// Its part in each keyspace with a size limit that it has led.
     #[must_use]
-    pub fn caches(&self) -> BTreeMap<crate::KeyspaceId, crate::strong::CacheStats> {
+    pub fn caches(&self) -> BTreeMap<kvorum_record::KeyspaceId, crate::strong::CacheStats> {
         self.parts.leader.state().cache_stats()
     }
 }

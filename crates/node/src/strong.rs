@@ -12,13 +12,11 @@ pub mod history;
 pub(crate) mod journal;
 pub(crate) mod paged;
 mod procedure;
-mod quorums;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod transaction;
 pub(crate) mod update;
 
-pub use crate::cluster::catalog::CacheSettings;
 #[doc(hidden)]
 pub use anchor::ClientAnchor;
 pub use call::{CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
@@ -32,4 +30,4 @@ pub use procedure::{Interpreter, InterpreterId, Invocation, Procedure, Procedure
 pub use transaction::{
     MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Step, Test, Transacted, Transaction,
 };
-pub use update::{Condition, Entry, Expiry, Update};
+pub use update::{Condition, Expiry, Update};

@@ -1,6 +1,6 @@
 //! Numbered databases: the strong keyspaces `db0` to `db15`, and the keyspace of their scripts.
 
-use kvorum_node::View;
+use kvorum_cluster::View;
 use kvorum_redis::Notifications;
 
 /// The number of databases.

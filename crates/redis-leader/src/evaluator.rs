@@ -2,7 +2,7 @@
 //! databases with placement `key`, which have no journal.
 
 use bytes::Bytes;
-use kvorum_node::strong::{self, CallInput, Evaluation, MAX_OUTPUT_BYTES};
+use kvorum_node::strong::{CallInput, Evaluation, MAX_OUTPUT_BYTES};
 use kvorum_redis::{Budget, Context, Entry, Error, Kind, Outcome, Program, Slot};
 
 use crate::envelope::{Envelope, wrap_output};
@@ -17,7 +17,7 @@ pub(crate) const UNKNOWN_TYPE: Error = Error::fixed(
     "ERR the value has a type that this version of Kvorum does not know; upgrade the node",
 );
 
-/// The [`strong::Evaluator`] of every shard.
+/// The [`Evaluator`](kvorum_node::strong::Evaluator) of every shard.
 pub fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     let keep = |outcome: Outcome| Evaluation::Keep { output: outcome.encode(), steps: 0 };
     let (envelope, program) = Envelope::open(call).unzip();
@@ -58,7 +58,7 @@ pub fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     match output {
         Some(output) if slot.is_changed() => {
             let encode = |entry: Entry| {
-                strong::Entry::new(entry.bytes, entry.kind.tag(), entry.expires_at_ms)
+                kvorum_record::Entry::new(entry.bytes, entry.kind.tag(), entry.expires_at_ms)
             };
             Evaluation::Change { next: slot.into_entry().map(encode), output, steps }
         }
@@ -67,7 +67,7 @@ pub fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     }
 }
 
-pub fn decode_entry(entry: &strong::Entry) -> Result<Entry, Error> {
+pub fn decode_entry(entry: &kvorum_record::Entry) -> Result<Entry, Error> {
     let kind = Kind::from_tag(entry.tag).ok_or(UNKNOWN_TYPE)?;
     Ok(Entry::new(kind, entry.value.clone(), entry.expires_at_ms))
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_node::strong::{Interpreter, Procedure};
-use kvorum_node::{Record, StoredKey};
+use kvorum_record::{Record, StoredKey};
 use kvorum_redis::paged::StringRoot;
 use kvorum_redis::{Attribute, Command, Kind, Notifications, paged};
 use prost::Message;

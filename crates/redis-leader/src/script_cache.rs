@@ -1,7 +1,8 @@
 //! The scripts that a node knows by their SHA-1 digests.
 
 use bytes::Bytes;
-use kvorum_node::{KeyspaceId, View};
+use kvorum_cluster::View;
+use kvorum_record::KeyspaceId;
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 

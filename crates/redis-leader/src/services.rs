@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_node::{Record, StoredKey};
+use kvorum_record::{Record, StoredKey};
 use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
 use kvorum_script::{Limits, Run};

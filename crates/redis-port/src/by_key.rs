@@ -6,8 +6,8 @@ pub(crate) mod several;
 pub(crate) mod stage;
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_frontend::lock;
-use kvorum_node::View;
 use kvorum_redis::{Error, Program, Reason, Reply, Step};
 use kvorum_redis_leader::{Database, Resolved};
 

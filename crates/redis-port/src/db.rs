@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use kvorum_cluster::{PAIR_BYTES_RANGE, View};
 use kvorum_frontend::memory::{Cost, MEMORY_TIMEOUT, Permit, Reservation, Shortage, Ticket};
 use kvorum_frontend::{Dropped, Host, RequestKind, Right, Target, random, scan_in};
 use kvorum_node::strong::{Update, Updated};
-use kvorum_node::{
-    Attempt, ClientOperation, ClientResponse, KeyspaceId, PAIR_BYTES_RANGE, Record, View, request,
-};
+use kvorum_node::{Attempt, ClientOperation, ClientResponse, request};
+use kvorum_record::{KeyspaceId, Record};
 use kvorum_redis::{Command, Context, Error, Slot, number};
 use kvorum_redis_leader::evaluator::decode_entry;
 use kvorum_redis_leader::{DATABASES, Database, check_key};

@@ -14,9 +14,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::Now;
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Activity, Host, Principal, Rights, lock};
-use kvorum_node::Now;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Command, Error, Reply};
 

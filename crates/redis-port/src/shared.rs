@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use kvorum_cluster::CacheSettings;
 use kvorum_frontend::memory::Allowance;
 use kvorum_frontend::pipeline_collector::Combiner;
 use kvorum_frontend::{Feed, Host};
 use kvorum_journal::Counts;
-use kvorum_node::KeyspaceId;
-use kvorum_node::strong::CacheSettings;
+use kvorum_record::KeyspaceId;
 use kvorum_redis_leader::script_cache::{ScriptCache, Storage};
 use kvorum_redis_leader::{DATABASES, Database};
 use kvorum_ring::Placement;

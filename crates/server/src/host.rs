@@ -3,8 +3,6 @@
 pub(crate) mod clock;
 pub(crate) mod cpu;
 pub(crate) mod descriptors;
-pub(crate) mod memory_limit;
-pub(crate) mod mounts;
 pub(crate) mod random;
 pub(crate) mod reload;
 pub(crate) mod resident;

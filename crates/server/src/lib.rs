@@ -13,12 +13,10 @@ mod peer;
 mod storage;
 
 mod codec;
-pub mod config;
 mod host;
 mod net;
 mod report;
 
-pub use config::Config;
 pub use peer::cluster_key;
 pub use storage::data_dir;
 pub use wiring::bootstrap_settings::BootstrapSetting;

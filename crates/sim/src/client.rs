@@ -12,14 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::{Consistency, Mode};
 use kvorum_history::{Action, Expiry, History, Moment, OpId, Outcome};
 use kvorum_node::request::Scan;
 use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, ClientResponse, Consistency, Copied, FailureKind,
-    KeyspaceId, Mode, Placement, RangeRead,
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, Copied, FailureKind, RangeRead,
 };
 use kvorum_quorum::Level;
-use kvorum_ring::Partitions;
+use kvorum_record::KeyspaceId;
+use kvorum_ring::{Partitions, Placement};
 
 use crate::config::retries::Retries;
 use crate::config::sabotage::Sabotage;

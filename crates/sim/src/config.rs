@@ -12,9 +12,11 @@ pub(crate) mod scenario;
 
 use core::time::Duration;
 
+use kvorum_cluster::{Consistency, DEFAULT_KEYSPACE, Mode};
 use kvorum_lsm::{Compression, Options};
-use kvorum_node::{Consistency, DEFAULT_KEYSPACE, KeyspaceId, Limits, Mode};
+use kvorum_node::Limits;
 use kvorum_quorum::Level;
+use kvorum_record::KeyspaceId;
 use kvorum_ring::Replication;
 
 use crate::config::retries::Retries;

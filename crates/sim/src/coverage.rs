@@ -3,11 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_cluster::{Layout, View};
 use kvorum_journal::CommitStats;
-use kvorum_node::{
-    ClientOperation, ClientRequest, Layout, Op, ShardEffect, ShardInput, Situations, StoredKey,
-    View,
-};
+use kvorum_node::{ClientOperation, ClientRequest, Op, ShardEffect, ShardInput, Situations};
+use kvorum_record::StoredKey;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 

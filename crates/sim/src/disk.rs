@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use kvorum_checkpoint::Marks;
+use kvorum_cluster::{Cluster, StoreError};
+use kvorum_control::{ControlInput, SavedState};
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Batch, Durability};
-use kvorum_node::control::SavedState;
-use kvorum_node::{
-    Cluster, ControlInput, DirectoryId, KeyRange, LogSeq, Record, StoreError, StoredKey,
-};
+use kvorum_node::LogSeq;
+use kvorum_record::{DirectoryId, KeyRange, Record, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 

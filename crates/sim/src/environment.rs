@@ -10,10 +10,10 @@ pub(crate) mod trace;
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use kvorum_node::{
-    ActorId, Address, ClientRef, ClientResponse, ControlBody, ControlMessage, Lane, NodeId,
-    PeerShard, PlacementMutant,
-};
+use kvorum_cluster::Address;
+use kvorum_control::{ControlBody, ControlMessage};
+use kvorum_node::{ClientRef, ClientResponse, Lane, PlacementMutant};
+use kvorum_record::{ActorId, NodeId, PeerShard};
 
 use crate::config::SimConfig;
 use crate::config::repair::RepairConfig;

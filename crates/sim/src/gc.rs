@@ -11,7 +11,8 @@ pub(crate) mod watch;
 use core::time::Duration;
 
 use clap::ValueEnum;
-use kvorum_node::{Consistency, GcMutant, Limits};
+use kvorum_cluster::{Consistency, GcMutant};
+use kvorum_node::Limits;
 use kvorum_quorum::Level;
 
 use crate::config::scenario::Scenario;

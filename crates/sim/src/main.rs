@@ -9,11 +9,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use kvorum_cluster::{Consistency, GcMutant, Mode};
+use kvorum_node::PlacementMutant;
 use kvorum_node::broadcast::BroadcastMutant::{
     self, GapIgnored, NoDedupe, NoResend, RangesOvertake, StaleFilterIgnored, SubscribeAtOnce,
 };
 use kvorum_node::strong::StrongMutant;
-use kvorum_node::{Consistency, GcMutant, Mode, PlacementMutant};
 use kvorum_redis_leader::Mutant::{
     KeepProgress, KeepStoppedWrites, SkipStoppedCommand, SkipWatchCheck,
 };
@@ -98,7 +99,7 @@ struct Options {
         conflicts_with_all = [
             "gc_scenario", "gc_sabotage",
             "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
-            "journal_sabotage", "ranges", "moves",
+            "journal_sabotage", "ranges", "moves", "splits", "split_sabotage",
         ]
     )]
     no_gc: bool,
@@ -171,6 +172,12 @@ struct Options {
     /// Move random ranges between those journals (implies --ranges)
     #[arg(long, conflicts_with_all = ["mode", "consistency", "strong_script"])]
     moves: bool,
+    /// Let the split policy choose those moves (implies --moves)
+    #[arg(long, conflicts_with_all = ["mode", "consistency", "strong_script"])]
+    splits: bool,
+    /// Let that policy never plan a second move for a journal (implies --splits)
+    #[arg(long, conflicts_with_all = ["mode", "consistency", "strong_script"])]
+    split_sabotage: bool,
     /// Switch off a rule of journals, such as no-replay (implies --journal)
     #[arg(
         long,
@@ -211,7 +218,7 @@ struct Options {
         conflicts_with_all = [
             "scenario", "nodes", "replication", "consistency", "protocol", "no_gc", "gc_scenario",
             "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
-            "journal_sabotage", "ranges", "moves",
+            "journal_sabotage", "ranges", "moves", "splits", "split_sabotage",
         ]
     )]
     placement_scenario: Option<PlacementScenario>,
@@ -337,7 +344,11 @@ impl Options {
         } else if self.journal {
             simulation = simulation.with_journal();
         }
-        if self.moves {
+        if self.split_sabotage {
+            simulation = simulation.with_split_sabotage(kvorum_split::Mutant::PlannedCountsAsDone);
+        } else if self.splits {
+            simulation = simulation.with_splits();
+        } else if self.moves {
             simulation = simulation.with_moves();
         } else if self.ranges {
             simulation = simulation.with_ranges();
@@ -367,7 +378,7 @@ fn parse_mode(name: &str) -> Result<Mode, &'static str> {
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    let has_ranges = options.ranges || options.moves;
+    let has_ranges = options.ranges || options.moves || options.splits || options.split_sabotage;
     let has_journals = options.journal || has_ranges || options.journal_sabotage.is_some();
     if (options.strong || options.strong_sabotage.is_some() || has_journals)
         && options.scenario.is_some_and(|scenario| !scenario.suits_strong_keyspaces())

@@ -15,17 +15,20 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 
+use kvorum_cluster::{
+    Address, ClusterVersion, Consistency, GcReport, JournalCopy, Now, StoreError, View,
+};
+use kvorum_control::{
+    ClusterChange, Control, ControlConfig, ControlEffect, ControlInput, Founding, Load, MemberMeta,
+    UpgradeHold,
+};
 use kvorum_gossip as gossip;
-use kvorum_node::control::{ClusterChange, Founding, Load, UpgradeHold};
-use kvorum_node::strong::history::JournalCopy;
 use kvorum_node::strong::{Interpreter, InterpreterId};
 use kvorum_node::{
-    ActorId, Address, ClientOperation, ClientRef, ClientRequest, ClusterVersion, Consistency,
-    Control, ControlConfig, ControlEffect, ControlInput, DirectoryId, GcReport, Limits, MemberMeta,
-    NodeId, Now, PeerShard, RangeDelete, RowVersion, Shard, ShardConfig, ShardIndex, ShardInput,
-    StoreError, View,
+    ClientOperation, ClientRef, ClientRequest, Limits, RangeDelete, Shard, ShardConfig, ShardInput,
 };
 use kvorum_quorum::Level;
+use kvorum_record::{ActorId, DirectoryId, NodeId, PeerShard, RowVersion, ShardIndex};
 use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 

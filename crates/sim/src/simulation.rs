@@ -7,7 +7,8 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
-use kvorum_node::{DEFAULT_KEYSPACE, GcMutant, KeyspaceId};
+use kvorum_cluster::{DEFAULT_KEYSPACE, GcMutant};
+use kvorum_record::KeyspaceId;
 
 use crate::config::SimConfig;
 use crate::config::placement::PlacementScenario;
@@ -239,7 +240,11 @@ impl SimConfig {
         }
         flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {it:?}")));
         flags.extend(strong.has_journals.then(|| "--journal".to_owned()));
-        if strong.has_moves {
+        if strong.split_sabotage.is_some() {
+            flags.push("--split-sabotage".to_owned());
+        } else if strong.has_splits {
+            flags.push("--splits".to_owned());
+        } else if strong.has_moves {
             flags.push("--moves".to_owned());
         } else if strong.has_ranges {
             flags.push("--ranges".to_owned());

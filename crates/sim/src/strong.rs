@@ -22,8 +22,9 @@ mod workload;
 use core::time::Duration;
 
 use clap::ValueEnum;
+use kvorum_cluster::{Consistency, Mode};
+use kvorum_node::Limits;
 use kvorum_node::strong::StrongMutant;
-use kvorum_node::{Consistency, Limits, Mode};
 
 use crate::config::retries::Retries;
 use crate::config::scenario::Scenario;
@@ -52,6 +53,9 @@ pub struct StrongConfig {
     pub(crate) has_journals: bool,
     pub(crate) has_ranges: bool,
     pub(crate) has_moves: bool,
+    /// Whether the split policy chooses those moves.
+    pub(crate) has_splits: bool,
+    pub(crate) split_sabotage: Option<kvorum_split::Mutant>,
     pub(crate) journal_sabotage: Option<kvorum_journal::Mutant>,
     pub(crate) broadcast_sabotage: Option<kvorum_node::broadcast::BroadcastMutant>,
     pub(crate) redis_sabotage: Option<kvorum_redis_leader::Mutant>,

@@ -12,6 +12,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kvorum_cluster::Mode;
 use kvorum_history::boundedness::Exceeded;
 use kvorum_history::causality::{self, Anomaly};
 use kvorum_history::convergence::Divergence;
@@ -21,7 +22,7 @@ use kvorum_history::quorum::{StaleRead, stale_reads};
 use kvorum_history::repetition::Repetition;
 use kvorum_history::tenure::Broken;
 use kvorum_history::{History, Moment, OpId, Operation, Outcome};
-use kvorum_node::{ActorId, Mode, StoredKey};
+use kvorum_record::{ActorId, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
 pub(crate) use repetition::check_repetition;

@@ -27,11 +27,10 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kvorum_node::control::{ClusterChange, Founding};
-use kvorum_node::{
-    ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, KeyspaceChange, KeyspaceId, Limits,
-    NodeId, Plan, Secret,
-};
+use kvorum_cluster::{DEFAULT_KEYSPACE, KeyspaceChange, Plan};
+use kvorum_control::{ClusterChange, ControlInput, Founding};
+use kvorum_node::Limits;
+use kvorum_record::{ClusterId, DirectoryId, KeyspaceId, NodeId, Secret};
 use kvorum_ring::{Partitions, Placement};
 
 use crate::SimConfig;
@@ -74,6 +73,7 @@ pub struct World {
     clients: Clients,
     /// If set, its clients run instead.
     strong: Option<StrongRun>,
+    splitter: moves::splits::Splitter,
     schedule: Vec<Trouble>,
     gc_faults: GcFaults,
     placement: PlacementRun,
@@ -113,7 +113,7 @@ impl World {
             nodes: if starts_alone { 1 } else { config.nodes as u32 },
             partitions,
             replication: config.by_centre(config.replication),
-            pair_bytes: kvorum_node::DEFAULT_PAIR_BYTES,
+            pair_bytes: kvorum_cluster::DEFAULT_PAIR_BYTES,
         };
         let cluster = ClusterId(env.identities.next());
         let founding = Founding { cluster, secret: Secret([7; 32]), plan };
@@ -167,6 +167,7 @@ impl World {
         Self {
             storage_id: config.workload_keyspace(),
             strong: strong_clients.map(|clients| StrongRun::new(clients, config.seed)),
+            splitter: moves::splits::Splitter::default(),
             gc_faults: GcFaults::new(config.seed),
             filters: Vec::new(),
             placement: PlacementRun::new(config.seed),
@@ -432,7 +433,7 @@ impl World {
             Event::Control { route, message } => {
                 if env.arrives(route) {
                     let (process, disk) = self.hosts[route.to.0].running();
-                    process.control_turn(kvorum_node::ControlInput::Message(message), disk, env);
+                    process.control_turn(kvorum_control::ControlInput::Message(message), disk, env);
                 }
             }
             Event::Broken { at, generation, of } => {

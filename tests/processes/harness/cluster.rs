@@ -9,10 +9,13 @@ use std::time::Instant;
 
 use tempfile::TempDir;
 
+use super::mover::Mover;
 use super::{Network, Node, WAIT_TIMEOUT, assert_success, capacity, kvctl, wait_for};
 
 /// A cluster of real processes.
 pub(crate) struct Cluster {
+    /// The first field, so that it stops before the nodes do.
+    mover: Option<Mover>,
     pub(crate) nodes: Vec<Node>,
     directory: TempDir,
     network: Option<Arc<Network>>,
@@ -30,7 +33,7 @@ impl Cluster {
         let (directory, count) = (tempfile::tempdir().unwrap(), nodes.to_string());
         let initial_flags = [&["--initial-nodes", &count][..], flags].concat();
         let node = Node::start_in(directory.path(), parent.join("data"), "n1", &initial_flags);
-        let mut cluster = Self { nodes: vec![node], directory, network: None };
+        let mut cluster = Self { mover: None, nodes: vec![node], directory, network: None };
         (1..nodes).for_each(|_| cluster.join(flags));
         cluster.wait_until_up(nodes);
         cluster
@@ -60,13 +63,20 @@ impl Cluster {
         capacity::reserve(flags.len());
         let (nodes, count) = (flags.len(), flags.len().to_string());
         let initial_flags = [&["--initial-nodes", &count][..], first_flags, flags[0]].concat();
-        let mut cluster =
-            Self { nodes: Vec::new(), directory: tempfile::tempdir().unwrap(), network };
+        let mut cluster = Self {
+            mover: None,
+            nodes: Vec::new(),
+            directory: tempfile::tempdir().unwrap(),
+            network,
+        };
         cluster.add(&initial_flags);
         for flags in &flags[1..] {
             cluster.join(flags);
         }
         cluster.wait_until_up(nodes);
+        if super::has_random_moves() {
+            cluster.move_ranges_at_random();
+        }
         cluster
     }
 
@@ -74,8 +84,12 @@ impl Cluster {
     pub(crate) fn start_concurrently(nodes: usize, flags: &[&str]) -> Self {
         capacity::reserve(nodes);
         let count = nodes.to_string();
-        let mut cluster =
-            Self { nodes: Vec::new(), directory: tempfile::tempdir().unwrap(), network: None };
+        let mut cluster = Self {
+            mover: None,
+            nodes: Vec::new(),
+            directory: tempfile::tempdir().unwrap(),
+            network: None,
+        };
         let mut seed = None;
         for number in 1..=nodes {
             let role = seed
@@ -96,7 +110,7 @@ impl Cluster {
     /// Wraps existing nodes whose data is in `directory`.
     pub(crate) fn of_nodes(nodes: Vec<Node>, directory: TempDir) -> Self {
         capacity::reserve(nodes.len());
-        Self { nodes, directory, network: None }
+        Self { mover: None, nodes, directory, network: None }
     }
 
     /// Starts one more node.
@@ -112,14 +126,10 @@ impl Cluster {
         self.nodes.push(Node::start(self.directory.path(), &name, flags, self.network.as_ref()));
     }
 
-    /// Restarts the nodes, so that they move ranges all the time.
+    /// Converts the strong `single` keyspaces to `range`, and keeps moving their ranges.
     pub(crate) fn move_ranges_at_random(&mut self) {
-        for node in &mut self.nodes {
-            node.variables.push((super::node::RANDOM_MOVES, "1".to_owned()));
-            node.stop();
-            node.restart();
-        }
-        self.wait_until_up(self.nodes.len());
+        let endpoints = self.nodes.iter().map(|node| node.client.clone()).collect();
+        self.mover = Some(Mover::start(endpoints));
     }
 
     /// Waits until every running node is ready and sees `nodes` members up.

@@ -6,6 +6,7 @@ mod capacity;
 mod capture;
 mod client;
 mod cluster;
+mod mover;
 mod network;
 mod node;
 mod process;
@@ -180,7 +181,7 @@ pub(crate) fn assert_success(output: &Output, what: impl std::fmt::Debug) {
     );
 }
 
-/// Whether the nodes of all tests convert `single` keyspaces to `range`, and keep moving ranges.
+/// Whether each test's cluster has its `single` keyspaces converted, and their ranges moved.
 pub(crate) fn has_random_moves() -> bool {
     std::env::var_os("TESTS_RANDOM_MOVES").is_some()
 }

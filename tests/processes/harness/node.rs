@@ -14,9 +14,6 @@ use super::{Network, Process, binary, capacity, wait_for};
 /// The clusters in `tests/released` have their addresses stored in their data.
 const RELEASED_PORTS: std::ops::Range<u16> = 19_700..20_000;
 
-/// Makes a node convert strong `single` keyspaces to `range`, and move their ranges all the time.
-pub(super) const RANDOM_MOVES: &str = "KVORUM_TEST_RANDOM_MOVES";
-
 const ACCEPT_ANY: &str = "Accept: */*";
 
 /// The flags of a node that serves the Redis protocol. Each node gets a free port of its own.
@@ -205,9 +202,6 @@ impl Node {
             .arg(self.data())
             .args(&self.flags)
             .envs(self.variables.iter().cloned());
-        if super::has_random_moves() {
-            command.env(RANDOM_MOVES, "1");
-        }
         command
     }
 

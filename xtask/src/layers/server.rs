@@ -8,11 +8,8 @@ use anyhow::Result;
 use super::imports::{self, Import};
 
 /// The top-level modules, from top to bottom. `lib.rs` is above all of them.
-const LAYERS: &[&str] = &[
-    "wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "report", "net",
-    "config", // `memory` only re-exports, from `host` and `kvorum-engine`.
-    "memory", "host", "error",
-];
+const LAYERS: &[&str] =
+    &["wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "report", "net", "host"];
 
 /// Layers that serve every client protocol, and so name neither gRPC nor protobuf.
 const PROTOCOL_NEUTRAL: [&str; 3] = ["api", "runtime", "report"];

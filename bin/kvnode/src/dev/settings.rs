@@ -1,9 +1,8 @@
 //! The settings files of `kvnode dev`: the user's settings, combined with those of each node.
 
 use anyhow::{Result, bail};
+use kvorum_config::{MIN_MEMORY, Setting, Settings, default_memory, format_size};
 use kvorum_devcluster::{Directory, Node, Secrets};
-use kvorum_server::config::MIN_MEMORY;
-use kvorum_server::config::{Setting, Settings, default_memory, format_size};
 use kvorum_server::data_dir::{DataDir, DataDirError};
 
 use crate::KVNODE;

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 use kvorum_lsm::{CompactionFilter, Decision, Hint};
-use kvorum_node::{RECORD_OVERHEAD, Record};
+use kvorum_record::{RECORD_OVERHEAD, Record};
 
 use crate::Expiry;
 
@@ -71,7 +71,7 @@ fn stripped(stored: &[u8], expiry: &Expiry) -> Option<Vec<u8>> {
 mod tests {
     use std::sync::Arc;
 
-    use kvorum_node::ActorId;
+    use kvorum_record::ActorId;
     use kvorum_vclock::{Dot, Timestamp};
 
     use super::*;
@@ -93,7 +93,8 @@ mod tests {
             let (record, decision) = decide(Some(value), Some(NOW - GRACE));
             let Decision::Replace(stored) = decision else { panic!("{decision:?}") };
             let left = Record::parse(stored.into()).unwrap();
-            let version = kvorum_node::Version { value: None, ..record.versions().next().unwrap() };
+            let version =
+                kvorum_record::Version { value: None, ..record.versions().next().unwrap() };
             assert_eq!(left.versions().collect::<Vec<_>>(), [version]);
             assert!(
                 left.covers(&record) && !record.covers(&left),

@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use foldhash::quality::RandomState;
-use kvorum_node::{Record, StoredKey};
+use kvorum_record::{Record, StoredKey};
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
@@ -194,7 +194,7 @@ mod tests {
     use std::sync::Mutex;
     use std::sync::atomic::AtomicBool;
 
-    use kvorum_node::{ActorId, KeyspaceId};
+    use kvorum_record::{ActorId, KeyspaceId};
     use kvorum_ring::PartitionId;
     use kvorum_vclock::{Dot, Timestamp};
 

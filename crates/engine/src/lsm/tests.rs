@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Condvar, Mutex};
 
-use kvorum_node::{ActorId, KeyspaceId, LogSeq, ShardIndex};
+use kvorum_node::LogSeq;
+use kvorum_record::{ActorId, KeyspaceId, ShardIndex};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kvorum_cluster::{Consistency, Mode};
 use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{ApiRequest, Host, Principal, Refusal, Reply, RequestKind, lock, random};
 use kvorum_node::strong::{Expiry, Update, Updated};
-use kvorum_node::{Attempt, ClientOperation, ClientResponse, Consistency, FailureKind, Mode};
+use kvorum_node::{Attempt, ClientOperation, ClientResponse, FailureKind};
 use kvorum_quorum::Level;
 
 use super::json::{self, Found, strong_version};

@@ -9,8 +9,8 @@ use http::StatusCode;
 use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::watch::WatchCursor;
 use kvorum_frontend::{ApiRequest, MAX_SCAN_BOUND, Reply, RequestKind, scan_in};
-use kvorum_node::{ClientOperation, ClientResponse, Placement, RangeRead, Replicas, request};
-use kvorum_ring::PartitionId;
+use kvorum_node::{ClientOperation, ClientResponse, RangeRead, Replicas, request};
+use kvorum_ring::{PartitionId, Placement};
 use serde::Serialize;
 use serde_json::Value;
 

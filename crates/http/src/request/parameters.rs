@@ -8,8 +8,8 @@ use std::time::Duration;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bytes::Bytes;
 use http::request::Parts;
+use kvorum_cluster::Consistency;
 use kvorum_frontend::{DEFAULT_TIMEOUT, MAX_SCAN_BOUND};
-use kvorum_node::Consistency;
 use kvorum_node::strong::Condition;
 
 use crate::error::ApiError;

@@ -10,8 +10,9 @@ use std::str::FromStr;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bytes::Buf as _;
 use kvorum_frontend::{Host, random};
+use kvorum_node::Attempt;
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{ActorId, Attempt};
+use kvorum_record::ActorId;
 
 use crate::error::{ApiError, Code};
 use crate::request::parameters::millis;

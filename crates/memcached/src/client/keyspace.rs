@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kvorum_cluster::CacheSettings;
 use kvorum_frontend::pipeline_collector::Combiner;
 use kvorum_frontend::{Failure, Host, Retry, Right, Target, count};
 use kvorum_journal::{Eviction, RangeMap};
-use kvorum_node::KeyspaceId;
-use kvorum_node::strong::CacheSettings;
+use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 

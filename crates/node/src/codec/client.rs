@@ -2,14 +2,13 @@
 
 use std::num::NonZeroU8;
 
+use kvorum_cluster::Consistency;
 use kvorum_quorum::Level;
+use kvorum_record::ActorId;
 use kvorum_wire::v1;
 
 use super::error_text;
-use crate::{
-    ActorId, Attempt, Cause, ClientOperation, Consistency, Copied, FailureKind, Replicas,
-    RequestError,
-};
+use crate::{Attempt, Cause, ClientOperation, Copied, FailureKind, Replicas, RequestError};
 
 /// Decodes a get, ignoring its keyspace and timeout.
 pub fn get_from_wire(get: v1::GetRequest) -> Result<ClientOperation, RequestError> {

@@ -4,6 +4,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_record::{KeyspaceId, Record, Status, Unapplied};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 use kvorum_wire::v1;
@@ -16,9 +17,8 @@ use super::strong::{ballot_from_wire, encoded};
 use super::{BadFrame, journal, narrow, required};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
-use crate::strong::update::{Status, Unapplied};
 use crate::strong::{Condition, Expiry, Invocation, KeyCommand, Outcome, Update};
-use crate::{ClientOperation, ClientRequest, KeyspaceId, Record};
+use crate::{ClientOperation, ClientRequest};
 
 pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1::Command {
     let KeyCommand { key, command, attempt, hops, journal } = command;

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use kvorum_record::{ActorId, KeyspaceId, Record};
 use kvorum_vclock::{Dot, Timestamp};
 use kvorum_wire::v1::{self, frame};
 
@@ -10,7 +11,7 @@ use super::client::{
     get_from_wire, level_to_wire, put_from_wire, replicas_from_wire, replicas_to_wire,
 };
 use super::{BadFrame, command, required};
-use crate::{ActorId, ClientOperation, ClientRequest, ClientResponse, Copied, KeyspaceId, Record};
+use crate::{ClientOperation, ClientRequest, ClientResponse, Copied};
 
 pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
     use v1::request::Operation as Wire;

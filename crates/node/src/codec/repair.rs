@@ -1,13 +1,13 @@
 //! Converts anti-entropy messages to and from protobuf.
 
 use kvorum_merkle::{Answer, FAN_OUT, Mine, Part, Question};
+use kvorum_record::{KeyspaceId, RowVersion, StoreSeq};
 use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 
 use super::{BadFrame, narrow};
-use crate::data::openings::StoreSeq;
 use crate::message::repair::{Details, Summary, Targets, TreeNeed};
-use crate::{Body, KeyspaceId, Op, RowVersion};
+use crate::{Body, Op};
 
 /// Index bits per tree level.
 const BITS: u32 = FAN_OUT.ilog2();

@@ -1,12 +1,12 @@
 //! Converts the messages between the replicas of strong keyspaces to and from protobuf.
 
 use bytes::Bytes;
+use kvorum_record::Record;
 use kvorum_register::{self as register, Ballot, Term};
 use kvorum_wire::v1;
 use prost::Message;
 
 use super::{BadFrame, required};
-use crate::Record;
 use crate::message::history::WriteStamp;
 use crate::message::strong::{Access, JournalRequest, KeyRequest, Leadership, Reply, Vote};
 

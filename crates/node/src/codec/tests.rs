@@ -5,13 +5,13 @@ mod cursors;
 mod repair_costs;
 mod samples;
 
+use kvorum_cluster::{Catalog, DEFAULT_KEYSPACE, KeyspaceChange, Mode};
+use kvorum_record::{Secret, dot_of};
+use kvorum_ring::Placement;
 use prost::Message as _;
 
 use super::*;
-use crate::strong::command::dot_of;
-use crate::{
-    Catalog, Cause, DEFAULT_KEYSPACE, FailureKind, KeyspaceChange, Mode, Placement, Secret,
-};
+use crate::{Cause, FailureKind};
 
 const TO: PeerShard = PeerShard { node: NodeId(1), shard: ShardIndex(3) };
 const ROW: RowVersion = RowVersion(4);

@@ -15,12 +15,13 @@ mod call;
 use core::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
+use kvorum_record::{ActorId, Digest, Record, RowVersion, StoredKey};
 use kvorum_register::{Ballot, Term};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::strong::{KeyRequest, Reply, Vote};
-use crate::{ActorId, Body, ClientResponse, Digest, Op, Record, RowVersion, StoredKey};
+use crate::{Body, ClientResponse, Op};
 
 /// A response has one bit for each request.
 pub(crate) const MAX_REQUESTS: u8 = u64::BITS as u8;

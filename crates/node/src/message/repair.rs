@@ -3,10 +3,8 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_record::{KeyspaceId, RowVersion, StoreSeq};
 use kvorum_ring::PartitionId;
-
-use crate::data::openings::StoreSeq;
-use crate::{KeyspaceId, RowVersion};
 
 /// How urgently a pull needs Merkle trees that wait for the paced rebuild.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

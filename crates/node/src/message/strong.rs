@@ -1,10 +1,11 @@
 //! What the replicas of a strong keyspace send each other.
 
 use bytes::Bytes;
+use kvorum_record::Record;
 use kvorum_register::{self as register, Ballot, Term};
 
 use super::history::{Standings, WriteStamp};
-use crate::{Record, Rows, row_weight};
+use crate::{Rows, row_weight};
 
 /// A request about a whole partition.
 #[derive(Clone, Debug, PartialEq)]

@@ -12,14 +12,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_journal::Notice;
+use kvorum_record::{ActorId, KeyspaceId, NodeId, ShardIndex};
 use prost::Message;
 
 use crate::broadcast::{Broadcast, BroadcastMutant};
 use crate::shard::context::{Announcement, Context, Local, Origin};
-use crate::{
-    ActorId, ClientResponse, FailureKind, KeyspaceId, NodeId, RequestError, ShardIndex, View,
-};
+use crate::{ClientResponse, FailureKind, RequestError};
 use format::{Acknowledgement, FRAME_BYTES, Item, Part};
 pub(crate) use receiver::Receiver;
 use stream::{Queued, Stream};

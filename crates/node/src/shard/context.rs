@@ -16,18 +16,19 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::{ClockFault, GcMutant, Now, Replica, Report, View};
+use kvorum_record::{
+    KeyspaceId, NodeId, Openings, PeerShard, Pruned, Record, RowVersion, ShardIndex, StoredKey,
+};
 use kvorum_register::Place;
 use kvorum_ring::PartitionId;
 
 use crate::broadcast::BroadcastMutant;
-use crate::data::record::Pruned;
 use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
-    Body, ClientRef, ClientResponse, ClockFault, GcMutant, KeyspaceId, Limits, NodeId, Now, Op,
-    Openings, PeerMessage, PeerShard, Phases, PlacementMutant, Record, RepairMutant, Replica,
-    Report, RequestError, RequestPhase, RowVersion, ShardConfig, ShardEffect, ShardIndex,
-    Situations, StoredKey, TraceEvent, View,
+    Body, ClientRef, ClientResponse, Limits, Op, PeerMessage, Phases, PlacementMutant,
+    RepairMutant, RequestError, RequestPhase, ShardConfig, ShardEffect, Situations, TraceEvent,
 };
 use batches::Batches;
 use clock::Clock;

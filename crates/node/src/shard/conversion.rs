@@ -3,13 +3,14 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::{Conversion, ConversionPhase, ConversionReport, HighestVersion, Progress};
+
 use super::coordinator::Env;
 use super::coordinator::copier::Copier;
-use super::io::{HighestVersion, Progress};
 use crate::shard::leader;
 use crate::shard::leader::partitions::has_settled;
 use crate::shard::replica::clocks::is_clock_confirmed;
-use crate::{Conversion, ConversionPhase, ConversionReport, LogSeq, PlacementMutant, ShardEffect};
+use crate::{LogSeq, PlacementMutant, ShardEffect};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -20,16 +20,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::{Progress, Report, View};
 use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
+use kvorum_record::{ActorId, KeyspaceId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
-use super::io::Progress;
 use crate::shard::context::{Context, Origin};
 use crate::shard::operation::{InFlight, Layer, LayerEnv};
-use crate::{
-    ActorId, ClientOperation, ClientRequest, FailureKind, KeyspaceId, Page, Record, Replicas,
-    Report, RequestError, StoredKey, View,
-};
+use crate::{ClientOperation, ClientRequest, FailureKind, Page, Replicas, RequestError};
 use preference::Preference;
 use settle::SettlePage;
 use started_writes::StartedWrites;

@@ -10,6 +10,9 @@ mod requests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kvorum_cluster::{Catalog, Now, StoreError, View};
+use kvorum_record::RowVersion;
+
 use crate::shard::context::queue::Ticket;
 use crate::shard::context::{Local, NoResponse, Origin};
 use crate::shard::coordinator::{
@@ -27,8 +30,7 @@ use crate::shard::store::StoreEvent;
 use crate::shard::{conversion, histories, leader, repair};
 use crate::strong::history::HistoryChoice;
 use crate::{
-    Catalog, ClientResponse, Lane, Now, Op, PeerMessage, PlacementMutant, RowVersion, Shard,
-    ShardEffect, ShardInput, StoreError, View,
+    ClientResponse, Lane, Op, PeerMessage, PlacementMutant, Shard, ShardEffect, ShardInput,
 };
 use operations::{BaseLoad, Parts, Pending};
 

@@ -12,11 +12,14 @@ pub(crate) mod purge;
 
 use core::time::Duration;
 
+use kvorum_cluster::{GcMutant, GcReport, GcTimes};
+use kvorum_record::StoredKey;
+
+use crate::ShardEffect;
 use crate::shard::context::Context;
 use crate::shard::leader::Leader;
 use crate::shard::leader::partitions::run_strong_checkpoints;
 use crate::shard::operation::{Layer, LayerEnv, Part};
-use crate::{GcMutant, GcReport, GcTimes, ShardEffect, StoredKey};
 use checkpoints::Checkpoints;
 use purge::{Purge, Purged};
 

@@ -23,11 +23,12 @@ use core::convert::Infallible;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_cluster::{GcMutant, HintQueue, Report, StoreError};
 use kvorum_hints::{self as hints, Hints, Input as HintInput, Kind, Seq, Taken};
+use kvorum_record::{NodeId, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
-use crate::data::record;
 use crate::shard::context::Context;
 use crate::shard::operation::{Layer, LayerEnv};
 use crate::shard::store::log::AfterDurable;
@@ -35,9 +36,7 @@ use crate::shard::store::overlay::{Merged, Missed, Waiter};
 use crate::shard::store::rules::Change;
 use crate::shard::store::write::{Before, TOO_OLD};
 use crate::shard::store::{Newest, StoreEvent};
-use crate::{
-    FailureKind, GcMutant, HintQueue, NodeId, Page, Report, RequestError, StoreError, StoredKey,
-};
+use crate::{FailureKind, Page, RequestError};
 use delivery::{Delivery, HintPage};
 use format::{content_key, growth, order_key, order_row, weight};
 
@@ -271,7 +270,7 @@ impl HintStore {
         let bytes = weight(content, record);
         let more = match &kept.0 {
             Some(kept) => {
-                let merged = record::merge(Some(kept.clone()), Some(record.clone()));
+                let merged = kvorum_record::merge(Some(kept.clone()), Some(record.clone()));
                 merged.map_or(0, |merged| growth(content, &merged, weight(content, kept)))
             }
             None => i64::from(bytes),

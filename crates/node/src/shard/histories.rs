@@ -20,16 +20,16 @@ use core::convert::Infallible;
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use kvorum_cluster::{HistoryReport, View};
 use kvorum_ring::PartitionId;
 
-use crate::View;
 use crate::shard::context::Context;
 use crate::shard::context::journals::{Name, is_stamped};
 use crate::shard::operation::{Layer, LayerEnv};
 use crate::shard::store::Store;
 use crate::shard::store::histories::format::{Abandoned, Phase};
 use crate::shard::store::histories::{abandon, stamps, update_copy};
-use crate::strong::history::{HistoryChoice, HistoryReport};
+use crate::strong::history::HistoryChoice;
 use judge::Judge;
 use load::Load;
 use offer::Offer;

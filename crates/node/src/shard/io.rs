@@ -1,7 +1,6 @@
 //! A shard's configuration, inputs and effects. This module contains only data types.
 
 mod mutant;
-mod progress;
 mod scan;
 mod situations;
 
@@ -12,29 +11,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_ring::PartitionId;
-use kvorum_vclock::{Dot, Timestamp};
+use kvorum_cluster::{
+    ConversionReport, GcReport, HistoryReport, Report, StoreError, VerifyReport, View,
+};
+use kvorum_record::{
+    ActorId, KeyRange, NodeId, Openings, PeerShard, Record, RowVersion, ShardIndex, StoredKey,
+};
+use kvorum_vclock::Timestamp;
 
 use crate::broadcast::Audience;
-use crate::strong::history::{HistoryChoice, HistoryReport};
+use crate::strong::history::HistoryChoice;
 use crate::strong::{Evaluator, Interpreter, InterpreterId};
-use crate::{
-    ActorId, ClientRequest, ClientResponse, FailureKind, GcReport, KeyRange, KeyspaceId, Lane,
-    NodeId, Op, Openings, PeerMessage, PeerShard, Record, RowVersion, Rows, ShardIndex, StoredKey,
-    View,
-};
+use crate::{ClientRequest, ClientResponse, Lane, Op, PeerMessage, Rows};
 
 pub use mutant::{PlacementMutant, RepairMutant};
-pub use progress::{
-    Agreement, ConversionReport, Divergence, HintQueue, PullProgress, RepairProgress, VerifyReport,
-};
-pub(crate) use progress::{HighestVersion, Progress};
 pub(crate) use scan::oldest_tombstone;
 pub use scan::{ChangePage, ScanPage, ScanSince};
 pub use situations::{Situation, Situations};
-
-/// The internal keyspace that stores hints. The catalog never assigns this id.
-pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);
 
 /// Maximum page size, so that a page fits in a message regardless of the request.
 pub(crate) const PAGE_BYTES: u32 = 256 << 10;
@@ -51,30 +44,6 @@ pub struct ClientRef {
 /// The position of a record in a shard's write-ahead log, starting at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogSeq(pub u64);
-
-/// A storage engine operation failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum StoreError {
-    /// Reading or writing failed.
-    #[error("the store failed: {0}")]
-    Io(String),
-    /// The stored data is corrupt.
-    #[error("the store holds corrupt data: {0}")]
-    Corruption(String),
-    /// The read was skipped because its deadline had passed.
-    #[error("the store was too busy to serve the read in time")]
-    TooLate,
-}
-
-impl StoreError {
-    /// The failure kind to report to a coordinator.
-    pub(crate) fn kind(&self) -> FailureKind {
-        match self {
-            Self::Io(_) | Self::TooLate => FailureKind::Rejected,
-            Self::Corruption(_) => FailureKind::DataLoss,
-        }
-    }
-}
 
 /// One page of a range scan.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -337,69 +306,6 @@ pub enum DiskSpace {
     Critical,
 }
 
-/// A report from a shard to the control plane.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Report {
-    /// A write was rejected because its timestamp is too far ahead of this node's wall clock.
-    ClockDrift {
-        /// The write's coordinator.
-        from: NodeId,
-        /// How far ahead the timestamp is, in milliseconds.
-        ahead_ms: u64,
-    },
-    /// Entries were pruned from a key's causal context; see
-    /// [`CONTEXT_ENTRIES`](crate::CONTEXT_ENTRIES).
-    Pruned {
-        /// The key.
-        key: StoredKey,
-        /// The pruned entries: for each actor, the time up to which its versions had been replaced.
-        discards: Vec<Dot<ActorId>>,
-    },
-    /// This node declined to coordinate a write because its clock is wrong.
-    WriteRefused,
-    /// Requests to a node timed out or could not be sent.
-    PeerFailed(NodeId),
-    /// The store has failed. The shard rejects all requests from now on.
-    StoreFailed(StoreError),
-    /// The shard's hint queues, reported when they change.
-    Hints {
-        /// The reporting shard.
-        shard: ShardIndex,
-        /// One queue for each node that has hints.
-        queues: Vec<HintQueue>,
-    },
-    /// A hint was rejected or dropped, so only anti-entropy can restore that write.
-    HintDropped {
-        /// The node that missed the write.
-        target: NodeId,
-        /// The write's partition.
-        partition: PartitionId,
-    },
-    /// The shard's anti-entropy state, reported when it changes.
-    Repair {
-        /// The reporting shard.
-        shard: ShardIndex,
-        /// The shard's progress.
-        progress: RepairProgress,
-        /// The sync state of each of the shard's partitions with each other replica.
-        agreements: Vec<Agreement>,
-    },
-    /// A peer has a newer version of a replica set than this node.
-    RowChanged {
-        /// That peer.
-        known_by: NodeId,
-    },
-    /// The shard's resync progress, reported periodically.
-    Pull {
-        /// The reporting shard.
-        shard: ShardIndex,
-        /// Progress over the shard's partitions.
-        progress: PullProgress,
-        /// The fully synced partitions, each with the replica set version that it was synced under.
-        filled: Vec<(PartitionId, RowVersion)>,
-    },
-}
-
 /// A shard's resource limits. `Default` gives the documented values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -530,7 +436,7 @@ impl ShardConfig {
             shards: 1,
             actor,
             clock_floor: Timestamp::MIN,
-            max_drift_ms: crate::gc::millis(crate::MAX_DRIFT),
+            max_drift_ms: kvorum_cluster::millis(kvorum_cluster::MAX_DRIFT),
             hedge_after: Duration::from_millis(50),
             limits: Limits::default(),
             seed,

@@ -56,6 +56,8 @@ use core::convert::Infallible;
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::PAIR_BYTES_RANGE;
+use kvorum_record::{KeyspaceId, StoredKey};
 use kvorum_ring::{PartitionId, Placement};
 
 use crate::shard::context::{Context, Local, Origin};
@@ -63,8 +65,7 @@ use crate::shard::operation::{InFlight, Layer, LayerEnv};
 use crate::strong::command::{Command, Outcome};
 use crate::strong::{KeyCommand, MAX_CALL_BYTES, Update};
 use crate::{
-    Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, Op,
-    PAIR_BYTES_RANGE, RequestError, StoredKey,
+    Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind, Op, RequestError,
 };
 use read::Read;
 use round::JobResult;

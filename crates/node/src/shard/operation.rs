@@ -6,15 +6,14 @@ use core::fmt::Debug;
 use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
+use kvorum_record::{KeyspaceId, NodeId, Record};
 use kvorum_vclock::Timestamp;
 
 use crate::shard::context::queue::{Queue, Ticket};
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::store::Store;
-use crate::{
-    Body, ChangePage, FailureKind, KeyspaceId, NodeId, Op, Page, Record, RequestError, Rows,
-    ScanPage, StoreError,
-};
+use crate::{Body, ChangePage, FailureKind, Op, Page, RequestError, Rows, ScanPage};
 
 /// The state that the operations of one layer share.
 pub(crate) trait Layer: Debug + Default {

@@ -38,14 +38,16 @@ mod verify;
 
 use core::time::Duration;
 
+use kvorum_cluster::RepairProgress;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
+use crate::ScanPage;
 use crate::message::repair::{Targets, TreeNeed};
 use crate::shard::context::Context;
 use crate::shard::operation::LayerEnv;
 use crate::shard::store::Source;
 use crate::shard::store::saved::adopt_trees;
-use crate::{NodeId, RepairProgress, ScanPage};
 use checkpoint_pulls::CheckpointPulls;
 use cleanup::{Cleanup, Cleared};
 use compare::Compared;

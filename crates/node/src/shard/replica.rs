@@ -8,11 +8,12 @@ pub(crate) mod standings;
 use core::convert::Infallible;
 use core::time::Duration;
 
+use kvorum_cluster::{Mode, Replica, Report, StoreError};
 use kvorum_hints::Kind;
+use kvorum_record::{Digest, HINTS_KEYSPACE, KeyRange, NodeId, Record, StoredKey, digest_of_dot};
 use kvorum_vclock::Timestamp;
 
 use super::io::{ScanPage, ScanSince, oldest_tombstone};
-use crate::data::record::digest_of_dot;
 use crate::message::RangeOrder;
 use crate::shard::context::{Context, Requester};
 use crate::shard::io::PAGE_BYTES;
@@ -23,10 +24,7 @@ use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed};
 use crate::shard::store::versions::CachedVersion;
 use crate::shard::store::write::TOO_OLD;
-use crate::{
-    Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, LogSeq, Mode, NodeId, Op, Page, Record,
-    Replica, Report, ShardEffect, StoreError, StoredKey,
-};
+use crate::{Body, FailureKind, LogSeq, Op, Page, ShardEffect};
 use acceptor::Voter;
 
 pub(crate) const NO_REPLICA: &str = "holds no replica of that partition";

@@ -26,14 +26,13 @@ pub(crate) mod write;
 
 use core::time::Duration;
 
+use kvorum_cluster::{GcReport, StoreError};
+use kvorum_record::{KeyspaceId, NodeId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use crate::shard::context::Context;
 use crate::shard::context::queue::{Queue, Ticket};
-use crate::{
-    DiskSpace, FailureKind, GcReport, KeyspaceId, LogSeq, NodeId, Op, Record, RequestError,
-    ShardConfig, ShardEffect, StoreError, StoredKey,
-};
+use crate::{DiskSpace, FailureKind, LogSeq, Op, RequestError, ShardConfig, ShardEffect};
 use backfill::Backfill;
 use changes::Changes;
 use cursors::Cursors;

@@ -4,10 +4,11 @@
 //! leader that has every receipt above that version therefore knows whether one of them has run.
 //! Any version is safe: the choice decides only how often a leader cannot tell.
 
+use kvorum_cluster::View;
+use kvorum_record::{HINTS_KEYSPACE, KeyspaceId, Status};
 use kvorum_vclock::Timestamp;
 
-use super::update::Status;
-use crate::{ClientRequest, ClientResponse, HINTS_KEYSPACE, KeyspaceId, View};
+use crate::{ClientRequest, ClientResponse};
 
 /// The storage id of an anchor under which nothing can run.
 pub(crate) const NO_STORAGE_ID: KeyspaceId = HINTS_KEYSPACE;

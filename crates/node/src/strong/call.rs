@@ -1,8 +1,7 @@
 //! Calls: updates whose meaning the embedding program defines, such as Redis commands.
 
 use bytes::Bytes;
-
-use super::Entry;
+use kvorum_record::Entry;
 
 /// The maximum size of a call.
 pub const MAX_CALL_BYTES: usize = (2 << 20) + (64 << 10);

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_record::{KeyspaceId, Record, Status, Unapplied, dot_of};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
-use kvorum_vclock::{Dot, Timestamp};
+use kvorum_vclock::Timestamp;
 use prost::Message;
 
 use super::anchor::Anchor;
 use super::journal::{Action, PartitionCommand};
-use super::update::{Condition, Expiry, Status, Unapplied, Update, field_bytes};
+use super::update::{Condition, Expiry, Update, field_bytes};
 use super::{Invocation, Transaction};
 use crate::{
-    ActorId, Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind,
-    KeyspaceId, Record, Replicas, RequestError,
+    Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind, Replicas,
+    RequestError,
 };
 
 /// A command on one key of a strong keyspace; see [`ClientOperation::update`].
@@ -313,9 +314,4 @@ impl Outcome {
         let Self { version, expires_at_ms, replicas, .. } = self;
         ClientResponse::Written { dot: dot_of(version), expires_at_ms, replicas }
     }
-}
-
-/// The dot of a version. Versions of a key never repeat, so they need no actor.
-pub(crate) fn dot_of(version: Timestamp) -> Dot<ActorId> {
-    Dot { time: version, actor: ActorId(0) }
 }

@@ -8,6 +8,7 @@ use kvorum_journal::{
     Activity, Changes, CommitStats, Counts, Cursor, Fill, Page, PageRow, PeerRequest, Quota, Range,
     Row, Usage, Watch,
 };
+use kvorum_record::{Entry, History, KeyspaceId, Record, Status};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -15,12 +16,7 @@ use prost::{Message, Oneof};
 
 use super::command::{Command, KeyCommand, Outcome};
 use super::paged::{ROOT_TAG, Staging, join_root, take_extent};
-use super::update::{Entry, Status};
-use crate::data::record::History;
-use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
-
-/// The label of [`ControlConfig::journal_bytes`](crate::ControlConfig::journal_bytes).
-pub(crate) const MEMORY_LABEL: &str = "journal-memory";
+use crate::{ClientOperation, ClientResponse, FailureKind, RequestError};
 
 /// A place in the changes of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use core::fmt::Debug;
 use core::panic::RefUnwindSafe;
 use core::time::Duration;
+use kvorum_record::{KeyspaceId, Record, StoredKey};
 use kvorum_vclock::Timestamp;
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use prost::Message;
 
 use super::command::{Command, KeyCommand};
 use super::{CallInput, Evaluation, Update};
-use crate::{Attempt, ClientOperation, KeyspaceId, Record, StoredKey};
+use crate::{Attempt, ClientOperation};
 
 /// Identifies an [`Interpreter`] on all nodes of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use kvorum_journal::Watch;
+use kvorum_record::{Entry, PLAIN, Status, Unapplied};
 
 use super::command::Command;
 use super::journal::{Action, Adoption, PageRequest, PartitionCommand};
-use super::update::{Decision, Entry, Environment, PLAIN, Status, Unapplied};
+use super::update::{Decision, Environment};
 use super::{Condition, Expiry, Invocation, Update};
 
 const GIVEN: Environment = Environment { unix_ms: 1000, default_ttl_ms: Some(50) };

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_journal::{Cursor, Row};
+use kvorum_record::{Entry, Status};
 use prost::{Message, Oneof};
 
 use super::command::{Command, KeyCommand};
 use super::journal::decode_output;
-use super::update::{Condition, Entry, Expiry, Status, Update};
+use super::update::{Condition, Expiry, Update};
 use crate::{Attempt, ClientOperation, ClientResponse, Replicas, RequestError};
 
 /// The most conditions and steps of a transaction.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_record::{Entry, PLAIN, Status, Unapplied};
 use prost::Message;
 
 use super::{Invocation, Staging, Transaction};
@@ -83,19 +84,6 @@ pub enum Expiry {
     At(u64),
 }
 
-/// The value of a key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// The value.
-    pub value: Bytes,
-    /// Its type; 0 for plain bytes. The node does not interpret other types.
-    pub tag: u8,
-    /// When it expires, in milliseconds since the Unix epoch.
-    pub expires_at_ms: Option<u64>,
-}
-
-pub(crate) const PLAIN: u8 = 0;
-
 /// What an update does to a key.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
@@ -105,63 +93,6 @@ pub(crate) enum Decision {
     Keep(Status),
     /// Changes nothing, and returns a call's output.
     Return(Bytes),
-}
-
-/// The result of a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Status {
-    Applied,
-    /// The command has changed nothing, which is no error.
-    Unapplied(Unapplied),
-    NotAnInteger,
-    Overflow,
-    /// The update has not run, and needs a new anchor. Never in a receipt.
-    StaleAnchor,
-}
-
-/// Why a command has changed nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unapplied {
-    /// Receipts and frames omit the reason, because each command has only one. See
-    /// [`Command::explain`](super::command::Command::explain).
-    Unstated,
-    ConditionUnmet,
-    /// A call, or the chosen branch of a transaction, has only read.
-    NothingToWrite,
-    /// A procedure has exceeded the limit of its interpreter.
-    TooLarge,
-    /// The changes after a watch's cursor are gone.
-    CursorExpired,
-    /// A conversion has met a value that placement `key` cannot hold.
-    NeedsJournal,
-    /// The journal has writes of its own, or is not adopting that copy.
-    AdoptionRefused,
-    /// A deposed leader's proposal will never take effect.
-    ProposalLost,
-}
-
-impl Status {
-    /// The encoding in receipts, and in peer protocols below 14.
-    pub(crate) fn number(self) -> u8 {
-        match self {
-            Self::Applied => 0,
-            Self::Unapplied(_) => 1,
-            Self::NotAnInteger => 2,
-            Self::Overflow => 3,
-            Self::StaleAnchor => 4,
-        }
-    }
-
-    pub(crate) fn from_number(number: u8) -> Option<Self> {
-        let all = [
-            Self::Applied,
-            Self::Unapplied(Unapplied::Unstated),
-            Self::NotAnInteger,
-            Self::Overflow,
-            Self::StaleAnchor,
-        ];
-        all.get(usize::from(number)).copied()
-    }
 }
 
 /// The inputs of an update besides the key's value.
@@ -287,20 +218,6 @@ impl Expiry {
                 ttl_ms.map(|ttl_ms| given.unix_ms.saturating_add(ttl_ms))
             }
         }
-    }
-}
-
-impl Entry {
-    /// Creates an entry.
-    #[must_use]
-    pub fn new(value: Bytes, tag: u8, expires_at_ms: Option<u64>) -> Self {
-        Self { value, tag, expires_at_ms }
-    }
-
-    /// The value as an integer, if it is exactly the decimal form of one.
-    pub(super) fn integer(&self) -> Option<i64> {
-        let text = str::from_utf8(&self.value).ok().filter(|_| self.tag == PLAIN)?;
-        text.parse().ok().filter(|number: &i64| number.to_string() == text)
     }
 }
 

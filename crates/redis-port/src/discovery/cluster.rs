@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::NodeId;
+use kvorum_record::NodeId;
 use kvorum_redis::{Error, Reply};
 use kvorum_ring::Placement;
 

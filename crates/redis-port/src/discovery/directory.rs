@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_cluster::{Address, View, ViewMember};
 use kvorum_gossip::State;
-use kvorum_node::{Address, NodeId, View, ViewMember};
+use kvorum_record::NodeId;
 use kvorum_redis_leader::Database;
 use kvorum_ring::{PartitionId, Placement};
 

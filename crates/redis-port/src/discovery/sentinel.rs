@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_node::NodeId;
+use kvorum_record::NodeId;
 use kvorum_redis::{Error, Message, Reply};
 
 use super::directory::{Directory, Health, long_id};

@@ -3,8 +3,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::{Layout, LayoutMember, View, ViewMember};
 use kvorum_gossip::State;
-use kvorum_node::{ActorId, Layout, LayoutMember, NodeId, View, ViewMember};
+use kvorum_record::{ActorId, NodeId};
 use kvorum_ring::{PartitionId, Partitions, Placement, Replication};
 
 use super::directory::Health::{self, Down, Ready, Suspect};

@@ -1,9 +1,9 @@
 //! `CONFIG SET`. A setting applies to the selected database, and is the default for all others.
 
 use bytes::Bytes;
+use kvorum_cluster::CacheSettings;
 use kvorum_frontend::Right;
 use kvorum_journal::Eviction;
-use kvorum_node::strong::CacheSettings;
 use kvorum_redis::{Command, Error, Notifications, Reply};
 use kvorum_redis_leader::Database;
 use tokio::time::Instant;

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kvorum_cluster::DEFAULT_KEYSPACE;
 use kvorum_frontend::memory::Cost;
 use kvorum_frontend::{ApiRequest, Host, RequestKind, Right, lock};
 use kvorum_node::broadcast::{Audience, Broadcast};
-use kvorum_node::{ClientOperation, ClientResponse, DEFAULT_KEYSPACE};
+use kvorum_node::{ClientOperation, ClientResponse};
 use kvorum_redis::{Attribute, Command, Error, Message, Reason, Reply};
 use kvorum_redis_leader::Resolved;
 use kvorum_redis_leader::messages::{Answer, Kind, MAX_LIST_BYTES, Question, encode};

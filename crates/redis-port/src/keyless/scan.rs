@@ -5,8 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use kvorum_frontend::memory::Reservation;
-use kvorum_node::{Limits, Placement};
+use kvorum_node::Limits;
 use kvorum_redis::{Budget, Error, Exhausted, Kind, Reason, Reply, glob, number};
+use kvorum_ring::Placement;
 use tokio::time::Instant;
 
 use crate::db::sizes::CONCURRENT_PARTITIONS;

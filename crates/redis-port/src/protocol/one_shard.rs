@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
+use kvorum_cluster::{
+    CacheSettings, Catalog, DEFAULT_KEYSPACE, KeyspaceChange, KeyspaceOptions, Layout,
+    LayoutMember, Mode, Now, View, ViewMember,
+};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::watch::{Chunks, WatchError, WatchRequest};
 use kvorum_frontend::{Part, Reply, SlowCommand, *};
 use kvorum_journal::{Changes, Cursor, Watch};
-use kvorum_node::strong::CacheSettings;
 use kvorum_node::{
-    ActorId, Catalog, ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_KEYSPACE,
-    FailureKind, KeyRange, KeyspaceChange, KeyspaceId, KeyspaceOptions, Layout, LayoutMember, Mode,
-    NodeId, Now, Page, Record, RequestError, ScanPage, Secret, Shard, ShardConfig, ShardEffect,
-    ShardInput, StoredKey, View, ViewMember,
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, FailureKind, Page, RequestError,
+    ScanPage, Shard, ShardConfig, ShardEffect, ShardInput,
 };
+use kvorum_record::{ActorId, KeyRange, KeyspaceId, NodeId, Record, Secret, StoredKey};
 use kvorum_ring::{Partitions, Placement, Replication};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;

@@ -1,8 +1,8 @@
 //! `WAIT`, `WAITAOF` and `ROLE`. Replication is synchronous and hidden from the client.
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_frontend::Durability;
-use kvorum_node::View;
 use kvorum_redis::number::parse_integer;
 use kvorum_redis::{Error, Reply};
 

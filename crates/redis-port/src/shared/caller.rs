@@ -9,8 +9,9 @@ use kvorum_frontend::pipeline_collector::{Caller, Member, Size};
 use kvorum_frontend::{DEFAULT_TIMEOUT, Host, random};
 use kvorum_node::strong::Invocation;
 use kvorum_node::{
-    Attempt, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, RequestError,
+    Attempt, ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError,
 };
+use kvorum_record::KeyspaceId;
 use kvorum_redis::Reply;
 use kvorum_redis_leader::call::{GroupCall, Mode, Output, Part, Verdict, Words, decode_replies};
 use kvorum_redis_leader::{Database, Resolved};

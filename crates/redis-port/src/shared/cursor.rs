@@ -7,9 +7,9 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use kvorum_frontend::lock;
-use kvorum_node::Placement;
 use kvorum_redis::Error;
 use kvorum_redis_leader::Database;
+use kvorum_ring::Placement;
 
 const PARTITION_BITS: u32 = 16;
 const HASH_BITS: u32 = 37;

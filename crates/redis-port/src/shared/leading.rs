@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kvorum_frontend::memory::Limits;
 use kvorum_frontend::{NodeFacts, ShardAccess, SlowCommands, random};
-use kvorum_node::{Record, StoredKey};
+use kvorum_record::{Record, StoredKey};
 use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
 use kvorum_redis_leader::script_cache::ScriptCache;

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use kvorum_frontend::{Feed, Host, lock};
-use kvorum_node::KeyspaceId;
+use kvorum_record::KeyspaceId;
 use kvorum_redis::Error;
 use kvorum_redis_leader::Database;
 use kvorum_redis_leader::footprint::Footprint;

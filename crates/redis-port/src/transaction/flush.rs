@@ -2,7 +2,7 @@
 //! deletes each key instead.
 
 use bytes::Bytes;
-use kvorum_node::SAFE_DEFAULTS_PROTOCOL;
+use kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
 use kvorum_redis::{Attribute, Command, Error};
 use kvorum_redis_leader::{Database, Resolved};
 

@@ -1,7 +1,7 @@
 //! What a client asks to do, and the right that it needs.
 
+use kvorum_cluster::DEFAULT_KEYSPACE_NAME;
 use kvorum_frontend::{Right, Target};
-use kvorum_node::DEFAULT_KEYSPACE_NAME;
 
 /// Names in requests are cut to this length in messages and records. No valid name is as long.
 const MAX_SHOWN_BYTES: usize = 256;

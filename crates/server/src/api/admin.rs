@@ -26,10 +26,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use kvorum_cluster::{HintQueue, Keyspace, Layout, View};
+use kvorum_control::{ChangeError, ChangeErrorKind, ClusterStatus, ConversionStatus, Status};
 use kvorum_frontend::{Failure, PortStatus, Refusal, Right, Service};
-use kvorum_node::control::{ChangeError, ChangeErrorKind, ClusterStatus, ConversionStatus, Status};
-use kvorum_node::{FailureKind, HintQueue, Keyspace, Layout, Placement, RequestError, View};
-use kvorum_ring::PartitionId;
+use kvorum_node::{FailureKind, RequestError};
+use kvorum_ring::{PartitionId, Placement};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::{Action, Gate, Principal};
@@ -136,7 +137,7 @@ pub(crate) struct NodeHandle {
     pub(crate) stopped: watch::Receiver<bool>,
     /// The setting `redis-placement`, which imports follow even without a Redis port.
     pub(crate) database_placement: Option<Placement>,
-    pub(crate) busy_threads: super::ranges::BusyThreads,
+    pub(crate) busy_threads: std::sync::Mutex<kvorum_split::BusyThreads>,
     /// The protocols by name. They start after this handle, and hold it.
     pub(crate) services: OnceLock<BTreeMap<&'static str, Weak<dyn Service>>>,
 }
@@ -277,7 +278,7 @@ impl NodeHandle {
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
         status.warnings.extend(held_up::warnings(&snapshot.view));
         status.warnings.extend(long_locks::warnings(&snapshot.view));
-        status.warnings.extend(super::ranges::warnings(&snapshot.view));
+        status.warnings.extend(kvorum_split::warnings(&snapshot.view));
         let mut conversion = None;
         if snapshot.view.catalog.conversion().is_some() {
             (_, conversion) = self.ask(ControlEvent::Conversion).await?;

@@ -8,15 +8,14 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use kvorum_cluster::{Keyspace, Now, View};
 use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{
     ApiRequest, Operation, Outcome, Part, Refusal, ReplySink, RequestKind, Right,
 };
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{
-    ClientOperation, ClientRequest, ClientResponse, FailureKind, Keyspace, KeyspaceId, Now,
-    RequestError, View,
-};
+use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError};
+use kvorum_record::KeyspaceId;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 

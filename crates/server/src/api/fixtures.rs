@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use kvorum_auth::{Change, Circumstances, RateLimits, Rights, Security, Token};
+use kvorum_cluster::{Catalog, Layout, LayoutMember, View};
 use kvorum_frontend::{Bearer, Credentials, Origin};
-use kvorum_node::{Catalog, Layout, LayoutMember, NodeId, View};
+use kvorum_record::NodeId;
 use kvorum_ring::{Partitions, Replication};
 
 use super::{Gate, Principal};

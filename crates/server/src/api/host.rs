@@ -7,15 +7,18 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
+use kvorum_cluster::{Now, View};
+use kvorum_config::memory_limit;
+use kvorum_control::ControlInput;
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{
     Bearer, Credentials, Failure, Feed, Host, NodeFacts, Operation, Outcome, Principal, Refusal,
     Resources, SlowCommand, Standing,
 };
 use kvorum_journal::{Changes, Cursor, Range};
-use kvorum_node::{
-    ClientOperation, ClientRequest, ClientResponse, ControlInput, KeyspaceId, Now, Placement, View,
-};
+use kvorum_node::{ClientOperation, ClientRequest, ClientResponse};
+use kvorum_record::KeyspaceId;
+use kvorum_ring::Placement;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -23,8 +26,8 @@ use super::Method;
 use super::admin::{Databases, NodeHandle};
 use super::data::{self, SESSION};
 use super::watch::feed;
+use crate::host::cpu;
 use crate::host::resident::{peak_resident_bytes, resident_bytes};
-use crate::host::{cpu, memory_limit};
 use crate::net::accept::Rejections;
 use crate::report::{ClientsReport, Content, Topic};
 use crate::runtime::usage::Port;

@@ -13,13 +13,13 @@ mod tests;
 use std::sync::Arc;
 
 use kvorum_auth::{ANONYMOUS, Access, AuthError, CLUSTER_KEY_USER, Token, TokenId, User};
+use kvorum_cluster::View;
+use kvorum_config::{Protection, is_loopback};
 use kvorum_frontend::{Bearer, Credentials, Origin, Refusal, Right};
 use kvorum_gossip::State;
-use kvorum_node::View;
 
 use super::action::Action;
 use super::refusal;
-use crate::config::{Protection, is_loopback};
 
 /// How a client has tried to authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

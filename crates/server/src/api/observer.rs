@@ -84,7 +84,7 @@ impl Observer {
             peer: address,
             http: address,
             protocols: Vec::new(),
-            protection: crate::config::Protection::Open,
+            protection: kvorum_config::Protection::Open,
         };
         Self::new("n1", Clock::start(), listeners, None)
     }

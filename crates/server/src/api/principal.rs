@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_auth::User;
+use kvorum_cluster::{Catalog, Now, View};
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{ApiRequest, Credentials, Origin, Part, Refusal};
-use kvorum_node::{Catalog, Now, View};
 
 use super::action::Action;
 use super::gate::Gate;

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use kvorum_cluster::{Catalog, View};
 use kvorum_frontend::{Feed, random};
 use kvorum_journal::{Fill, Quota};
-use kvorum_node::{Catalog, ClientOperation, KeyspaceId, NodeId, View, ViewMember};
+use kvorum_node::ClientOperation;
+use kvorum_record::KeyspaceId;
 use kvorum_ring::Placement;
 
 use super::admin::NodeHandle;
@@ -54,18 +56,11 @@ pub(crate) async fn keep_within_limits(node: Arc<NodeHandle>) {
     }
 }
 
-pub(super) fn is_first_member(view: &View) -> bool {
-    let members = view.layout.iter().flat_map(|layout| layout.members());
-    let is_up =
-        |id: &NodeId| *id == view.me || view.members.get(id).is_some_and(ViewMember::is_usable);
-    members.map(|member| member.id).find(is_up) == Some(view.me)
-}
-
 /// The limits and journals of the keyspaces that this node is responsible for.
 fn limited_keyspaces(view: &View) -> Vec<(u64, Vec<Feed>)> {
     let mut limited = Vec::new();
     for keyspace in view.catalog.keyspaces() {
-        if is_first_member(view)
+        if view.is_first_member()
             && has_several_journals(&view.catalog, keyspace.id)
             && let Some(max_bytes) = view.catalog.cache(keyspace.id).limit_bytes()
         {

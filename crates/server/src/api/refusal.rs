@@ -1,7 +1,7 @@
 //! Why the entry point turns a request away. A refused request has not been applied.
 
+use kvorum_cluster::View;
 use kvorum_frontend::{Refusal, RefusalKind};
-use kvorum_node::View;
 
 use super::action::Action;
 use super::identity::{Caller, Method};

@@ -1,13 +1,12 @@
 //! The right that a data request needs, and what it becomes for a shard.
 
+use kvorum_cluster::{DEFAULT_KEYSPACE, View};
 use kvorum_frontend::{ApiRequest, Right, scan_in};
 use kvorum_node::broadcast::Broadcast;
 use kvorum_node::strong::Update;
-use kvorum_node::{
-    Cause, ClientOperation, ClientRequest, DEFAULT_KEYSPACE, FailureKind, KeyspaceId, Placement,
-    RequestError, View,
-};
-use kvorum_ring::PartitionId;
+use kvorum_node::{Cause, ClientOperation, ClientRequest, FailureKind, RequestError};
+use kvorum_record::KeyspaceId;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::Action;
 use super::data::keyspace;

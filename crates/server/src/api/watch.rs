@@ -17,13 +17,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use kvorum_cluster::View;
 use kvorum_frontend::watch::{
     Batch, Chunks, Encoder, Keys, Parts, WatchCursor, WatchError, WatchRequest,
 };
 use kvorum_frontend::{ApiRequest, Feed, Right};
 use kvorum_journal::{Cursor, Event, Range};
 use kvorum_node::strong::Outcome;
-use kvorum_node::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, RequestError, View};
+use kvorum_node::{ClientOperation, ClientResponse, FailureKind, RequestError};
+use kvorum_record::KeyspaceId;
 use kvorum_redis::Kind;
 use kvorum_redis::paged::StringRoot;
 use kvorum_ring::PartitionId;

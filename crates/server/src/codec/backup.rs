@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use kvorum_auth::{Security, SecurityError};
-use kvorum_node::{BackupRecord, BadBackupRecord};
+use kvorum_cluster::{BackupRecord, BadBackupRecord};
 use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
 use prost::Message;

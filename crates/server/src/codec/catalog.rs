@@ -2,24 +2,21 @@
 //! saved state and the `Admin` service share these messages.
 
 pub(crate) mod ranges;
+mod settings;
 
-use kvorum_journal::Eviction;
-use kvorum_node::strong::CacheSettings;
-use kvorum_node::{
-    Catalog, CatalogError, Consistency, Conversion, ConversionPhase, Keyspace, KeyspaceChange,
-    KeyspaceId, KeyspaceOptions, Mode, Secret, Settings,
+use kvorum_cluster::{
+    Catalog, CatalogError, Consistency, Conversion, ConversionPhase, Keyspace, Settings,
 };
-use kvorum_quorum::Level;
-use kvorum_redis::Notifications;
+use kvorum_record::{KeyspaceId, Secret};
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::v1;
 
 use self::ranges::{ranges_from_wire, ranges_to_wire};
+use self::settings::{cache_from_wire, settings_from_wire, settings_to_wire};
 use crate::codec::backup::{backup_from_wire, backup_to_wire};
-use crate::codec::client::{
-    consistency_from_wire, consistency_to_wire, level_from_wire, level_to_wire,
-};
 use crate::codec::security::{security_from_wire, security_to_wire};
+
+pub(crate) use settings::{alteration_from_wire, cache_to_wire, creation_from_wire};
 
 /// Why a message is not a valid keyspace, catalog or catalog change.
 #[derive(Debug, thiserror::Error)]
@@ -31,11 +28,7 @@ pub(crate) enum BadCatalog {
     #[error("min_{kind} {minimum} exceeds the maximum number of replicas; use a lower value")]
     Minimum { kind: &'static str, minimum: u32 },
     /// An alteration names a field that cannot be altered.
-    #[error(
-        "`{0}` cannot be altered; `read`, `write`, `min_read`, `min_write`, `ttl_ms`, \
-         `consistency`, `max_pair_bytes`, `notify_keyspace_events`, `split_size_bytes`, \
-         `max_size_bytes`, `eviction` and `max_value_bytes` can"
-    )]
+    #[error("`{0}` cannot be altered; {fields} can", fields = settings::alterable_fields())]
     Field(String),
     /// A new strong keyspace has consistency settings of its own.
     #[error(
@@ -72,7 +65,7 @@ pub(crate) enum BadCatalog {
     Security(#[from] kvorum_auth::SecurityError),
     /// The record of the last backup is invalid.
     #[error(transparent)]
-    Backup(#[from] kvorum_node::BadBackupRecord),
+    Backup(#[from] kvorum_cluster::BadBackupRecord),
 }
 
 /// Encodes a keyspace without its replication factor, which belongs to the layout.
@@ -110,131 +103,6 @@ fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
     let settings = Settings { consistency, ..settings };
     let name = keyspace.name.as_str().into();
     Ok(Keyspace::new(KeyspaceId(keyspace.id), name, keyspace.mode.parse()?, settings))
-}
-
-fn settings_to_wire(name: &str, settings: &Settings) -> v1::Keyspace {
-    v1::Keyspace {
-        name: name.to_owned(),
-        read: settings.read.map(level_to_wire),
-        write: settings.write.map(level_to_wire),
-        min_read: settings.min_read.into(),
-        min_write: settings.min_write.into(),
-        ttl_ms: settings.ttl_ms,
-        consistency: consistency_to_wire(settings.consistency),
-        is_sloppy_chosen: settings.consistency == Some(Consistency::Sloppy),
-        ..v1::Keyspace::default()
-    }
-}
-
-fn settings_from_wire(keyspace: &v1::Keyspace) -> Result<Settings, BadCatalog> {
-    let level =
-        |level| level_from_wire(level).map_err(|failure| BadCatalog::Level(failure.message));
-    let consistency = consistency_from_wire(keyspace.consistency);
-    let consistency = consistency.map_err(|failure| BadCatalog::Level(failure.message))?;
-    let minimum = |kind, minimum: u32| {
-        u8::try_from(minimum).map_err(|_| BadCatalog::Minimum { kind, minimum })
-    };
-    Ok(Settings {
-        read: level(keyspace.read)?,
-        write: level(keyspace.write)?,
-        min_read: minimum("r", keyspace.min_read)?,
-        min_write: minimum("w", keyspace.min_write)?,
-        ttl_ms: keyspace.ttl_ms,
-        consistency,
-    })
-}
-
-/// Decodes the mode and the settings of a new keyspace. An empty mode selects the default.
-pub(crate) fn creation_from_wire(
-    keyspace: &v1::Keyspace,
-) -> Result<(Mode, KeyspaceOptions), BadCatalog> {
-    let mode = if keyspace.mode.is_empty() { Mode::default() } else { keyspace.mode.parse()? };
-    let settings = settings_from_wire(keyspace)?;
-    let request_options = match mode {
-        Mode::Lww | Mode::Causal => settings.into(),
-        Mode::Strong => strong_options(settings)?,
-    };
-    let letters = keyspace.notify_keyspace_events.as_deref();
-    let options = KeyspaceOptions {
-        pair_bytes: Some(keyspace.max_pair_bytes),
-        notifications: letters.map(notifications_from_wire).transpose()?,
-        split_bytes: keyspace.split_size_bytes,
-        cache: cache_from_wire(keyspace)?,
-        ..request_options
-    };
-    Ok((mode, options))
-}
-
-/// Accepts the settings that a strong keyspace has anyway, so that a listed one can be recreated.
-fn strong_options(settings: Settings) -> Result<KeyspaceOptions, BadCatalog> {
-    let Settings { read, write, min_read, min_write, ttl_ms, consistency } = settings;
-    let has_level = [read, write].into_iter().flatten().any(|level| level != Level::Quorum);
-    let is_sloppy = consistency == Some(Consistency::Sloppy);
-    if has_level || is_sloppy || min_read.max(min_write) > 1 {
-        return Err(BadCatalog::StrongSettings);
-    }
-    Ok(KeyspaceOptions { ttl_ms: Some(ttl_ms), ..KeyspaceOptions::default() })
-}
-
-/// Decodes a request to alter the given fields of a keyspace.
-pub(crate) fn alteration_from_wire(
-    keyspace: v1::Keyspace,
-    fields: &[String],
-) -> Result<KeyspaceChange, BadCatalog> {
-    let settings = settings_from_wire(&keyspace)?;
-    let mut options = KeyspaceOptions::default();
-    for field in fields {
-        match field.as_str() {
-            "read" => options.read = Some(settings.read),
-            "write" => options.write = Some(settings.write),
-            "min_read" => options.min_read = Some(settings.min_read),
-            "min_write" => options.min_write = Some(settings.min_write),
-            "ttl_ms" => options.ttl_ms = Some(settings.ttl_ms),
-            "consistency" => options.consistency = Some(settings.consistency),
-            "max_pair_bytes" => options.pair_bytes = Some(keyspace.max_pair_bytes),
-            "notify_keyspace_events" => {
-                let bits = notifications_from_wire(keyspace.notify_keyspace_events())?;
-                options.notifications = Some(bits);
-            }
-            "split_size_bytes" => options.split_bytes = Some(keyspace.split_size_bytes()),
-            "max_size_bytes" => options.cache.max_size_bytes = Some(keyspace.max_size_bytes()),
-            "max_value_bytes" => options.cache.max_value_bytes = Some(keyspace.max_value_bytes()),
-            "eviction" => {
-                let eviction = cache_from_wire(&keyspace)?.eviction;
-                options.cache.eviction = Some(eviction.unwrap_or_default());
-            }
-            _ => return Err(BadCatalog::Field(field.chars().take(64).collect())),
-        }
-    }
-    Ok(KeyspaceChange::Alter { name: keyspace.name.into(), options })
-}
-
-fn cache_from_wire(keyspace: &v1::Keyspace) -> Result<CacheSettings, BadCatalog> {
-    let mut settings = CacheSettings {
-        max_size_bytes: keyspace.max_size_bytes,
-        max_value_bytes: keyspace.max_value_bytes,
-        ..CacheSettings::default()
-    };
-    if let Some(name) = &keyspace.eviction {
-        let unknown = || BadCatalog::Eviction(name.chars().take(64).collect());
-        settings.eviction = Some(Eviction::from_name(name).ok_or_else(unknown)?);
-    }
-    Ok(settings)
-}
-
-pub(crate) fn cache_to_wire(settings: CacheSettings, keyspace: v1::Keyspace) -> v1::Keyspace {
-    v1::Keyspace {
-        max_size_bytes: settings.max_size_bytes,
-        eviction: settings.eviction.map(|eviction| eviction.name().to_owned()),
-        max_value_bytes: settings.max_value_bytes,
-        ..keyspace
-    }
-}
-
-fn notifications_from_wire(letters: &str) -> Result<u32, BadCatalog> {
-    let notifications = Notifications::parse(letters.as_bytes())
-        .map_err(|_| BadCatalog::Notifications(letters.chars().take(64).collect()))?;
-    Ok(notifications.bits())
 }
 
 pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
@@ -388,7 +256,7 @@ mod tests {
         let (catalog, _) =
             catalog.apply(&KeyspaceChange::create("bank", Mode::Strong, Placement::Key)).unwrap();
         let raise = KeyspaceChange::RaiseVersionFloor { name: "bank".into(), version: 7 << 16 };
-        let backup = kvorum_node::BackupRecord::new("b-1", 5, 6).ok();
+        let backup = kvorum_cluster::BackupRecord::new("b-1", 5, 6).ok();
         let catalog = catalog.apply(&raise).unwrap().0.with_last_backup(backup);
         let catalog = catalog.with_pair_bytes([(KeyspaceId(1), 4096)]).unwrap();
         let carts = (KeyspaceId(3), Placement::Single(PartitionId(5)), Some(KeyspaceId(3)));

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvorum_node::control::{SavedState, Seat};
-use kvorum_node::{
-    ActorId, Candidate, ChangeId, Cluster, ClusterId, ClusterVersion, DirectoryId, Exclusion,
-    ExclusionReason, Layout, LayoutMember, NodeId, Plan, Row, RowVersion, TransferRate, VoteAnswer,
-    VoteRequest, Voter,
+use kvorum_cluster::{
+    Candidate, ChangeId, Cluster, ClusterVersion, Exclusion, ExclusionReason, Layout, LayoutMember,
+    Plan, Row, TransferRate, Voter,
 };
+use kvorum_control::{SavedState, Seat, VoteAnswer, VoteRequest};
 use kvorum_paxos::{Acceptor, Answer, Ballot, Request};
 use kvorum_quorum::ReplicaSet;
+use kvorum_record::{ActorId, ClusterId, DirectoryId, NodeId, RowVersion};
 use kvorum_ring::{PartitionId, Partitions, Replication};
 use kvorum_wire::v1;
 
@@ -27,7 +27,7 @@ pub(crate) enum BadCluster {
     Missing(&'static str),
     /// The layout is inconsistent.
     #[error("its layout: {0}")]
-    Layout(#[from] kvorum_node::LayoutError),
+    Layout(#[from] kvorum_cluster::LayoutError),
     /// The partition count or replication factor is invalid.
     #[error("its layout: {0}")]
     Ring(#[from] kvorum_ring::Error),
@@ -335,7 +335,7 @@ fn votes_from_wire(votes: v1::Votes) -> Result<Seat, BadCluster> {
 }
 
 pub(crate) fn saved_state_to_wire(state: &SavedState) -> v1::SavedState {
-    let known = |(id, address): (&NodeId, &kvorum_node::Address)| v1::KnownMember {
+    let known = |(id, address): (&NodeId, &kvorum_cluster::Address)| v1::KnownMember {
         id: id.0,
         address: address.to_string(),
     };

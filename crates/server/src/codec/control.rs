@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use kvorum_control::{ControlBody, ControlMessage, Remembered};
 use kvorum_gossip::{self as gossip, DecodeError};
-use kvorum_node::control::Remembered;
-use kvorum_node::{ActorId, ClusterId, ControlBody, ControlMessage, DirectoryId, NodeId};
+use kvorum_record::{ActorId, ClusterId, DirectoryId, NodeId};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::v1;
 use v1::control_frame::Body as Wire;
@@ -133,15 +133,15 @@ pub(crate) fn control_message(frame: v1::ControlFrame) -> Result<ControlMessage,
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::Candidate;
+    use kvorum_cluster::Candidate;
     use kvorum_paxos::{Answer, Ballot, Request};
 
     use super::*;
     use crate::codec::cluster::tests::cluster;
 
     /// The message with which a node contacts its seed, with `metadata` entries of node metadata.
-    fn gossip(metadata: usize) -> gossip::Message<NodeId, kvorum_node::Address> {
-        let address = kvorum_node::Address::from("127.0.0.1:65535");
+    fn gossip(metadata: usize) -> gossip::Message<NodeId, kvorum_cluster::Address> {
+        let address = kvorum_cluster::Address::from("127.0.0.1:65535");
         let setup = gossip::Setup::new(NodeId(u64::MAX), address.clone());
         let mut node =
             gossip::Gossip::new(gossip_config(address.len()), setup, Default::default()).unwrap();

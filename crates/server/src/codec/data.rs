@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use kvorum_node::PeerMessage;
 use kvorum_node::codec::{BadFrame, shard_of};
 pub(crate) use kvorum_node::codec::{is_request, keys_to_load};
-use kvorum_node::{PeerMessage, RowVersion, ShardIndex};
+use kvorum_record::{RowVersion, ShardIndex};
 use kvorum_wire::v1;
 use v1::frame::Message as Wire;
 

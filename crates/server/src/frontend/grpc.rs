@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use kvorum_frontend::Http2Guest;
 use kvorum_frontend::arrival::StallWatch;
-use kvorum_node::ActorId;
+use kvorum_record::ActorId;
 use kvorum_wire::v1;
 use kvorum_wire::{MAX_REQUEST_BYTES, plain};
 use tokio::sync::{mpsc, watch};

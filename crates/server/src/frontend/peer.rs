@@ -11,9 +11,10 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use futures_core::Stream;
+use kvorum_control::ControlMessage;
 use kvorum_frontend::arrival::StallWatch;
 use kvorum_frontend::remote::Remote;
-use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
+use kvorum_record::{ActorId, ClusterId, NodeId, PeerShard, ShardIndex};
 use kvorum_wire::limits::Limited;
 use kvorum_wire::plain;
 use kvorum_wire::v1;

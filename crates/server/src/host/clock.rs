@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use kvorum_cluster::{Fitness, Now};
+
 /// For tests only: an offset to add to the wall clock, in milliseconds.
 const TEST_OFFSET: &str = "KVORUM_TEST_CLOCK_OFFSET_MS";
-
-use kvorum_node::{Fitness, Now};
 
 /// Measures time from the start of the node's state machines.
 #[derive(Clone, Copy, Debug)]
@@ -89,7 +89,7 @@ impl VerifiedClock {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::ClockFault;
+    use kvorum_cluster::ClockFault;
 
     use super::*;
 

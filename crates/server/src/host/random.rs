@@ -1,7 +1,7 @@
 //! Random numbers from the operating system.
 
 use kvorum_auth::Token;
-use kvorum_node::Secret;
+use kvorum_record::Secret;
 
 /// A new cluster secret.
 pub(crate) fn secret() -> Result<Secret, getrandom::Error> {

@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_node::{ActorId, Address, ControlInput, ControlMessage, NodeId, ShardIndex};
+use kvorum_cluster::Address;
+use kvorum_control::{ControlInput, ControlMessage};
+use kvorum_record::{ActorId, NodeId, ShardIndex};
 use kvorum_wire::v1;
 use prost::Message as _;
 use tokio::sync::mpsc;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use kvorum_auth::Token;
-use kvorum_node::Cluster;
+use kvorum_cluster::Cluster;
 use kvorum_tls::rustls::pki_types::CertificateDer;
 use kvorum_tls::{CertificateInfo, PeerTls};
 use tokio::sync::watch;

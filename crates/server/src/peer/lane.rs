@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_core::Stream;
-use kvorum_node::{ActorId, Address, ClusterId, Lane, NodeId, ShardIndex};
+use kvorum_cluster::Address;
+use kvorum_node::Lane;
+use kvorum_record::{ActorId, ClusterId, NodeId, ShardIndex};
 use kvorum_wire::plain::{self, Call};
 use kvorum_wire::v1;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use kvorum_node::Address;
+use kvorum_cluster::Address;
 use kvorum_wire::v1::peer_monitor_client::PeerMonitorClient;
 use tonic::transport::Channel;
 use tonic::{Code, Request};

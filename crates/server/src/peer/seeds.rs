@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvorum_node::Address;
+use kvorum_cluster::Address;
 
 /// The delay before the first warning, since nodes that start together may not all be up yet.
 const GRACE: Duration = Duration::from_secs(3);

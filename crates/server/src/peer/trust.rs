@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use kvorum_node::Cluster;
+use kvorum_cluster::Cluster;
 use kvorum_tls::rustls::pki_types::CertificateDer;
 
 use crate::peer::credentials::Loaded;

@@ -1,8 +1,8 @@
 //! What the members say about each other, and the problems that follow from it. Gossip alone needs
 //! time to notice a stop, and misses a node that sends heartbeats but cannot be reached.
 
-use kvorum_node::NodeId;
-use kvorum_node::control::{Problem, ProblemKind};
+use kvorum_control::{Problem, ProblemKind};
+use kvorum_record::NodeId;
 
 use super::{Answer, Gathered};
 

@@ -1,6 +1,6 @@
 //! Decides which keys are hot, from the members' summaries of sampled requests.
 
-use kvorum_node::View;
+use kvorum_cluster::View;
 use kvorum_ring::{Placement, Token};
 
 use super::{HotKey, HotKeysReport, KeyId, KeySummary, SAMPLE_ONE_IN, SUMMARY_KEYS};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{KeyspaceId, NodeId};
+use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_ring::PartitionId;
 use kvorum_stats::{Distribution, Summary};
 

@@ -1,7 +1,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::{Catalog, KeyspaceId, Layout, LayoutMember, NodeId, View};
+use kvorum_cluster::{Catalog, Layout, LayoutMember, View};
+use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_ring::{Partitions, Replication, Token};
 
 use super::*;

@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_frontend::lock;
-use kvorum_node::{StoredKey, View};
+use kvorum_record::StoredKey;
 use tokio::sync::watch;
 
 use self::tracker::Tracker;

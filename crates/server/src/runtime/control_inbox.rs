@@ -5,11 +5,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kvorum_node::control::MergedReports;
-use kvorum_node::strong::history::HistoryReport;
-use kvorum_node::{
-    ControlBody, ControlInput, ControlMessage, ConversionReport, GcReport, Report, VerifyReport,
-};
+use kvorum_cluster::{ConversionReport, GcReport, HistoryReport, Report, VerifyReport};
+use kvorum_control::{ControlBody, ControlInput, ControlMessage, MergedReports};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
@@ -194,7 +191,8 @@ impl ControlInbox {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::{ActorId, ClusterVersion, NodeId};
+    use kvorum_cluster::ClusterVersion;
+    use kvorum_record::{ActorId, NodeId};
     use tokio::sync::oneshot;
 
     use super::*;

@@ -10,8 +10,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvorum_node::control::{Note, ProblemKind};
-use kvorum_node::{Address, Control, ControlEffect, ControlInput, NodeId, ShardInput};
+use kvorum_cluster::Address;
+use kvorum_control::{Control, ControlEffect, ControlInput, Note, ProblemKind};
+use kvorum_node::ShardInput;
+use kvorum_record::NodeId;
 use tokio::sync::{mpsc, watch};
 
 use crate::host::clock::{Clock, VerifiedClock};

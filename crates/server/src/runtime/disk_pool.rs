@@ -10,10 +10,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_cluster::StoreError;
 use kvorum_engine::SnapshotGet;
-use kvorum_node::{
-    KeyRange, Op, Page, Rows, ScanPage, ScanSince, ShardInput, StoreError, StoredKey,
-};
+use kvorum_node::{Op, Page, Rows, ScanPage, ScanSince, ShardInput};
+use kvorum_record::{KeyRange, StoredKey};
 
 use crate::host::clock::Clock;
 use crate::runtime::disk_progress::DiskProgress;
@@ -155,7 +155,7 @@ fn run(
 mod tests {
     use super::*;
     use kvorum_engine::MemoryEngine;
-    use kvorum_node::KeyspaceId;
+    use kvorum_record::KeyspaceId;
     use kvorum_ring::PartitionId;
 
     #[test]

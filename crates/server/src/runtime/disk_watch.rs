@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::{ControlInput, ShardInput};
+use kvorum_control::ControlInput;
+use kvorum_node::ShardInput;
 use tokio::sync::mpsc;
 
 use crate::runtime::mailbox::{Mail, Mailbox};

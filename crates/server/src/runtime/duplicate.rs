@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use kvorum_node::NodeId;
+use kvorum_record::NodeId;
 use tokio::sync::watch;
 
 use crate::runtime::control_loop::Snapshot;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use kvorum_node::control::UsageUnit;
-use kvorum_node::{Catalog, ControlInput};
+use kvorum_cluster::Catalog;
+use kvorum_control::{ControlInput, UsageUnit};
 use tokio::sync::{mpsc, watch};
 
 use crate::runtime::control_loop::{ControlEvent, Snapshot};

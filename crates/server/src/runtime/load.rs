@@ -6,11 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use kvorum_cluster::View;
+use kvorum_control::Load;
 use kvorum_frontend::lock;
 use kvorum_journal::Activity;
-use kvorum_node::control::Load;
 use kvorum_node::strong::JournalStats;
-use kvorum_node::{KeyspaceId, Phases, View, strong};
+use kvorum_node::{Phases, strong};
+use kvorum_record::KeyspaceId;
 
 use crate::host::resident::resident_bytes;
 use crate::report::CacheStats;

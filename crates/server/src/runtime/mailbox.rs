@@ -154,8 +154,9 @@ mod tests {
         let mailbox = Mailbox::default();
         mailbox.post([Mail::Drain]);
         assert!(mailbox.take_if_view().is_none());
-        let (me, catalog) = (kvorum_node::NodeId(1), Arc::default());
-        let view = kvorum_node::View::new(me, None, None, catalog, Default::default(), "dc", None);
+        let (me, catalog) = (kvorum_record::NodeId(1), Arc::default());
+        let view =
+            kvorum_cluster::View::new(me, None, None, catalog, Default::default(), "dc", None);
         mailbox.post([Mail::Input(ShardInput::View(Arc::new(view))), Mail::Drain]);
         assert_eq!(mailbox.take_if_view().unwrap().len(), 3);
         assert!(mailbox.take_if_view().is_none());

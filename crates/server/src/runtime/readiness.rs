@@ -1,6 +1,6 @@
 //! Whether the node is ready for clients, in the words of `/readyz` and of systemd's status.
 
-use kvorum_node::DISK_LOW;
+use kvorum_cluster::DISK_LOW;
 
 use crate::runtime::control_loop::Snapshot;
 use crate::storage::disk_space::DiskSpace;

@@ -4,7 +4,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use kvorum_node::{Address, ControlInput};
+use kvorum_cluster::Address;
+use kvorum_control::ControlInput;
 use tokio::sync::{mpsc, watch};
 
 use crate::runtime::control_loop::{ControlEvent, Snapshot};

@@ -14,10 +14,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvorum_node::{
-    DEFAULT_PAIR_BYTES, LogSeq, NodeId, Now, Op, PeerShard, RequestPhase, Shard, ShardEffect,
-    ShardIndex, ShardInput, View, row_weight,
-};
+use kvorum_cluster::{DEFAULT_PAIR_BYTES, Now, View};
+use kvorum_node::{LogSeq, Op, RequestPhase, Shard, ShardEffect, ShardInput, row_weight};
+use kvorum_record::{NodeId, PeerShard, ShardIndex};
 use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_node::control::ChangeOutcome;
+use kvorum_control::ChangeOutcome;
 use tokio::sync::oneshot;
 
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl Tickets {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::control::{ChangeError, ChangeErrorKind};
+    use kvorum_control::{ChangeError, ChangeErrorKind};
 
     use super::*;
 

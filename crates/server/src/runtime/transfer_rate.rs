@@ -2,7 +2,7 @@
 //! `--transfer-rate` overrides the rate that the cluster had when the node started, and a later
 //! `kvctl layout rate` overrides the flag.
 
-use kvorum_node::{Layout, TransferRate};
+use kvorum_cluster::{Layout, TransferRate};
 
 #[derive(Debug)]
 pub(crate) struct TransferLimit {

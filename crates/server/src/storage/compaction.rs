@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use kvorum_node::StoreError;
+use kvorum_cluster::StoreError;
 use tokio::sync::{Mutex, Semaphore, oneshot};
 
 use crate::storage::saved_trees::Savepoints;

@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use kvorum_node::{Layout, NodeId};
+use kvorum_cluster::Layout;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 use tokio::sync::watch;
 
@@ -170,7 +171,7 @@ fn has_other_replicas(layout: &Layout, me: NodeId) -> bool {
 mod tests {
     use std::sync::Arc;
 
-    use kvorum_node::control::SavedState;
+    use kvorum_control::SavedState;
 
     use super::*;
     use crate::codec::cluster::tests::cluster;
@@ -227,7 +228,8 @@ mod tests {
 
     #[test]
     fn removed_and_recovering_replicas_do_not_count() {
-        use kvorum_node::{LayoutChange, RowVersion};
+        use kvorum_cluster::LayoutChange;
+        use kvorum_record::RowVersion;
 
         let layout = cluster(2).layout.clone().unwrap();
         let (me, now) = (NodeId(1), RowVersion(99));

@@ -26,8 +26,9 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use kvorum_node::control::{SavedState, UpgradeHold};
-use kvorum_node::{DirectoryId, NodeId, OLDEST_PROTOCOL, SAFE_DEFAULTS_PROTOCOL};
+use kvorum_cluster::{OLDEST_PROTOCOL, SAFE_DEFAULTS_PROTOCOL};
+use kvorum_control::{SavedState, UpgradeHold};
+use kvorum_record::{DirectoryId, NodeId};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::v1;
 use prost::Message;

@@ -163,7 +163,7 @@ pub(crate) fn mark_store(identity: &Identity, store: &Path) -> Result<(), DataDi
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::NodeId;
+    use kvorum_record::NodeId;
 
     use super::*;
     use crate::storage::data_dir::DataDir;

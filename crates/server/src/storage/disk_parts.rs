@@ -7,9 +7,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_engine::Space;
 use kvorum_journal::ENTRY_PREFIX;
-use kvorum_node::{HINTS_KEYSPACE, KeyRange, KeyspaceId, Placement, View};
+use kvorum_record::{HINTS_KEYSPACE, KeyRange, KeyspaceId};
+use kvorum_ring::Placement;
 
 use crate::report::{DiskParts, NodeDisk};
 use kvorum_engine::Engine;

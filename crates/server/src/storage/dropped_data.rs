@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{Catalog, ConversionPhase, KeyRange};
+use kvorum_cluster::{Catalog, ConversionPhase};
+use kvorum_record::KeyRange;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -95,9 +96,9 @@ fn keys_of(ids: &RangeInclusive<u32>) -> KeyRange {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::{
-        ActorId, KeyspaceChange, KeyspaceId, LogSeq, Mode, Record, Secret, ShardIndex, StoredKey,
-    };
+    use kvorum_cluster::{KeyspaceChange, Mode};
+    use kvorum_node::LogSeq;
+    use kvorum_record::{ActorId, KeyspaceId, Record, Secret, ShardIndex, StoredKey};
     use kvorum_ring::{PartitionId, Placement};
     use kvorum_vclock::{Dot, Timestamp};
 

@@ -3,7 +3,8 @@
 
 use std::{fs, io};
 
-use kvorum_node::{Layout, NodeId};
+use kvorum_cluster::Layout;
+use kvorum_record::NodeId;
 
 use crate::storage::data_dir::{DataDir, DataDirError};
 
@@ -74,7 +75,7 @@ fn is_sole_replica(layout: &Layout, me: NodeId) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::RowVersion;
+    use kvorum_record::RowVersion;
 
     use super::*;
     use crate::codec::cluster::tests::cluster;

@@ -9,7 +9,8 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
-use kvorum_node::{Savepoint, StoreError};
+use kvorum_cluster::StoreError;
+use kvorum_record::Savepoint;
 
 use crate::storage::bounded_file;
 use crate::storage::data_dir::{DataDir, replace_in};
@@ -162,7 +163,7 @@ fn boot(data_dir: &DataDir) -> io::Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::NodeId;
+    use kvorum_record::NodeId;
 
     use super::*;
 
@@ -171,7 +172,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let data_dir = Arc::new(DataDir::open(temp.path()).unwrap());
         let engine = kvorum_engine::MemoryEngine::default();
-        let savepoint = Savepoint::new(&kvorum_node::Openings::new(None, 1, 0), Vec::new());
+        let savepoint = Savepoint::new(&kvorum_record::Openings::new(None, 1, 0), Vec::new());
         let savepoints = Savepoints::new(&data_dir);
         savepoints.begin();
         savepoints.commit(&engine, savepoint.clone()).unwrap();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kvorum_node::StoreError;
+use kvorum_cluster::StoreError;
 use tokio::sync::watch;
 
 use crate::storage::corruption::CorruptTables;
@@ -70,7 +70,8 @@ impl Verifier {
 #[cfg(test)]
 mod tests {
     use kvorum_engine::{MIN_MEMORY, Shares};
-    use kvorum_node::{ActorId, KeyspaceId, LogSeq, Record, ShardIndex, StoredKey};
+    use kvorum_node::LogSeq;
+    use kvorum_record::{ActorId, KeyspaceId, Record, ShardIndex, StoredKey};
     use kvorum_ring::PartitionId;
     use kvorum_vclock::{Dot, Timestamp};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_node::control::PartitionUsage;
-use kvorum_node::{KeyRange, View};
-
+use kvorum_cluster::View;
+use kvorum_control::PartitionUsage;
 use kvorum_engine::Engine;
+use kvorum_record::KeyRange;
 
 /// A keyspace with a smaller part of the data is not measured, which bounds the cost.
 const MAX_KEYSPACES: u64 = 20;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_node::control::SavedState;
-use kvorum_node::{ClusterId, HINTS_KEYSPACE, KeyRange, StoredKey};
+use kvorum_control::SavedState;
+use kvorum_record::{ClusterId, HINTS_KEYSPACE, KeyRange, StoredKey};
 use tokio::sync::watch;
 
 use crate::storage::data_dir::Run;
@@ -55,7 +55,9 @@ fn is_bookkeeping(key: &StoredKey) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::{DEFAULT_KEYSPACE, LogSeq, Openings, ShardIndex};
+    use kvorum_cluster::DEFAULT_KEYSPACE;
+    use kvorum_node::LogSeq;
+    use kvorum_record::{Openings, ShardIndex};
     use kvorum_ring::PartitionId;
 
     use super::*;

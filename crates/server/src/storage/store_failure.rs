@@ -6,7 +6,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kvorum_node::StoreError;
+use kvorum_cluster::StoreError;
 use rustix::io::Errno;
 use tokio::sync::watch;
 

@@ -1,12 +1,12 @@
 //! Settings that apply only when a cluster is bootstrapped. A node warns once if it was explicitly
 //! given a value that its cluster does not have.
 
-use kvorum_node::{Cluster, Plan};
+use kvorum_cluster::{Cluster, Plan};
 use tokio::sync::watch;
 
 use crate::runtime::control_loop::Snapshot;
 
-/// A field of [`Config::founding`](crate::Config::founding).
+/// A field of [`Config::founding`](kvorum_config::Config::founding).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BootstrapSetting {
     /// `--initial-nodes`

@@ -4,12 +4,12 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kvorum_config::Config;
 use kvorum_frontend::{PortSettings, Protocol};
 use kvorum_http::HttpProtocol;
 use kvorum_redis_port::RedisPort;
 
 use super::server::Ready;
-use crate::config::Config;
 use crate::frontend::http::console::Hosts;
 
 pub(super) fn protocols(settings: &Config) -> Vec<Arc<dyn Protocol>> {

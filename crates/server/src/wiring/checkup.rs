@@ -5,11 +5,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use kvorum_config::{Config, memory_limit, mounts};
 use kvorum_engine::Shares;
 
-use crate::config::Config;
 use crate::host::descriptors;
-use crate::host::{memory_limit, mounts};
 use crate::storage::disk_space::{DiskSpace, Reading};
 use kvorum_engine::EngineKind;
 

@@ -5,11 +5,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kvorum_config::{CertificateSource, Config, SecuritySettings};
 use kvorum_tls::rustls::ServerConfig;
 use kvorum_tls::{IdentityFiles, Protocol, ServerTls};
 use tokio::sync::watch;
 
-use crate::config::{CertificateSource, Config, SecuritySettings};
 use crate::host::reload::Reloads;
 use crate::net::accept::Acceptor;
 use crate::net::certificate::ServerCertificate;

@@ -8,13 +8,13 @@ pub(super) mod shards;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_cluster::View;
+use kvorum_config::Config;
+use kvorum_control::SavedState;
 use kvorum_frontend::{PortSettings, Protocol};
-use kvorum_node::View;
-use kvorum_node::control::SavedState;
 use tokio::sync::watch;
 
 use crate::api::AuditLog;
-use crate::config::Config;
 use crate::net::certificate::ServerCertificate;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;

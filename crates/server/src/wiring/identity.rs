@@ -1,14 +1,13 @@
 //! Loads or creates the node's identity, and checks for possible data loss.
 
-use kvorum_node::control::Founding;
-use kvorum_node::{ClusterId, DirectoryId, NodeId};
-
-use crate::config::Config;
 use crate::host::random;
 use crate::storage::data_dir::{DataDir, DataDirError, Identity};
 use crate::storage::data_loss::{self, StartConditions};
 use crate::wiring::server::ServerError;
+use kvorum_config::Config;
+use kvorum_control::Founding;
 use kvorum_engine::EngineKind;
+use kvorum_record::{ClusterId, DirectoryId, NodeId};
 
 pub(crate) fn random() -> Result<u64, ServerError> {
     getrandom::u64().map_err(no_randomness)

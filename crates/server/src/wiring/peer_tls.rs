@@ -1,9 +1,9 @@
 //! Loads the credentials with which this node and its peers authenticate each other.
 
-use kvorum_node::Cluster;
+use kvorum_cluster::Cluster;
+use kvorum_config::{Config, SecuritySettings};
 use kvorum_tls::{IdentityFiles, PeerTls};
 
-use crate::config::{Config, SecuritySettings};
 use crate::host::reload::Reloads;
 use crate::peer::cluster_key::ClusterKey;
 use crate::peer::credentials::{PeerCredentials, TlsSource};

@@ -2,10 +2,10 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use kvorum_config::Config;
 use kvorum_frontend::PortSettings;
 use tokio::net::TcpListener;
 
-use crate::config::Config;
 use crate::wiring::server::ServerError;
 
 pub(crate) struct Ports {

@@ -1,14 +1,14 @@
 //! The identity, start time and addresses of the process that runs the node, and the control plane
 //! and shard configurations that derive from them.
 
+use kvorum_cluster::ClusterVersion;
+use kvorum_config::Config;
+use kvorum_control::{Load, MemberMeta};
 use kvorum_gossip::MAX_ADDRESS_BYTES;
-use kvorum_node::control::Load;
-use kvorum_node::{
-    ActorId, ClusterVersion, DirectoryId, Limits, MemberMeta, ShardConfig, ShardIndex,
-};
+use kvorum_node::{Limits, ShardConfig};
+use kvorum_record::{ActorId, DirectoryId, ShardIndex};
 use kvorum_vclock::Timestamp;
 
-use crate::config::Config;
 use crate::host::clock::Clock;
 use crate::storage::data_dir::{DataDir, Identity};
 use crate::wiring::identity::{self, random};

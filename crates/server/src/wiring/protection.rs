@@ -3,10 +3,10 @@
 
 use std::net::SocketAddr;
 
+use kvorum_cluster::{Cluster, ClusterVersion, SAFE_DEFAULTS_PROTOCOL};
+use kvorum_config::{Config, Protection, SecuritySettings, is_loopback};
 use kvorum_frontend::PortSettings;
-use kvorum_node::{Cluster, ClusterVersion, SAFE_DEFAULTS_PROTOCOL};
 
-use crate::config::{Config, Protection, SecuritySettings, is_loopback};
 use crate::wiring::server::ServerError;
 
 /// Whether every peer needs credentials, whatever the cluster state says.

@@ -5,12 +5,12 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use kvorum_config::Config;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::api::AuditLog;
 use crate::api::admin::NodeHandle;
-use crate::config::Config;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::monitor::{Monitor, planned_stop};

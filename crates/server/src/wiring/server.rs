@@ -8,11 +8,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use futures_util::FutureExt as _;
+use kvorum_cluster::StoreError;
+use kvorum_config::{Config, SecuritySettings};
 use kvorum_frontend::Protocol;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
-use kvorum_node::{NodeId, StoreError};
+use kvorum_record::NodeId;
 
-use crate::config::{Config, SecuritySettings};
 use crate::host::cpu;
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
@@ -162,7 +163,7 @@ pub struct Ready {
 
 /// Runs a node until `stop` completes. Calls `ready` once, when the node starts serving.
 ///
-/// The `settings` come from [`Settings::validate`](crate::config::Settings::validate). A warning is
+/// The `settings` come from [`Settings::validate`](kvorum_config::Settings::validate). A warning is
 /// logged for each of the `explicit` settings whose value
 /// differs from the cluster's. The caller sets up logging.
 ///

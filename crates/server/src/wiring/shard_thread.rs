@@ -5,7 +5,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvorum_frontend::arrival::StallWatch;
-use kvorum_node::{Shard, ShardIndex};
+use kvorum_node::Shard;
+use kvorum_record::ShardIndex;
 use tokio::runtime::Handle;
 use tokio::sync::{Barrier, mpsc};
 

@@ -9,11 +9,13 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
+use kvorum_cluster::{MAX_DRIFT, StoreError};
+use kvorum_config::Config;
 use kvorum_engine::LsmOptions;
 use kvorum_engine::Shares;
-use kvorum_node::{MAX_DRIFT, Openings, Savepoint, ShardIndex, ShardInput, StoreError};
+use kvorum_node::ShardInput;
+use kvorum_record::{Openings, Savepoint, ShardIndex};
 
-use crate::config::Config;
 use crate::host::clock::{Clock, VerifiedClock};
 use crate::host::descriptors;
 use crate::runtime::disk_pool::DiskPool;

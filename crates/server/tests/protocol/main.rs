@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvorum_client::{Client, Config, LimitChange, NewUser, Rights};
+use kvorum_config::Settings;
 use kvorum_server::Serving;
-use kvorum_server::config::Settings;
 use kvorum_tls::CertificateDir;
 use kvorum_tls::rustls::crypto::aws_lc_rs;
 use kvorum_tls::rustls::pki_types::CertificateDer;

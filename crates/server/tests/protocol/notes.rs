@@ -21,7 +21,8 @@ use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_node::strong::{
     Condition, Expiry, Interpreter, InterpreterId, Invocation, Procedure, ProcedureInput, Update,
 };
-use kvorum_node::{Attempt, ClientOperation, ClientResponse, Record, ShardConfig, StoredKey};
+use kvorum_node::{Attempt, ClientOperation, ClientResponse, ShardConfig};
+use kvorum_record::{Record, StoredKey};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 /// Redis clients see the same keys.

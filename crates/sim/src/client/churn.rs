@@ -6,8 +6,9 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use kvorum_cluster::{Consistency, Mode};
 use kvorum_history::OpId;
-use kvorum_node::{Consistency, Copied, Mode};
+use kvorum_node::Copied;
 
 use super::Clients;
 use crate::config::Levels;

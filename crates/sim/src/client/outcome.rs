@@ -1,7 +1,9 @@
 //! Converts responses into history outcomes.
 
+use kvorum_cluster::Mode;
 use kvorum_history::{OpId, Outcome, Version};
-use kvorum_node::{ActorId, ClientResponse, FailureKind, Mode, Record, Replicas, RequestError};
+use kvorum_node::{ClientResponse, FailureKind, Replicas, RequestError};
+use kvorum_record::{ActorId, Record};
 
 use crate::workload::operation_of;
 use kvorum_vclock::{Dot, Timestamp};

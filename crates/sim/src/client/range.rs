@@ -5,9 +5,10 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_history::{Action, Moment};
-use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId, Placement, RangeRead};
+use kvorum_node::{ClientOperation, ClientResponse, RangeRead};
 use kvorum_quorum::Level;
-use kvorum_ring::PartitionId;
+use kvorum_record::KeyspaceId;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::outcome::check_replicas;
 use super::{Clients, Query};

@@ -4,7 +4,8 @@
 use core::time::Duration;
 
 use kvorum_history::Outcome;
-use kvorum_node::{ActorId, Attempt, ClientOperation};
+use kvorum_node::{Attempt, ClientOperation};
+use kvorum_record::ActorId;
 
 use super::{Clients, One, Query, Waiting};
 use crate::environment::Environment;

@@ -5,8 +5,9 @@ use core::time::Duration;
 use bytes::Bytes;
 use kvorum_history::{Action, Moment, OpId};
 use kvorum_node::request::Scan;
-use kvorum_node::{ClientOperation, ClientResponse, Record};
+use kvorum_node::{ClientOperation, ClientResponse};
 use kvorum_quorum::Level;
+use kvorum_record::Record;
 use kvorum_ring::{PartitionId, Token};
 
 use super::outcome::{check_replicas, outcome_of};

@@ -3,9 +3,10 @@
 use core::time::Duration;
 
 use clap::ValueEnum;
-use kvorum_node::{Consistency, Limits, Placement};
+use kvorum_cluster::Consistency;
+use kvorum_node::Limits;
 use kvorum_quorum::Level;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 
 use crate::client::churn::KEYS_PER_SECOND;
 use crate::config::scenario::Scenario;

@@ -3,7 +3,8 @@
 use core::time::Duration;
 
 use clap::ValueEnum;
-use kvorum_node::{Consistency, Limits, MAX_DRIFT, Mode};
+use kvorum_cluster::{Consistency, MAX_DRIFT, Mode};
+use kvorum_node::Limits;
 use kvorum_quorum::Level;
 
 use crate::config::retries::Retries;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kvorum_cluster::MAX_DRIFT;
 use kvorum_engine::Expiry;
-use kvorum_node::MAX_DRIFT;
 
 /// The wall clock that a store's filter reads. At 0, no value has expired.
 #[derive(Default)]

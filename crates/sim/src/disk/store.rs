@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
 use kvorum_lsm::{Batch, Db, Durability, Error, Metrics, Options, Runner, Ticket};
-use kvorum_node::{
-    HINTS_KEYSPACE, KeyRange, Openings, Page, Record, Savepoint, StoreError, StoredKey, row_weight,
-};
+use kvorum_node::{Page, row_weight};
+use kvorum_record::{HINTS_KEYSPACE, KeyRange, Openings, Record, Savepoint, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::expiry::ExpiryClock;

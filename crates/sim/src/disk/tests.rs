@@ -1,6 +1,7 @@
 use super::*;
 use crate::random::Purpose;
-use kvorum_node::{ActorId, KeyRange, KeyspaceId, Page};
+use kvorum_node::Page;
+use kvorum_record::{ActorId, KeyRange, KeyspaceId};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Dot;
 

@@ -4,11 +4,13 @@ use core::time::Duration;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use kvorum_cluster::GcReport;
+use kvorum_control::{ControlInput, ControlMessage};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
-    ClientRef, ClientRequest, ClientResponse, ControlInput, ControlMessage, GcReport, KeyRange,
-    Lane, Op, PeerShard, RangeDelete, ScanSince, ShardInput, StoredKey,
+    ClientRef, ClientRequest, ClientResponse, Lane, Op, RangeDelete, ScanSince, ShardInput,
 };
+use kvorum_record::{KeyRange, PeerShard, StoredKey};
 
 use crate::environment::packet::Packet;
 use crate::faults::Trouble;

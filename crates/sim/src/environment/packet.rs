@@ -4,7 +4,9 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_checkpoint as checkpoint;
-use kvorum_node::{PeerMessage, PeerShard, Record, RowVersion, View};
+use kvorum_cluster::View;
+use kvorum_node::PeerMessage;
+use kvorum_record::{PeerShard, Record, RowVersion};
 use kvorum_register as register;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;

@@ -5,7 +5,8 @@ use core::fmt;
 use core::time::Duration;
 
 use kvorum_checkpoint::Message::{Closed, Floor};
-use kvorum_node::{Consistency, Lane};
+use kvorum_cluster::Consistency;
+use kvorum_node::Lane;
 
 use super::GcScenario;
 use crate::config::SimConfig;

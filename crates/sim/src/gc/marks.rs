@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvorum_checkpoint::Marks;
-use kvorum_node::{HINTS_KEYSPACE, Record, StoredKey};
+use kvorum_record::{HINTS_KEYSPACE, Record, StoredKey};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use kvorum_node::{ActorId, StoredKey};
+use kvorum_record::{ActorId, StoredKey};
 use kvorum_vclock::Dot;
 
 /// A version on a replica that violates a rule of garbage collection.

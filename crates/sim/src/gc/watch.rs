@@ -4,7 +4,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_node::{ActorId, Record, StoredKey, Version, View, merge};
+use kvorum_cluster::View;
+use kvorum_record::{ActorId, Record, StoredKey, Version, merge};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Dot;
 
@@ -160,7 +161,7 @@ fn supersedes(record: &Record, dot: Dot<ActorId>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::DEFAULT_KEYSPACE;
+    use kvorum_cluster::DEFAULT_KEYSPACE;
     use kvorum_vclock::Timestamp;
 
     use super::*;

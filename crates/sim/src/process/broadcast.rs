@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 
 use bytes::Bytes;
+use kvorum_cluster::DEFAULT_KEYSPACE;
 use kvorum_node::broadcast::{Audience, Broadcast, Topic};
-use kvorum_node::{ClientOperation, ClientRef, ClientRequest, DEFAULT_KEYSPACE, ShardInput};
+use kvorum_node::{ClientOperation, ClientRef, ClientRequest, ShardInput};
 
 use super::Process;
 use crate::disk::Disk;

@@ -3,7 +3,9 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_node::{NodeId, PeerShard, Row, RowVersion, ShardInput, View};
+use kvorum_cluster::{Row, View};
+use kvorum_node::ShardInput;
+use kvorum_record::{NodeId, PeerShard, RowVersion};
 use kvorum_wire::v1::{self, frame::Message};
 
 use crate::environment::packet::message_in;

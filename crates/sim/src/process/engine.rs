@@ -1,6 +1,7 @@
 //! Simulates the storage engine's threads: the WAL writer and the background worker.
 
-use kvorum_node::{Fitness, ShardInput, StoreError};
+use kvorum_cluster::{Fitness, StoreError};
+use kvorum_node::ShardInput;
 
 use super::Process;
 use crate::disk::Disk;

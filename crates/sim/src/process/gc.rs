@@ -4,11 +4,10 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_node::control::ClusterChange;
-use kvorum_node::{
-    ControlInput, GcReport, HINTS_KEYSPACE, KeyspaceChange, KeyspaceId, RangeDelete, Record,
-    ShardInput, StoredKey,
-};
+use kvorum_cluster::{GcReport, KeyspaceChange};
+use kvorum_control::{ClusterChange, ControlInput};
+use kvorum_node::{RangeDelete, ShardInput};
+use kvorum_record::{HINTS_KEYSPACE, KeyspaceId, Record, StoredKey};
 
 use super::Process;
 use crate::disk::Disk;

@@ -5,12 +5,10 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kvorum_node::control::{DoubtEnd, Note};
-use kvorum_node::{
-    ChangeId, ClientResponse, ControlEffect, ControlInput, HINTS_KEYSPACE, KeyRange, Lane, Layout,
-    NodeId, Op, Page, PeerShard, Record, Report, Row, ShardEffect, ShardIndex, ShardInput,
-    StoreError, StoredKey, View,
-};
+use kvorum_cluster::{ChangeId, Layout, Report, Row, StoreError, View};
+use kvorum_control::{ControlEffect, ControlInput, DoubtEnd, Note};
+use kvorum_node::{ClientResponse, Lane, Op, Page, ShardEffect, ShardInput};
+use kvorum_record::{HINTS_KEYSPACE, KeyRange, NodeId, PeerShard, Record, ShardIndex, StoredKey};
 use kvorum_wire::v1;
 
 use super::broadcast::{PUBLISHER, SUBSCRIBER};

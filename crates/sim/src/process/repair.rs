@@ -3,10 +3,9 @@
 
 use core::ops::Range;
 
-use kvorum_node::{
-    ChangePage, KeyRange, NodeId, Rows, ScanPage, ScanSince, Shard, ShardInput, StoreError,
-    StoredKey, VerifyReport,
-};
+use kvorum_cluster::{StoreError, VerifyReport};
+use kvorum_node::{ChangePage, Rows, ScanPage, ScanSince, Shard, ShardInput};
+use kvorum_record::{KeyRange, NodeId, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::Process;

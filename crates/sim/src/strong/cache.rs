@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf, Bytes};
 use kvorum_journal::{Fill, Miss, Quota, Row, Transaction};
+use kvorum_node::ClientOperation;
 use kvorum_node::strong::{Invocation, Procedure, ProcedureInput};
-use kvorum_node::{ClientOperation, KeyspaceId};
+use kvorum_record::KeyspaceId;
 use kvorum_ring::PartitionId;
 
 use super::procedure::attempt;

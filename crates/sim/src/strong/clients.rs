@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_journal::{PeerRequest, RangeMap, RangeReport};
+use kvorum_cluster::View;
+use kvorum_journal::{PeerRequest, Range, RangeMap, RangeReport, Sizes};
 use kvorum_node::request::Scan;
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, KeyspaceId, Placement, RangeRead, View,
-};
-use kvorum_ring::{PartitionId, Partitions};
+use kvorum_node::{ClientOperation, ClientRef, ClientRequest, RangeRead};
+use kvorum_record::KeyspaceId;
+use kvorum_ring::{PartitionId, Partitions, Placement};
 
 use super::Habits;
 use super::bank::{self, Bank};
@@ -71,6 +71,8 @@ pub(crate) struct StrongClients {
     pub(crate) counts: BTreeMap<PartitionId, u64>,
     /// What each has last reported about its ranges, by storage id.
     pub(crate) reports: BTreeMap<(KeyspaceId, PartitionId), RangeReport>,
+    /// The sizes that a journal has answered, by the session that has asked.
+    pub(crate) sizes: BTreeMap<usize, Sizes>,
     /// Its clients are the last of those that loop.
     pub(crate) bank: Option<Bank>,
     pub(crate) shares: Shares,
@@ -166,6 +168,7 @@ enum Query {
     Cut(KeyspaceId, PartitionId),
     Count(KeyspaceId, PartitionId),
     Report((KeyspaceId, PartitionId), PeerRequest),
+    Measure((KeyspaceId, PartitionId), PeerRequest),
 }
 
 impl Query {
@@ -196,6 +199,7 @@ impl StrongClients {
             ranges: None,
             counts: BTreeMap::new(),
             reports: BTreeMap::new(),
+            sizes: BTreeMap::new(),
             bank,
             shares: Shares::default(),
             redis: RedisClients::new(config.seed, habits),
@@ -273,9 +277,27 @@ impl StrongClients {
         request: PeerRequest,
         timeout: Duration,
         env: &mut Environment,
-    ) {
+    ) -> usize {
+        let session = self.sessions.len();
         self.sessions.push(Session::default());
-        self.begin(self.sessions.len() - 1, host, Query::Report(journal, request), timeout, env);
+        self.begin(session, host, Query::Report(journal, request), timeout, env);
+        session
+    }
+
+    /// The same for the [`Sizes`] of a range.
+    pub(crate) fn measure(
+        &mut self,
+        host: HostIndex,
+        journal: (KeyspaceId, PartitionId),
+        range: Range,
+        timeout: Duration,
+        env: &mut Environment,
+    ) -> usize {
+        let session = self.sessions.len();
+        self.sessions.push(Session::default());
+        let query = Query::Measure(journal, PeerRequest::measure(range));
+        self.begin(session, host, query, timeout, env);
+        session
     }
 
     /// Sends a script's request from a new client, and returns its session.
@@ -504,7 +526,8 @@ impl StrongClients {
             Query::Fill(partition) => self.shares.operation(self.keyspace, *partition),
             Query::Cut(storage_id, partition) => ClientOperation::cut(*storage_id, *partition),
             Query::Count(storage_id, partition) => ClientOperation::count(*storage_id, *partition),
-            Query::Report((storage_id, partition), request) => {
+            Query::Report((storage_id, partition), request)
+            | Query::Measure((storage_id, partition), request) => {
                 ClientOperation::ask_journal(*storage_id, *partition, request.clone())
             }
             Query::Redis(request) => request.operation(),

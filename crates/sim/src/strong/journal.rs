@@ -1,9 +1,8 @@
 //! The settings of a run whose strong keyspace has journals.
 
 use kvorum_journal::{Config, Mutant};
-use kvorum_node::Placement;
 use kvorum_node::broadcast::BroadcastMutant;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::StrongScenario;
 use super::script::StrongScript;

@@ -9,7 +9,8 @@ use bytes::{Buf, Bytes};
 use kvorum_journal::{Miss, Row, Transaction};
 use kvorum_lsm::{Db, TryGet};
 use kvorum_node::strong::{Interpreter, Invocation, Procedure, ProcedureInput};
-use kvorum_node::{Attempt, ClientOperation, Record, StoredKey};
+use kvorum_node::{Attempt, ClientOperation};
+use kvorum_record::{Record, StoredKey};
 
 use super::Habits;
 use super::cache::Visit;

@@ -52,6 +52,22 @@ impl SimConfig {
         simulation
     }
 
+    /// Like [`with_ranges`](Self::with_ranges), with the moves that the split policy plans.
+    #[must_use]
+    pub fn with_splits(self) -> Self {
+        let mut simulation = self.with_moves();
+        simulation.strong.get_or_insert_default().has_splits = true;
+        simulation
+    }
+
+    /// Like [`with_splits`](Self::with_splits), with a policy that ignores a rule.
+    #[must_use]
+    pub fn with_split_sabotage(self, mutant: kvorum_split::Mutant) -> Self {
+        let mut simulation = self.with_splits();
+        simulation.strong.get_or_insert_default().split_sabotage = Some(mutant);
+        simulation
+    }
+
     /// The run that [`StrongScenario::Ranges`] chooses.
     pub(super) fn with_scenario_of_ranges(self) -> Self {
         let mut random = Random::stream(self.seed, Purpose::RangeScenario);

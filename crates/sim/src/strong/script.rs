@@ -7,8 +7,9 @@
 pub(crate) mod step;
 
 use clap::ValueEnum;
+use kvorum_node::Limits;
 use kvorum_node::strong::StrongMutant;
-use kvorum_node::{Limits, Placement};
+use kvorum_ring::Placement;
 
 use crate::config::{Clocks, SimConfig};
 use crate::faults::{FaultRates, LosableDisks};

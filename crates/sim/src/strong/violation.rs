@@ -39,6 +39,8 @@ pub enum StrongViolationKind {
     WrongHistory,
     /// A journal keeps an intent, or transactions deadlock, long after the faults have ended.
     LockStays,
+    /// The split policy does not come to rest, or leaves a journal too large without a reason.
+    Unsplit,
 }
 
 impl StrongViolationKind {
@@ -56,6 +58,7 @@ impl StrongViolationKind {
             Self::WrongMessages => "messages",
             Self::WrongHistory => "histories",
             Self::LockStays => "locks",
+            Self::Unsplit => "splits",
         }
     }
 }
@@ -69,6 +72,7 @@ impl fmt::Display for StrongViolation {
                 | StrongViolationKind::WrongMessages
                 | StrongViolationKind::WrongHistory
                 | StrongViolationKind::LockStays
+                | StrongViolationKind::Unsplit
         ) {
             return write!(f, "{}: {}", self.kind.name(), self.account);
         }

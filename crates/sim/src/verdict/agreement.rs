@@ -5,8 +5,8 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kvorum_node::control::ChangeOutcome;
-use kvorum_node::{ChangeId, Cluster, ClusterVersion};
+use kvorum_cluster::{ChangeId, Cluster, ClusterVersion};
+use kvorum_control::ChangeOutcome;
 
 use crate::environment::event::HostIndex;
 

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use kvorum_node::StoredKey;
+use kvorum_record::StoredKey;
 
 use crate::environment::event::HostIndex;
 

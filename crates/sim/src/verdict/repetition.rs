@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use kvorum_cluster::Mode;
 use kvorum_history::repetition::{Keeps, repetitions};
 use kvorum_history::{OpId, Operation};
-use kvorum_node::Mode;
 
 use super::Violation;
 use crate::client::Clients;

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::{MAX_DRIFT, Mode};
 use kvorum_history::boundedness::Meter;
 use kvorum_history::tenure::Tenures;
 use kvorum_history::{Moment, Operation};
-use kvorum_node::{
-    ActorId, CONTEXT_ENTRIES, Limits, MAX_DRIFT, MAX_SIBLINGS, Mode, Record, Shard, StoredKey,
-};
+use kvorum_node::{Limits, Shard};
+use kvorum_record::{ActorId, CONTEXT_ENTRIES, MAX_SIBLINGS, Record, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::config::Levels;
@@ -300,7 +300,7 @@ mod tests {
             watch.versions_of(None, &Record::lww(dot, Some(value.as_bytes()), None));
         }
         let key = |name: &str| {
-            StoredKey::new(kvorum_node::KeyspaceId(2), PartitionId(0), name.as_bytes())
+            StoredKey::new(kvorum_record::KeyspaceId(2), PartitionId(0), name.as_bytes())
         };
         watch.pruned(&key("cart"), &[dot(2, ActorId(1))]);
         let mut history = kvorum_history::History::default();

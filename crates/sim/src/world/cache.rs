@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::{CacheSettings, KeyspaceChange, KeyspaceOptions};
 use kvorum_journal::Eviction;
-use kvorum_node::strong::CacheSettings;
-use kvorum_node::{KeyspaceChange, KeyspaceOptions, Placement};
+use kvorum_ring::Placement;
 
 use super::World;
 use super::journal::{ROW, check_pages};

@@ -5,7 +5,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_node::{KeyRange, Record, Rows, ScanSince, StoredKey};
+use kvorum_node::{Rows, ScanSince};
+use kvorum_record::{KeyRange, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::World;

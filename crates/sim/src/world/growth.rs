@@ -5,8 +5,8 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use kvorum_node::Layout;
-use kvorum_node::control::{ClusterChange, LayoutRequest, NodeChange};
+use kvorum_cluster::Layout;
+use kvorum_control::{ClusterChange, LayoutRequest, NodeChange};
 
 use super::{Host, World};
 use crate::coverage::moves_in_several_centres;
@@ -218,7 +218,8 @@ fn thinned<'a>(before: &'a Layout, after: &'a Layout) -> impl Iterator<Item = u1
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::{LayoutMember, NodeId};
+    use kvorum_cluster::LayoutMember;
+    use kvorum_record::NodeId;
     use kvorum_ring::{Partitions, Replication};
 
     use super::*;

@@ -5,8 +5,9 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::{Consistency, Mode};
 use kvorum_history::{Moment, OpId, Outcome};
-use kvorum_node::{Consistency, Limits, Mode};
+use kvorum_node::Limits;
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 

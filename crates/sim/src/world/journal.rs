@@ -4,9 +4,10 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use kvorum_control::ControlInput;
 use kvorum_journal::Row;
-use kvorum_node::{ControlInput, DiskSpace, Placement, ShardInput};
-use kvorum_ring::PartitionId;
+use kvorum_node::{DiskSpace, ShardInput};
+use kvorum_ring::{PartitionId, Placement};
 use prost::Message;
 
 use super::World;

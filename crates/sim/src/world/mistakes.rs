@@ -5,8 +5,9 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvorum_node::control::NodeChange;
-use kvorum_node::{Layout, NodeId};
+use kvorum_cluster::Layout;
+use kvorum_control::NodeChange;
+use kvorum_record::NodeId;
 use kvorum_ring::Replication;
 
 use super::World;

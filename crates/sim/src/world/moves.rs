@@ -1,10 +1,13 @@
 //! An operator who moves random ranges, and records their moves in the catalog only after a while.
 
+pub(super) mod splits;
+
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_cluster::KeyspaceChange;
 use kvorum_journal::{PeerRequest, RangeMap};
-use kvorum_node::{KeyspaceChange, KeyspaceId};
+use kvorum_record::KeyspaceId;
 use kvorum_ring::PartitionId;
 
 use super::World;
@@ -25,6 +28,9 @@ impl World {
 
     /// Starts a move, asks its source what it knows, and schedules the next.
     pub(super) fn move_range(&mut self) {
+        if self.has_splits() {
+            return self.run_split_policy();
+        }
         if self.env.faults_ended {
             return;
         }
@@ -50,13 +56,18 @@ impl World {
 
     /// Waits until all moves have ended, and all nodes know the result.
     pub(super) fn finish_moves(&mut self) {
+        let mut targets = self.config.partitions.min(TARGETS);
+        if self.has_splits() {
+            self.expect_splits_done();
+            targets = self.config.partitions;
+        }
         let partitions: Vec<_> = self.partitions().collect();
         for _ in 0..PATIENCE {
             let Some((storage_id, ranges)) = self.newest_ranges() else { return };
             let clients = &mut self.strong.as_mut().expect("the keyspace is strong").clients;
             clients.reports.clear();
             let mut asked = ranges.journals();
-            asked.extend(0..self.config.partitions.min(TARGETS));
+            asked.extend(0..targets);
             for partition in partitions.iter().filter(|id| asked.contains(&id.0.into())) {
                 let request = PeerRequest::report(false);
                 clients.ask_journal(0, (storage_id, *partition), request, TIMEOUT, &mut self.env);

@@ -5,10 +5,10 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvorum_node::control::ClusterChange;
-use kvorum_node::{
-    ClusterVersion, ControlInput, DirectoryId, KeyspaceChange, KeyspaceOptions, Placement, Settings,
-};
+use kvorum_cluster::{ClusterVersion, KeyspaceChange, KeyspaceOptions, Settings};
+use kvorum_control::{ClusterChange, ControlInput};
+use kvorum_record::DirectoryId;
+use kvorum_ring::Placement;
 
 use super::{Host, World};
 use crate::config::scenario::Scenario;

@@ -4,10 +4,10 @@ mod scripts;
 
 use core::time::Duration;
 
-use kvorum_node::control::ClusterChange;
-use kvorum_node::{
-    Conversion, KeyspaceChange, Layout, Placement, Record, StoredKey, Version, merge,
-};
+use kvorum_cluster::{Conversion, KeyspaceChange, Layout};
+use kvorum_control::ClusterChange;
+use kvorum_record::{Record, StoredKey, Version, merge};
+use kvorum_ring::Placement;
 
 use super::heal::QUIET;
 use super::{Host, READY_TIMEOUT, World};

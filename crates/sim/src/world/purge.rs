@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_node::{KeyRange, Record, StoredKey};
+use kvorum_record::{KeyRange, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::{Host, World};

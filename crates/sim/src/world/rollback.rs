@@ -7,10 +7,11 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_cluster::CopyState;
+use kvorum_control::NodeChange;
 use kvorum_lsm::{Batch, Durability};
 use kvorum_node::ShardInput;
-use kvorum_node::control::NodeChange;
-use kvorum_node::strong::history::{CopyState, HistoryChoice};
+use kvorum_node::strong::history::HistoryChoice;
 use kvorum_ring::PartitionId;
 
 use super::World;

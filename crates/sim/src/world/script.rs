@@ -3,8 +3,8 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_node::ConversionPhase;
-use kvorum_node::control::{ClusterChange, LayoutRequest, NodeChange};
+use kvorum_cluster::ConversionPhase;
+use kvorum_control::{ClusterChange, LayoutRequest, NodeChange};
 use kvorum_ring::PartitionId;
 
 use super::World;

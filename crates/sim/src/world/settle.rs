@@ -5,10 +5,11 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_cluster::{Consistency, MAX_DRIFT};
 use kvorum_history::convergence::Divergence;
 use kvorum_history::{Operation, Outcome, Version, convergence};
-use kvorum_node::{Consistency, MAX_DRIFT, Record, StoredKey};
 use kvorum_quorum::Level;
+use kvorum_record::{Record, StoredKey};
 
 use super::heal::RETRY_TIMEOUT;
 use super::{Host, World};

@@ -5,11 +5,12 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_cluster::{KeyspaceChange, KeyspaceOptions, Mode};
+use kvorum_control::{ClusterChange, LayoutRequest, NodeChange};
 use kvorum_history::convergence::{Divergence, divergences};
 use kvorum_history::model::versioned::{Command, Output};
-use kvorum_node::control::{ClusterChange, LayoutRequest, NodeChange};
-use kvorum_node::{KeyspaceChange, KeyspaceOptions, Limits, Mode, Placement};
-use kvorum_ring::PartitionId;
+use kvorum_node::Limits;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::heal::{QUIET, RETRY_TIMEOUT, TIMEOUT};
 use super::version_floor::Raises;

@@ -1,8 +1,8 @@
 //! Situations that the random faults reach too rarely.
 
+use kvorum_cluster::{Consistency, Mode};
+use kvorum_control::NodeChange;
 use kvorum_history::quorum::stale_reads;
-use kvorum_node::control::NodeChange;
-use kvorum_node::{Consistency, Mode};
 use kvorum_quorum::Level;
 
 use super::*;

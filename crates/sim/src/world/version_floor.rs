@@ -4,8 +4,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_node::KeyspaceChange;
-use kvorum_node::control::ClusterChange;
+use kvorum_cluster::KeyspaceChange;
+use kvorum_control::ClusterChange;
 use kvorum_vclock::Timestamp;
 
 use super::World;

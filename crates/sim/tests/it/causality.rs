@@ -3,8 +3,9 @@
 
 use core::time::Duration;
 
-use kvorum_node::{CONTEXT_ENTRIES, Consistency, Mode};
+use kvorum_cluster::{Consistency, Mode};
 use kvorum_quorum::Level;
+use kvorum_record::CONTEXT_ENTRIES;
 use kvorum_sim::{Clocks, FaultRates, Levels, Mix, Report, Sabotage, SimConfig, run};
 
 use crate::common::{assert_clean, assert_detected, inject, run_clean};

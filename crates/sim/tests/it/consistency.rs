@@ -5,9 +5,9 @@ use core::ops::Range;
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_cluster::{Consistency, Mode};
 use kvorum_history::quorum::stale_reads;
 use kvorum_history::{Action, Operation, Outcome};
-use kvorum_node::{Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{Fault, Levels, Report, Sabotage, Scenario, SimConfig, Stats, run};
 

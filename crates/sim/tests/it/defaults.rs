@@ -1,6 +1,6 @@
 //! Requests that name no option get the right answer or an error, whatever fails.
 
-use kvorum_node::Mode;
+use kvorum_cluster::Mode;
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Violation, run};
 
 use crate::common::{assert_detected, clean_runs, inject};

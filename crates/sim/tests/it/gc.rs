@@ -1,7 +1,6 @@
 //! Garbage collection: no deleted value returns, all garbage is purged, and each rule is needed.
 
-use kvorum_node::GcMutant;
-use kvorum_node::Mode;
+use kvorum_cluster::{GcMutant, Mode};
 use kvorum_sim::{
     AnyViolation, Coverage, GcScenario, GcViolationKind, Mix, Outcome, Scenario, SimConfig,
 };

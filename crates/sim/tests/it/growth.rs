@@ -5,7 +5,7 @@ mod mistakes;
 
 use std::time::Duration;
 
-use kvorum_node::Consistency;
+use kvorum_cluster::Consistency;
 use kvorum_quorum::Level;
 use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, Stats, run};
 

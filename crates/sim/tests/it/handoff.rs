@@ -19,7 +19,9 @@ fn a_store_that_forgets_hints_is_detected() {
     // With sloppy quorums, dropping hints loses acknowledged writes.
     assert!(found.complaint().contains("--scenario hinted-handoff"), "{}", found.complaint());
     assert_detected(300, &["durability", "causality"], |config| {
-        inject(Sabotage::HintsForgotten)(config.with_consistency(kvorum_node::Consistency::Sloppy))
+        inject(Sabotage::HintsForgotten)(
+            config.with_consistency(kvorum_cluster::Consistency::Sloppy),
+        )
     });
 }
 

@@ -1,6 +1,7 @@
 //! Ranges show the acknowledged writes, conversions keep them, and each rule is needed.
 
-use kvorum_node::{Mode, PlacementMutant, Situation};
+use kvorum_cluster::Mode;
+use kvorum_node::{PlacementMutant, Situation};
 use kvorum_sim::{Coverage, PlacementScenario, SimConfig};
 
 use crate::common::{assert_exposed, assert_situation, clean_outcome, with_placement_mutant};

@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use kvorum_node::{Consistency, Mode};
+use kvorum_cluster::{Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{FaultRates, Levels, LosableDisks, Mix, Sabotage, Scenario, SimConfig, Stats};
 

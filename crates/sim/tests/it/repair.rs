@@ -1,6 +1,6 @@
 //! Anti-entropy makes replicas converge after any faults. Without it, they stay divergent.
 
-use kvorum_node::Mode;
+use kvorum_cluster::Mode;
 use kvorum_sim::{Coverage, FaultRates, Mix, Sabotage, Scenario, SimConfig, Stats, run};
 
 use crate::common::{

@@ -1,7 +1,7 @@
 //! Indeterminate writes that are retried by write id take effect at most once. Stripping the ids is
 //! detected.
 
-use kvorum_node::Mode;
+use kvorum_cluster::Mode;
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats};
 
 use crate::common::{assert_detected, assert_reaches, inject, run_clean};

@@ -6,8 +6,8 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kvorum_cluster::Mode;
 use kvorum_history::{Operation, Outcome};
-use kvorum_node::Mode;
 use kvorum_sim::{
     Clocks, Fault, FaultRates, Levels, Mix, Report, Sabotage, Scenario, SimConfig, Stats, Trouble,
     Violation, run,

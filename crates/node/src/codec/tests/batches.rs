@@ -3,13 +3,14 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_record::{KeyspaceId, StoredKey};
 use kvorum_register::Term;
 use kvorum_ring::PartitionId;
 
 use super::{ROW, received, samples};
 use crate::message::batch::{self, Kind, Requests, Responses};
 use crate::message::strong::KeyRequest;
-use crate::{Attempt, Body, ClientOperation, KeyspaceId, Op, StoredKey};
+use crate::{Attempt, Body, ClientOperation, Op};
 
 const LOCKS: KeyspaceId = KeyspaceId(2);
 const SECOND: Duration = Duration::from_secs(1);

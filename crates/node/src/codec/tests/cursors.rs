@@ -1,12 +1,12 @@
 //! The frames of repair with cursors, which exist from protocol 14 on.
 
 use kvorum_merkle::{Answer, Listing, Part};
+use kvorum_record::{KeyRange, KeyspaceId, RowVersion, StoreSeq};
 use kvorum_ring::PartitionId;
 
 use super::received;
-use crate::data::openings::StoreSeq;
 use crate::message::repair::{Details, Since, Summary, Targets, TreeNeed};
-use crate::{Body, KeyRange, KeyspaceId, Op, RowVersion};
+use crate::{Body, Op};
 
 #[test]
 fn frames_round_trip_and_keep_zero_apart_from_absent() {

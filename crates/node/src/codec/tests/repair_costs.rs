@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_cluster::*;
 use kvorum_gossip::State;
+use kvorum_record::*;
 use kvorum_ring::{PartitionId, Partitions, Replication};
 use kvorum_vclock::{Dot, Timestamp};
 use prost::Message as _;

@@ -4,28 +4,30 @@ use core::num::NonZeroU8;
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::Consistency;
 use kvorum_journal::history::{Link, Stamp};
 use kvorum_journal::{Cursor, Range, Watch};
 use kvorum_merkle::{Answer, Listing, Mine, Part, Question};
 use kvorum_quorum::Level;
+use kvorum_record::{
+    ActorId, Digest, Entry, History, KeyRange, KeyspaceId, NodeId, Outline, PeerShard, Record,
+    ShardIndex, Status, StoredKey,
+};
 use kvorum_register::{self as register, Ballot, Term};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Context, Dot, Timestamp};
 
-use crate::data::record::History;
 use crate::message::history::{Lack, ShortStamp, Standing, Standings, WriteStamp};
 use crate::message::strong::{Access, JournalRequest, KeyRequest, Leadership, Reply, Vote};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
-use crate::strong::update::Status;
 use crate::strong::{
-    Condition, Entry, Expiry, InterpreterId, Invocation, KeyCommand, Outcome, Staging, Step, Test,
+    Condition, Expiry, InterpreterId, Invocation, KeyCommand, Outcome, Staging, Step, Test,
     Transaction, Update,
 };
 use crate::{
-    ActorId, Attempt, Body, ClientOperation, ClientRequest, ClientResponse, Consistency, Copied,
-    Digest, FailureKind, KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline, PeerShard, Record,
-    Replicas, RequestError, ShardIndex, StoredKey,
+    Attempt, Body, ClientOperation, ClientRequest, ClientResponse, Copied, FailureKind, KeptHint,
+    Op, Replicas, RequestError,
 };
 
 /// The messages whose frames are in `released.txt`. They must not change.

@@ -9,15 +9,15 @@
 use core::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
+use kvorum_record::{KeyspaceId, Status, StoredKey, Unapplied};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use super::{put_optional, take_optional};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
-use crate::strong::update::{Status, Unapplied};
 use crate::strong::{KeyCommand, Outcome, Update};
-use crate::{Attempt, ClientOperation, ClientRequest, KeyspaceId, Replicas, StoredKey};
+use crate::{Attempt, ClientOperation, ClientRequest, Replicas};
 
 /// The first attempt of an anchored call.
 pub(super) struct PackedCall<'a> {

@@ -3,9 +3,11 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use kvorum_cluster::Catalog;
+use kvorum_record::KeyspaceId;
+
 use super::format::Part;
 use crate::broadcast::{Audience, BroadcastMutant};
-use crate::{Catalog, KeyspaceId};
 
 /// The truncated journals whose late repeats are still recognised.
 const MAX_RETIRED: usize = 1024;

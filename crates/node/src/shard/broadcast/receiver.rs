@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_record::{ActorId, PeerShard, ShardIndex};
 use prost::Message;
 
 use super::format::{Acknowledgement, FilterState, Frame, Item, ItemResult};
@@ -15,7 +16,7 @@ use super::stream::RESEND_AFTER;
 use super::{actor_of, has_majority};
 use crate::broadcast::{Audience, BroadcastMutant, Topic};
 use crate::shard::context::{Context, Origin};
-use crate::{ActorId, Body, ClientResponse, Op, PeerShard, ShardIndex};
+use crate::{Body, ClientResponse, Op};
 
 /// A sender gets a filter once its unwanted messages have cost as much: this many bytes, and some
 /// for each topic. A message counts for more than its size, because it may have had its own frame.

@@ -5,13 +5,14 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use kvorum_record::{ActorId, NodeId, RowVersion};
 use prost::Message;
 
 use super::filter::Filter;
 use super::format::{FRAME_BYTES, Frame};
+use crate::Body;
 use crate::broadcast::BroadcastMutant;
 use crate::shard::context::Context;
-use crate::{ActorId, Body, NodeId, RowVersion};
 
 pub(super) const RESEND_AFTER: Duration = Duration::from_millis(200);
 /// A large frame gets more time, at this rate.

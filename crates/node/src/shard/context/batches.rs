@@ -6,11 +6,12 @@
 
 use core::time::Duration;
 
+use kvorum_record::{PeerShard, RowVersion};
 use kvorum_ring::PartitionId;
 
 use crate::message::batch::{Kind, Requests, Responses};
 use crate::op::Slab;
-use crate::{Body, Op, PeerShard, RowVersion};
+use crate::{Body, Op};
 
 /// The fewest unanswered batches that are worth searching for abandoned ones.
 const MIN_SWEEP: usize = 64;

@@ -6,9 +6,9 @@
 //! *fresh*: replicas skip the drift check, as they do for old records, and no clock advances to it.
 //! A key with a future timestamp can therefore be overwritten immediately.
 
+use kvorum_cluster::{Mode, Now};
+use kvorum_record::{ActorId, Digest, Record};
 use kvorum_vclock::{Dot, Error, Hlc, Timestamp};
-
-use crate::{ActorId, Digest, Mode, Now, Record};
 
 /// After a larger forward jump of the wall clock, no timestamps are issued until the clock has been
 /// checked against the peers. Well below the drift that peers accept.

@@ -2,8 +2,10 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+
 use super::{Context, Requester};
-use crate::{Body, FailureKind, RequestError, StoreError};
+use crate::{Body, FailureKind, RequestError};
 
 /// Advice appended to the error of an indeterminate write.
 pub(crate) const READ_FIRST: &str = "Read the key before you write it again";
@@ -25,7 +27,7 @@ impl Context {
 
     /// Rejects a request because of this node's store, and ends the operation that serves it.
     pub(crate) fn fail_request(&mut self, requester: Requester, error: &StoreError) {
-        self.reject_request(requester, error.kind(), &error.to_string());
+        self.reject_request(requester, error.into(), &error.to_string());
         self.end();
     }
 

@@ -1,10 +1,10 @@
 //! Which journals a partition has, and their settings.
 
 use kvorum_journal::{Config, Mutant};
+use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
 
 use super::Context;
-use crate::KeyspaceId;
 
 /// A `tag` keyspace has many journals, whose tombstones add up while a replica is down.
 const SINGLE_SLOTS: u32 = 1 << 18;

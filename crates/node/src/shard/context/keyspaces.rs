@@ -11,11 +11,12 @@
 use core::cmp::Ordering;
 use std::borrow::Cow;
 
+use kvorum_cluster::{Consistency, ConversionPhase, DEFAULT_PAIR_BYTES, Settings};
+use kvorum_record::{KeyspaceId, StoredKey};
+use kvorum_ring::Placement;
+
 use super::Context;
-use crate::{
-    Body, Consistency, ConversionPhase, DEFAULT_PAIR_BYTES, FailureKind, KeyspaceId, Placement,
-    PlacementMutant, RequestError, Settings, StoredKey,
-};
+use crate::{Body, FailureKind, PlacementMutant, RequestError};
 
 /// Room for a record's metadata, so that two siblings of the maximum size fit.
 const SIBLING_OVERHEAD_BYTES: usize = 4 << 10;
@@ -99,7 +100,7 @@ impl Context {
         {
             let limit = self.pair_bytes(keyspace);
             let name = self.view().keyspace(keyspace).map_or("NAME", |keyspace| &keyspace.name);
-            let remedy = if entry <= *crate::PAIR_BYTES_RANGE.end() as usize {
+            let remedy = if entry <= *kvorum_cluster::PAIR_BYTES_RANGE.end() as usize {
                 format!("raise the limit with `kvctl keyspace alter {name} --max-pair`")
             } else {
                 "split the value, because `--max-pair` cannot exceed 1 MiB".to_owned()

@@ -3,11 +3,12 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use kvorum_cluster::View;
 use kvorum_quorum::{HedgeBudget, Latency, Lateness};
+use kvorum_record::NodeId;
 
 use super::Context;
 use super::deadlines::TICK;
-use crate::{NodeId, View};
 
 /// Minimum interval between failure reports about one node: about one gossip round.
 const REPORT_EVERY: Duration = Duration::from_millis(100);

@@ -3,8 +3,10 @@
 
 use core::time::Duration;
 
+use kvorum_record::NodeId;
+
 use super::{Context, Origin};
-use crate::{ClientRef, NodeId};
+use crate::ClientRef;
 
 /// An event in a request's trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

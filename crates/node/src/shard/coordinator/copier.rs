@@ -15,7 +15,11 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
+use kvorum_cluster::{Conversion, Progress, StoreError};
 use kvorum_quorum::Level;
+use kvorum_record::{
+    ActorId, HINTS_KEYSPACE, KeyspaceId, NodeId, Record, RowVersion, Status, StoredKey,
+};
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::{Dot, Timestamp};
 
@@ -23,17 +27,14 @@ use super::preference::Preference;
 use super::scan::Scan;
 use super::{ChildResult, Coordinator, Env};
 use crate::shard::context::{Context, NoResponse, Origin};
-use crate::shard::io::Progress;
 use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::write::Before;
 use crate::strong::journal::{Action, PageRequest, range_after, row_of};
-use crate::strong::update::Status;
 use crate::strong::{KeyCommand, Outcome};
 use crate::{
-    ActorId, Body, ClientOperation, ClientRequest, ClientResponse, Conversion, HINTS_KEYSPACE,
-    KeyspaceId, NodeId, Op, Page, PlacementMutant, RangeRead, Record, RowVersion, Rows, ScanPage,
-    ShardEffect, StoreError, StoredKey,
+    Body, ClientOperation, ClientRequest, ClientResponse, Op, Page, PlacementMutant, RangeRead,
+    Rows, ScanPage, ShardEffect,
 };
 use record::RecordCopy;
 use row::RowCopy;

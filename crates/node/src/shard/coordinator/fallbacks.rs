@@ -1,7 +1,7 @@
 //! Tracks the fallback nodes that one operation has contacted. Each is used at most once, for one
 //! replica.
 
-use crate::NodeId;
+use kvorum_record::NodeId;
 
 #[derive(Debug, Default)]
 pub(crate) struct Fallbacks {

@@ -4,7 +4,9 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::Consistency;
 use kvorum_quorum::{Level, ReplicaSet};
+use kvorum_record::NodeId;
 
 use super::preference::Preference;
 use super::{Coordinated, Coordinator, CoordinatorEvent, Env, reroute};
@@ -13,8 +15,7 @@ use crate::shard::context::peers::Exchange;
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
 use crate::{
-    Body, ClientOperation, ClientRequest, ClientResponse, Consistency, FailureKind, NodeId, Op,
-    RequestError, TraceEvent,
+    Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, Op, RequestError, TraceEvent,
 };
 
 #[derive(Debug)]

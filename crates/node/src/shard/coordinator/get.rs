@@ -13,20 +13,20 @@ use core::mem::take;
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::{Consistency, StoreError};
 use kvorum_quorum::{self as quorum, Level, Outcome, ReplicaSet, Requirement};
+use kvorum_record::{KeyspaceId, NodeId, Pruned, Record, StoredKey, context};
 
 use self::repair::WriteBack;
 use super::fallbacks::Fallbacks;
 use super::preference::{Preference, RequestedLevel};
 use super::reading::{Need, Reading};
 use super::{ChildResult, Coordinator, Env, reroute};
-use crate::data::record::Pruned;
-use crate::data::{context, record};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
 use crate::{
-    Body, ClientOperation, ClientResponse, Consistency, FailureKind, KeyspaceId, NodeId, Op,
-    Record, Replicas, RequestError, RequestPhase, StoreError, StoredKey, TraceEvent,
+    Body, ClientOperation, ClientResponse, FailureKind, Op, Replicas, RequestError, RequestPhase,
+    TraceEvent,
 };
 
 /// Records up to this size are transferred instead of compared by digest. In a batch, `lww`
@@ -302,7 +302,7 @@ impl Get {
 
     /// Merges a response into `newest`. `replica` is `None` for a fallback.
     fn merge(&mut self, replica: Option<usize>, record: Option<Record>) {
-        let (merged, pruned) = record::merge_telling(self.newest.clone(), record.clone());
+        let (merged, pruned) = kvorum_record::merge_telling(self.newest.clone(), record.clone());
         self.pruned.extend(pruned);
         if merged != self.newest {
             // All replicas that responded earlier are stale.

@@ -3,11 +3,11 @@
 use core::cmp::Ordering;
 
 use bytes::Bytes;
+use kvorum_record::{Pruned, Record, StoredKey, merge_two};
 use kvorum_ring::{PartitionId, Partitions, Placement};
 use kvorum_vclock::Timestamp;
 
-use crate::data::record::{Pruned, merge_two};
-use crate::{Page, Record, Rows, StoredKey, row_weight};
+use crate::{Page, Rows, row_weight};
 
 /// The size and content of a client's page.
 #[derive(Clone, Copy, Debug)]
@@ -88,7 +88,7 @@ mod tests {
     use kvorum_vclock::Dot;
 
     use super::*;
-    use crate::{ActorId, KeyspaceId};
+    use kvorum_record::{ActorId, KeyspaceId};
 
     fn row(key: &str, time: u64, value: Option<&str>) -> (StoredKey, Record) {
         let dot = Dot { time: Timestamp::from_bits(time), actor: ActorId(1) };

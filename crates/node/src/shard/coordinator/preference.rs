@@ -10,12 +10,13 @@ use core::num::NonZeroU8;
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_cluster::{Consistency, Replica, View};
 use kvorum_quorum::{self as quorum, Level, QuorumSet, ReplicaSet, Requirement};
+use kvorum_record::{NodeId, RowVersion};
 use kvorum_ring::PartitionId;
 
-use crate::cluster::view::Replica;
 use crate::shard::context::Context;
-use crate::{Consistency, FailureKind, NodeId, RequestError, RowVersion, View};
+use crate::{FailureKind, RequestError};
 
 /// Largest replica set that is ranked. Larger ones keep their layout order.
 const ORDERED: usize = 16;

@@ -23,7 +23,9 @@ mod votes;
 
 use core::time::Duration;
 
+use kvorum_cluster::{Consistency, Mode, StoreError};
 use kvorum_quorum::{self as quorum, ReplicaSet, Requirement};
+use kvorum_record::{ActorId, KeyspaceId, NodeId, Record};
 use kvorum_vclock::{Context as CausalContext, Dot, Timestamp};
 
 use super::fallbacks::Fallbacks;
@@ -37,8 +39,7 @@ use crate::shard::store::overlay::Waiter;
 use crate::shard::store::versions::CachedVersion;
 use crate::shard::store::write::Before;
 use crate::{
-    ActorId, Attempt, Body, Cause, ClientResponse, Consistency, FailureKind, KeyspaceId, Mode,
-    NodeId, Op, Record, RequestError, RequestPhase, StoreError, TraceEvent,
+    Attempt, Body, Cause, ClientResponse, FailureKind, Op, RequestError, RequestPhase, TraceEvent,
 };
 use intent::Intent;
 

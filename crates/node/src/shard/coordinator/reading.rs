@@ -3,13 +3,14 @@
 use core::time::Duration;
 
 use kvorum_quorum::{self as quorum, Hedge, HedgeBudget, Level, Outcome, ReplicaSet, Requirement};
+use kvorum_record::NodeId;
 
 use super::preference::{Preference, RequestedLevel};
 use super::shortage::{Standing, lower_level};
 use super::{Env, report_unresponsive};
 use crate::shard::context::Context;
 use crate::shard::context::peers::Exchange;
-use crate::{FailureKind, NodeId, Op, Replicas, RequestError, RequestPhase};
+use crate::{FailureKind, Op, Replicas, RequestError, RequestPhase};
 
 /// The replicas that must respond.
 #[derive(Clone, Debug)]

@@ -3,7 +3,9 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
 use kvorum_quorum::{self as quorum, Outcome};
+use kvorum_record::{KeyRange, KeyspaceId, NodeId};
 use kvorum_ring::{PartitionId, Partitions, Placement};
 
 use super::pages::{self, PageLimits};
@@ -17,8 +19,8 @@ use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::acceptor::Voter;
 use crate::{
-    Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyRange, KeyspaceId,
-    NodeId, Op, Page, PlacementMutant, RequestError, ScanPage, ScanSince, StoreError, row_weight,
+    Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, Op, Page, PlacementMutant,
+    RequestError, ScanPage, ScanSince, row_weight,
 };
 
 #[derive(Debug)]
@@ -113,7 +115,7 @@ fn range_of(operation: &ClientOperation, id: KeyspaceId, partition: PartitionId)
         ClientOperation::Scan(scan) => {
             KeyRange::of_partition(id, partition, &scan.prefix, scan.after.as_deref())
         }
-        ClientOperation::Range(read) => KeyRange::of_read(id, partition, read),
+        ClientOperation::Range(read) => read.key_range(id, partition),
         _ => unreachable!("the other operations have a key"),
     }
 }

@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use kvorum_record::{KeyspaceId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::pages::PageLimits;
@@ -14,10 +15,7 @@ use crate::shard::context::{Context, Local, Origin};
 use crate::shard::io::oldest_tombstone;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::clocks::is_surely_live;
-use crate::{
-    ClientResponse, FailureKind, KeyspaceId, Op, Page, Record, Replicas, RequestError, Situation,
-    StoredKey, row_weight,
-};
+use crate::{ClientResponse, FailureKind, Op, Page, Replicas, RequestError, Situation, row_weight};
 
 /// A page ends after this many keys that need the leader.
 const MAX_UNSETTLED: usize = 64;

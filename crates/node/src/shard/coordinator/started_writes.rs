@@ -5,7 +5,9 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::{ActorId, Attempt, FailureKind, RequestError};
+use kvorum_record::ActorId;
+
+use crate::{Attempt, FailureKind, RequestError};
 
 /// Maximum number of ids retained.
 const MAX_IDS: usize = 1 << 16;

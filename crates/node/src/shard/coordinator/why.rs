@@ -7,7 +7,9 @@ mod hints;
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
 use kvorum_journal::Row;
+use kvorum_record::{NodeId, Record, StoredKey};
 use prost::Message;
 
 use super::preference::Preference;
@@ -15,9 +17,7 @@ use super::{ChildResult, Coordinator, Env};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
 use crate::strong::journal::record_of;
-use crate::{
-    Body, ClientResponse, Explanation, Holding, NodeId, Op, Record, StoreError, StoredKey,
-};
+use crate::{Body, ClientResponse, Explanation, Holding, Op};
 
 pub(crate) use hints::{HintsOfKey, WhyHints};
 

@@ -3,6 +3,8 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::{Report, StoreError};
+use kvorum_record::{Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::operations::{BaseLoad, Parts, Pending};
@@ -12,9 +14,7 @@ use crate::shard::replica::respond_to_read;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Waiter};
 use crate::shard::store::{Newest, backfill};
-use crate::{
-    Body, FailureKind, LogSeq, Op, Record, Report, RequestError, Shard, StoreError, StoredKey,
-};
+use crate::{Body, FailureKind, LogSeq, Op, RequestError, Shard};
 
 impl Shard {
     pub(super) fn durable(&mut self, seq: LogSeq) {
@@ -177,7 +177,7 @@ impl Shard {
                 }
             }
             (Waiter::Merge { then: Merged::Reply(requester), .. }, Err(error)) => {
-                cx.reject_request(requester, error.kind(), &error.to_string());
+                cx.reject_request(requester, FailureKind::from(&error), &error.to_string());
             }
             (Waiter::Merge { then: Merged::Notify(op), .. }, Err(error)) => {
                 dispatch!(self, op, on_stored(Err(error)));

@@ -2,6 +2,9 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::DEFAULT_PAIR_BYTES;
+use kvorum_record::{HINTS_KEYSPACE, StoredKey};
+
 use crate::op::Slab;
 use crate::shard::context::{Context, Disposition};
 use crate::shard::coordinator::Coordinator;
@@ -14,9 +17,7 @@ use crate::shard::repair::Pace;
 use crate::shard::replica::Serving;
 use crate::shard::store::Store;
 use crate::shard::store::marks::format::marks_key;
-use crate::{
-    DEFAULT_PAIR_BYTES, FailureKind, HINTS_KEYSPACE, Op, RequestError, ShardEffect, StoredKey,
-};
+use crate::{FailureKind, Op, RequestError, ShardEffect};
 
 /// Operations with entries above the default size limit leave one part in this many of the memory
 /// budget to smaller ones.

@@ -14,6 +14,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_record::{HINTS_KEYSPACE, NodeId, PeerShard, RowVersion};
 use kvorum_ring::PartitionId;
 
 use super::operations::{Parts, Pending};
@@ -30,9 +31,7 @@ use crate::shard::replica::acceptor::{Needs, can_serve, on_key_request};
 use crate::shard::replica::{ReplicaRead, ReplicaScan, Serving};
 use crate::shard::{hints, repair, replica};
 use crate::strong::StrongMutant;
-use crate::{
-    Body, FailureKind, HINTS_KEYSPACE, NodeId, Op, PeerShard, RequestError, RowVersion, Shard,
-};
+use crate::{Body, FailureKind, Op, RequestError, Shard};
 
 /// Limits on parked requests: their number, total size and waiting time.
 const MAX_PARKED: usize = 1024;

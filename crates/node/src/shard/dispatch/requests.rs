@@ -1,5 +1,7 @@
 //! Starts client requests, and rejects those of clients and peers that this node cannot serve.
 
+use kvorum_cluster::Bar;
+
 use super::operations::{Parts, Pending};
 use crate::broadcast::Broadcast;
 use crate::shard::context::Origin;
@@ -7,7 +9,7 @@ use crate::shard::coordinator::{runs_anywhere, scan, start_request};
 use crate::shard::leader::{admit_mode, start_strong};
 use crate::strong::KeyCommand;
 use crate::{
-    Bar, Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError, Shard,
+    Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError, Shard,
     TraceEvent,
 };
 

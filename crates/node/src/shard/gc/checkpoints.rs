@@ -4,12 +4,13 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_checkpoint::Round;
+use kvorum_cluster::{GcTimes, Replica};
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use super::Env;
 use crate::message::repair::TreeNeed;
 use crate::shard::store::marks::State;
-use crate::{GcTimes, NodeId, Replica};
 
 /// The longest interval between the checkpoints of a partition with garbage. It is half the grace
 /// period if that is shorter.

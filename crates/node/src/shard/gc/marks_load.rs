@@ -2,13 +2,15 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::Record;
 use kvorum_ring::PartitionId;
 
 use super::{Env, Purging};
 use crate::shard::operation::InFlight;
 use crate::shard::store::StoreEvent;
 use crate::shard::store::marks::format::marks_key;
-use crate::{Op, Record, ShardEffect, StoreError};
+use crate::{Op, ShardEffect};
 
 /// Loads the marks of several partitions.
 #[derive(Debug)]

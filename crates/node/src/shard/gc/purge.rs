@@ -5,11 +5,12 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::{StoreError, millis};
 use kvorum_merkle::Tree;
+use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::{Env, Expired, Purging};
-use crate::gc::millis;
 use crate::shard::context::{Context, Local};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::leader::Leader;
@@ -21,10 +22,7 @@ use crate::shard::store::Store;
 use crate::shard::store::index::{Due, Index};
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::{Change, Rules};
-use crate::{
-    KeyRange, KeyspaceId, Op, Record, RequestError, ScanPage, ScanSince, Situation, StoreError,
-    StoredKey,
-};
+use crate::{Op, RequestError, ScanPage, ScanSince, Situation};
 
 /// Maximum number of keys in one step. They share a sync of the log.
 const MAX_KEYS: usize = 1024;

@@ -4,7 +4,9 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::{Replica, StoreError};
 use kvorum_hints::{Input as HintInput, Kind, Seq};
+use kvorum_record::{HINTS_KEYSPACE, KeyRange, NodeId, PeerShard, Record};
 use kvorum_ring::PartitionId;
 
 use super::format::{OrderRow, content_key, growth, order_key, parse_order_key, parse_order_row};
@@ -14,10 +16,7 @@ use crate::shard::operation::InFlight;
 use crate::shard::store::StoreEvent;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed, Waiter};
-use crate::{
-    Body, FailureKind, HINTS_KEYSPACE, KeyRange, Lane, NodeId, Op, Page, PeerMessage, PeerShard,
-    Record, Replica, ShardEffect, StoreError,
-};
+use crate::{Body, FailureKind, Lane, Op, Page, PeerMessage, ShardEffect};
 
 /// Timeout for delivering one hint.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,14 +3,15 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
 use kvorum_hints::Kind;
+use kvorum_record::{NodeId, Record, StoredKey};
 
 use super::format::content_key;
-use crate::data::record;
 use crate::shard::context::{Context, Requester};
 use crate::shard::operation::InFlight;
 use crate::shard::replica::{Env, Serving};
-use crate::{Body, NodeId, Op, Record, StoreError, StoredKey};
+use crate::{Body, Op};
 
 #[derive(Debug)]
 pub(crate) struct FallbackRead {
@@ -60,7 +61,7 @@ impl InFlight<Serving> for FallbackRead {
     fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         match found {
             Ok(record) => {
-                let (merged, pruned) = record::merge_telling(self.found.take(), record);
+                let (merged, pruned) = kvorum_record::merge_telling(self.found.take(), record);
                 env.cx.report_pruned(&self.key, pruned);
                 self.found = merged;
                 self.read_next(env);

@@ -2,10 +2,9 @@
 
 use bytes::{BufMut, BytesMut};
 use kvorum_hints::{Kind, Seq};
+use kvorum_record::{ActorId, HINTS_KEYSPACE, NodeId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
-
-use crate::{ActorId, HINTS_KEYSPACE, NodeId, Record, StoredKey};
 
 /// The contents of an order row.
 #[derive(Clone, Debug)]

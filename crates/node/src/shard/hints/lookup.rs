@@ -3,13 +3,15 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
 use kvorum_hints::Kind;
+use kvorum_record::{NodeId, Outline, Record, StoredKey};
 
 use super::format::content_key;
 use crate::shard::context::{Context, Requester};
 use crate::shard::operation::InFlight;
 use crate::shard::replica::{Env, Serving};
-use crate::{Body, KeptHint, NodeId, Op, Outline, Record, StoreError, StoredKey};
+use crate::{Body, KeptHint, Op};
 
 /// Responds with all durable hints. A recovering node serves this too, although it serves no
 /// replica reads.

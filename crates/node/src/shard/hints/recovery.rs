@@ -3,14 +3,16 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
 use kvorum_hints::Input as HintInput;
+use kvorum_record::{HINTS_KEYSPACE, KeyRange};
 use kvorum_ring::PartitionId;
 
 use super::format::{OrderRow, parse_order_key, parse_order_row};
 use super::{Env, Handoff, HintEvent, HintStore};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
-use crate::{HINTS_KEYSPACE, KeyRange, Op, Page, ShardEffect, StoreError};
+use crate::{Op, Page, ShardEffect};
 
 /// Delay before retrying a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

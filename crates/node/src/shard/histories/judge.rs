@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use super::{Env, Keeper, RETRY_DELAY};
@@ -13,7 +14,7 @@ use crate::shard::context::{Context, NoResponse};
 use crate::shard::operation::InFlight;
 use crate::shard::replica::standings::Poll;
 use crate::shard::store::histories::{Dispute, abandon, stamps};
-use crate::{Body, NodeId, Op};
+use crate::{Body, Op};
 
 #[derive(Debug)]
 pub(super) struct Judge {

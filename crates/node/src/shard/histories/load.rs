@@ -3,12 +3,13 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
 
 use super::{Env, Keeper, RETRY_DELAY, forget_retired};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::store::histories::format;
-use crate::{Op, Page, ShardEffect, StoreError};
+use crate::{Op, Page, ShardEffect};
 
 #[derive(Debug, Default)]
 pub(super) struct Load {

@@ -4,7 +4,9 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
 use kvorum_journal::{Found, Salvage, Salvaged};
+use kvorum_record::{NodeId, RowVersion, Status};
 
 use super::{Env, Keeper, RETRY_DELAY};
 use crate::shard::context::NoResponse;
@@ -14,12 +16,8 @@ use crate::shard::store::histories::format::{Abandoned, Phase};
 use crate::shard::store::histories::update_copy;
 use crate::strong::history::AbandonedRegister;
 use crate::strong::journal::{Action, Adoption};
-use crate::strong::update::Status;
 use crate::strong::{KeyCommand, Staging};
-use crate::{
-    Body, ClientOperation, ClientRequest, FailureKind, NodeId, Op, Page, RowVersion, ScanPage,
-    StoreError,
-};
+use crate::{Body, ClientOperation, ClientRequest, FailureKind, Op, Page, ScanPage};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

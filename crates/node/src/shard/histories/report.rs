@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::{CopyState, HistoryReport, JournalCopy};
+
 use super::Env;
 use crate::ShardEffect;
 use crate::shard::context::journals::Name;
 use crate::shard::store::histories::format::Phase;
 use crate::shard::store::histories::stamps::stored_stamp;
-use crate::strong::history::{CopyState, HistoryReport, JournalCopy};
 
 /// A leader that lacks entries usually pulls them within this time, or finds that it is deposed.
 const TORN_AFTER: Duration = Duration::from_secs(10);

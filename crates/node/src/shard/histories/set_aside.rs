@@ -4,6 +4,8 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
+use kvorum_record::{HINTS_KEYSPACE, KeyRange};
 
 use super::{Env, Keeper};
 use crate::shard::context::journals::Name;
@@ -15,9 +17,7 @@ use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::Change;
 use crate::strong::history::{AbandonedRegister, stamp_ballot};
-use crate::{
-    DiskSpace, HINTS_KEYSPACE, KeyRange, Op, Page, Rows, ShardEffect, StoreError, row_weight,
-};
+use crate::{DiskSpace, Op, Page, Rows, ShardEffect, row_weight};
 
 /// The position of a pass over a copy.
 #[derive(Debug)]

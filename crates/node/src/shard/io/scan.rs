@@ -2,10 +2,11 @@
 
 use core::time::Duration;
 
+use kvorum_record::{ActorId, KeyRange, Record, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::message::RangeOrder;
-use crate::{ActorId, KeyRange, Op, Page, Record, Rows, ShardEffect, StoredKey, row_weight};
+use crate::{Op, Page, Rows, ShardEffect, row_weight};
 
 /// A request for one [`ScanPage`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Checks the requests that need a journal or an interpreter, before anything runs.
 
+use kvorum_record::KeyspaceId;
 use prost::Message;
 
 use crate::shard::context::Context;
@@ -7,7 +8,7 @@ use crate::strong::command::Command;
 use crate::strong::journal::{Action, PageRequest, range_after};
 use crate::strong::paged::take_extent;
 use crate::strong::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, ROOT_TAG, Transaction, Update};
-use crate::{Cause, ClientOperation, ClientRequest, FailureKind, KeyspaceId, RequestError};
+use crate::{Cause, ClientOperation, ClientRequest, FailureKind, RequestError};
 
 pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {
     let ClientOperation::Command(command) = &request.operation else { return Ok(()) };

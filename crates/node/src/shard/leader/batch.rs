@@ -1,12 +1,14 @@
 //! Evaluates the commands of one proposal, in order, on the leader's record of a key.
 
+use kvorum_record::{
+    Entry, History, KeyspaceId, Receipt, Receipts, Record, Status, StoredKey, Unapplied,
+};
 use kvorum_register::{Ballot, Fate, Lineage, Term};
 use kvorum_vclock::Timestamp;
 
 use super::Env;
 use super::retries::{Seen, remember_receipts, seen_before};
 use super::round::LeaderJob;
-use crate::data::record::{History, Receipt, Receipts};
 use crate::shard::context::Context;
 use crate::shard::context::errors::READ_FIRST;
 use crate::shard::replica::clocks::{
@@ -14,9 +16,9 @@ use crate::shard::replica::clocks::{
 };
 use crate::strong::command::{Command, Outcome};
 use crate::strong::journal::{Action, entry_of};
-use crate::strong::update::{Decision, Entry, Environment, Status, Unapplied};
+use crate::strong::update::{Decision, Environment};
 use crate::strong::{CallInput, Evaluation, Interpreter, InterpreterId, StrongMutant, Update};
-use crate::{FailureKind, KeyspaceId, Record, RequestError, StoredKey};
+use crate::{FailureKind, RequestError};
 
 /// A batch takes no more commands once its calls have handled this many bytes, or have used this
 /// many steps of their interpreter's work budget.

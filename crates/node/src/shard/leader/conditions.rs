@@ -2,15 +2,17 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::Replica;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use super::Env;
 use super::probe::responds;
+use crate::RequestError;
 use crate::shard::context::Context;
 use crate::shard::replica::clocks::{is_clock_confirmed, unconfirmed_clock};
 use crate::shard::store::registers::{group, places};
 use crate::strong::StrongMutant;
-use crate::{NodeId, Replica, RequestError};
 
 /// The time to add to a timeout that suits a LAN: one and a half measured round trips to `node`.
 pub(super) fn allowance_for(cx: &Context, node: NodeId) -> Duration {

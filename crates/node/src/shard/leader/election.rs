@@ -7,6 +7,8 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::Replica;
+use kvorum_record::NodeId;
 use kvorum_register::{Message, Term};
 use kvorum_ring::PartitionId;
 
@@ -18,7 +20,7 @@ use crate::message::strong::{Leadership, Reply};
 use crate::shard::context::Requester;
 use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::shard::store::registers::{group, places};
-use crate::{FailureKind, NodeId, Op, Replica, RequestError, Situation};
+use crate::{FailureKind, Op, RequestError, Situation};
 
 /// The least interval between the campaign requests of a replica. A random part of the same length
 /// is added, so that rivals do not outbid each other forever.
@@ -220,7 +222,8 @@ pub(super) fn stop_waiting(env: &mut Env<'_>, partition: PartitionId, waiter: Op
     }
 }
 
-/// On the preferred replica: deposes another leader that has led for [`TAKE_BACK_AFTER`].
+/// Call while another node leads. If this is the preferred replica, and the leader has neither
+/// changed nor been challenged for [`TAKE_BACK_AFTER`], tries to depose it.
 pub(super) fn take_back(env: &mut Env<'_>, partition: PartitionId) {
     if is_due_to_take_back(env, partition) {
         depose_leader(env, partition);

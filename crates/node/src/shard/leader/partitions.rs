@@ -6,6 +6,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use kvorum_cluster::View;
+use kvorum_record::{KeyspaceId, NodeId, StoredKey};
 use kvorum_register::{Ballot, Effect, Message, Replica};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -16,7 +18,7 @@ use super::{ChildResult, Env, journals};
 use crate::message::strong::Leadership;
 use crate::shard::context::Context;
 use crate::shard::store::registers::group;
-use crate::{Body, KeyspaceId, NodeId, Op, StoredKey, View};
+use crate::{Body, Op};
 
 /// The interval at which a leader repeats its unanswered requests for promises and checkpoints.
 const RESEND_INTERVAL: Duration = Duration::from_secs(2);

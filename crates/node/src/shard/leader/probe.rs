@@ -11,6 +11,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use kvorum_cluster::{Replica, View};
+use kvorum_record::NodeId;
 use kvorum_register::Term;
 use kvorum_ring::PartitionId;
 
@@ -21,7 +23,7 @@ use crate::message::strong::{Leadership, Reply};
 use crate::shard::context::NoResponse;
 use crate::shard::operation::InFlight;
 use crate::strong::StrongMutant;
-use crate::{Body, FailureKind, NodeId, Op, Replica, View};
+use crate::{Body, FailureKind, Op};
 
 /// How long an operation waits for a node before it probes it. Also the interval between probes.
 pub(super) const PROBE_AFTER: Duration = Duration::from_millis(100);

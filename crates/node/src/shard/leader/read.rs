@@ -10,6 +10,8 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::{KeyspaceId, NodeId, Record, Status, StoredKey};
 use kvorum_register::{Ballot, Group, Place, Places, Term};
 
 use super::conditions::{allowance, is_impaired};
@@ -26,10 +28,7 @@ use crate::shard::replica::acceptor::Voter;
 use crate::shard::replica::clocks::is_surely_live;
 use crate::strong::StrongMutant;
 use crate::strong::command::{Command, Outcome};
-use crate::strong::update::Status;
-use crate::{
-    Body, KeyspaceId, NodeId, Op, Record, Replicas, RequestError, StoreError, StoredKey, TraceEvent,
-};
+use crate::{Body, Op, Replicas, RequestError, TraceEvent};
 
 /// A read first asks just enough replicas for a quorum. It asks all others after at most this time,
 /// and goes to the leader after [`GIVE_UP_AFTER`].

@@ -4,13 +4,14 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use kvorum_record::{NodeId, PeerShard, RowVersion};
 use kvorum_register::Places;
 use kvorum_ring::PartitionId;
 
 use super::Env;
 use super::probe::responds;
+use crate::Body;
 use crate::shard::context::Context;
-use crate::{Body, NodeId, PeerShard, RowVersion};
 
 /// A smaller proposal is not relayed: it is cheaper to send it in a batch with other messages.
 const MIN_BYTES: usize = 512;

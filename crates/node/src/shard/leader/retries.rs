@@ -12,17 +12,16 @@ use core::hash::BuildHasher;
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
+use kvorum_cluster::{MAX_DRIFT, millis};
+use kvorum_record::{KeyspaceId, Receipt, Receipts, StoredKey, UNPURGED_RECEIPTS_MS};
 use kvorum_register::Term;
 use kvorum_vclock::Timestamp;
 
 use super::Env;
 use super::round::{LeaderJob, highest_version};
-use crate::data::record::{Receipt, Receipts, UNPURGED_RECEIPTS_MS};
-use crate::gc::millis;
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
 use crate::strong::anchor::{Anchor, version_before};
-use crate::{KeyspaceId, MAX_DRIFT, StoredKey};
 
 /// How many evicted receipts a shard remembers, and for how long.
 const MAX_REMEMBERED: usize = 1 << 16;

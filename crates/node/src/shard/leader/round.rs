@@ -11,6 +11,8 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use kvorum_cluster::{Mode, StoreError, View};
+use kvorum_record::{KeyspaceId, NodeId, Record, StoredKey, merge};
 use kvorum_register::{Ballot, Place, Places, Term};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -29,10 +31,7 @@ use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::Waiter;
 use crate::strong::StrongMutant;
 use crate::strong::command::{Command, Outcome};
-use crate::{
-    Attempt, Body, FailureKind, KeyspaceId, Mode, NodeId, Op, Record, RequestError, Situation,
-    StoreError, StoredKey, TraceEvent, View, merge,
-};
+use crate::{Attempt, Body, FailureKind, Op, RequestError, Situation, TraceEvent};
 
 /// The maximum number of commands that share a proposal.
 const MAX_BATCH: usize = 256;

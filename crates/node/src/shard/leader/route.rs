@@ -6,6 +6,7 @@
 
 use core::time::Duration;
 
+use kvorum_record::{KeyspaceId, NodeId, RowVersion, Status, StoredKey, Unapplied};
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Timestamp;
 
@@ -26,10 +27,9 @@ use crate::strong::KeyCommand;
 use crate::strong::anchor::{Anchor, NO_STORAGE_ID, version_before};
 use crate::strong::command::{Command, Outcome};
 use crate::strong::journal::Action;
-use crate::strong::update::{Status, Unapplied};
 use crate::{
-    Attempt, Body, ClientOperation, ClientRequest, FailureKind, KeyspaceId, NodeId, Op,
-    RequestError, RowVersion, Situation, StoredKey, TraceEvent,
+    Attempt, Body, ClientOperation, ClientRequest, FailureKind, Op, RequestError, Situation,
+    TraceEvent,
 };
 
 /// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
@@ -109,7 +109,7 @@ impl Route {
         if let Some(Unresolved { storage_id, proposal, .. }) = self.unresolved.as_deref() {
             return (Command::Resolve { storage_id: *storage_id, proposal: *proposal }, None);
         }
-        let waited_ms = crate::gc::millis(cx.now().elapsed.saturating_sub(self.started_at));
+        let waited_ms = kvorum_cluster::millis(cx.now().elapsed.saturating_sub(self.started_at));
         let attempt = self.request.attempt.map(|attempt| {
             let age_ms = attempt.retried_after_ms.or(self.may_be_applied.then_some(0));
             Attempt { retried_after_ms: age_ms.map(|age| age.saturating_add(waited_ms)), ..attempt }

@@ -7,13 +7,15 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_cluster::{Replica, StoreError};
+use kvorum_record::{KeyRange, KeyspaceId, RowVersion};
 use kvorum_ring::PartitionId;
 
 use super::{Env, Outcome, Pace, Turn};
 use crate::shard::context::Context;
 use crate::shard::operation::InFlight;
 use crate::shard::store::histories::stamps;
-use crate::{KeyRange, KeyspaceId, Op, Page, Replica, RowVersion, ShardEffect, StoreError};
+use crate::{Op, Page, ShardEffect};
 
 /// How long a replica set must be unchanged before cleanup. By then it is known which replicas may
 /// be missing data.

@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_merkle::{Answer, Comparison, Direction, Mine, Part, Question, Step};
+use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_ring::PartitionId;
 
 use super::{Env, Outcome, Pace};
@@ -14,7 +15,7 @@ use crate::shard::context::{Context, NoResponse, Requester};
 use crate::shard::operation::InFlight;
 use crate::shard::replica::NO_REPLICA;
 use crate::shard::store::marks::State;
-use crate::{Body, FailureKind, KeyspaceId, NodeId, Op};
+use crate::{Body, FailureKind, Op};
 
 /// Timeout for the peer's response.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,12 +2,14 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::Record;
 use kvorum_ring::PartitionId;
 
 use super::{Env, Outcome, Pace};
 use crate::shard::operation::InFlight;
 use crate::shard::store::cursors;
-use crate::{Op, Record, ShardEffect, StoreError};
+use crate::{Op, ShardEffect};
 
 #[derive(Debug)]
 pub(super) struct CursorsLoad {

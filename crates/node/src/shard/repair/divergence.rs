@@ -1,12 +1,14 @@
 //! Finds values below the floor that a peer has and this replica does not. Complete replicas agree
 //! there, so one of them has lost a value or a delete unnoticed.
 
+use kvorum_cluster::Divergence;
+use kvorum_record::{NodeId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::Env;
 use crate::shard::context::Context;
 use crate::shard::store::rules::Rules;
-use crate::{Divergence, NodeId, Record, Rows, Situation, StoredKey};
+use crate::{Rows, Situation};
 
 /// Accompanies one fetch from zero, whose source sends only the records that differ.
 #[derive(Debug)]

@@ -1,11 +1,11 @@
 //! The two ways in which streams, checkpoints and leaders get a peer's records.
 
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use super::pull::{Pull, Reason};
 use super::session::Session;
 use super::{Env, Outcome, Turn};
-use crate::NodeId;
 
 #[derive(Debug)]
 pub(super) enum Exchange {

@@ -9,8 +9,10 @@ mod window;
 use core::cmp::Ordering;
 use core::time::Duration;
 
+use kvorum_cluster::{Divergence, GcMutant, StoreError};
 use kvorum_journal::history::Stamp;
 use kvorum_merkle::{KeyHash, Listing, Part};
+use kvorum_record::{Digest, KeyRange, KeyspaceId, NodeId, Record, RowVersion, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::divergence::FloorCheck;
@@ -25,9 +27,7 @@ use crate::shard::store::histories::stamps::{self, Takes};
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::Change;
 use crate::{
-    Body, Digest, Divergence, FailureKind, GcMutant, KeyRange, KeyspaceId, NodeId, Op, Record,
-    RepairMutant, RowVersion, Rows, ScanPage, ScanSince, ShardEffect, StoreError, StoredKey,
-    row_weight,
+    Body, FailureKind, Op, RepairMutant, Rows, ScanPage, ScanSince, ShardEffect, row_weight,
 };
 use window::Window;
 

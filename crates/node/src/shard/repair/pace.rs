@@ -3,8 +3,9 @@
 use core::convert::Infallible;
 use core::time::Duration;
 
+use kvorum_record::StoredKey;
+
 use super::{Env, Outcome, RETRY_DELAY, Repair, Task};
-use crate::StoredKey;
 use crate::shard::context::Context;
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::Layer;

@@ -12,7 +12,9 @@ mod reason;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use kvorum_cluster::Divergence;
 use kvorum_merkle::{Part, Tree};
+use kvorum_record::{KeyspaceId, NodeId, RowVersion, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::compare::{Compare, Compared};
@@ -20,13 +22,13 @@ use super::fetch::{Fetch, Fetched, Selection};
 use super::session::Purpose;
 use super::targets::AskTargets;
 use super::{Env, Outcome, Turn};
+use crate::RepairMutant;
 use crate::message::history::Lack;
 use crate::message::repair::{Since, Summary, Targets, TreeNeed};
 use crate::shard::context::Context;
 use crate::shard::context::journals::is_stamped;
 use crate::shard::store::cursors::Stream;
 use crate::strong::StrongMutant;
-use crate::{Divergence, KeyspaceId, NodeId, RepairMutant, RowVersion, StoredKey};
 use audit::Audit;
 
 pub(super) use chains::TakeChains;

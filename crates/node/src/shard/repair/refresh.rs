@@ -4,6 +4,8 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_cluster::Divergence;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use super::pull::{Findings, Pull, Reason};
@@ -12,7 +14,6 @@ use super::targets::{AskTargets, max_partitions};
 use super::{Env, Outcome, RETRY_DELAY, Turn};
 use crate::message::repair::{Targets, TreeNeed};
 use crate::shard::context::Context;
-use crate::{Divergence, NodeId};
 
 /// The rounds with each peer in one `repair_every`. A pair whose pulls are costly joins only one.
 const ROUNDS: u32 = 6;

@@ -2,12 +2,15 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::{KeyRange, StoredKey};
+
 use super::{Env, Outcome, Pace, Turn};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::store::index::Index;
 use crate::shard::store::trees::TreeName;
-use crate::{ChangePage, KeyRange, Op, ShardEffect, StoreError, StoredKey};
+use crate::{ChangePage, Op, ShardEffect};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -10,13 +10,14 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use kvorum_cluster::{Agreement, RepairProgress, Replica, Report};
+use kvorum_record::{ActorId, NodeId};
 use kvorum_ring::PartitionId;
 
 use super::session::{Finding, Purpose, Session};
 use super::sweep::Sweep;
 use super::{Env, Outcome, RETRY_DELAY, Turn};
 use crate::shard::context::Context;
-use crate::{ActorId, Agreement, NodeId, RepairProgress, Replica, Report};
 
 /// Delay before rechecking a difference.
 const RECHECK_DELAY: Duration = Duration::from_secs(3);

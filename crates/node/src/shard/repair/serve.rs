@@ -3,7 +3,9 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
 use kvorum_merkle::{Held, Listing, Part};
+use kvorum_record::{Digest, HINTS_KEYSPACE, KeyRange, Record, StoredKey};
 
 use super::fetch::{MAX_READ_BYTES, is_in};
 use super::targets::cap;
@@ -14,10 +16,7 @@ use crate::shard::operation::InFlight;
 use crate::shard::replica::{Env, NO_REPLICA, Serving};
 use crate::shard::store::StoreEvent;
 use crate::shard::store::histories::stamps::send_page;
-use crate::{
-    Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Op, Record, RepairMutant, Rows, ScanPage,
-    ScanSince, StoreError, StoredKey, row_weight,
-};
+use crate::{Body, FailureKind, Op, RepairMutant, Rows, ScanPage, ScanSince, row_weight};
 
 /// A quarter of what the queue to a peer takes.
 const MAX_WINDOW_BYTES: u32 = 4 << 20;

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use kvorum_merkle::Part;
+use kvorum_record::{KeyspaceId, NodeId, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::Env;
 use super::compare::{Compare, Compared};
 use super::fetch::{Fetch, Fetched, Selection};
-use crate::{KeyspaceId, NodeId, StoredKey};
 
 /// Maximum number of comparison rounds, each on different hash bits. Any remaining difference is
 /// due to ongoing writes.

@@ -4,6 +4,8 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::{NodeId, Record, RowVersion};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 
@@ -11,7 +13,7 @@ use super::{Env, Outcome, Pace};
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::operation::InFlight;
 use crate::shard::store::marks::format::{StoredMarks, marks_key, parse_marks};
-use crate::{Body, NodeId, Op, Record, RowVersion, ShardEffect, StoreError};
+use crate::{Body, Op, ShardEffect};
 
 /// Timeout for the responses.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,6 +15,8 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
+use kvorum_cluster::{PullProgress, Replica, Report};
+use kvorum_record::{NodeId, RowVersion};
 use kvorum_ring::PartitionId;
 
 use super::exchange::Exchange;
@@ -23,9 +25,9 @@ use super::pull::{Reason, TakeChains};
 use super::source_marks::SourceMarks;
 use super::sweep::Sweep;
 use super::{Env, Outcome, RETRY_DELAY, Turn};
+use crate::LogSeq;
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
-use crate::{LogSeq, NodeId, PullProgress, Replica, Report, RowVersion};
 
 /// Polling interval while the last fetched entries become durable.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -2,12 +2,15 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::KeyRange;
+
 use super::{Env, Outcome, Pace};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::trees::TreeName;
-use crate::{KeyRange, Op, ScanPage, ScanSince, StoreError};
+use crate::{Op, ScanPage, ScanSince};
 
 /// Delay before retrying a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(10);

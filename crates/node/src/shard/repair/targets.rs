@@ -4,15 +4,15 @@
 use core::time::Duration;
 
 use kvorum_merkle::Tree;
+use kvorum_record::{KeyspaceId, NodeId, StoreSeq};
 use kvorum_ring::PartitionId;
 
 use super::{Env, Outcome, Pace};
-use crate::data::openings::StoreSeq;
 use crate::message::repair::{Summary, Targets, TreeNeed};
 use crate::shard::context::{Context, NoResponse, Requester};
 use crate::shard::operation::InFlight;
 use crate::shard::replica::{self, Serving};
-use crate::{Body, KeyspaceId, LogSeq, NodeId, Op, RepairMutant, ShardEffect};
+use crate::{Body, LogSeq, Op, RepairMutant, ShardEffect};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -6,21 +6,19 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_cluster::{StoreError, VerifyReport, millis};
 use kvorum_merkle::Tree;
+use kvorum_record::{HINTS_KEYSPACE, KeyRange, KeyspaceId, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::pull::Reason;
 use super::refresh::Refresh;
 use super::sweep::Sweep;
 use super::{Env, Outcome, Pace, RETRY_DELAY, Turn};
-use crate::gc::millis;
 use crate::shard::context::Context;
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
-use crate::{
-    HINTS_KEYSPACE, KeyRange, KeyspaceId, Op, RepairMutant, ScanPage, ScanSince, ShardEffect,
-    StoreError, StoredKey, VerifyReport,
-};
+use crate::{Op, RepairMutant, ScanPage, ScanSince, ShardEffect};
 
 /// The longest delay before a pass that was given up is tried again.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(3600);

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::{KeyspaceId, Record, RowVersion, StoredKey};
 use kvorum_register::{Ballot, Term};
 use kvorum_ring::PartitionId;
 
@@ -17,9 +19,7 @@ use crate::shard::store::registers::STARTING;
 use crate::shard::store::rules::Change;
 use crate::shard::store::versions::CachedVersion;
 use crate::strong::StrongMutant;
-use crate::{
-    Body, FailureKind, KeyspaceId, LogSeq, Op, Page, Record, RowVersion, StoreError, StoredKey,
-};
+use crate::{Body, FailureKind, LogSeq, Op, Page};
 
 /// A replica's state from before it reads records, against which they become votes.
 #[derive(Clone, Copy, Debug)]

@@ -1,13 +1,14 @@
 //! Whether the clocks of a partition's replicas agree, which the expiry of strong keys needs.
 
+use kvorum_cluster::{ConversionPhase, Replica, clocks_agree};
+use kvorum_record::{KeyspaceId, Record};
 use kvorum_ring::PartitionId;
 
-use crate::cluster::conditions::clocks_agree;
 use crate::shard::context::Context;
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::StrongMutant;
-use crate::{ConversionPhase, FailureKind, KeyspaceId, Record, Replica, RequestError};
+use crate::{FailureKind, RequestError};
 
 /// Whether the clocks of a quorum, as last heard, agree with this replica's.
 pub(crate) fn is_clock_confirmed(cx: &Context, store: &Store, partition: PartitionId) -> bool {

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_record::{KeyspaceId, Record, StoredKey};
 use kvorum_register::Term;
 use kvorum_ring::PartitionId;
 
@@ -16,10 +18,7 @@ use crate::shard::operation::InFlight;
 use crate::shard::store::histories::stamps::{self, Takes};
 use crate::shard::store::overlay::{Merged, Waiter};
 use crate::shard::store::rules::Change;
-use crate::{
-    Body, FailureKind, KeyRange, KeyspaceId, Op, Page, RangeRead, Record, RequestError, Rows,
-    ScanPage, ScanSince, StoreError, StoredKey,
-};
+use crate::{Body, FailureKind, Op, Page, RangeRead, RequestError, Rows, ScanPage, ScanSince};
 
 /// A get loads the keys that could take this much at a time.
 const LOAD_BYTES: usize = 16 << 20;
@@ -81,8 +80,7 @@ impl JournalAccess {
                     limit_rows: range.limit.unwrap_or(u32::MAX),
                 };
                 let read = RangeRead { start: range.start, end: range.end, ..RangeRead::default() };
-                let scan =
-                    ScanSince::new(KeyRange::of_read(storage_id, partition, &read), 0, PAGE_BYTES);
+                let scan = ScanSince::new(read.key_range(storage_id, partition), 0, PAGE_BYTES);
                 env.cx.emit(
                     scan.in_order(Some(order), env.cx.unix_ms()).effect(self.op, Duration::MAX),
                 );

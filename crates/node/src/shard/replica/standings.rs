@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use kvorum_record::{KeyspaceId, NodeId, RowVersion};
 use kvorum_ring::PartitionId;
 
 use super::Env;
@@ -11,7 +12,7 @@ use crate::shard::context::journals::stamped_in;
 use crate::shard::context::{Context, Requester};
 use crate::shard::store::histories::stamps::standing;
 use crate::shard::store::registers::STARTING;
-use crate::{Body, FailureKind, KeyspaceId, NodeId, Op, RowVersion};
+use crate::{Body, FailureKind, Op};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -5,13 +5,15 @@
 
 use std::sync::Arc;
 
+use kvorum_cluster::StoreError;
 use kvorum_merkle::Item;
+use kvorum_record::{Record, StoredKey};
 
 use super::rules::Change;
 use super::trees::TreeName;
 use super::{Store, StoreEvent};
 use crate::shard::context::Context;
-use crate::{Op, Record, Rows, ShardEffect, StoreError, StoredKey};
+use crate::{Op, Rows, ShardEffect};
 
 /// A row that would be stored as it is, if its key is absent.
 #[derive(Debug)]

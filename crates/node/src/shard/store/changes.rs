@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kvorum_cluster::Catalog;
+use kvorum_record::{HINTS_KEYSPACE, KeyspaceId, StoredKey};
 use kvorum_ring::PartitionId;
 
-use crate::{Catalog, HINTS_KEYSPACE, KeyspaceId, LogSeq, StoredKey};
+use crate::LogSeq;
 
 #[derive(Debug, Default)]
 pub(crate) struct Changes {

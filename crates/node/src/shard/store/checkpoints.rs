@@ -1,14 +1,16 @@
 //! Connects each partition's `kvorum_checkpoint::Replica` to the log and the network.
 
 use kvorum_checkpoint::{Effect, Message, Pull, Replica};
+use kvorum_cluster::GcMutant;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use super::log::AfterDurable;
 use super::marks::State;
 use super::{Source, Store, StoreEvent};
+use crate::Body;
 use crate::message::repair::TreeNeed;
 use crate::shard::context::Context;
-use crate::{Body, GcMutant, NodeId};
 
 impl Store {
     /// Calls a partition's checkpoint state, if it is loaded, and executes the effects.

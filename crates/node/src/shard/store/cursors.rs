@@ -13,12 +13,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut};
+use kvorum_record::{
+    ActorId, HINTS_KEYSPACE, NodeId, Record, RowVersion, StoreSeq, StoredKey, put_bytes, take_bytes,
+};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
-use crate::data::openings::{StoreSeq, put_bytes, take_bytes};
 use crate::shard::context::Context;
-use crate::{ActorId, HINTS_KEYSPACE, LogSeq, NodeId, Record, RepairMutant, RowVersion, StoredKey};
+use crate::{LogSeq, RepairMutant};
 
 /// A replica stops counting as far behind this long after the last page that it had to fetch.
 const LAG_MEMORY: Duration = Duration::from_secs(5);

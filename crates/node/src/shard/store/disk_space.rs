@@ -2,12 +2,10 @@
 //! accepted, because they are how a user frees space, until they threaten the space that
 //! compaction needs.
 
-use crate::{Cause, DiskSpace, FailureKind, Record, RequestError};
+use kvorum_cluster::DISK_LOW;
+use kvorum_record::Record;
 
-/// The reason and remedy reported when a node rejects writes for lack of disk space.
-pub const DISK_LOW: &str = "its disk is almost full, so it rejects writes but still serves \
-    reads and deletes; delete keys, truncate a keyspace, run `kvctl compact`, add nodes or free up \
-    space there, and writes resume automatically";
+use crate::{Cause, DiskSpace, FailureKind, RequestError};
 
 const DISK_CRITICAL: &str = "its disk is almost full, and compaction needs the remaining space, \
     so it rejects deletes too; retry when compaction has caught up, truncate a keyspace or free \

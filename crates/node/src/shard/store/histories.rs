@@ -7,13 +7,14 @@ pub(crate) mod stamps;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use super::Store;
 use crate::message::history::Lack;
 use crate::shard::context::Context;
 use crate::shard::context::journals::{Name, config};
-use crate::{FailureKind, NodeId, RequestError};
+use crate::{FailureKind, RequestError};
 use format::{Abandoned, Phase, StoredStamp};
 
 #[derive(Debug, Default)]

@@ -9,7 +9,7 @@ mod saved;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{KeyspaceId, Record, StoredKey};
+use kvorum_record::{KeyspaceId, Record, StoredKey};
 
 /// Memory for one listed key, beyond its bytes.
 const ENTRY_BYTES: usize = 96;

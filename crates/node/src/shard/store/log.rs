@@ -3,12 +3,14 @@
 
 use std::collections::VecDeque;
 
+use kvorum_cluster::StoreError;
 use kvorum_hints::Seq;
+use kvorum_record::{ActorId, Digest, NodeId, Record, RowVersion};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Dot;
 
 use crate::shard::context::Requester;
-use crate::{ActorId, Body, Digest, LogSeq, NodeId, Op, Record, RowVersion, StoreError};
+use crate::{Body, LogSeq, Op};
 
 /// An action to run once a sequence number is durable.
 #[derive(Debug)]

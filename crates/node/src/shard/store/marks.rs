@@ -6,6 +6,8 @@ pub(crate) mod format;
 use std::collections::BTreeMap;
 
 use kvorum_checkpoint::{self as checkpoint, Marks};
+use kvorum_cluster::Mode;
+use kvorum_record::{HINTS_KEYSPACE, NodeId, Record, RowVersion, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
@@ -15,9 +17,9 @@ use super::registers::group;
 use super::rules::Rules;
 use super::write::Before;
 use super::{Store, StoreEvent};
+use crate::RepairMutant;
 use crate::shard::context::Context;
 use crate::shard::context::clock::Minted;
-use crate::{HINTS_KEYSPACE, Mode, NodeId, Record, RepairMutant, RowVersion, StoredKey};
 use format::{StoredMarks, marks_key, marks_record, parse_marks};
 
 /// The indexes of a shard get one part in this many of the memory for Merkle trees, on top of it.
@@ -259,7 +261,7 @@ impl Store {
         self.with_register(cx, partition, |register, out| register.resync(strong, out));
         let sources = sources.map(|sources| sources.marks);
         // A lost replica's last writes may have timestamps up to the permitted drift.
-        let now_ms = cx.unix_ms().saturating_add(crate::MAX_DRIFT.as_millis() as u64);
+        let now_ms = cx.unix_ms().saturating_add(kvorum_cluster::MAX_DRIFT.as_millis() as u64);
         let Some(state) = self.partitions.get_mut(partition) else { return };
         let mut effects = Vec::new();
         if state.is_complete {

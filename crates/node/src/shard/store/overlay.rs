@@ -9,13 +9,14 @@ use std::collections::hash_map::Entry;
 
 use foldhash::fast::FixedState;
 use kvorum_hints::Kind;
+use kvorum_record::{ActorId, NodeId, Record, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::log::AfterDurable;
 use super::rules::Change;
 use crate::message::batch::NONE_NEWER;
 use crate::shard::context::Requester;
-use crate::{ActorId, LogSeq, NodeId, Op, Record, StoredKey};
+use crate::{LogSeq, Op};
 
 /// A waiter for a key's base record.
 #[derive(Debug)]
@@ -251,7 +252,7 @@ impl Overlay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ActorId, KeyspaceId, PeerShard, RowVersion, ShardIndex};
+    use kvorum_record::{ActorId, KeyspaceId, PeerShard, RowVersion, ShardIndex};
     use kvorum_ring::PartitionId;
     use kvorum_vclock::{Dot, Timestamp};
 

@@ -2,9 +2,10 @@
 //! bypass the write-ahead log, so they are not ordered with appends. Cleanup therefore waits until
 //! earlier appends are durable, and the affected partitions reject writes until the delete is done.
 
+use kvorum_record::{KeyRange, KeyspaceId, StoredKey};
 use kvorum_ring::PartitionId;
 
-use crate::{KeyRange, KeyspaceId, Op, RangeDelete, StoredKey};
+use crate::{Op, RangeDelete};
 
 /// The range delete in flight. There is at most one, because repair runs one step at a time.
 #[derive(Debug, Default)]

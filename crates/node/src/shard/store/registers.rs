@@ -1,6 +1,8 @@
 //! Connects each partition's `kvorum_register::Replica` to the log and the network. Its promises
 //! guard the writes to strong keys.
 
+use kvorum_cluster::View;
+use kvorum_record::Record;
 use kvorum_register::{Acceptance, Effect, Group, Places, Replica};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -10,7 +12,7 @@ use super::overlay::Merged;
 use super::{Source, Store, StoreEvent};
 use crate::message::strong::{Leadership, Reply};
 use crate::shard::context::Context;
-use crate::{Body, FailureKind, Op, Record, View};
+use crate::{Body, FailureKind, Op};
 
 pub(crate) const STARTING: &str = "has not loaded that partition's state yet; retry";
 
@@ -25,7 +27,7 @@ const CEILING_STEP_MS: u64 = 100;
 pub(crate) fn places(
     view: &View,
     partition: PartitionId,
-    test: impl Fn(&crate::Replica) -> bool,
+    test: impl Fn(&kvorum_cluster::Replica) -> bool,
 ) -> Places {
     let replicas = (0..).zip(view.replicas(partition));
     replicas.filter(|(_, replica)| test(replica)).map(|(at, _)| at).collect()
@@ -37,7 +39,7 @@ pub(crate) fn group(view: &View, partition: PartitionId) -> Group {
     let old = places(view, partition, |replica| !replica.joins);
     let mut group = Group::new(view.row_version(partition).0, me, old);
     group.new = places(view, partition, |replica| !replica.leaves);
-    group.complete = places(view, partition, crate::Replica::is_complete);
+    group.complete = places(view, partition, kvorum_cluster::Replica::is_complete);
     group
 }
 

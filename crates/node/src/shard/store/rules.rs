@@ -4,11 +4,9 @@
 use core::time::Duration;
 
 use kvorum_checkpoint::Marks;
+use kvorum_record::{Pruned, Record, Version, merge, merge_telling, merge_two};
 use kvorum_register::Ballot;
 use kvorum_vclock::Timestamp;
-
-use crate::data::record::{Pruned, merge_telling, merge_two};
-use crate::{Record, Version, merge};
 
 /// A change to a key's record, by its origin.
 #[derive(Clone, Debug)]

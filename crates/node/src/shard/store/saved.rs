@@ -2,14 +2,14 @@
 //! trees and its index of garbage. `Openings` checks that it fits the store.
 
 use bytes::{Buf, BufMut, Bytes};
+use kvorum_cluster::millis;
+use kvorum_record::{KeyspaceId, RowVersion, put_bytes, take_bytes};
 use kvorum_ring::PartitionId;
 
 use super::Store;
 use super::index::Index;
-use crate::data::openings::{put_bytes, take_bytes};
-use crate::gc::millis;
+use crate::LogSeq;
 use crate::shard::context::Context;
-use crate::{KeyspaceId, LogSeq, RowVersion};
 
 /// Returns whether the state would be complete, and would account for all changes to the store.
 pub(crate) fn prepare(store: &mut Store) -> bool {

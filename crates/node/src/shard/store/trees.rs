@@ -16,10 +16,12 @@ mod slots;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_cluster::View;
 use kvorum_merkle::{Item, KeyHash, MAX_LEVEL, Part, Secret, Tree};
+use kvorum_record::{KeyspaceId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
-use crate::{KeyspaceId, LogSeq, Record, ScanPage, StoredKey, View};
+use crate::{LogSeq, ScanPage};
 use deferred::Deferred;
 use overwrites::Overwrites;
 use slots::{Slot, Slots};

@@ -14,16 +14,15 @@ use core::hash::BuildHasher;
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
+use kvorum_record::{ActorId, HINTS_KEYSPACE, History, PLAIN, Record, RowVersion, StoredKey};
 use kvorum_register::{Ballot, Term};
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::Store;
 use super::marks::State;
 use super::rules::Change;
-use crate::data::record::History;
+use crate::LogSeq;
 use crate::shard::context::Context;
-use crate::strong::update::{self, PLAIN};
-use crate::{ActorId, HINTS_KEYSPACE, LogSeq, Record, RowVersion, StoredKey};
 
 /// A [`KeyId`] and an encoded [`CachedVersion`]: one CPU cache line.
 type Entry = [u64; 8];
@@ -191,7 +190,7 @@ impl CachedVersion {
         match self {
             Self::Lww(dot, expires_at_ms) => Record::lww(dot, Some(&[]), expires_at_ms),
             Self::Strong(ballot) => {
-                let entry = update::Entry::new(Bytes::new(), PLAIN, None);
+                let entry = kvorum_record::Entry::new(Bytes::new(), PLAIN, None);
                 Record::strong(ballot, &History::default(), Timestamp::MIN, Some(&entry))
             }
         }
@@ -299,7 +298,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::KeyspaceId;
+    use kvorum_record::KeyspaceId;
 
     #[test]
     fn a_version_is_cached_exactly_or_not_at_all() {

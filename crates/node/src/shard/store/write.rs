@@ -1,6 +1,8 @@
 //! Changes to stored records. Each one updates the log, the overlay, the cached versions, the
 //! Merkle trees and the garbage index together.
 
+use kvorum_cluster::{GcMutant, StoreError};
+use kvorum_record::{HINTS_KEYSPACE, Record, StoredKey};
 use kvorum_register::Ballot;
 use kvorum_vclock::Timestamp;
 
@@ -12,10 +14,7 @@ use super::trees::Contribution;
 use super::{Newest, Store, StoreEvent};
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
-use crate::{
-    FailureKind, GcMutant, HINTS_KEYSPACE, Op, PlacementMutant, Record, RepairMutant, ShardEffect,
-    Situation, StoreError, StoredKey,
-};
+use crate::{FailureKind, Op, PlacementMutant, RepairMutant, ShardEffect, Situation};
 
 /// The reason why a write from a closed period is rejected.
 pub(crate) const TOO_OLD: &str = "the write is older than the garbage collection grace period \

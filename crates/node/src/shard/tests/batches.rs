@@ -3,15 +3,14 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::{DEFAULT_KEYSPACE, StoreError};
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, PeerShard, RowVersion, ShardIndex, StoredKey};
 use kvorum_ring::PartitionId;
 
 use crate::message::batch::{Kind, Requests};
 use crate::shard::tests::bench::*;
-use crate::{
-    Body, ClientResponse, DEFAULT_KEYSPACE, FailureKind, NodeId, PeerMessage, PeerShard,
-    RowVersion, ShardIndex, ShardInput, StoreError, StoredKey,
-};
+use crate::{Body, ClientResponse, FailureKind, PeerMessage, ShardInput};
 
 fn batching(setup: Setup) -> Bench {
     let mut bench = Bench::new(setup);

@@ -8,14 +8,18 @@ mod setup;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use kvorum_cluster::{GcReport, HintQueue, Now, Report, StoreError};
+use kvorum_record::{
+    ActorId, HINTS_KEYSPACE, KeyspaceId, NodeId, PeerShard, Record, RowVersion, ShardIndex,
+    StoredKey,
+};
 use kvorum_vclock::Timestamp;
 
 use super::super::*;
 use crate::message::batch;
 use crate::{
-    ActorId, Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, GcReport,
-    KeyspaceId, Lane, NodeId, Now, Op, PeerMessage, PeerShard, Record, RequestError, RowVersion,
-    ShardIndex, StoredKey,
+    Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, Lane, Op, PeerMessage,
+    RequestError,
 };
 
 pub(super) use builders::*;

@@ -2,11 +2,13 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::{DEFAULT_KEYSPACE, StoreError};
 use kvorum_quorum::Level;
+use kvorum_record::{KeyRange, NodeId, PeerShard, ShardIndex};
 
 use super::bench::*;
-use crate::shard::{ShardEffect, ShardInput, StoreError};
-use crate::{Body, DEFAULT_KEYSPACE, KeyRange, Lane, NodeId, PeerMessage, PeerShard, ShardIndex};
+use crate::shard::{ShardEffect, ShardInput};
+use crate::{Body, Lane, PeerMessage};
 
 fn from_peer(until: Duration, message: Body) -> ShardInput {
     ShardInput::Peer {

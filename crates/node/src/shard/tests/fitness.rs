@@ -1,12 +1,13 @@
 //! Restrictions on an unfit node: serving at all, coordinating writes, and serving reads.
 
+use kvorum_cluster::{Bar, ClockFault, Fitness, Report, View};
 use kvorum_quorum::Level;
+use kvorum_record::{KeyRange, NodeId, Record};
 
 use super::bench::*;
-use crate::cluster::fitness::{Bar, ClockFault, Fitness};
 use crate::request::Scan;
-use crate::shard::{Report, ShardInput};
-use crate::{Body, ClientOperation, ClientResponse, FailureKind, KeyRange, NodeId, Record, View};
+use crate::shard::ShardInput;
+use crate::{Body, ClientOperation, ClientResponse, FailureKind};
 
 impl Bench {
     /// Sets this node's fitness.

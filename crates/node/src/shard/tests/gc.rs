@@ -3,11 +3,13 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_cluster::{GcTimes, View};
 use kvorum_quorum::Level;
+use kvorum_record::{Record, StoredKey};
 
 use crate::shard::tests::bench::*;
 use crate::shard::{Limits, ShardInput};
-use crate::{Body, FailureKind, GcTimes, Record, StoredKey, View};
+use crate::{Body, FailureKind};
 
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -98,7 +100,7 @@ fn nothing_is_purged_while_a_replica_is_down() {
     }
     replicas.wait(30);
     replicas.assert_hold(&tombstones(1));
-    assert_eq!(replicas.0[0].gc_report.take().unwrap().waiting_for, [crate::NodeId(3)]);
+    assert_eq!(replicas.0[0].gc_report.take().unwrap().waiting_for, [kvorum_record::NodeId(3)]);
 }
 
 #[test]

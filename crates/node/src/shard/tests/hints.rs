@@ -1,10 +1,13 @@
 //! Hinted handoff: storing the writes that a replica missed, and delivering them when it returns.
 
+use kvorum_cluster::{HintQueue, KeyspaceChange, Report};
 use kvorum_quorum::Level;
+use kvorum_record::{HINTS_KEYSPACE, NodeId, Record, StoredKey};
+use kvorum_ring::Placement;
 
 use super::bench::*;
-use crate::shard::{HINTS_KEYSPACE, HintQueue, Limits, Report, ShardConfig, ShardInput};
-use crate::{Body, FailureKind, KeyspaceChange, Lane, NodeId, Op, Placement, Record, StoredKey};
+use crate::shard::{Limits, ShardConfig, ShardInput};
+use crate::{Body, FailureKind, Lane, Op};
 
 /// A harness that has received `ShardInput::Started`.
 pub(super) fn started(setup: Setup) -> Bench {
@@ -300,8 +303,8 @@ fn an_expired_hint_is_dropped_and_reported() {
 
 #[test]
 fn a_hint_of_a_keyspace_that_is_not_known_yet_is_kept() {
-    let create = KeyspaceChange::create("new", crate::Mode::Lww, Placement::Key);
-    let newer: std::sync::Arc<crate::Catalog> = catalog().apply(&create).unwrap().0.into();
+    let create = KeyspaceChange::create("new", kvorum_cluster::Mode::Lww, Placement::Key);
+    let newer: std::sync::Arc<kvorum_cluster::Catalog> = catalog().apply(&create).unwrap().0.into();
     let mut bench =
         started(Setup { catalog: newer.clone(), me: 4, down: vec![3], ..Setup::default() });
     let (record, fallback_for) = (record(0, "v"), Some(NodeId(3)));
@@ -365,7 +368,7 @@ fn a_hint_that_grows_and_shrinks_counts_at_its_current_size() {
 
 #[test]
 fn settling_writes_are_limited_by_size() {
-    let layout = crate::Layout::clone(&layout(3, false)).with_pair_bytes(1 << 20).unwrap();
+    let layout = kvorum_cluster::Layout::clone(&layout(3, false)).with_pair_bytes(1 << 20).unwrap();
     let limits = Limits { operation_bytes: 4 << 20, ..Limits::default() };
     let layout = Some(std::sync::Arc::new(layout));
     let mut bench = started(Setup { limits, layout, ..Setup::default() });

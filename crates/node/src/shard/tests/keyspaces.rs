@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
+use kvorum_record::{KeyspaceId, Record, StoredKey, context};
 use kvorum_ring::PartitionId;
 
 use super::bench::*;
-use crate::data::context;
-use crate::{Body, ClientOperation, FailureKind, KeyspaceId, Record, StoredKey};
+use crate::{Body, ClientOperation, FailureKind};
 
 fn put_for(ttl_ms: Option<u64>) -> ClientOperation {
     let bytes = Bytes::from_static;
@@ -37,9 +37,9 @@ fn the_ttl_comes_from_the_write_or_keyspace_and_is_not_inherited() {
     assert_eq!(expiry(&mut bench, CODES, None), Some(100));
     assert_eq!(expiry(&mut bench, CODES, Some(7)), Some(7));
     assert_eq!(expiry(&mut bench, CODES, Some(0)), None, "0 overrides the keyspace's TTL");
-    assert_eq!(expiry(&mut bench, crate::DEFAULT_KEYSPACE, Some(7)), Some(7));
+    assert_eq!(expiry(&mut bench, kvorum_cluster::DEFAULT_KEYSPACE, Some(7)), Some(7));
     assert_eq!(
-        expiry(&mut bench, crate::DEFAULT_KEYSPACE, None),
+        expiry(&mut bench, kvorum_cluster::DEFAULT_KEYSPACE, None),
         None,
         "a later write is not bound by an earlier one"
     );

@@ -7,8 +7,10 @@ mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_record::{HINTS_KEYSPACE, Record};
+
 use super::bench::value_of;
-use crate::{ClientResponse, Explanation, FailureKind, HINTS_KEYSPACE, Record};
+use crate::{ClientResponse, Explanation, FailureKind};
 use faults::Faults;
 use world::{Call, KEYS, Node, World};
 

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kvorum_cluster::{Layout, LayoutChange, LayoutMember, StoreError};
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Record, RowVersion, StoredKey};
 
 use super::bench::*;
 use super::repair::streaming::{answer_all, progress};
-use crate::shard::{ShardEffect, ShardInput, StoreError};
-use crate::{
-    Body, ClientResponse, DiskSpace, FailureKind, Layout, LayoutChange, LayoutMember, NodeId, Op,
-    Record, RequestError, RowVersion, StoredKey,
-};
+use crate::shard::{ShardEffect, ShardInput};
+use crate::{Body, ClientResponse, DiskSpace, FailureKind, Op, RequestError};
 
 const MOVING: RowVersion = RowVersion(2);
 const MOVED: RowVersion = RowVersion(3);
@@ -264,7 +263,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
     bench.wait(ms(6000));
     let reads_the_pairs = |bench: &Bench| {
         let Some(ShardEffect::Scan { range, .. }) = bench.held.front() else { return false };
-        range.place().is_some_and(|(keyspace, _)| keyspace == crate::DEFAULT_KEYSPACE)
+        range.place().is_some_and(|(keyspace, _)| keyspace == kvorum_cluster::DEFAULT_KEYSPACE)
     };
     while !reads_the_pairs(&bench) {
         bench.release();
@@ -337,7 +336,7 @@ fn a_hint_is_kept_while_its_partition_has_no_replica() {
     let mut bench = Bench::new(Setup { layout: Some(before), down: vec![3], ..Setup::default() });
     bench.handle(ShardInput::Started);
     let (op, record) = (their_op(1), record(0, "v"));
-    let key = StoredKey::new(crate::DEFAULT_KEYSPACE, partition, b"k");
+    let key = StoredKey::new(kvorum_cluster::DEFAULT_KEYSPACE, partition, b"k");
     let fallback_for = Some(NodeId(3));
     bench.peer(2, Body::Write { op, key, record, minted: None, fallback_for, relay: vec![] });
     bench.sync();
@@ -397,7 +396,7 @@ fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     bench.wait(ms(2000));
     bench.ask(put("k", "newer", Level::One));
     let hints: Vec<(u64, Body)> = bench.sent();
-    bench.handle(ShardInput::LogFailed(crate::shard::StoreError::Io("no space left".into())));
+    bench.handle(ShardInput::LogFailed(kvorum_cluster::StoreError::Io("no space left".into())));
     let mut sent = hints;
     while !sent.is_empty() {
         for (node, message) in sent {
@@ -461,8 +460,10 @@ fn a_new_replica_takes_a_new_actor_if_its_keys_may_have_been_converted_to_there(
         let mut bench = Bench::node(1);
         bench.update_view(|view| view.layout = Some(without_the_first()));
         if converts {
-            let first = catalog().with_attempt(CARTS, crate::Placement::Tag);
-            let last = core::iter::successors(Some(first), crate::Catalog::with_next_phase).last();
+            let first = catalog().with_attempt(CARTS, kvorum_ring::Placement::Tag);
+            let last =
+                core::iter::successors(Some(first), kvorum_cluster::Catalog::with_next_phase)
+                    .last();
             bench.update_view(|view| view.catalog = last.unwrap().into());
         }
         bench.update_view(|view| view.layout = Some(layout(3, false)));

@@ -1,12 +1,15 @@
 //! Regression tests: a failing log, a crash between two hint rows, and late rejections and
 //! responses.
 
+use kvorum_cluster::{Report, StoreError};
 use kvorum_quorum::Level;
+use kvorum_record::HINTS_KEYSPACE;
+use kvorum_record::*;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::bench::*;
 use super::hints::{appended, started};
-use crate::shard::{HINTS_KEYSPACE, Report, ShardInput, StoreError};
+use crate::shard::ShardInput;
 use crate::*;
 
 fn no_space() -> StoreError {

@@ -1,15 +1,14 @@
 //! Serving other coordinators: their writes are merged, and reads return only durable data.
 
+use kvorum_cluster::{DEFAULT_KEYSPACE, KeyspaceChange, Mode, Report};
 use kvorum_gossip as gossip;
 use kvorum_quorum::Level;
-use kvorum_ring::PartitionId;
+use kvorum_record::{HINTS_KEYSPACE, KeyRange, NodeId, Record, StoredKey};
+use kvorum_ring::{PartitionId, Placement};
 
 use super::bench::*;
-use crate::shard::{Report, ShardEffect, ShardInput};
-use crate::{
-    Body, DEFAULT_KEYSPACE, FailureKind, HINTS_KEYSPACE, KeyRange, KeyspaceChange, Mode, NodeId,
-    Op, Placement, Record, StoredKey,
-};
+use crate::shard::{ShardEffect, ShardInput};
+use crate::{Body, FailureKind, Op};
 
 fn write(slot: u32, record: &Record) -> Body {
     their_write(slot, key("k"), record.clone())
@@ -254,7 +253,7 @@ fn a_write_beyond_the_drift_limit_is_rejected_and_does_not_advance_the_clock() {
 #[test]
 fn suspects_are_still_sent_to() {
     let mut bench = Bench::node(1);
-    let mut view = crate::View::clone(bench.shard.view());
+    let mut view = kvorum_cluster::View::clone(bench.shard.view());
     view.members.get_mut(&NodeId(2)).unwrap().state = gossip::State::Suspect;
     bench.handle(ShardInput::View(view.into()));
     bench.ask(put("k", "v", Level::One));

@@ -1,11 +1,13 @@
 //! Replica set changes during requests.
 
+use kvorum_cluster::{Consistency, Report, StoreError};
 use kvorum_quorum::Level;
+use kvorum_record::{KeyRange, NodeId, RowVersion};
 
 use super::bench::*;
 use crate::message::strong::{KeyRequest, Leadership};
-use crate::shard::{Report, ShardInput, StoreError};
-use crate::{Body, Consistency, FailureKind, KeyRange, NodeId, Op, RowVersion};
+use crate::shard::ShardInput;
+use crate::{Body, FailureKind, Op};
 
 const NEWER: RowVersion = RowVersion(2);
 
@@ -70,7 +72,7 @@ fn strong_requests_are_served_only_under_their_version() {
 
 #[test]
 fn a_proposal_needs_a_strong_keyspace() {
-    for id in [crate::DEFAULT_KEYSPACE, DROPPED, UNKNOWN_KEYSPACE] {
+    for id in [kvorum_cluster::DEFAULT_KEYSPACE, DROPPED, UNKNOWN_KEYSPACE] {
         let mut bench = Bench::node(1);
         let request = KeyRequest::Accept(record(0, "v"));
         let message = Body::StrongKey { op: their_op(1), key: key("k").under(id), request };

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::{Catalog, DEFAULT_KEYSPACE, KeyspaceChange};
 use kvorum_quorum::Level;
+use kvorum_record::KeyspaceId;
 
 use super::bench::*;
-use crate::{
-    Attempt, Body, Catalog, ClientOperation, ClientResponse, DEFAULT_KEYSPACE, FailureKind,
-    KeyspaceChange, KeyspaceId,
-};
+use crate::{Attempt, Body, ClientOperation, ClientResponse, FailureKind};
 
 fn truncated(catalog: &Catalog) -> Arc<Catalog> {
     let names = vec!["default".into(), "carts".into()];
@@ -33,7 +32,10 @@ fn read(bench: &mut Bench, keyspace: KeyspaceId) -> (Vec<Bytes>, Bytes) {
     let ClientResponse::Value { record, context, .. } = bench.reply() else {
         panic!("expected a value")
     };
-    (record.iter().flat_map(crate::Record::versions).filter_map(|it| it.value).collect(), context)
+    (
+        record.iter().flat_map(kvorum_record::Record::versions).filter_map(|it| it.value).collect(),
+        context,
+    )
 }
 
 #[test]

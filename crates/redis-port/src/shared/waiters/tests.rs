@@ -1,4 +1,4 @@
-use kvorum_node::KeyspaceId;
+use kvorum_record::KeyspaceId;
 use kvorum_redis::Command;
 use kvorum_ring::PartitionId;
 

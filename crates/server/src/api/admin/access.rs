@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use kvorum_control::{ChangeErrorKind, Requester};
 use kvorum_node::FailureKind;
-use kvorum_node::control::{ChangeErrorKind, Requester};
 
 use super::{Admin, AdminError, NodeHandle};
 use crate::api::observer::Outcome;

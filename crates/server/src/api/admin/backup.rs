@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_auth::{Change, Circumstances, Import, Security};
+use kvorum_cluster::{BackupRecord, BadBackupRecord, KeyspaceChange};
+use kvorum_control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_frontend::{RefusalKind, Right};
-use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
-use kvorum_node::{BackupRecord, BadBackupRecord, KeyspaceChange};
 use kvorum_vclock::Timestamp;
 use tokio::time::{Instant, timeout_at};
 

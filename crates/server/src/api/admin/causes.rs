@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use humantime::format_duration;
+use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
-use kvorum_node::control::ChangeErrorKind;
 use kvorum_redis::Kind;
 
 use super::{Admin, AdminError};

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_cluster::{CacheSettings, Keyspace, KeyspaceChange, Layout, View};
+use kvorum_control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
 use kvorum_frontend::Right;
 use kvorum_gossip::State;
-use kvorum_node::control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
-use kvorum_node::strong::CacheSettings;
-use kvorum_node::{Keyspace, KeyspaceChange, Layout, View};
 use kvorum_redis_leader::Database;
 use kvorum_ring::Replication;
 use tokio::sync::oneshot;
@@ -227,7 +226,8 @@ fn has_replication(layout: &Layout, wanted: &Replication) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::{LayoutMember, NodeId};
+    use kvorum_cluster::LayoutMember;
+    use kvorum_record::NodeId;
     use kvorum_ring::Partitions;
 
     use super::*;

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_cluster::StoreError;
+use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
-use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{FailureKind, RequestError, StoreError};
+use kvorum_node::{FailureKind, RequestError};
 use tokio::sync::mpsc;
 
 use super::{Action, Admin, AdminError, NodeHandle, access};

@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytesize::ByteSize;
+use kvorum_cluster::{Cluster, Keyspace, KeyspaceChange, Layout};
+use kvorum_control::{ChangeError, ChangeErrorKind, ClusterChange, ConversionStatus, Proposal};
 use kvorum_engine::Shares;
 use kvorum_frontend::Right;
-use kvorum_node::control::{
-    ChangeError, ChangeErrorKind, ClusterChange, ConversionStatus, Proposal,
-};
-use kvorum_node::{Cluster, Keyspace, KeyspaceChange, Layout, NodeId};
+use kvorum_record::NodeId;
 use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 

@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_frontend::{Right, Target};
-use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
-use kvorum_node::strong::CacheSettings;
-use kvorum_node::{
-    DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, KeyspaceOptions, Mode, PAIR_BYTES_RANGE,
-    Placement, View,
+use kvorum_cluster::{
+    CacheSettings, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceOptions, Mode, PAIR_BYTES_RANGE,
+    View,
 };
+use kvorum_control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
+use kvorum_frontend::{Right, Target};
+use kvorum_record::KeyspaceId;
 use kvorum_redis_leader::Database;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::{CopyState, JournalCopy, StoreError};
+use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
 use kvorum_journal::Range;
-use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::strong::history::{AbandonedRegister, CopyState, HistoryChoice, JournalCopy};
-use kvorum_node::{FailureKind, RequestError, StoreError};
+use kvorum_node::strong::history::{AbandonedRegister, HistoryChoice};
+use kvorum_node::{FailureKind, RequestError};
 
 use super::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::runtime::control_loop::ControlEvent;

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::{Agreement, Mode, PurgeWait, purge_waits};
 use kvorum_frontend::{ApiRequest, Refusal, RequestKind, Right};
-use kvorum_node::{
-    Agreement, ClientOperation, ClientResponse, Explanation, FailureKind, Mode, PurgeWait,
-    RequestError, merge, purge_waits,
-};
+use kvorum_node::{ClientOperation, ClientResponse, Explanation, FailureKind, RequestError};
+use kvorum_record::merge;
 use kvorum_ring::PartitionId;
 
 use super::{Action, Admin, AdminError, StatusReport, layout_of};

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_frontend::Right;
-use kvorum_node::control::{
+use kvorum_cluster::Layout;
+use kvorum_control::{
     ClusterChange, LayoutRequest, MemberStatus, MoveForecast, NodeWorkload, Proposal, Status,
 };
-use kvorum_node::{Layout, NodeId};
+use kvorum_frontend::Right;
+use kvorum_record::NodeId;
 use kvorum_ring::Replication;
 
 use super::{Action, Admin, AdminError, NodeHandle, layout_of};

@@ -5,8 +5,8 @@ mod health;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
-use kvorum_node::control::ChangeErrorKind;
 
 use super::{Admin, AdminError};
 use crate::api::Action;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_frontend::Right;
 use kvorum_node::strong::Invocation;
-use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId};
+use kvorum_node::{ClientOperation, ClientResponse};
+use kvorum_record::KeyspaceId;
 use kvorum_redis::{Entry, Reply, paged};
 use kvorum_redis_leader::call::{GroupCall, Verdict, Words, decode_replies};
 

@@ -8,16 +8,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use kvorum_cluster::{MAX_RANGE_JOURNALS, View, ViewMember};
+use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
 use kvorum_journal::{Range, RangeMap, RangeReport};
-use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{FailureKind, MAX_RANGE_JOURNALS, Placement, View, ViewMember};
-use kvorum_ring::PartitionId;
+use kvorum_node::FailureKind;
+use kvorum_ring::{PartitionId, Placement};
+use kvorum_split::{Move, Nodes, Survey};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::api::data;
-use crate::api::ranges::{Journals, Move, MoveState, Nodes, Survey};
+use crate::api::ranges::{Journals, MoveState};
 
 /// The pause before a move that could not begin is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -87,10 +89,11 @@ impl Admin {
     ) -> Result<RangeListing, AdminError> {
         let deadline = Instant::now() + timeout;
         let view = self.authorize(Action::new("keyspace.ranges", Right::Monitor))?.view();
-        let survey = journals_of(&view, name)?.survey(true, timeout / 2).await;
+        let journals = journals_of(&view, name)?;
+        let survey = journals.survey(true, timeout / 2).await;
         let described = survey.ranges.journals().into_iter();
-        let described =
-            described.map(|journal| describe(&view, &survey, journal, read_bytes, deadline));
+        let described = described
+            .map(|journal| describe(&view, &journals, &survey, journal, read_bytes, deadline));
         let mut ranges: Vec<_> = join_all(described).await.into_iter().flatten().collect();
         ranges.sort_by(|left, right| left.range.start.cmp(&right.range.start));
         Ok(RangeListing { ranges, moves: survey.moves().collect() })
@@ -202,6 +205,7 @@ fn journals_of(view: &View, name: &str) -> Result<Journals, AdminError> {
 /// The ranges of one journal. It knows only its totals, so all ranges but one have to be read.
 async fn describe(
     view: &View,
+    journals: &Journals,
     survey: &Survey,
     journal: u32,
     read_bytes: u64,
@@ -216,7 +220,7 @@ async fn describe(
         let mut keys = None;
         let mut bytes = None;
         if report.is_some() && !is_rest {
-            let sizes = survey.journals.measure(journal, range, read_bytes);
+            let sizes = journals.measure(journal, range, read_bytes);
             if let Ok(Some(sizes)) = timeout_at(deadline, sizes).await
                 && sizes.resume_after.is_none()
             {

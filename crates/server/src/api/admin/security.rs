@@ -9,10 +9,8 @@ use std::time::Duration;
 use kvorum_auth::{
     Change, RateLimits, Rights, Security, SecurityError, Token, TokenId, TokenRecord, User,
 };
+use kvorum_control::{ChangeError, ChangeErrorKind, ClusterChange, Proposal, SecurityRequest};
 use kvorum_frontend::Right;
-use kvorum_node::control::{
-    ChangeError, ChangeErrorKind, ClusterChange, Proposal, SecurityRequest,
-};
 
 use super::{Action, Admin, AdminError, NodeHandle, layout_of};
 use crate::host::random;

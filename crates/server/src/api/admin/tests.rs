@@ -1,15 +1,16 @@
 use std::future::pending;
 
 use kvorum_auth::{Access, Rights, Security};
+use kvorum_cluster::KeyspaceChange;
+use kvorum_control::{Figures, LayoutRequest, MemberChange, MemberEvent, Requester};
 use kvorum_frontend::{ApiRequest, RefusalKind};
 use kvorum_gossip::State;
-use kvorum_node::control::{Figures, LayoutRequest, MemberChange, MemberEvent, Requester};
-use kvorum_node::{ClientOperation, KeyspaceChange, NodeId, Phase};
+use kvorum_node::ClientOperation;
+use kvorum_record::{NodeId, Phase};
 
 use super::watch_status::feed;
 use super::*;
 use crate::api::fixtures::{principal, token, view, with_user};
-use crate::api::ranges::BusyThreads;
 
 /// A mock control plane that has published `last` events and retains the latest three.
 struct Control {
@@ -49,7 +50,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
     let name = "n1".to_owned();
     let node = NodeHandle {
         name,
-        busy_threads: BusyThreads::default(),
+        busy_threads: std::sync::Mutex::default(),
         gate: Gate::new(
             snapshot.clone(),
             Clock::start(),

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{KeyspaceChange, View};
+use kvorum_cluster::{KeyspaceChange, View};
+use kvorum_control::ChangeErrorKind;
 use tokio::time::{Instant, timeout_at};
 
 use super::changes::MAX_TIMEOUT;

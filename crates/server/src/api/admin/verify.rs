@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
-use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{FailureKind, RequestError};
 use tokio::sync::{mpsc, watch};
 

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_config::ConsoleMode;
 use kvorum_frontend::{ApiRequest, Refusal, RefusalKind, RequestKind, Right};
-use kvorum_node::{ClientOperation, ClientResponse, Placement, Record, RequestError, request};
+use kvorum_node::{ClientOperation, ClientResponse, RequestError, request};
+use kvorum_record::Record;
+use kvorum_ring::Placement;
 
 use super::{Admin, AdminError, NodeHandle};
 use crate::api::data::{self};
 use crate::api::{Action, Method, Principal};
-use crate::config::ConsoleMode;
 use crate::runtime::mailbox::Traced;
 
 /// One visitor's read-only access to a node.

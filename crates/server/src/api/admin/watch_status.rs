@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
+use kvorum_control::MemberEvent;
 use kvorum_frontend::Right;
-use kvorum_node::control::MemberEvent;
 use tokio::sync::mpsc;
 
 use super::{Action, Admin, AdminError, NodeHandle, StatusReport};

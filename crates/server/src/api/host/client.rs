@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kvorum_cluster::CacheSettings;
 use kvorum_frontend::watch::{Chunks, WatchError, WatchRequest};
 use kvorum_frontend::{
     ApiRequest, Failure, Operation, Outcome, Part, Refusal, Reply, ReplySink, RequestKind, Right,
     Rights, Submission, Target, lock,
 };
-use kvorum_node::strong::CacheSettings;
-use kvorum_node::{ClientOperation, FailureKind, KeyspaceId, RequestError, strong};
+use kvorum_node::{ClientOperation, FailureKind, RequestError, strong};
+use kvorum_record::KeyspaceId;
 use tokio::time::Instant;
 
 use crate::api::admin::Databases;

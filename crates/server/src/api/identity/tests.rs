@@ -1,6 +1,7 @@
 use kvorum_auth::{Change, Circumstances, RateLimits, Rights, Security};
+use kvorum_cluster::{Address, Catalog, ViewMember};
 use kvorum_frontend::RefusalKind::{self, NotReady, Protected, Unauthenticated};
-use kvorum_node::{ActorId, Address, Catalog, NodeId, ViewMember};
+use kvorum_record::{ActorId, NodeId};
 
 use super::*;
 use crate::api::fixtures::{token, view, with_user};

@@ -3,8 +3,7 @@
 use std::net::SocketAddr;
 
 use kvorum_auth::{Security, User};
-
-use crate::config::{Protection, is_loopback};
+use kvorum_config::{Protection, is_loopback};
 
 /// The addresses that a node's ports are bound to, and whom they serve without a credential.
 #[derive(Clone, Debug)]

@@ -9,9 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_auth::Security;
 use kvorum_auth::rate::Exceeded;
+use kvorum_cluster::Now;
 use kvorum_frontend::{ApiRequest, Refusal, RefusalKind, TRANSACT};
 use kvorum_node::strong::Update;
-use kvorum_node::{ClientOperation, ClientResponse, FailureKind, Now};
+use kvorum_node::{ClientOperation, ClientResponse, FailureKind};
 
 use super::allowances::Allowance;
 use super::{Observer, Outcome, entry, is_open};

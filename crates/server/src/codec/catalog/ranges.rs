@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use bytes::Bytes;
+use kvorum_cluster::{CatalogError, MAX_RANGES};
 use kvorum_journal::RangeMap;
-use kvorum_node::{CatalogError, MAX_RANGES};
 use kvorum_wire::v1;
 
 use super::BadCatalog;

@@ -1,6 +1,8 @@
 mod costs;
 
-use kvorum_node::{KeyspaceChange, Mode, Placement, Secret, Settings};
+use kvorum_cluster::{KeyspaceChange, Mode, Settings};
+use kvorum_record::Secret;
+use kvorum_ring::Placement;
 use prost::Message;
 
 use super::*;

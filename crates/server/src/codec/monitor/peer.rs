@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvorum_node::{KeyspaceId, NodeId};
+use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_stats::{Distribution, Entry};
 use kvorum_wire::v1;
 use v1::node_report::Topic as Reported;

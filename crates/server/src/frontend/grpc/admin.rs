@@ -15,7 +15,7 @@ pub(super) mod why;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvorum_node::{KeyspaceChange, Layout};
+use kvorum_cluster::{KeyspaceChange, Layout};
 use kvorum_ring::Placement;
 use kvorum_wire::AFTER_EPOCH_HEADER;
 use kvorum_wire::v1;
@@ -189,7 +189,7 @@ impl v1::admin_server::Admin for AdminService {
                 name: placed.name.to_string(),
                 client: member.map(|member| member.client.to_string()).unwrap_or_default(),
                 dc: placed.dc.to_string(),
-                up: member.is_some_and(kvorum_node::ViewMember::is_usable),
+                up: member.is_some_and(kvorum_cluster::ViewMember::is_usable),
             }
         });
         let rows = layout.partitions().iter().map(|partition| v1::TopologyRow {

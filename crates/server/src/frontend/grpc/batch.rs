@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
+use kvorum_cluster::DEFAULT_PAIR_BYTES;
 use kvorum_frontend::Outcome;
-use kvorum_node::DEFAULT_PAIR_BYTES;
 use kvorum_wire::v1;
 use prost::Message as _;
 use tokio::sync::Mutex;

@@ -6,9 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_frontend::{ApiRequest, MAX_SCAN_BOUND, RefusalKind, Reply, RequestKind};
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{
-    ClientOperation, ClientResponse, FailureKind, RangeRead, Record, RequestError, request,
-};
+use kvorum_node::{ClientOperation, ClientResponse, FailureKind, RangeRead, RequestError, request};
+use kvorum_record::Record;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::v1;
 

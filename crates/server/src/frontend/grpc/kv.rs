@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_frontend::Outcome;
-use kvorum_node::ActorId;
+use kvorum_record::ActorId;
 use kvorum_wire::plain;
 use kvorum_wire::v1;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};

@@ -15,7 +15,8 @@ use futures_core::Stream;
 use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{ActorId, FailureKind, RequestError};
+use kvorum_node::{FailureKind, RequestError};
+use kvorum_record::ActorId;
 use kvorum_wire::v1;
 use tonic::{Code, Response, Status};
 

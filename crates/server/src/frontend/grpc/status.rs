@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use kvorum_control::{ChangeError, ChangeErrorKind};
 use kvorum_frontend::Refusal;
 use kvorum_frontend::watch::WatchError;
 use kvorum_node::RequestError;
-use kvorum_node::control::{ChangeError, ChangeErrorKind};
 use kvorum_wire::RETRY_AFTER_HEADER;
 use kvorum_wire::v1;
 use tonic::metadata::MetadataValue;

@@ -1,10 +1,11 @@
 //! Compare-and-set, staged pages and increment in protobuf.
 
 use bytes::Bytes;
+use kvorum_cluster::PAIR_BYTES_RANGE;
 use kvorum_frontend::ApiRequest;
 use kvorum_journal::Extent;
 use kvorum_node::strong::{Condition, Expiry, MAX_TRANSACTION_BYTES, ROOT_TAG, Staging, Update};
-use kvorum_node::{ClientOperation, ClientResponse, FailureKind, PAIR_BYTES_RANGE, RequestError};
+use kvorum_node::{ClientOperation, ClientResponse, FailureKind, RequestError};
 use kvorum_redis::paged::StringRoot;
 use kvorum_redis::{Kind, collections};
 use kvorum_wire::v1;

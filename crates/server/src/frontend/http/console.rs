@@ -32,6 +32,7 @@ use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
+use kvorum_config::{Config, ConsoleMode, ConsoleSettings};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
@@ -45,7 +46,6 @@ use super::listener::Connection;
 use super::metrics::queues::QueueReader;
 use crate::api::admin::{NodeHandle, Viewer};
 use crate::api::{Action, Method};
-use crate::config::{Config, ConsoleMode, ConsoleSettings};
 use crate::frontend::credentials::{self, AUTHORIZATION};
 
 /// The timeout of a request to the store, so that a page appears within two seconds while replicas

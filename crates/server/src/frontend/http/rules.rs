@@ -74,7 +74,8 @@ fn refuse(Refusal { kind, message }: Refusal) -> Response {
 mod tests {
     use axum::body::Body;
     use axum::routing::get;
-    use kvorum_node::{NodeId, View};
+    use kvorum_cluster::View;
+    use kvorum_record::NodeId;
     use tokio::sync::watch;
     use tower::ServiceExt as _;
 

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use foldhash::fast::RandomState;
+use kvorum_cluster::{Catalog, Now};
 use kvorum_journal::Row;
-use kvorum_node::{Catalog, KeyRange, KeyspaceId, Now, Record, StoredKey};
+use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
 use kvorum_redis::{Entry, Kind, paged};
 use kvorum_redis_leader::unit::{entry_of, kind_of};
 

@@ -1,8 +1,8 @@
 //! The log messages of the control plane.
 
+use kvorum_cluster::{Catalog, Divergence, View};
+use kvorum_control::{DoubtEnd, Note};
 use kvorum_gossip::State;
-use kvorum_node::control::{DoubtEnd, Note};
-use kvorum_node::{Catalog, Divergence, View};
 
 use crate::storage::data_loss;
 

@@ -5,15 +5,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::control::{
-    ChangeError, ChangeOutcome, ClusterStatus, ConversionStatus, Figures, Health, LayoutRequest,
-    MemberEvent, MoveForecast, NodeWorkload, Problem, ProblemKind, Proposal, Status, VerifyStatus,
+use kvorum_cluster::{
+    Address, Agreement, Cluster, GcStatus, HintQueue, JournalCopy, KeyspaceChange, Layout,
+    RepairProgress, StoreError, View,
 };
-use kvorum_node::strong::history::{HistoryChoice, JournalCopy};
-use kvorum_node::{
-    Address, Agreement, Cluster, ControlInput, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
-    RepairProgress, ScanPage, ScanSince, Secret, StoreError, View,
+use kvorum_control::{
+    ChangeError, ChangeOutcome, ClusterStatus, ControlInput, ConversionStatus, Figures, Health,
+    LayoutRequest, MemberEvent, MoveForecast, NodeWorkload, Problem, ProblemKind, Proposal, Status,
+    VerifyStatus,
 };
+use kvorum_node::strong::history::HistoryChoice;
+use kvorum_node::{ScanPage, ScanSince};
+use kvorum_record::{NodeId, Secret};
 use kvorum_ring::PartitionId;
 use tokio::sync::{oneshot, watch};
 
@@ -140,9 +143,9 @@ pub(crate) struct Snapshot {
     pub(crate) journal_copies: Arc<[JournalCopy]>,
     /// The cluster state, once this node has one.
     pub(crate) cluster: Option<Arc<Cluster>>,
-    /// See [`kvorum_node::Control::duplicate_of`].
+    /// See [`kvorum_control::Control::duplicate_of`].
     pub(crate) duplicate_of: Option<NodeId>,
-    /// Since when each partition has been in sync; see [`kvorum_node::Control::in_step`].
+    /// Since when each partition has been in sync; see [`kvorum_control::Control::in_step`].
     pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
     /// The kind of each of the cluster's problems. Refreshed every few seconds.
     pub(crate) problems: Arc<[ProblemKind]>,

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use kvorum_node::control::UpgradeHold;
+use kvorum_control::UpgradeHold;
 use tokio::sync::watch;
 
 use crate::storage::data_dir::Run;

@@ -3,10 +3,9 @@
 
 use std::collections::VecDeque;
 
+use kvorum_cluster::{Catalog, JournalCopy, Layout, View};
+use kvorum_control::{MemberChange, MemberEvent};
 use kvorum_gossip::State;
-use kvorum_node::control::{MemberChange, MemberEvent};
-use kvorum_node::strong::history::JournalCopy;
-use kvorum_node::{Catalog, Layout, View};
 
 use crate::report::ClusterEvent;
 

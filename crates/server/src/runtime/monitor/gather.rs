@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kvorum_cluster::Address;
+use kvorum_control::{MemberState, MemberStatus};
 use kvorum_frontend::lock;
 use kvorum_gossip::State;
-use kvorum_node::control::{MemberState, MemberStatus};
-use kvorum_node::{Address, NodeId, ShardIndex};
+use kvorum_record::{NodeId, ShardIndex};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};

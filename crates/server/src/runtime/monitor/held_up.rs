@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use kvorum_cluster::View;
 use kvorum_frontend::HeldUp;
-use kvorum_node::View;
 
 use super::Sources;
-use super::labels::{self, Announcer};
+use super::labels::Announcer;
 
 const LABEL: &str = "held-up";
 /// The totals are read once a second, and compared with those of a minute before.
@@ -37,7 +37,7 @@ pub(super) async fn keep_announcing(sources: &Sources) -> Option<()> {
 
 /// For `health` and `status`.
 pub(crate) fn warnings(view: &View) -> Vec<String> {
-    let keyspaces: BTreeSet<&str> = labels::words(view, LABEL).collect();
+    let keyspaces: BTreeSet<&str> = view.label_words(LABEL).collect();
     let warning = |keyspace| {
         format!(
             "{keyspace} is often held up: its clients have waited for slow commands for seconds \

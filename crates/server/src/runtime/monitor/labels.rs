@@ -1,7 +1,7 @@
 //! Gossip labels by which one member makes every node warn of something. Each has a word for each
 //! finding.
 
-use kvorum_node::{ControlInput, View};
+use kvorum_control::ControlInput;
 use tokio::sync::mpsc;
 
 use crate::runtime::control_loop::ControlEvent;
@@ -27,11 +27,4 @@ impl Announcer {
         }
         Some(())
     }
-}
-
-/// The words that the live members have in this label.
-pub(crate) fn words<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = &'a str> {
-    let live = view.members.iter().filter(|(_, member)| member.state.is_live());
-    let labels = live.filter_map(move |(id, _)| view.label(*id, name));
-    labels.flat_map(str::split_whitespace)
 }

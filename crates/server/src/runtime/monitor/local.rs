@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kvorum_cluster::{Agreement, View};
+use kvorum_control::{ControlInput, MemberStatus, PartitionUsage, Status, UsageUnit};
 use kvorum_frontend::{Service, lock};
 use kvorum_gossip::State;
-use kvorum_node::control::{MemberStatus, PartitionUsage, Status, UsageUnit};
-use kvorum_node::{Agreement, ControlInput, View};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use kvorum_node::{KeyspaceId, View};
+use kvorum_cluster::View;
+use kvorum_record::KeyspaceId;
 use kvorum_ring::PartitionId;
 
 use super::Sources;
-use super::labels::{self, Announcer};
+use super::labels::Announcer;
 
 /// It has a word for each lock: the id of the keyspace, the partition with the lock, and that of
 /// the coordinator.
@@ -32,7 +33,7 @@ pub(super) async fn keep_announcing(sources: &Sources) -> Option<()> {
 
 /// For `health` and `status`.
 pub(crate) fn warnings(view: &View) -> Vec<String> {
-    labels::words(view, LABEL).filter_map(|word| warning(view, word)).collect()
+    view.label_words(LABEL).filter_map(|word| warning(view, word)).collect()
 }
 
 fn warning(view: &View, word: &str) -> Option<String> {

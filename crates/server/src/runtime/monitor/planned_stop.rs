@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kvorum_node::{ControlInput, NodeId};
+use kvorum_control::ControlInput;
+use kvorum_record::NodeId;
 use tokio::sync::mpsc;
 
 use crate::report::{Content, Topic};

@@ -1,7 +1,7 @@
 //! Reads this node's counters for the sampler, without waiting for any other thread.
 
+use kvorum_cluster::View;
 use kvorum_frontend::Operation;
-use kvorum_node::View;
 use kvorum_ring::PartitionId;
 
 use super::Sources;

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_frontend::{Operation, Outcome, RefusalKind};
-use kvorum_node::{ClientRef, ClientResponse, KeyspaceId};
+use kvorum_node::{ClientRef, ClientResponse};
+use kvorum_record::KeyspaceId;
 
 use super::{SessionId, ShardLoop};
 use crate::net::meter::Meter;

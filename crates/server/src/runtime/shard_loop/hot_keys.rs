@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::View;
 use kvorum_frontend::{Part, Right};
-use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, KeyspaceId, View};
+use kvorum_node::{ClientOperation, ClientRequest, ClientResponse};
+use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Token};
 use kvorum_stats::Windows;
 

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvorum_node::{LogSeq, Record, ShardIndex, StoredKey};
+use kvorum_node::LogSeq;
+use kvorum_record::{Record, ShardIndex, StoredKey};
 use tokio::sync::Notify;
 
 use kvorum_engine::Batch;
@@ -72,7 +73,7 @@ impl NextBatch {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::DEFAULT_KEYSPACE;
+    use kvorum_cluster::DEFAULT_KEYSPACE;
     use kvorum_ring::PartitionId;
 
     use super::*;

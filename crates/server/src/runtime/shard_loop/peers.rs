@@ -5,11 +5,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvorum_cluster::View;
 use kvorum_node::codec::BadFrame;
-use kvorum_node::{
-    FailureKind, Lane, NodeId, Op, PeerMessage, PeerShard, RequestError, RowVersion, ShardIndex,
-    ShardInput, View,
-};
+use kvorum_node::{FailureKind, Lane, Op, PeerMessage, RequestError, ShardInput};
+use kvorum_record::{NodeId, PeerShard, RowVersion, ShardIndex};
 
 use super::{ShardLoop, with};
 use crate::codec::data::{Received, Unpacked};

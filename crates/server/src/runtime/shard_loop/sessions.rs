@@ -7,12 +7,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_cluster::{DEFAULT_PAIR_BYTES, Now, View};
 use kvorum_frontend::{Activity, Part, RefusalKind, Reply, ReplySink, RequestKind, Wait};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_PAIR_BYTES, FailureKind,
-    Now, Placement, RequestError, RequestPhase, ShardIndex, ShardInput, TraceStep, View,
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, FailureKind, RequestError,
+    RequestPhase, ShardInput, TraceStep,
 };
+use kvorum_record::ShardIndex;
+use kvorum_ring::Placement;
 use slab::Slab;
 use tokio::sync::oneshot;
 

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use kvorum_cluster::Catalog;
 use kvorum_frontend::Operation;
-use kvorum_node::{Catalog, KeyspaceId};
+use kvorum_record::KeyspaceId;
 use kvorum_stats::Histogram;
 
 use super::Counts;

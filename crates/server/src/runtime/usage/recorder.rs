@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kvorum_cluster::Catalog;
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Operation, Outcome};
-use kvorum_node::{Catalog, KeyspaceId};
+use kvorum_record::KeyspaceId;
 
 use super::ledger::OTHER;
 use super::slow_log::{SlowLog, SlowRequest};

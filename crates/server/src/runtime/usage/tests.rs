@@ -1,7 +1,9 @@
 use std::rc::Rc;
 
+use kvorum_cluster::{Catalog, KeyspaceChange, Mode, View};
 use kvorum_frontend::Outcome;
-use kvorum_node::{Catalog, KeyspaceChange, KeyspaceId, Mode, NodeId, Placement, Secret, View};
+use kvorum_record::{KeyspaceId, NodeId, Secret};
+use kvorum_ring::Placement;
 
 use super::ledger::{MAX_KEYSPACE_LABELS, OTHER};
 use super::*;

@@ -4,8 +4,8 @@
 use std::io;
 use std::sync::{Arc, PoisonError};
 
-use kvorum_node::NodeId;
-use kvorum_node::control::{SavedState, UpgradeHold};
+use kvorum_control::{SavedState, UpgradeHold};
+use kvorum_record::NodeId;
 use kvorum_vclock::Timestamp;
 
 use super::{DUPLICATE_OF, DataDir, DataDirError, Identity, UPGRADE_HOLD};

@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kvorum_node::{Address, Control, ControlConfig};
+use kvorum_cluster::Address;
+use kvorum_config::Config;
+use kvorum_control::{Control, ControlConfig};
 
 use super::{ControlEnds, Parts};
 use crate::codec::control::gossip_config;
-use crate::config::Config;
 use crate::peer::control_lane::SeedWatch;
 use crate::peer::seeds::Seeds;
 use crate::runtime::control_loop::{ControlLoop, HoldSaver};

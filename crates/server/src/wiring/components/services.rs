@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use kvorum_config::Config;
 use kvorum_frontend::NodeFacts;
 use kvorum_frontend::memory::Allowance;
 use kvorum_tls::Protocol;
@@ -11,9 +12,7 @@ use tokio::sync::Barrier;
 
 use super::Parts;
 use crate::api::admin::NodeHandle;
-use crate::api::ranges::BusyThreads;
 use crate::api::{Gate, Listeners, Observer, ProtocolHost};
-use crate::config::Config;
 use crate::frontend::http::console::Console;
 use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::frontend::peer::PeerService;
@@ -86,7 +85,7 @@ fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
         ),
         stopped: parts.stopping.subscribe(),
         database_placement: parts.settings.database_placement(),
-        busy_threads: BusyThreads::default(),
+        busy_threads: std::sync::Mutex::default(),
         services: OnceLock::new(),
     })
 }

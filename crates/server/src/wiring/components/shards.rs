@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_config::{Config, VerifySettings, default_hints};
 use kvorum_engine::Shares;
 use kvorum_frontend::{Protocol, ShardAccess};
-use kvorum_node::{
-    HintsConfig, Limits, Record, Shard, ShardConfig, ShardIndex, ShardInput, StoredKey,
-};
+use kvorum_node::{HintsConfig, Limits, Shard, ShardConfig, ShardInput};
+use kvorum_record::{Record, ShardIndex, StoredKey};
 
 use super::Parts;
-use crate::config::{Config, VerifySettings, default_hints};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::shard_loop::Shared;
 use crate::storage::disk_space::{self};

@@ -3,7 +3,9 @@
 use core::ops::Range;
 
 use bytes::Bytes;
-use kvorum_node::{ChangePage, KeyRange, Rows, Savepoint, StoreError};
+use kvorum_cluster::StoreError;
+use kvorum_node::{ChangePage, Rows};
+use kvorum_record::{KeyRange, Savepoint};
 
 use super::{Store, bounds};
 

@@ -3,8 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
 use kvorum_lsm::{Batch, Durability, PageOptions};
-use kvorum_node::{Openings, ScanPage, ScanSince, StoreError};
+use kvorum_node::{ScanPage, ScanSince};
+use kvorum_record::Openings;
 
 use super::{CrashKind, Store, bounds};
 

@@ -2,7 +2,7 @@ use std::path::Path;
 
 use super::*;
 use kvorum_lsm::disk::Disk as _;
-use kvorum_node::{ActorId, KeyspaceId};
+use kvorum_record::{ActorId, KeyspaceId};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 

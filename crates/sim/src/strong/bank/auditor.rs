@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kvorum_journal::{Changes, Cursor, Event, Range, Watch};
 use kvorum_node::strong::FeedPosition;
-use kvorum_node::{ClientOperation, ClientResponse, KeyspaceId, RangeRead};
+use kvorum_node::{ClientOperation, ClientResponse, RangeRead};
+use kvorum_record::KeyspaceId;
 use kvorum_ring::PartitionId;
 
 use super::ledger::{Ledger, PREFIX, Snapshot};

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kvorum_journal::Row;
-use kvorum_node::KeyspaceId;
 use kvorum_node::strong::{Step, Test, Transaction};
+use kvorum_record::KeyspaceId;
 
 use super::lease;
 

@@ -94,6 +94,10 @@ impl StrongClients {
                 self.reports.insert(*journal, response.into_answer().expect("it has not failed"));
                 return self.finish(session, true, env);
             }
+            (Some(response), Query::Measure(..)) => {
+                self.sizes.insert(session, response.into_answer().expect("it has not failed"));
+                return self.finish(session, true, env);
+            }
             (Some(response), Query::Cut(..)) => {
                 return self.finish(session, response.into_cut().is_ok(), env);
             }

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use kvorum_history::model::versioned::{Command, Condition, Output};
 use kvorum_node::request::Scan;
 use kvorum_node::strong::{Update, Updated};
-use kvorum_node::{ClientOperation, ClientResponse, Placement, Record};
+use kvorum_node::{ClientOperation, ClientResponse};
+use kvorum_record::Record;
+use kvorum_ring::Placement;
 
 use super::{Pending, StrongClients};
 use crate::environment::Environment;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use kvorum_node::strong::Interpreter;
-use kvorum_node::{Record, StoredKey};
+use kvorum_record::{Record, StoredKey};
 use kvorum_redis::database::Database;
 use kvorum_redis::{Budget, Interruption, Message};
 use kvorum_redis_leader::script_cache::ScriptCache;

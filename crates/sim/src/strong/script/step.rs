@@ -1,7 +1,9 @@
 //! The steps of a script, and the traffic that they can select.
 
-use kvorum_node::{ControlInput, Placement, Record};
+use kvorum_control::ControlInput;
+use kvorum_record::Record;
 use kvorum_register::Message::{Confirm, Floor, Spread};
+use kvorum_ring::Placement;
 
 use crate::environment::event::{Event, HostIndex, Local};
 use crate::environment::packet::{Content, Part};

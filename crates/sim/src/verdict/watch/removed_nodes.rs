@@ -5,8 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_cluster::View;
 use kvorum_history::{Moment, Operation};
-use kvorum_node::{ClientRef, ClientRequest, NodeId, View};
+use kvorum_node::{ClientRef, ClientRequest};
+use kvorum_record::NodeId;
 
 pub(crate) struct RemovedNodes {
     /// The minimum number of replicas that a read queries.

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use kvorum_node::{ConversionPhase, KeyspaceChange, Placement};
-use kvorum_ring::PartitionId;
+use kvorum_cluster::{ConversionPhase, KeyspaceChange};
+use kvorum_ring::{PartitionId, Placement};
 
 use super::{CONVERSION_TIMEOUT, KEYSPACE, SECOND};
 use crate::environment::network::{Cut, HostSet};

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::*;
 use kvorum_gossip::State;
 use kvorum_node::*;
+use kvorum_record::*;
 use kvorum_ring::{PartitionId, Partitions, Replication};
 
 use super::Bug;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_node::{HINTS_KEYSPACE, Record, ScanPage, ScanSince, StoredKey, row_weight};
+use kvorum_node::{ScanPage, ScanSince, row_weight};
+use kvorum_record::{HINTS_KEYSPACE, Record, StoredKey};
 
 use super::Bug;
 

@@ -3,7 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use kvorum_node::{ClientOperation, KeyspaceId, Mode, Openings, Record, StoredKey};
+use kvorum_cluster::Mode;
+use kvorum_node::ClientOperation;
+use kvorum_record::{KeyspaceId, Openings, Record, StoredKey};
 use kvorum_ring::{PartitionId, Partitions, Token};
 
 use super::check::{CAUSAL, LWW, STRONG, VALUE_BYTES, marks};

@@ -45,6 +45,21 @@ fn ranges_move_beside_transactions_scripts_and_eviction() {
     }
 }
 
+fn splitting(seed: u64) -> SimConfig {
+    with_ranges(StrongScenario::Elections, seed).with_splits()
+}
+
+#[test]
+fn the_split_policy_divides_large_journals_while_nodes_fail() {
+    assert_covers(splitting, |coverage| coverage.range_moves > 1);
+}
+
+#[test]
+fn a_split_policy_that_leaves_a_journal_too_large_is_detected() {
+    let mutant = kvorum_split::Mutant::PlannedCountsAsDone;
+    assert_exposed(100, splitting, SimConfig::with_split_sabotage, mutant, &["splits"]);
+}
+
 /// Two replicas in one site outbid each other for as long as the others were a second away.
 #[test]
 fn neighbours_elect_a_leader_although_the_majority_is_far_away() {

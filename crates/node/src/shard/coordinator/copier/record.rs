@@ -2,11 +2,14 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::Conversion;
+use kvorum_record::{NodeId, Record, RowVersion, StoredKey};
+
 use super::{RETRY_DELAY, TIMEOUT, is_current};
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::coordinator::{ChildResult, Coordinator, Env};
 use crate::shard::operation::InFlight;
-use crate::{Body, Conversion, NodeId, Op, PlacementMutant, Record, RowVersion, StoredKey};
+use crate::{Body, Op, PlacementMutant};
 
 #[derive(Debug)]
 pub(super) struct RecordCopy {

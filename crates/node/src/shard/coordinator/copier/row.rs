@@ -4,7 +4,9 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::Conversion;
 use kvorum_journal::{Extent, Page, Row};
+use kvorum_record::{NodeId, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::{RETRY_DELAY, TIMEOUT, command, is_current, is_outdated, outcome};
@@ -13,7 +15,7 @@ use crate::shard::coordinator::{ChildResult, Coordinator, Env};
 use crate::shard::operation::InFlight;
 use crate::strong::journal::{Action, PageOutput, PageRequest, decode_output, range_after};
 use crate::strong::{KeyCommand, Staging};
-use crate::{Body, Conversion, NodeId, Op, StoredKey};
+use crate::{Body, Op};
 
 #[derive(Debug)]
 pub(super) struct RowCopy {

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::Consistency;
 use kvorum_quorum::{self as quorum, Outcome, QuorumSet, Requirement};
 
 use super::Get;
@@ -10,7 +11,7 @@ use crate::shard::coordinator::Env;
 use crate::shard::coordinator::preference::RequestedLevel;
 use crate::shard::coordinator::shortage::Standing;
 use crate::shard::store::overlay::Merged;
-use crate::{Body, Consistency, FailureKind, RequestError};
+use crate::{Body, FailureKind, RequestError};
 
 /// The replicas that must hold a read's result before it responds.
 #[derive(Clone, Debug)]

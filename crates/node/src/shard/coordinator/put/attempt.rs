@@ -13,14 +13,16 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::Consistency;
 use kvorum_quorum::{QuorumSet, ReplicaSet, Requirement};
+use kvorum_record::Record;
 
 use super::{FALLBACK_AFTER, Put};
 use crate::shard::context::Context;
 use crate::shard::context::errors::{READ_FIRST, facts};
 use crate::shard::coordinator::Env;
 use crate::shard::coordinator::get::Get;
-use crate::{Attempt, ClientResponse, Consistency, FailureKind, Record, Replicas, RequestError};
+use crate::{Attempt, ClientResponse, FailureKind, Replicas, RequestError};
 
 /// The read quorum that intersects every `write` quorum: N - W + 1 for W of N. Intersecting one of
 /// its sets is enough, so the cheapest is used. While the replica set changes, an earlier write may

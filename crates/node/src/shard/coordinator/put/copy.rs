@@ -7,11 +7,12 @@
 //! the same actor and a later timestamp, and replaces the earlier version. Since the values are
 //! equal, the node need not have seen that version.
 
+use kvorum_cluster::{MAX_DRIFT, Now};
+use kvorum_record::{ActorId, Record, StoredKey};
 use kvorum_vclock::{Context as CausalContext, Dot, Timestamp};
 
-use crate::cluster::fitness::MAX_DRIFT;
 use crate::shard::coordinator::Env;
-use crate::{ActorId, Copied, FailureKind, Now, Record, RequestError, StoredKey};
+use crate::{Copied, FailureKind, RequestError};
 
 /// Derives the version's dot. The actor is a hash, so a client cannot impersonate a process and
 /// replace its writes.

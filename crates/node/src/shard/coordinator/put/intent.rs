@@ -1,18 +1,18 @@
 //! Turns a client's write request into the record that replicas store.
 
 use bytes::Bytes;
+use kvorum_cluster::{Consistency, Keyspace, Mode};
 use kvorum_quorum::Level;
+use kvorum_record::context::BadContext;
+use kvorum_record::{
+    ActorId, Attempted, KeyspaceId, Pruned, Record, StoredKey, Unwritable, context,
+};
 use kvorum_vclock::{Context as CausalContext, Dot};
 
 use super::copy;
-use crate::data::context::{self, BadContext};
-use crate::data::record::{Attempted, Pruned};
 use crate::shard::context::Context;
 use crate::shard::coordinator::preference::RequestedLevel;
-use crate::{
-    ActorId, Attempt, Cause, Consistency, Copied, FailureKind, Keyspace, KeyspaceId, Mode, Record,
-    RequestError, StoredKey, Unwritable,
-};
+use crate::{Attempt, Cause, Copied, FailureKind, RequestError};
 
 /// The local record may not contain the versions that the client means to delete, so a blind delete
 /// could be acknowledged and still leave the value in place.

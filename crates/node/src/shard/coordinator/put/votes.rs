@@ -2,14 +2,16 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::Mode;
 use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
+use kvorum_record::ActorId;
 use kvorum_vclock::Dot;
 
 use super::{NewVersion, Put, Stage, Writing};
 use crate::shard::context::errors::READ_FIRST;
 use crate::shard::coordinator::shortage::{Standing, lower_level};
 use crate::shard::coordinator::{Env, report_unresponsive};
-use crate::{ActorId, ClientResponse, FailureKind, Mode, Replicas, RequestError};
+use crate::{ClientResponse, FailureKind, Replicas, RequestError};
 
 /// Settling writes may use one part in this many of the limits on operations and bytes. Beyond
 /// that, a write stores its hints immediately instead of waiting for unresponsive replicas.

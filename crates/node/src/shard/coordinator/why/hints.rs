@@ -10,12 +10,13 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use kvorum_gossip::State;
+use kvorum_record::{NodeId, StoredKey};
 
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::coordinator::preference::Preference;
 use crate::shard::coordinator::{ChildResult, Coordinator, Env};
 use crate::shard::operation::InFlight;
-use crate::{Body, KeptHint, NodeId, Op, StoredKey};
+use crate::{Body, KeptHint, Op};
 
 /// Maximum number of members queried. In larger clusters, those least likely to have a hint are
 /// skipped.

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_journal::Cache;
+use kvorum_record::{Record, StoredKey};
 
 use super::Name;
 use crate::strong::Interpreter;
-use crate::{Record, StoredKey};
 
 /// Reads a journal's registers from this replica's storage engine.
 ///

@@ -5,6 +5,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use kvorum_journal::{Attempt, Journal, Reply, Request, Row};
+use kvorum_record::{KeyspaceId, Status, Unapplied};
 use kvorum_register::Ballot;
 use kvorum_ring::{PartitionId, Token};
 use kvorum_vclock::Timestamp;
@@ -18,9 +19,8 @@ use crate::shard::leader::retries::{NO_ANCHOR, TOO_OLD, latest_anchor};
 use crate::shard::leader::round::{JobResult, LeaderJob, highest_version};
 use crate::strong::command::Outcome;
 use crate::strong::journal::{Action, decode_output, record_of};
-use crate::strong::update::{Status, Unapplied};
 use crate::strong::{Interpreter, Procedure, Update};
-use crate::{FailureKind, KeyspaceId, Replicas, RequestError};
+use crate::{FailureKind, Replicas, RequestError};
 
 /// A command while a journal holds it, from its submission until its reply.
 #[derive(Debug)]

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use kvorum_journal::{Activity, Capacity, Eviction};
+use kvorum_record::KeyspaceId;
 use kvorum_ring::Placement;
 
 use super::Journals;
 use crate::shard::context::Context;
 use crate::strong::CacheStats;
-use crate::{Cause, FailureKind, KeyspaceId, RequestError};
+use crate::{Cause, FailureKind, RequestError};
 
 /// The most that one step of eviction loads if a keyspace has several journals (placement `tag` or
 /// `range`). It is small because many of them may evict at once.

@@ -6,7 +6,9 @@
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use kvorum_cluster::DISK_LOW;
 use kvorum_journal::{self as journal, Miss, PageRow, Row};
+use kvorum_record::{PLAIN, Status, Unapplied};
 use prost::Message;
 
 use super::call::{JournalCall, Receipt};
@@ -24,9 +26,9 @@ use crate::strong::journal::{
     Action, Adoption, CutOutput, PageOutput, PageRequest, entry_of, row_of,
 };
 use crate::strong::transaction::Results;
-use crate::strong::update::{Decision, Environment, PLAIN, Status, Unapplied};
+use crate::strong::update::{Decision, Environment};
 use crate::strong::{MAX_TRANSACTION_BYTES, ProcedureInput, Staging, Transaction, Update};
-use crate::{Cause, DISK_LOW, FailureKind, RequestError};
+use crate::{Cause, FailureKind, RequestError};
 
 /// This many steps of an interpreter's work count as one byte towards the size of a batch.
 const STEPS_PER_BYTE: u64 = 4;

@@ -1,12 +1,12 @@
 //! Divides a shard's memory and disk space among its journals.
 
+use kvorum_cluster::MEMORY_LABEL;
 use kvorum_journal::Usage;
 use kvorum_ring::PartitionId;
 
 use super::{Env, Journals};
 use crate::shard::context::Context;
 use crate::strong::JournalStats;
-use crate::strong::journal::MEMORY_LABEL;
 
 /// The disk space for the flushed entries that a shard's journals keep for feeds and retries, in
 /// total: normally, and while disks are full.

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_journal::{PeerRequest, Ticket};
+use kvorum_record::{NodeId, RowVersion};
 use kvorum_ring::PartitionId;
 
 use super::{ChildResult, Env, Handle, JobResult, Leader, schedule};
@@ -14,9 +15,7 @@ use crate::shard::leader::conditions::allowance;
 use crate::shard::operation::InFlight;
 use crate::strong::KeyCommand;
 use crate::strong::journal::Action;
-use crate::{
-    Body, ClientOperation, ClientRequest, FailureKind, NodeId, Op, RequestError, RowVersion,
-};
+use crate::{Body, ClientOperation, ClientRequest, FailureKind, Op, RequestError};
 
 /// How long a request may wait for the other journal's leader, and for locks there. The node's own
 /// limit on timeouts applies too.

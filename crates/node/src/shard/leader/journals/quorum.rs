@@ -5,13 +5,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_cluster::StoreError;
 use kvorum_journal::history::Stamp;
 use kvorum_journal::{Found, Io, Mutant, Ticket};
+use kvorum_record::{Entry, History, NodeId, PLAIN, Record, StoredKey};
 use kvorum_register::{Place, Places};
 use kvorum_vclock::Timestamp;
 
 use super::{Handle, close, complete, fail, has_space, link, omits};
-use crate::data::record::History;
 use crate::message::history::{ShortStamp, WriteStamp};
 use crate::message::strong::{Access, JournalRequest, KeyRequest, Reply};
 use crate::shard::context::NoResponse;
@@ -24,10 +25,8 @@ use crate::shard::operation::InFlight;
 use crate::shard::store::histories::stamps::{self, Takes};
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::Waiter;
-use crate::strong::Entry;
 use crate::strong::history::stamp_ballot;
-use crate::strong::update::PLAIN;
-use crate::{Body, NodeId, Op, Record, Rows, StoreError, StoredKey};
+use crate::{Body, Op, Rows};
 
 /// The interval between repeats of an unanswered request doubles within these bounds.
 const MIN_RESEND: Duration = Duration::from_millis(200);

@@ -1,9 +1,10 @@
 //! Builds the error for a command that has timed out in its leader's queue, naming the cause.
 
 use kvorum_journal::Wait;
+use kvorum_record::StoredKey;
 
 use super::Env;
-use crate::{FailureKind, RequestError, StoredKey};
+use crate::{FailureKind, RequestError};
 
 /// The error for a queued command that has had no effect.
 pub(in crate::shard::leader) fn timed_out(env: &Env<'_>, key: &StoredKey) -> RequestError {

@@ -5,14 +5,14 @@
 
 use core::time::Duration;
 
+use kvorum_cluster::millis;
 use kvorum_journal::{Mutant, Sleep};
 use kvorum_merkle::Tree;
+use kvorum_record::KeyspaceId;
 use kvorum_ring::PartitionId;
 
 use super::limits::{RETAINED_BYTES, memory_bytes, spare_bytes};
 use super::{Env, Journals, OpenJournal, TICK, advance, capacity, close, omits, open};
-use crate::KeyspaceId;
-use crate::gc::millis;
 use crate::shard::context::Context;
 use crate::shard::leader::election::{
     Destination, campaign, destination, hand_over_if_lagging, has_quorum_up, is_due_to_take_back,

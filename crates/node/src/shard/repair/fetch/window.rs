@@ -1,11 +1,13 @@
 //! A stream fetches a *window* of pages at a time. The keys that this replica has are merged as
 //! their page arrives. The new ones are collected, and stored together as one table.
 
+use kvorum_record::StoredKey;
+
 use super::Fetch;
 use crate::shard::repair::Env;
 use crate::shard::store::backfill::{self, NewRow};
 use crate::shard::store::rules::Change;
-use crate::{Rows, StoredKey, row_weight};
+use crate::{Rows, row_weight};
 
 /// Rows of less than this part of the largest window are not worth a table.
 const MIN_TABLE_DIVISOR: u32 = 32;

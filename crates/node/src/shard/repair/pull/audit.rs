@@ -7,8 +7,8 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_merkle::Part;
+use kvorum_record::KeyspaceId;
 
-use crate::KeyspaceId;
 use crate::shard::repair::compare::Compared;
 
 /// Longer than the interval between a peer's pulls. A shorter wait would only cost reads.

@@ -2,6 +2,7 @@
 //! sources' journals. Equal trees cause no fetch, so no page may bring them. But a leader must
 //! extend the newest chain, and a floor must pass no link that a replica lacks.
 
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
 use crate::shard::context::journals::stamped_in;
@@ -10,7 +11,7 @@ use crate::shard::operation::InFlight;
 use crate::shard::repair::{Env, Outcome, Pace};
 use crate::shard::replica::standings::Poll;
 use crate::shard::store::histories::stamps::{self, Takes};
-use crate::{Body, NodeId, Op};
+use crate::{Body, Op};
 
 #[derive(Debug)]
 pub(crate) struct TakeChains(Poll);

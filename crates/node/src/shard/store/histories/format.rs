@@ -9,6 +9,7 @@
 
 use bytes::Buf;
 use kvorum_journal::history::Stamp;
+use kvorum_record::{ActorId, HINTS_KEYSPACE, KeyRange, KeyspaceId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 use prost::{Enumeration, Message};
@@ -20,7 +21,6 @@ use crate::shard::context::journals::Name;
 use crate::shard::store::Store;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::write::Before;
-use crate::{ActorId, HINTS_KEYSPACE, KeyRange, KeyspaceId, Record, StoredKey};
 
 const PREFIX: u8 = 8;
 pub(super) const WHOLE: u8 = 0;

@@ -3,6 +3,7 @@
 
 use kvorum_journal::history::{Link, Stamp};
 use kvorum_merkle::Tree;
+use kvorum_record::KeyspaceId;
 
 use super::format::{self, SHORT, StoredStamp, WHOLE};
 use crate::message::history::{ShortStamp, Standing};
@@ -11,7 +12,7 @@ use crate::shard::context::{Context, Requester};
 use crate::shard::store::Store;
 use crate::shard::store::registers::STARTING;
 use crate::strong::history::stamp_ballot;
-use crate::{Body, FailureKind, KeyspaceId};
+use crate::{Body, FailureKind};
 
 /// What a replica takes from a copy that agrees with its own.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,10 +1,9 @@
 //! Encodes an index for a clean stop.
 
 use bytes::{Buf, BufMut, Bytes};
+use kvorum_record::{KeyspaceId, StoredKey, put_bytes, take_bytes};
 
 use super::{Index, Tally};
-use crate::data::openings::{put_bytes, take_bytes};
-use crate::{KeyspaceId, StoredKey};
 
 impl Index {
     pub(crate) fn encode(&self) -> Vec<u8> {

@@ -8,10 +8,11 @@
 //! ```
 
 use kvorum_checkpoint::Marks;
+use kvorum_record::{ActorId, HINTS_KEYSPACE, Record, RowVersion, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
-use crate::{ActorId, HINTS_KEYSPACE, LogSeq, Record, RowVersion, StoredKey};
+use crate::LogSeq;
 use bytes::Buf;
 use kvorum_register as register;
 

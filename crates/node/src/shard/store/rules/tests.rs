@@ -1,8 +1,7 @@
+use kvorum_record::{ActorId, Attempted};
 use kvorum_vclock::{Context, Dot, Timestamp};
 
 use super::*;
-use crate::ActorId;
-use crate::data::record::Attempted;
 
 const FLOOR: u64 = 100;
 const CLOSED: u64 = 200;

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use kvorum_record::KeyspaceId;
 use kvorum_ring::PartitionId;
 
 use super::{TreeName, Trees};
-use crate::KeyspaceId;
 use crate::message::repair::TreeNeed;
 
 #[derive(Debug, Default)]

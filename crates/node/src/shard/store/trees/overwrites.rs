@@ -8,10 +8,12 @@ use core::hash::BuildHasher;
 use std::collections::BTreeMap;
 
 use foldhash::fast::FixedState;
+use kvorum_cluster::StoreError;
+use kvorum_record::{KeyspaceId, Record, StoredKey};
 use kvorum_vclock::Timestamp;
 
 use super::{Slot, TreeName, Trees};
-use crate::{KeyspaceId, Op, Record, StoreError, StoredKey};
+use crate::Op;
 
 /// So many that concurrent writes seldom share a bound.
 const BOUNDS: usize = 1 << 12;

@@ -2,13 +2,12 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use kvorum_merkle::Tree;
+use kvorum_record::{KeyspaceId, put_bytes, take_bytes};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use super::slots::Slot;
 use super::{Trees, is_outgrown};
-use crate::KeyspaceId;
-use crate::data::openings::{put_bytes, take_bytes};
 
 const MISSING: u8 = 0;
 const EMPTY: u8 = 1;

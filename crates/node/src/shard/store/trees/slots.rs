@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use kvorum_merkle::{Item, Tree};
+use kvorum_record::StoredKey;
 
 use super::Unfinished;
-use crate::StoredKey;
 
 #[derive(Debug, Default)]
 pub(super) struct Slots {

@@ -1,15 +1,14 @@
 //! Builders and accessors for the operations, records and messages used in tests.
 
 use bytes::Bytes;
+use kvorum_cluster::{Consistency, DEFAULT_KEYSPACE};
 use kvorum_quorum::Level;
+use kvorum_record::{ActorId, NodeId, Record, RowVersion, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::super::super::*;
-use crate::{
-    ActorId, Body, ClientOperation, ClientRequest, ClientResponse, Consistency, DEFAULT_KEYSPACE,
-    NodeId, Op, Record, Replicas, RequestError, RowVersion, StoredKey,
-};
+use crate::{Body, ClientOperation, ClientRequest, ClientResponse, Op, Replicas, RequestError};
 
 /// The partition of every key, unless the layout has several.
 pub(in super::super) const PARTITION: PartitionId = PartitionId(0);

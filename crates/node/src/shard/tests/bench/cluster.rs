@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use kvorum_cluster::{
+    Address, Catalog, KeyspaceChange, Layout, LayoutMember, Mode, Settings, ViewMember,
+};
 use kvorum_gossip::State;
-use kvorum_ring::{Partitions, Replication};
+use kvorum_record::{ActorId, KeyspaceId, NodeId, RowVersion, Secret};
+use kvorum_ring::{Partitions, Placement, Replication};
 
 use super::super::super::*;
 use super::ROW;
-use crate::{
-    ActorId, Address, Catalog, KeyspaceChange, KeyspaceId, Layout, LayoutMember, Mode, NodeId,
-    Placement, RowVersion, Secret, Settings, ViewMember,
-};
 
 /// A layout of nodes in the given data centres, with the replicas and fallbacks of each partition.
 fn layout_of(centres: &[&str], rows: Vec<Vec<u16>>, fallbacks: Vec<Vec<u16>>) -> Arc<Layout> {

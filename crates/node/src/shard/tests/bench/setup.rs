@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_cluster::{Catalog, Layout};
+use kvorum_record::{KeyRange, Record, StoredKey};
 use kvorum_vclock::Timestamp;
 
 use super::super::super::*;
 use super::catalog;
-use crate::{Catalog, KeyRange, Layout, Record, StoredKey};
 
 /// Harness configuration. The default layout has five nodes, of which the first three hold all
 /// keys.

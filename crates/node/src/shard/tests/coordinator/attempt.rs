@@ -1,13 +1,13 @@
 //! Idempotent writes and their retries.
 
 use kvorum_quorum::Level;
+use kvorum_record::{ActorId, Attempted, NodeId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Context, Dot};
 
-use crate::data::record::Attempted;
 use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::{ActorId, Attempt, Body, ClientOperation, FailureKind, NodeId, Op, Record, StoredKey};
+use crate::{Attempt, Body, ClientOperation, FailureKind, Op};
 
 const ID: u64 = 7;
 

@@ -1,17 +1,14 @@
 //! Causal keyspaces: contexts, siblings, and how replicas merge them.
 
 use bytes::Bytes;
+use kvorum_cluster::Report;
 use kvorum_quorum::Level;
+use kvorum_record::{ActorId, MAX_SIBLINGS, Record, StoredKey, context};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Context, Dot};
 
-use crate::data::context;
-use crate::shard::Report;
 use crate::shard::tests::bench::*;
-use crate::{
-    ActorId, Body, ClientOperation, ClientResponse, Copied, FailureKind, MAX_SIBLINGS, Record,
-    StoredKey,
-};
+use crate::{Body, ClientOperation, ClientResponse, Copied, FailureKind};
 
 fn cart() -> StoredKey {
     StoredKey::new(CARTS, PartitionId(0), b"k")
@@ -159,7 +156,7 @@ fn a_repeated_import_is_stored_once_through_any_node() {
     write(&mut bench, put_with("bread", &BLIND));
     let held = bench.store[&cart()].clone();
     for (first, second) in [(&held, &late), (&late, &held)] {
-        let merged = crate::data::record::merge(Some(first.clone()), Some(second.clone())).unwrap();
+        let merged = kvorum_record::merge(Some(first.clone()), Some(second.clone())).unwrap();
         assert_eq!(texts(&merged, WALL), ["bread", "milk"]);
     }
     // A different number, expiry or value is a separate version, and so is every write without a
@@ -199,7 +196,7 @@ fn a_write_replaces_more_siblings_than_a_record_has_context_entries() {
     bench.sync();
     let Some((_, Body::Write { record, .. })) = bench.sent().pop() else { panic!("no write") };
 
-    let on_replica = crate::merge(siblings, Some(record)).unwrap();
+    let on_replica = kvorum_record::merge(siblings, Some(record)).unwrap();
     assert_eq!(texts(&on_replica, 0), ["all"]);
     assert_eq!(bench.store[&cart()], on_replica);
 }
@@ -219,7 +216,7 @@ fn a_replica_prunes_its_context_like_the_coordinator() {
         theirs = Some(record);
     }
     let held = &bench.store[&cart()];
-    assert!(held.context().len() <= crate::CONTEXT_ENTRIES + 1, "{}", held.context().len());
+    assert!(held.context().len() <= kvorum_record::CONTEXT_ENTRIES + 1, "{}", held.context().len());
     assert_eq!(Some(held), theirs.as_ref());
 }
 
@@ -254,7 +251,7 @@ fn a_foreign_or_corrupt_context_is_rejected() {
     let other = StoredKey::new(CARTS, PartitionId(0), b"other");
     let mut damaged = seen.to_vec();
     damaged[7] ^= 1;
-    let forged = context::seal(&crate::Secret([8; 32]), &cart(), &Context::new());
+    let forged = context::seal(&kvorum_record::Secret([8; 32]), &cart(), &Context::new());
     let of_other = context::seal(&SECRET, &other, &Context::new());
     for bad in [Bytes::from(damaged), forged, of_other, Bytes::from_static(b"x")] {
         for operation in [put_with("w", &bad), delete_with(&bad)] {
@@ -431,11 +428,11 @@ fn a_context_stays_bounded_as_writers_change() {
         let seen = stored.as_ref().map(Record::context).unwrap_or_default();
         let (record, gone) =
             Record::causal(stored.as_ref(), &seen, dot, Some(b"v"), None, usize::MAX).unwrap();
-        assert!(record.context().len() <= crate::CONTEXT_ENTRIES + 1);
+        assert!(record.context().len() <= kvorum_record::CONTEXT_ENTRIES + 1);
         pruned += gone.len();
         stored = Some(record);
     }
-    assert_eq!(pruned, 1000 - 1 - crate::CONTEXT_ENTRIES);
+    assert_eq!(pruned, 1000 - 1 - kvorum_record::CONTEXT_ENTRIES);
 }
 
 #[test]

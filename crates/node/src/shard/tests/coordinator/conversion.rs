@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use kvorum_cluster::{Catalog, KeyspaceChange};
 use kvorum_quorum::Level;
+use kvorum_ring::Placement;
 
 use crate::shard::tests::bench::*;
-use crate::{Attempt, Body, Catalog, ClientOperation, FailureKind, KeyspaceChange, Placement};
+use crate::{Attempt, Body, ClientOperation, FailureKind};
 
 /// The catalogs of the three phases, and the one after them.
 fn phases(catalog: &Catalog) -> Vec<Catalog> {
@@ -54,7 +56,7 @@ fn a_retry_from_before_is_not_started_because_another_shard_may_have() {
 #[test]
 fn a_replica_discards_reads_of_the_old_data_that_finish_late() {
     let key = key("k").under(CARTS);
-    let range = crate::KeyRange::of_partition(CARTS, PARTITION, b"", None);
+    let range = kvorum_record::KeyRange::of_partition(CARTS, PARTITION, b"", None);
     let op = their_op(1);
     for read in [
         Body::Read { op, key, known: None, fallback_for: None },

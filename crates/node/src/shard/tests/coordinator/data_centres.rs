@@ -1,11 +1,12 @@
 //! Two data centres: write relays, local and per-centre quorums, and replica selection for reads.
 
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, PeerShard, Record, ShardIndex};
 
 use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::appended;
-use crate::{Body, FailureKind, NodeId, Op, PeerShard, Record, RequestError, ShardIndex};
+use crate::{Body, FailureKind, Op, RequestError};
 
 /// Node 1 in `dc`, with 2 and 3; the other data centre has 4, 5 and 6.
 fn node(me: u64, down: &[u64]) -> Bench {
@@ -93,7 +94,7 @@ fn relayed_writes_are_acknowledged_to_the_coordinator() {
     bench.peer(4, relayed.clone());
     assert!(matches!(bench.sent()[..], [(1, Body::Refused { .. })]));
     let mut bench = node(5, &[]);
-    bench.handle(ShardInput::LogFailed(crate::StoreError::Io("no space".into())));
+    bench.handle(ShardInput::LogFailed(kvorum_cluster::StoreError::Io("no space".into())));
     bench.peer(4, relayed);
     assert!(matches!(bench.sent()[..], [(1, Body::Refused { .. })]));
 }
@@ -296,7 +297,7 @@ fn the_write_back_of_a_strict_read_intersects_the_next_read_at_its_level() {
 
 #[test]
 fn a_data_centre_with_one_of_its_replicas_uses_the_global_quorum_by_default() {
-    for keyspace in [crate::DEFAULT_KEYSPACE, CODES] {
+    for keyspace in [kvorum_cluster::DEFAULT_KEYSPACE, CODES] {
         let setup = Setup { me: 4, layout: Some(incomplete_centre()), ..Setup::default() };
         let mut bench = Bench::new(setup);
         let mut request = put("k", "v", Level::One);

@@ -1,9 +1,10 @@
 //! Requests that name no kind of quorum, in a keyspace that names none either.
 
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Record};
 
 use crate::shard::tests::bench::*;
-use crate::{Body, ClientOperation, FailureKind, NodeId, Op, Record};
+use crate::{Body, ClientOperation, FailureKind, Op};
 
 fn holds(op: Op, record: &Record) -> Body {
     Body::ReadReply { op, record: Some(record.clone()) }

@@ -1,11 +1,13 @@
 //! Forwarding from a node that is not a replica, and coordinating forwarded requests.
 
 use bytes::Bytes;
+use kvorum_cluster::Report;
 use kvorum_quorum::Level;
+use kvorum_record::NodeId;
 
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::shard::{Report, ShardInput};
-use crate::{Attempt, Body, ClientOperation, ClientResponse, FailureKind, NodeId, Op, Replicas};
+use crate::{Attempt, Body, ClientOperation, ClientResponse, FailureKind, Op, Replicas};
 
 fn an_answer() -> ClientResponse {
     ClientResponse::Value {
@@ -208,7 +210,7 @@ fn a_write_rejected_for_overload_can_be_retried() {
 #[test]
 fn a_replica_with_a_stalled_disk_is_not_chosen_to_coordinate() {
     let mut bench = Bench::node(4);
-    let mut view = crate::View::clone(bench.shard.view());
+    let mut view = kvorum_cluster::View::clone(bench.shard.view());
     view.conditions.stalled_disks = [NodeId(1), NodeId(3)].into();
     bench.handle(ShardInput::View(view.into()));
     for _ in 0..3 {

@@ -1,11 +1,13 @@
 //! Coordinating a read: replica selection, hedging, and merging the responses.
 
 use bytes::Bytes;
+use kvorum_cluster::{Report, StoreError};
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Record};
 
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::shard::{Report, ShardInput, StoreError};
-use crate::{Body, ClientOperation, FailureKind, NodeId, Op, Record, Replicas};
+use crate::{Body, ClientOperation, FailureKind, Op, Replicas};
 
 fn holds(op: Op, record: &Record) -> Body {
     Body::ReadReply { op, record: Some(record.clone()) }

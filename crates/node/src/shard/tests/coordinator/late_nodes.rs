@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use kvorum_quorum::Level;
+use kvorum_record::NodeId;
 
 use crate::shard::tests::bench::*;
-use crate::{Body, ClientResponse, FailureKind, NodeId, Op, RequestError};
+use crate::{Body, ClientResponse, FailureKind, Op, RequestError};
 
 /// The least patience, up to the next tick of the timers.
 const OVERDUE: Duration = Duration::from_millis(8);

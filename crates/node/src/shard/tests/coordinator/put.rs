@@ -1,17 +1,19 @@
 //! Coordinating a write: the write quorum, and the errors when it is missed.
 
+use kvorum_cluster::Report;
 use kvorum_quorum::Level;
+use kvorum_record::NodeId;
 
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::shard::{Report, ShardInput};
-use crate::{Body, FailureKind, NodeId, Replicas};
+use crate::{Body, FailureKind, Replicas};
 
-fn ack(op: crate::Op, record: &crate::Record) -> Body {
+fn ack(op: crate::Op, record: &kvorum_record::Record) -> Body {
     Body::WriteReply { op, newest: record.dot() }
 }
 
 /// The last appended record.
-fn minted(bench: &Bench) -> crate::Record {
+fn minted(bench: &Bench) -> kvorum_record::Record {
     bench.log.back().expect("a record was appended").2.clone()
 }
 

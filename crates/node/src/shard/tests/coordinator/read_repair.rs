@@ -1,10 +1,12 @@
 //! Read repair and digest reads.
 
+use kvorum_cluster::Report;
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Record};
 
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::shard::{Report, ShardInput};
-use crate::{Body, FailureKind, NodeId, Op, Record, Replicas};
+use crate::{Body, FailureKind, Op, Replicas};
 
 const LONG: &str = "a value that is longer than the sixty-four bytes up to which a record is sent \
                     rather than compared";

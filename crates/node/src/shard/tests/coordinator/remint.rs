@@ -1,12 +1,14 @@
 //! Reminting: a write that meets a newer version is resent once, with a higher timestamp, before it
 //! is acknowledged.
 
+use kvorum_cluster::StoreError;
 use kvorum_quorum::Level;
+use kvorum_record::{ActorId, Record};
 use kvorum_vclock::{Dot, Timestamp};
 
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::shard::{ShardInput, StoreError};
-use crate::{ActorId, Body, FailureKind, Op, Record, Replicas};
+use crate::{Body, FailureKind, Op, Replicas};
 
 fn newest(op: Op, newest: Dot<ActorId>) -> Body {
     Body::WriteReply { op, newest }

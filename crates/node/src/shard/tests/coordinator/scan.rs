@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
+use kvorum_record::{Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use crate::request::Scan;
 use crate::shard::tests::bench::*;
-use crate::{Body, ClientOperation, ClientResponse, FailureKind, Op, Record, StoredKey};
+use crate::{Body, ClientOperation, ClientResponse, FailureKind, Op};
 
 fn scan(prefix: &'static str, after: Option<&'static str>, limit_bytes: u32) -> ClientOperation {
     ClientOperation::Scan(Scan {
@@ -96,7 +97,10 @@ fn paging_returns_every_key_once() {
         let bytes: usize = rows
             .iter()
             .map(|(name, record)| {
-                crate::row_weight(&StoredKey::new(crate::DEFAULT_KEYSPACE, PARTITION, name), record)
+                crate::row_weight(
+                    &StoredKey::new(kvorum_cluster::DEFAULT_KEYSPACE, PARTITION, name),
+                    record,
+                )
             })
             .sum();
         assert!(bytes < 200 + 64, "a page of {bytes} bytes");

@@ -1,14 +1,13 @@
 //! Sloppy quorums: how fallbacks are chosen, and when their responses count.
 
+use kvorum_cluster::{Consistency, HintQueue, KeyspaceChange, KeyspaceOptions, Report};
 use kvorum_quorum::Level;
+use kvorum_record::{ActorId, NodeId, Record};
 
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::{appended, reported_queues, started};
-use crate::shard::{HintQueue, Report, ShardInput};
-use crate::{
-    ActorId, Body, Consistency, FailureKind, KeyspaceChange, KeyspaceOptions, NodeId, Op, Record,
-    Replicas,
-};
+use crate::{Body, FailureKind, Op, Replicas};
 
 /// Takes the requests sent to fallbacks, each with the replica that it substitutes for.
 fn fallback_requests(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
@@ -376,7 +375,7 @@ fn local_coordination_after_a_view_change_skips_nodes_that_went_down() {
 fn a_distant_replica_gets_its_round_trip_and_a_stalled_fallback_comes_last() {
     for operation in [put("k", "v", Level::Quorum), get("k", Level::Quorum)] {
         let mut bench = started(Setup { hedge_after: ms(50), ..fallbacks(&[]) });
-        let mut view = crate::View::clone(bench.shard.view());
+        let mut view = kvorum_cluster::View::clone(bench.shard.view());
         view.conditions.round_trips = [2, 3].map(|node| (NodeId(node), ms(400))).into();
         view.conditions.stalled_disks.insert(NodeId(4));
         bench.handle(ShardInput::View(view.into()));

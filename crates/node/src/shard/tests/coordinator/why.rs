@@ -1,11 +1,12 @@
 //! The replica query of `why`. The hint query is tested in `why_hints.rs`.
 
 use bytes::Bytes;
+use kvorum_cluster::StoreError;
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Record};
 
-use crate::shard::StoreError;
 use crate::shard::tests::bench::*;
-use crate::{Body, ClientOperation, ClientResponse, Explanation, NodeId, Op, Record};
+use crate::{Body, ClientOperation, ClientResponse, Explanation, Op};
 
 pub(in crate::shard::tests) fn why() -> ClientOperation {
     ClientOperation::Why { key: Bytes::from_static(b"k") }

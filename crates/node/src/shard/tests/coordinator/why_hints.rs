@@ -1,12 +1,14 @@
 //! The hint query of `why`: which members are queried, their responses, and unresponsive members.
 
+use kvorum_cluster::StoreError;
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Outline, Record};
 
 use super::why::{explanation, keep_nothing, questions, why};
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::started;
-use crate::shard::{ShardInput, StoreError};
-use crate::{Body, Explanation, KeptHint, NodeId, Op, Outline, Record};
+use crate::{Body, Explanation, KeptHint, Op};
 
 /// A hint for `target` that contains `record`.
 fn hint(target: u64, owed: bool, record: &Record) -> KeptHint {

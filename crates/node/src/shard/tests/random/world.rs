@@ -3,7 +3,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use kvorum_cluster::Now;
 use kvorum_quorum::Level;
+use kvorum_record::{
+    ActorId, HINTS_KEYSPACE, KeyRange, NodeId, PeerShard, Record, ShardIndex, StoredKey,
+};
 use kvorum_vclock::Timestamp;
 
 use super::super::super::*;
@@ -11,10 +15,7 @@ use super::super::bench::{
     ROW, ViewSpec, catalog, get, layout, ms, options, put, request, strict, with_fallbacks,
 };
 use super::faults::{Faults, Random};
-use crate::{
-    ActorId, Body, ClientOperation, ClientResponse, KeyRange, NodeId, Now, Op, PeerMessage,
-    PeerShard, Record, ShardIndex, StoredKey,
-};
+use crate::{Body, ClientOperation, ClientResponse, Op, PeerMessage};
 
 pub(super) struct Node {
     pub(super) shard: Shard,

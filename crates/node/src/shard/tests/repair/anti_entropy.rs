@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use kvorum_cluster::{Agreement, KeyspaceChange, PullProgress, Report, StoreError};
 use kvorum_quorum::Level;
-use kvorum_ring::PartitionId;
+use kvorum_record::{KeyspaceId, NodeId, Record, StoredKey};
+use kvorum_ring::{PartitionId, Placement};
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Agreement, Limits, PullProgress, Report, ShardInput, StoreError};
-use crate::{Body, KeyspaceChange, KeyspaceId, Lane, NodeId, Placement, Record, StoredKey};
+use crate::shard::{Limits, ShardInput};
+use crate::{Body, Lane};
 
 /// Three connected nodes that replicate the only partition. Client writes reach only the nodes that
 /// a test specifies.
@@ -131,7 +133,7 @@ fn a_returning_partition_starts_without_a_tree() {
     use crate::shard::{LogSeq, Page};
 
     let (view, partition) = (view(1, Some(layout(3, false)), &[]), PartitionId(0));
-    let tree = (crate::DEFAULT_KEYSPACE, partition);
+    let tree = (kvorum_cluster::DEFAULT_KEYSPACE, partition);
     let mut trees = Trees::new(1 << 20, 1);
     trees.adopt(&view, vec![partition]);
     assert!(trees.search(tree) && trees.found(tree, None), "it is empty");
@@ -316,8 +318,10 @@ fn siblings_are_merged() {
     use kvorum_vclock::{Context, Dot, Timestamp};
     let cart = StoredKey::new(CARTS, PARTITION, b"cart");
     let version = |actor: u64, before: Option<&Record>| {
-        let dot =
-            Dot { time: Timestamp::from_parts(WALL + actor, 0), actor: crate::ActorId(actor) };
+        let dot = Dot {
+            time: Timestamp::from_parts(WALL + actor, 0),
+            actor: kvorum_record::ActorId(actor),
+        };
         let value = format!("by {actor}");
         let seen = Context::new();
         Record::causal(before, &seen, dot, Some(value.as_bytes()), None, usize::MAX).unwrap().0
@@ -335,9 +339,13 @@ fn siblings_are_merged() {
 fn a_keyspace_that_is_created_later_is_compared_too() {
     let mut trio = Trio::new([vec![], vec![], vec![]], &[]);
     trio.wait(1);
-    let settings = crate::Settings::default();
-    let create =
-        KeyspaceChange::create_with("new", crate::Mode::Lww, Placement::Key, settings.into());
+    let settings = kvorum_cluster::Settings::default();
+    let create = KeyspaceChange::create_with(
+        "new",
+        kvorum_cluster::Mode::Lww,
+        Placement::Key,
+        settings.into(),
+    );
     for node in &mut trio.nodes {
         node.update_view(|view_spec| {
             view_spec.catalog = view_spec.catalog.apply(&create).unwrap().0.into();
@@ -357,7 +365,7 @@ fn a_failing_peer_does_not_block_comparisons_with_others() {
     let mut trio = Trio::new([rows(50), rows(50), rows(50)], &[]);
     trio.wait(2);
     // Node 3 has lost its disk, but gossip still shows it as up.
-    trio.nodes[2].handle(ShardInput::LogFailed(crate::shard::StoreError::Io("gone".into())));
+    trio.nodes[2].handle(ShardInput::LogFailed(kvorum_cluster::StoreError::Io("gone".into())));
     trio.nodes[0].store.remove(&key("k0007"));
     let mut lacking = Bench::new(Setup { me: 1, repairs: true, ..Setup::default() });
     lacking.store = core::mem::take(&mut trio.nodes[0].store);

@@ -1,10 +1,12 @@
 //! Cleanup by range deletes, on a node whose partition has moved away.
 
+use kvorum_cluster::StoreError;
 use kvorum_quorum::Level;
+use kvorum_record::RowVersion;
 
+use crate::Body;
 use crate::shard::tests::bench::*;
-use crate::shard::{RangeDelete, ShardInput, StoreError};
-use crate::{Body, RowVersion};
+use crate::shard::{RangeDelete, ShardInput};
 
 /// Node 1 after it has lost its partition, with one write in the log.
 fn moved_away() -> Bench {

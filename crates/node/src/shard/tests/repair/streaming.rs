@@ -3,22 +3,24 @@
 
 use std::collections::BTreeSet;
 
+use kvorum_cluster::{
+    Catalog, DEFAULT_KEYSPACE, KeyspaceChange, KeyspaceOptions, PullProgress, Report, StoreError,
+};
 use kvorum_quorum::Level;
+use kvorum_record::{Digest, KeyRange, KeyspaceId, NodeId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Page, PullProgress, Report, ShardInput, StoreError};
-use crate::{
-    Body, Catalog, DEFAULT_KEYSPACE, Digest, FailureKind, KeyRange, KeyspaceChange, KeyspaceId,
-    KeyspaceOptions, Lane, NodeId, Op, Record, StoredKey,
-};
+use crate::shard::{Page, ShardInput};
+use crate::{Body, FailureKind, Lane, Op};
 
 /// A catalog with only the default keyspace, whose writes need at least `min_write` replicas.
 fn only_default(min_write: u8) -> std::sync::Arc<Catalog> {
     let before = catalog();
     let drop = |name: &str| KeyspaceChange::Drop { name: name.into() };
     let options = KeyspaceOptions { min_write: Some(min_write), ..KeyspaceOptions::default() };
-    let alter = KeyspaceChange::Alter { name: crate::DEFAULT_KEYSPACE_NAME.into(), options };
+    let alter =
+        KeyspaceChange::Alter { name: kvorum_cluster::DEFAULT_KEYSPACE_NAME.into(), options };
     let changes = [drop("carts"), drop("codes"), alter];
     changes
         .iter()
@@ -101,7 +103,8 @@ fn the_next_page_is_requested_once_the_previous_one_is_durable() {
 fn a_stream_skips_a_keyspace_that_is_truncated_meanwhile() {
     let mut bench = recovering_node(with_default(3));
     let (node, op, _) = page(&mut bench);
-    let truncate = KeyspaceChange::Truncate { names: vec![crate::DEFAULT_KEYSPACE_NAME.into()] };
+    let truncate =
+        KeyspaceChange::Truncate { names: vec![kvorum_cluster::DEFAULT_KEYSPACE_NAME.into()] };
     bench.update_view(|view| view.catalog = view.catalog.apply(&truncate).unwrap().0.into());
     bench.peer(node, page_of(op, vec![(key("a"), record(0, "old"))], true));
     bench.sync();
@@ -209,7 +212,7 @@ fn streaming_restarts_when_a_source_loses_data() {
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 3);
     bench.update_view(|view_spec| {
-        (view_spec.recovering, view_spec.row) = (vec![1, 3], crate::RowVersion(2));
+        (view_spec.recovering, view_spec.row) = (vec![1, 3], kvorum_record::RowVersion(2));
     });
     assert_eq!(page(&mut bench).0, 2, "node 2 may have since received writes that node 3 lost");
     bench.peer(3, page_of(op, vec![(key("a"), record(0, "v"))], false));

@@ -1,8 +1,10 @@
 //! Streams with windows of pages, and their backfills.
 
+use kvorum_record::{Openings, Record, StoredKey};
+
 use super::streaming::with_default;
 use crate::shard::tests::bench::*;
-use crate::{Body, Openings, Record, Rows, ShardInput, StoredKey};
+use crate::{Body, Rows, ShardInput};
 
 const KEYS: usize = 100;
 

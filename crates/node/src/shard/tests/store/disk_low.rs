@@ -2,12 +2,13 @@
 //! is freed.
 
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Context;
 
 use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::{Body, Cause, ClientResponse, DiskSpace, FailureKind, NodeId, Record, StoredKey};
+use crate::{Body, Cause, ClientResponse, DiskSpace, FailureKind};
 
 /// The recipient and kind of each rejection sent. Other messages are ignored.
 fn rejections(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
@@ -51,7 +52,10 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
     let write = their_write(1, key("k"), record(0, "w"));
     bench.peer(2, write.clone());
     let relayed = Body::Relayed {
-        coordinator: crate::PeerShard { node: NodeId(3), shard: crate::ShardIndex(0) },
+        coordinator: kvorum_record::PeerShard {
+            node: NodeId(3),
+            shard: kvorum_record::ShardIndex(0),
+        },
         op: their_op(2),
         key: key("k"),
         record: record(0, "w"),

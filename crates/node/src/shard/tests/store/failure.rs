@@ -1,9 +1,10 @@
 //! Store failures and corrupt data.
 
+use kvorum_cluster::{Report, StoreError};
 use kvorum_quorum::Level;
 
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::shard::{Report, ShardInput, StoreError};
 use crate::{Body, ClientResponse, FailureKind};
 
 fn no_space() -> StoreError {

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use kvorum_cluster::StoreError;
 use kvorum_quorum::Level;
+use kvorum_record::{NodeId, Record};
 
+use crate::Body;
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::shard::{ShardInput, StoreError};
-use crate::{Body, NodeId, Record};
 
 /// A harness with its outstanding requests from clients and other coordinators.
 struct Scenario {

@@ -1,11 +1,12 @@
 //! An `lww` write that is certain to win does not wait for a slow read of the stored record.
 
+use kvorum_cluster::{DEFAULT_KEYSPACE, StoreError};
 use kvorum_merkle::Part;
 use kvorum_quorum::Level;
+use kvorum_record::{Attempted, Record};
 
-use crate::data::record::Attempted;
 use crate::shard::tests::bench::*;
-use crate::{Body, DEFAULT_KEYSPACE, Limits, Record, ShardEffect, ShardInput, StoreError};
+use crate::{Body, Limits, ShardEffect, ShardInput};
 
 /// A write of the key `k` as its coordinator, and one as a replica.
 const WRITES: [fn(&mut Bench); 2] = [

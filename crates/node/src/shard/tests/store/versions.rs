@@ -1,10 +1,11 @@
 //! The cache of versions saves loads, and never changes what is stored or answered.
 
 use kvorum_quorum::Level;
+use kvorum_record::Record;
 
 use crate::shard::store::log::AfterDurable;
 use crate::shard::tests::bench::*;
-use crate::{Body, Record, ShardEffect, ShardInput};
+use crate::{Body, ShardEffect, ShardInput};
 
 /// A node that has stored `record` under the key `k`, and whose loads wait from then on.
 fn after_writing(record: &Record) -> Bench {

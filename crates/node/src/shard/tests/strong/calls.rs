@@ -1,9 +1,10 @@
 //! Calls, typed values, and the anchors that make retries of calls certain.
 
 use bytes::Bytes;
+use kvorum_record::Entry;
 
 use super::cluster::*;
-use crate::strong::{CallInput, Condition, Entry, Evaluation, Expiry, Update};
+use crate::strong::{CallInput, Condition, Evaluation, Expiry, Update};
 use crate::{ClientOperation, ClientResponse, FailureKind};
 
 /// Evaluates `add`, `slow`, `peek`, `grow`, and `pad`, which adds and has a large output.

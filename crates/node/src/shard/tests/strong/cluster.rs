@@ -9,15 +9,15 @@ use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::cluster::conditions::Conditions;
 pub(super) use crate::shard::tests::bench::{PARTITION, failure, ms};
+use kvorum_cluster::{Conditions, Fitness, KeyspaceChange, Mode, Now, Report};
+use kvorum_record::{ActorId, KeyspaceId, Record, RowVersion, StoredKey};
+use kvorum_ring::Placement;
+
 use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, options, page};
-use crate::shard::{Limits, LogSeq, Report, Shard, ShardConfig, ShardEffect, ShardInput};
+use crate::shard::{Limits, LogSeq, Shard, ShardConfig, ShardEffect, ShardInput};
 use crate::strong::ClientAnchor;
-use crate::{
-    ActorId, ClientResponse, Fitness, KeyspaceChange, KeyspaceId, Mode, Now, Placement,
-    RangeDelete, Record, RowVersion, ScanPage, StoredKey,
-};
+use crate::{ClientResponse, RangeDelete, ScanPage};
 
 pub(super) use client::*;
 pub(super) use control::*;
@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     pub(super) fn now(&self, node: u64) -> Now {
-        let unix_ms = WALL + crate::gc::millis(self.elapsed);
+        let unix_ms = WALL + kvorum_cluster::millis(self.elapsed);
         Now { elapsed: self.elapsed, unix_ms: unix_ms.saturating_add_signed(self.at(node).skew_ms) }
     }
 

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_cluster::{KeyspaceChange, Mode};
+use kvorum_record::{KeyspaceId, NodeId};
+use kvorum_ring::Placement;
+
 use super::cluster::*;
 use crate::strong::{Condition, Expiry, Update};
-use crate::{
-    ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, Mode, NodeId,
-    Placement,
-};
+use crate::{ClientOperation, ClientResponse, FailureKind};
 
 const HOUR_MS: i64 = 3_600_000;
 

@@ -4,19 +4,18 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_cluster::{KeyspaceChange, Mode};
 use kvorum_journal::{Extent, Miss, Row, Transaction};
+use kvorum_record::{Entry, KeyspaceId, Record, Status, StoredKey, Unapplied};
+use kvorum_ring::Placement;
 
 use super::cluster::*;
 use crate::strong::journal::{Action, PageRequest};
-use crate::strong::update::{Status, Unapplied};
 use crate::strong::{
-    CallInput, Entry, Evaluation, Interpreter, InterpreterId, Invocation, KeyCommand, Procedure,
+    CallInput, Evaluation, Interpreter, InterpreterId, Invocation, KeyCommand, Procedure,
     ProcedureInput,
 };
-use crate::{
-    Attempt, ClientOperation, ClientResponse, FailureKind, KeyspaceChange, KeyspaceId, Mode,
-    Placement, Record, ShardConfig, StoredKey,
-};
+use crate::{Attempt, ClientOperation, ClientResponse, FailureKind, ShardConfig};
 
 const OTHER: InterpreterId = InterpreterId::new(7);
 const OTHER_TAG: u32 = 9;

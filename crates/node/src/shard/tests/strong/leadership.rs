@@ -1,12 +1,13 @@
 //! Who leads, and how soon: failover, take-back, and nodes that are unfit.
 
+use kvorum_cluster::{ClockFault, KeyspaceChange, Mode};
+use kvorum_ring::Placement;
+
 use super::cluster::*;
 use super::load::Load;
 use crate::shard::ShardInput;
 use crate::strong::Condition;
-use crate::{
-    Cause, ClientResponse, ClockFault, DiskSpace, FailureKind, KeyspaceChange, Mode, Placement,
-};
+use crate::{Cause, ClientResponse, DiskSpace, FailureKind};
 
 /// The virtual time that a write at `node` takes after the leader has failed.
 fn failover_ms(node: u64, fail: impl Fn(&mut Cluster)) -> u128 {
@@ -171,7 +172,7 @@ fn a_leader_whose_log_fails_hands_over() {
     let write = cluster.ask(B, attempt(increment("k"), 1, None));
     cluster.run();
     cluster.heal();
-    cluster.handle(A, ShardInput::LogFailed(crate::StoreError::Io("broken".into())));
+    cluster.handle(A, ShardInput::LogFailed(kvorum_cluster::StoreError::Io("broken".into())));
     assert_eq!(sum(cluster.finish(write)), 1);
     assert_eq!(sum(cluster.call(D, increment("k"))), 2);
 }

@@ -1,11 +1,12 @@
 //! Gets, puts and updates: their results, versions and expiry, and what is refused.
 
+use kvorum_cluster::{Consistency, DEFAULT_KEYSPACE};
 use kvorum_quorum::Level;
 
 use super::cluster::*;
 use crate::shard::tests::bench::{self, CARTS};
 use crate::strong::{Condition, Expiry, Update};
-use crate::{Cause, ClientOperation, Consistency, DEFAULT_KEYSPACE, FailureKind};
+use crate::{Cause, ClientOperation, FailureKind};
 
 #[test]
 fn every_node_serves_every_operation() {

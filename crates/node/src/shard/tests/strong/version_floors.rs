@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use kvorum_cluster::{KeyspaceChange, Mode};
+use kvorum_ring::Placement;
 use kvorum_vclock::Timestamp;
 
 use super::cluster::*;
-use crate::{FailureKind, KeyspaceChange, Mode, Placement};
+use crate::FailureKind;
 
 /// Raises the floor to an hour ahead, and tells these nodes. Returns the floor.
 fn raise(cluster: &mut Cluster, told: &[u64]) -> u64 {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kvorum_control::{Health, Problem, ProblemKind};
 use kvorum_frontend::Right;
 use kvorum_gossip::State;
-use kvorum_node::control::{Health, Problem, ProblemKind};
 use kvorum_node::{FailureKind, RequestError};
 
 use crate::api::Action;
@@ -28,7 +28,7 @@ impl Admin {
         let mut health = node.health().await?;
         health.warnings.extend(held_up::warnings(&node.view()));
         health.warnings.extend(long_locks::warnings(&node.view()));
-        health.warnings.extend(crate::api::ranges::warnings(&node.view()));
+        health.warnings.extend(kvorum_split::warnings(&node.view()));
         Ok(health)
     }
 

@@ -2,12 +2,12 @@
 //! out. Gossip carries the active ones to the other members, so that any of them can refuse to
 //! require security.
 
-use kvorum_node::ControlInput;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use kvorum_auth::Security;
+use kvorum_control::ControlInput;
 use kvorum_frontend::Right;
 
 use crate::api::admin::{Admin, AdminError, NodeHandle};

@@ -5,11 +5,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kvorum_node::control::{ClusterChange, Founding, Load, UpgradeHold};
-use kvorum_node::{
-    Address, Control, ControlConfig, ControlEffect, ControlInput, KeyspaceChange, MemberMeta, Mode,
-    Now, Placement, Secret, Settings,
+use kvorum_cluster::{Address, KeyspaceChange, Mode, Now, Settings};
+use kvorum_control::{
+    ClusterChange, Control, ControlConfig, ControlEffect, ControlInput, Founding, Load, MemberMeta,
+    UpgradeHold,
 };
+use kvorum_record::Secret;
+use kvorum_ring::Placement;
 use kvorum_vclock::Timestamp;
 use prost::Message;
 

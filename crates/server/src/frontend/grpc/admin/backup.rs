@@ -1,6 +1,6 @@
 //! The `Backup` service.
 
-use kvorum_node::BackupRecord;
+use kvorum_cluster::BackupRecord;
 use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 

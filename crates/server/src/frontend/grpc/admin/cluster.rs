@@ -1,7 +1,7 @@
 //! The `Cluster` service: the agreed state, cluster health, and recovery after losing a majority of
 //! voters.
 
-use kvorum_node::control::{ClusterMember, ClusterStatus, Health, Hotspot, Problem, UsageUnit};
+use kvorum_control::{ClusterMember, ClusterStatus, Health, Hotspot, Problem, UsageUnit};
 use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 

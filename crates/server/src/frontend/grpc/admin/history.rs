@@ -1,7 +1,7 @@
 //! The calls of the `Maintenance` service that concern copies of journals.
 
+use kvorum_cluster::JournalCopy;
 use kvorum_journal::Range;
-use kvorum_node::strong::history::JournalCopy;
 use kvorum_wire::v1;
 use kvorum_wire::v1::choose_history_request::Choice;
 use prost::Message;

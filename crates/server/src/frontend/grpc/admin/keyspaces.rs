@@ -1,16 +1,17 @@
 //! Keyspace requests and responses in protobuf.
 
+use kvorum_cluster::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout, Mode};
 use kvorum_journal::Range;
-use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout, Mode};
 use kvorum_redis::Notifications;
 use kvorum_ring::{Placement, Replication};
+use kvorum_split::Move;
 use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::status::conversion_to_wire;
 use super::{AdminService, timeout};
 use crate::api::admin::{Admin, AdminError, Goal, RangeStatus};
-use crate::api::ranges::{Move, MoveState};
+use crate::api::ranges::MoveState;
 use crate::codec::catalog::ranges::boundaries_from_wire;
 use crate::codec::catalog::{
     BadCatalog, alteration_from_wire, cache_to_wire, creation_from_wire, keyspace_to_wire,

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_config::is_name;
+use kvorum_control::{LayoutRequest, MemberState, MemberStatus, NodeChange};
 use kvorum_gossip::State;
-use kvorum_node::NodeId;
-use kvorum_node::control::{LayoutRequest, MemberState, MemberStatus, NodeChange};
+use kvorum_record::NodeId;
 use kvorum_wire::v1;
 
 use crate::api::admin::{Admin, AdminError, LayoutReport};
-use crate::config::is_name;
 
 pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResponse {
     let LayoutReport { layout, members, workloads, bytes_to_move, forecast, warnings } = report;

@@ -1,6 +1,6 @@
 //! The `Maintenance` service: scrubbing, compaction, anti-entropy repair and request tracing.
 
-use kvorum_node::Agreement;
+use kvorum_cluster::Agreement;
 use kvorum_wire::v1;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;

@@ -1,8 +1,8 @@
 //! The status and membership events in protobuf.
 
+use kvorum_cluster::{GcHoldup, GcStatus};
+use kvorum_control::{ConversionStatus, MemberChange, MemberEvent, MemberStatus};
 use kvorum_frontend::PortStatus;
-use kvorum_node::control::{ConversionStatus, MemberChange, MemberEvent, MemberStatus};
-use kvorum_node::{GcHoldup, GcStatus};
 use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 use v1::watch_status_response::Update;
@@ -158,7 +158,7 @@ fn event_to_wire(event: MemberEvent, seen_by: &str) -> v1::MemberEvent {
 #[cfg(test)]
 mod tests {
     use kvorum_gossip::State;
-    use kvorum_node::NodeId;
+    use kvorum_record::NodeId;
 
     use super::*;
 

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use kvorum_cluster::View;
 use kvorum_node::strong::{Ballot, ROOT_TAG};
-use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
+use kvorum_node::{Explanation, Holding, KeptHint};
+use kvorum_record::{ActorId, NodeId, Outline};
 use kvorum_redis::{Entry, paged};
 use kvorum_ring::PartitionId;
 use kvorum_wire::v1;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, View};
+use kvorum_control::{ClusterStatus, Health, MemberStatus, VerifyProgress};
 use kvorum_frontend::PortStatus;
-use kvorum_node::control::{ClusterStatus, Health, MemberStatus, VerifyProgress};
-use kvorum_node::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, View};
 use kvorum_quorum::Level;
 use serde_json::{Value, json};
 

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use axum::http::HeaderValue;
+use kvorum_config::{Config, ConsoleSettings};
 
 use super::error::{ApiError, ErrorKind};
-use crate::config::{Config, ConsoleSettings};
 
 /// A refusal quotes at most this much of a name, which is the limit of DNS.
 const MAX_NAME_BYTES: usize = 253;
@@ -66,7 +66,7 @@ fn normalise(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Settings;
+    use kvorum_config::Settings;
 
     #[test]
     fn only_addresses_and_whole_known_names_are_accepted() {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{ClientResponse, FailureKind, Record, TraceEvent};
+use kvorum_node::{ClientResponse, FailureKind, TraceEvent};
+use kvorum_record::Record;
 use kvorum_vclock::Timestamp;
 use kvorum_wire::v1;
 use serde_json::{Value, json};

@@ -1,7 +1,8 @@
 //! `api/partitions`: the holders, moves and sync state of all partitions.
 
 use bytes::Bytes;
-use kvorum_node::{Layout, NodeId};
+use kvorum_cluster::Layout;
+use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::http::header::{CONNECTION, CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use kvorum_node::Record;
+use kvorum_record::Record;
 use kvorum_redis::Kind;
 use kvorum_redis::collections::{Collection, StreamPart};
 use serde_json::{Value, json};

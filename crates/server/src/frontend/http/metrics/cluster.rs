@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_node::control::ProblemKind;
-use kvorum_node::{Layout, View};
-
 use crate::runtime::control_loop::Snapshot;
+use kvorum_cluster::{Layout, View};
+use kvorum_control::ProblemKind;
 use kvorum_engine::{Figure, Unit};
 
 /// These have a series even while there is no such problem.

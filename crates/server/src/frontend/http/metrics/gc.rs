@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_node::GcStatus;
-
+use kvorum_cluster::GcStatus;
 use kvorum_engine::{Figure, Unit};
 
 pub(super) fn figures(status: &GcStatus, now_ms: u64) -> Vec<Figure> {

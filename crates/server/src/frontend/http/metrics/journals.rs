@@ -1,6 +1,6 @@
 //! The metrics of the journals that this node leads. They lag by up to a few seconds.
 
-use kvorum_node::View;
+use kvorum_cluster::View;
 use kvorum_node::strong::JournalStats;
 
 use crate::report::CacheStats;

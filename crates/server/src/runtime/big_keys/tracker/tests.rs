@@ -1,4 +1,4 @@
-use kvorum_node::ActorId;
+use kvorum_record::ActorId;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 

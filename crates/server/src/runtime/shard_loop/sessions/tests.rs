@@ -2,7 +2,8 @@ use std::mem::ManuallyDrop;
 use std::sync::mpsc;
 
 use kvorum_frontend::Outcome;
-use kvorum_node::{ActorId, Record, strong};
+use kvorum_node::strong;
+use kvorum_record::{ActorId, Record};
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::*;

@@ -4,12 +4,13 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
+use kvorum_record::KeyspaceId;
 
 use super::{Cluster, LOCKS};
 use crate::shard::tests::bench;
 use crate::shard::{ClientRef, ShardInput};
 use crate::strong::{Condition, Expiry, KeyCommand, Update, Updated};
-use crate::{Attempt, ClientOperation, ClientRequest, ClientResponse, KeyspaceId, RequestError};
+use crate::{Attempt, ClientOperation, ClientRequest, ClientResponse, RequestError};
 
 pub(in super::super) const TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -4,11 +4,11 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_cluster::{GcTimes, KeyspaceChange, Layout, LayoutChange, View};
+use kvorum_record::{NodeId, Record, RowVersion, StoredKey};
+
 use super::{A, Cluster, NODES, Node, ViewSpec, ms};
 use crate::shard::ShardInput;
-use crate::{
-    GcTimes, KeyspaceChange, Layout, LayoutChange, NodeId, Record, RowVersion, StoredKey, View,
-};
 
 /// The grace period of garbage collection. Checkpoints are half of it apart.
 pub(in super::super) const GRACE: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ impl Cluster {
     pub(in super::super) fn collect_for(&mut self, span: Duration) {
         for _ in 0..span.as_secs() {
             let slowest_ms = NODES.map(|node| self.now(node).unix_ms).into_iter().min().unwrap();
-            let horizon_ms = slowest_ms - crate::gc::millis(GRACE);
+            let horizon_ms = slowest_ms - kvorum_cluster::millis(GRACE);
             for node in NODES {
                 self.publish_with(node, Some(GcTimes::new(GRACE, horizon_ms, horizon_ms)));
             }

@@ -3,12 +3,13 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
+use kvorum_record::{NodeId, PeerShard, RowVersion, ShardIndex};
 use kvorum_register::Message::Prepare;
 
 use super::{Cluster, NODES};
 use crate::message::strong::{KeyRequest, Leadership};
 use crate::shard::ShardInput;
-use crate::{Body, NodeId, PeerMessage, PeerShard, RowVersion, ShardIndex};
+use crate::{Body, PeerMessage};
 
 /// The purpose of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,200 @@
+//! Layout changes requested by operators and joining nodes. `kvorum_ring` computes the
+//! target placement, and `layout/draft.rs` moves the replica sets towards it.
+
+use std::sync::Arc;
+
+use kvorum_record::{NodeId, RowVersion};
+use kvorum_ring::{MAX_WEIGHT, PartitionId, Replication, balance_copysets};
+
+use super::draft::{Parts, placement_members};
+use super::{Layout, LayoutError, LayoutMember};
+
+/// A change to the placement of data. Several can be in progress concurrently. To cancel one, apply
+/// its inverse.
+#[derive(Clone, Debug, PartialEq)]
+pub enum LayoutChange {
+    /// Adds nodes, which take over their share of the partitions.
+    Add(Vec<LayoutMember>),
+    /// Decommissions members: they hand off all their replicas.
+    Leave(Vec<NodeId>),
+    /// Removes a permanently lost member. Its replicas are rebuilt elsewhere without waiting for
+    /// it.
+    Remove {
+        /// The member.
+        node: NodeId,
+        /// Removes the member even if it has the only complete replica of some partitions, which
+        /// then start empty.
+        is_forced: bool,
+    },
+    /// Moves all replicas of one node to another.
+    Replace {
+        /// The node to replace.
+        old: NodeId,
+        /// Whether `old` is permanently lost.
+        is_lost: bool,
+        /// The replacement.
+        new: LayoutMember,
+    },
+    /// Changes a member's weight or location.
+    Set {
+        /// The member.
+        node: NodeId,
+        /// The new weight.
+        weight: Option<u32>,
+        /// The new data centre.
+        dc: Option<Arc<str>>,
+        /// The new rack.
+        rack: Option<Arc<str>>,
+    },
+    /// Changes the replication factors.
+    Replicate(Replication),
+}
+
+/// A planned move of one replica between nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The source; `None` if the partition gains a replica.
+    pub from: Option<NodeId>,
+    /// The destination; `None` if the partition loses a replica.
+    pub to: Option<NodeId>,
+    /// Whether the move is in progress.
+    pub has_begun: bool,
+}
+
+impl Layout {
+    /// Applies a change: computes the new target placement and starts the first moves towards it.
+    ///
+    /// # Errors
+    /// Fails if the change is invalid.
+    pub fn changed(&self, change: &LayoutChange, now: RowVersion) -> Result<Self, LayoutError> {
+        self.revised(|parts| {
+            let mut planned: Vec<Vec<NodeId>> =
+                parts.drafts.iter().map(|draft| draft.wanted.clone()).collect();
+            if let LayoutChange::Replace { old, new, .. } = change {
+                let slots = planned.iter_mut().flatten().filter(|node| *node == old);
+                slots.for_each(|node| *node = new.id);
+            }
+            parts.apply_change(change)?;
+            let mut held: Vec<Vec<NodeId>> =
+                parts.drafts.iter().map(|draft| draft.holders.clone()).collect();
+            let members = placement_members(&parts.members, &parts.removed);
+            // Balancing keeps most of a readmitted node's old partitions; it must get all of them.
+            parts.restore_readmitted(&mut held);
+            let mut wanted =
+                balance_copysets(self.partitions(), &parts.replication, &members, &held, &planned)?;
+            parts.restore_readmitted(&mut wanted);
+            let rows = self.partitions().iter().zip(&wanted);
+            if let Some((partition, _)) = rows.into_iter().find(|(_, row)| row.is_empty()) {
+                return Err(LayoutError::NoReplica { partition });
+            }
+            let is_lost_or_back =
+                |node: &NodeId| parts.removed.contains(node) != self.removed.contains(node);
+            for (draft, wanted) in parts.drafts.iter_mut().zip(wanted) {
+                draft.wanted = wanted;
+                if draft.holders.iter().any(is_lost_or_back) {
+                    // Invalidate the node's earlier responses, and any streaming that skipped it.
+                    draft.renew(&parts.removed, now);
+                    // Only a forced removal can leave no copy, so its operator has accepted that.
+                    if matches!(change, LayoutChange::Remove { is_forced: true, .. }) {
+                        draft.accept_loss(&parts.removed, now);
+                    }
+                }
+            }
+            parts.start_steps(now);
+            Ok(())
+        })
+    }
+
+    /// The moves that remain until the target placement is reached.
+    pub fn moves(&self) -> impl Iterator<Item = Move> + '_ {
+        let members = self.members.iter().map(|member| (member.id, member)).collect();
+        self.partitions().iter().flat_map(move |partition| {
+            let mut draft = self.draft(partition);
+            let has_begun = draft.busy().is_some();
+            let steps = draft.take_steps(&self.removed, &members).into_iter().enumerate();
+            steps.map(move |(step, (to, from))| Move {
+                partition,
+                from,
+                to,
+                has_begun: has_begun && step == 0,
+            })
+        })
+    }
+}
+
+impl Parts {
+    /// Applies a change to the member list and the replication factors.
+    fn apply_change(&mut self, change: &LayoutChange) -> Result<(), LayoutError> {
+        match change {
+            LayoutChange::Add(members) => members.iter().try_for_each(|it| self.add(it)),
+            LayoutChange::Leave(nodes) => {
+                nodes.iter().try_for_each(|node| self.set(*node, |member| member.weight = 0))
+            }
+            LayoutChange::Remove { node, is_forced } => self.remove(*node, *is_forced),
+            LayoutChange::Replace { old, is_lost, new } => {
+                self.add(new)?;
+                if *is_lost { self.remove(*old, false) } else { self.set(*old, |it| it.weight = 0) }
+            }
+            LayoutChange::Set { node, weight, dc, rack } => self.set(*node, |member| {
+                member.weight = weight.unwrap_or(member.weight);
+                dc.iter().for_each(|dc| member.dc = Arc::clone(dc));
+                rack.iter().for_each(|rack| member.rack = Arc::clone(rack));
+            }),
+            LayoutChange::Replicate(replication) => {
+                self.replication = replication.clone();
+                Ok(())
+            }
+        }
+    }
+
+    fn add(&mut self, new: &LayoutMember) -> Result<(), LayoutError> {
+        if new.weight > MAX_WEIGHT {
+            return Err(LayoutError::Weight { name: new.name.to_string(), weight: new.weight });
+        }
+        let is_other = |member: &&LayoutMember| member.name == new.name && member.id != new.id;
+        let mut same_name = self.members.iter().filter(is_other);
+        if same_name.any(|member| !self.removed.contains(&member.id)) {
+            return Err(LayoutError::NameTaken { name: new.name.to_string() });
+        }
+        // A removed node that returns has no data loss that the cluster is unaware of.
+        self.removed.remove(&new.id);
+        self.members.retain(|member| member.id != new.id);
+        self.members.push(new.clone());
+        self.members.sort_by_key(|member| member.id);
+        Ok(())
+    }
+
+    fn set(
+        &mut self,
+        node: NodeId,
+        change: impl FnOnce(&mut LayoutMember),
+    ) -> Result<(), LayoutError> {
+        let found = self.members.iter_mut().find(|member| member.id == node);
+        let member = found.ok_or(LayoutError::NoMember { node })?;
+        change(member);
+        if member.weight > MAX_WEIGHT {
+            let (name, weight) = (member.name.to_string(), member.weight);
+            return Err(LayoutError::Weight { name, weight });
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, node: NodeId, is_forced: bool) -> Result<(), LayoutError> {
+        self.set(node, |member| member.weight = 0)?;
+        self.removed.insert(node);
+        let lost = self
+            .drafts
+            .iter()
+            .filter(|draft| draft.holders.contains(&node) && draft.is_lost_without(&self.removed));
+        match lost.count() {
+            partitions if partitions > 0 && !is_forced => {
+                let member = self.members.iter().find(|member| member.id == node);
+                let name = member.map_or_else(String::new, |member| member.name.to_string());
+                Err(LayoutError::LastReplica { name, partitions })
+            }
+            _ => Ok(()),
+        }
+    }
+}

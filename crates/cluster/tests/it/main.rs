@@ -1,0 +1,4 @@
+//! Models of lost disks and partition moves.
+
+mod lost_disks;
+mod moves;

@@ -1,0 +1,56 @@
+//! Gossips each member's progress in a conversion, and its highest version after a truncation.
+
+use kvorum_cluster::{Conversion, HighestVersion, Progress};
+use kvorum_gossip::Reader;
+use kvorum_record::NodeId;
+
+use super::Membership;
+
+pub(super) const KEY: &str = "convert";
+pub(super) const VERSION_KEY: &str = "highest";
+
+impl Membership {
+    pub(crate) fn announce_conversion(&mut self, of: &Conversion, progress: Progress) {
+        self.announce_numbers(
+            KEY,
+            [
+                of.since,
+                of.phase as u64,
+                progress.is_done.into(),
+                progress.keys,
+                progress.bytes,
+                progress.version,
+                progress.expired_ms,
+                progress.has_failed.into(),
+            ],
+        );
+    }
+
+    pub(crate) fn conversion_progress(&self, id: NodeId, of: &Conversion) -> Option<Progress> {
+        let member = self.gossip.member(&id)?;
+        let mut reader = Reader::new(member.record().get(KEY)?);
+        let mut next = || reader.number().ok();
+        next().filter(|since| *since == of.since)?;
+        let is_done = (next()?, next()?) == (of.phase as u64, 1);
+        Some(Progress {
+            is_done,
+            keys: next()?,
+            bytes: next()?,
+            version: next()?,
+            expired_ms: next()?,
+            has_failed: next()? == 1,
+        })
+    }
+
+    pub(crate) fn announce_highest_version(&mut self, highest: HighestVersion) {
+        let HighestVersion { truncation, replica_sets, version } = highest;
+        self.announce_numbers(VERSION_KEY, [truncation, replica_sets, version]);
+    }
+
+    pub(crate) fn highest_version(&self, id: NodeId) -> Option<HighestVersion> {
+        let member = self.gossip.member(&id)?;
+        let mut reader = Reader::new(member.record().get(VERSION_KEY)?);
+        let mut next = || reader.number().ok();
+        Some(HighestVersion { truncation: next()?, replica_sets: next()?, version: next()? })
+    }
+}
