@@ -268,8 +268,11 @@ const TABLE: &[(&str, &[&str])] = &[
         ],
     ),
     ("kvorum-autoscale", &["kvorum-client"]),
-    // Watching a cluster, and debug bundles.
-    ("kvorum-inspect", &["kvorum-cli", "kvorum-client"]),
+    // Watching a cluster, debug bundles, and the screens of `kvctl`.
+    (
+        "kvorum-inspect",
+        &["kvorum-backup", "kvorum-bulk", "kvorum-cli", "kvorum-client", "kvorum-dump"],
+    ),
     // The programs.
     ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster", "kvorum-config"]),
     (

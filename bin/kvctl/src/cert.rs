@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
-use kvorum_cli::{Exit, Failure, duration, one_line};
+use kvorum_cli::{Exit, Failure, duration};
+use kvorum_inspect::internal::security::cert::{Certificate, Kept, Report, text};
 use kvorum_tls::{CertificateDir, Error, IdentityFiles, Issued, ServerTls};
-use serde::Serialize;
 
 use crate::KVCTL;
 use crate::args::Output;
@@ -58,35 +58,6 @@ pub(crate) struct CreateArgs {
     valid_for: Duration,
 }
 
-#[derive(Debug, Serialize)]
-struct Report {
-    dir: String,
-    ca: Kept,
-    cluster_key: Kept,
-    /// False if the key is kept elsewhere.
-    has_cluster_key: bool,
-    /// Null without hosts.
-    server: Option<Certificate>,
-    clients: Vec<Certificate>,
-}
-
-/// A file that is created once.
-#[derive(Debug, Serialize)]
-struct Kept {
-    path: String,
-    created: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct Certificate {
-    cert: String,
-    key: String,
-    /// The hosts, or the user.
-    names: Vec<String>,
-    /// Milliseconds since the Unix epoch.
-    expires_at: u64,
-}
-
 pub(crate) fn run(command: CertCommand, output: Output) -> Result<(), Failure> {
     let CertCommand::Create(args) = command;
     let before = IdentityFiles::in_dir(&args.dir).and_then(|files| ServerTls::load(files, None));
@@ -131,65 +102,20 @@ fn create(args: &CreateArgs) -> Result<Report, Error> {
         ca: kept(dir.ca_file()),
         cluster_key: kept(dir.cluster_key_file()),
         has_cluster_key: dir.cluster_key_file().exists(),
-        server: server.transpose()?.map(Certificate::from),
-        clients: clients.map(|issued| issued.map(Certificate::from)).collect::<Result<_, _>>()?,
+        server: server.transpose()?.map(certificate),
+        clients: clients.map(|issued| issued.map(certificate)).collect::<Result<_, _>>()?,
     })
 }
 
-impl From<Issued> for Certificate {
-    fn from(issued: Issued) -> Self {
-        let certificate = issued.certificate();
-        let names = match certificate.names() {
-            [] => certificate.common_name().map(str::to_owned).into_iter().collect(),
-            hosts => hosts.to_vec(),
-        };
-        let expiry = certificate.not_after().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (cert, key) = (shown(issued.files().cert()), shown(issued.files().key()));
-        Self { cert, key, names, expires_at: expiry.as_secs() * 1000 }
-    }
-}
-
-fn text(report: &Report) -> String {
-    let kept = |what: &str, file: &Kept| {
-        format!("{} the {what} {}", if file.created { "created" } else { "kept" }, file.path)
+fn certificate(issued: Issued) -> Certificate {
+    let certificate = issued.certificate();
+    let names = match certificate.names() {
+        [] => certificate.common_name().map(str::to_owned).into_iter().collect(),
+        hosts => hosts.to_vec(),
     };
-    let mut lines = vec![kept("CA", &report.ca)];
-    if report.has_cluster_key {
-        lines.push(kept("cluster key", &report.cluster_key));
-    }
-    for Certificate { cert, key, names, expires_at } in report.server.iter().chain(&report.clients)
-    {
-        let expiry = UNIX_EPOCH + Duration::from_millis(*expires_at);
-        let (names, expiry) = (names.join(", "), humantime::format_rfc3339_seconds(expiry));
-        lines.push(format!("wrote {cert} and {key} for {names}, valid until {expiry}"));
-    }
-    let (dir, ca, key) = (&report.dir, &report.ca.path, &report.cluster_key.path);
-    if report.server.is_some() && !report.cluster_key.created {
-        lines.push(String::new());
-        lines.push("To renew, copy only tls.crt and tls.key to each node.".into());
-        if report.has_cluster_key {
-            lines.push("A new node also needs cluster.key, and a new client ca.crt.".into());
-        } else {
-            lines.push("If the nodes have no cluster key yet, add --new-cluster-key.".into());
-        }
-    } else if report.server.is_some() {
-        lines.extend([
-            String::new(),
-            "Copy tls.crt, tls.key and cluster.key to each node, and ca.crt to each client:".into(),
-            format!("  kvnode run --tls-dir {dir} --cluster-key-file {key} ..."),
-            String::new(),
-            "A new cluster then needs TLS and a token. The key creates the first user:".into(),
-            format!("  kvctl --tls-ca {ca} --cluster-key-file {key} user create root --admin"),
-        ]);
-    }
-    if let Some(Certificate { cert, key, .. }) = report.clients.first() {
-        lines.extend([
-            String::new(),
-            format!("Nodes that run with --tls-client-ca {ca} accept a client certificate:"),
-            format!("  kvctl --tls-ca {ca} --tls-client-cert {cert} --tls-client-key {key} whoami"),
-        ]);
-    }
-    lines.iter().map(|line| one_line(line) + "\n").collect()
+    let expiry = certificate.not_after().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let (cert, key) = (shown(issued.files().cert()), shown(issued.files().key()));
+    Certificate { cert, key, names, expires_at: expiry.as_secs() * 1000 }
 }
 
 fn shown(path: &Path) -> String {

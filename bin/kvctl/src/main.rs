@@ -1,6 +1,6 @@
 //! `kvctl`, Kvorum's command-line client. This file dispatches the arguments to a command, and maps
 //! its result to an exit code. The commands are in `data`, `transfer`, `backup`, `cluster`,
-//! `security`, `inspect` and `monitor`.
+//! `security`, `inspect` and `monitor`. Their screens are in `kvorum_inspect::internal`.
 
 mod args;
 mod backup;
@@ -86,7 +86,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Security { command } => security::policy::run(&target, command).await,
         Command::Whoami => security::user::who_am_i(&target).await,
         Command::Status(args) if args.watch => inspect::watch::run(&target, args.interval).await,
-        Command::Status(args) => inspect::status::run(&target, args.wide).await,
+        Command::Status(args) => inspect::members::status(&target, args.wide).await,
         Command::Health { wait } => inspect::health::run(&target, wait).await,
         Command::Top(top) => monitor::top::run(&target, top).await,
         Command::Hotkeys(args) => monitor::hot_keys::run(&target, args).await,
@@ -94,15 +94,15 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Clients(args) => monitor::causes::clients(&target, args).await,
         Command::Disk(args) => monitor::causes::disk(&target, args).await,
         Command::DebugBundle(args) => monitor::bundle::run(&target, args).await,
-        Command::Version => inspect::version::run(&target).await,
-        Command::Ring { key } => inspect::ring::run(&target, key).await,
-        Command::Trace { key, value } => inspect::trace::run(&target, key, value).await,
-        Command::Why { key } => inspect::why::run(&target, key).await,
-        Command::Hints => inspect::hints::run(&target).await,
+        Command::Version => inspect::members::version(&target).await,
+        Command::Ring { key } => inspect::key::ring(&target, key).await,
+        Command::Trace { key, value } => inspect::key::trace(&target, key, value).await,
+        Command::Why { key } => inspect::key::why(&target, key).await,
+        Command::Hints => inspect::members::hints(&target).await,
         Command::Repair(repair) => cluster::repair::run(&target, repair).await,
         Command::History(command) => cluster::history::run(&target, command).await,
         Command::Compact { nodes } => cluster::compact::run(&target, &nodes).await,
-        Command::Verify => inspect::verify::run(&target).await,
+        Command::Verify => inspect::members::verify(&target).await,
         Command::Backup { .. }
         | Command::Cert { .. }
         | Command::Completions { .. }

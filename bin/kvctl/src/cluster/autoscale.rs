@@ -10,11 +10,12 @@ use clap::Args;
 use kvorum_autoscale::{Autoscaler, Decision, Policy};
 use kvorum_cli::{Exit, Failure, duration};
 use kvorum_client::{NodeChange, Problem, Status};
+use kvorum_inspect::internal::cluster::autoscale::Action;
 use tokio::process::Command;
 
 use crate::output::print;
 use crate::target::Target;
-use log::{Action, Log};
+use log::Log;
 
 /// The poll interval is `--for`, clamped to these bounds.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);

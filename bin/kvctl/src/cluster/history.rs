@@ -2,17 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-use kvorum_bulk::{CopyError, Destination, DumpWriter, export_copies};
+use kvorum_bulk::{Destination, DumpWriter, export_copies};
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Error, JournalCopies, JournalCopy, Unanswered};
+use kvorum_inspect::internal::cluster::history::{
+    as_json, export_failure, export_warnings, format_id, require_live, table,
+};
+use kvorum_inspect::internal::wording::number_of_keys;
 use serde_json::json;
 
 use crate::KVCTL;
 use crate::backup::export::check_file;
 use crate::output::private::stdout_for_export;
-use crate::output::{
-    Align, Cell, Table, advice, ask, number_of_keys, print, print_json, quoted, size,
-};
+use crate::output::{ask, print, print_json, quoted};
 use crate::target::Target;
 use crate::transfer::progress::print_summary;
 
@@ -94,10 +96,6 @@ fn parse_id(text: &str) -> Result<u64, &'static str> {
     id.ok_or("an id has 16 hexadecimal digits; see `kvctl history list`")
 }
 
-fn format_id(id: u64) -> String {
-    format!("{id:016x}")
-}
-
 impl Selection {
     /// Fails if an id or a node matches nothing.
     fn among(&self, keyspace: &str, listed: &[JournalCopy]) -> Result<Vec<JournalCopy>, Failure> {
@@ -159,45 +157,6 @@ fn list(target: &Target, listed: &JournalCopies) -> Result<(), Failure> {
     require_live(&listed.unanswered)
 }
 
-fn as_json(copy: &JournalCopy) -> serde_json::Value {
-    json!({
-        "id": copy.id.map(format_id),
-        "state": copy.state,
-        "node": copy.node,
-        "keyspace": copy.keyspace,
-        "partition": copy.partition,
-        "position": copy.position,
-        "keys": copy.keys,
-        "bytes": copy.bytes,
-    })
-}
-
-fn table(copies: &[JournalCopy]) -> String {
-    let mut table = Table::new([
-        ("KEYSPACE", Align::Left),
-        ("PARTITION", Align::Right),
-        ("NODE", Align::Left),
-        ("STATE", Align::Left),
-        ("POSITION", Align::Right),
-        ("KEYS", Align::Right),
-        ("SIZE", Align::Right),
-        ("ID", Align::Left),
-    ]);
-    for copy in copies {
-        table.row([
-            Cell::from(&copy.keyspace),
-            copy.partition.into(),
-            Cell::from(&copy.node),
-            Cell::from(&copy.state),
-            copy.position.into(),
-            copy.keys.into(),
-            copy.id.map_or("-".to_owned(), |_| size(copy.bytes)).into(),
-            copy.id.map_or("-".to_owned(), format_id).into(),
-        ]);
-    }
-    table.render(false)
-}
-
 async fn export(
     target: &Target,
     copies: &[JournalCopy],
@@ -214,20 +173,11 @@ async fn export(
         None => stdout_for_export()?,
     };
     let writer = DumpWriter::open(destination).map_err(|error| Failure::writing(&name, &error))?;
-    let done =
-        export_copies(&target.client, copies, writer).await.map_err(|error| match error {
-            CopyError::Cluster(error) => Failure::of(&format!("export to {name}"), &error),
-            CopyError::Write(error) => Failure::writing(&name, &error),
-            other => Failure::new(Exit::Refused, format!("cannot export to {name}: {other}")),
-        })?;
-    for key in &done.incomplete {
-        KVCTL.complain(&format!("warning: {} is left out: pages of it are missing", quoted(key)));
-    }
-    for partition in &done.torn {
-        KVCTL.complain(&format!(
-            "warning: partition {partition} lacks some writes; export it together with the other \
-             copies of its history, if there are any"
-        ));
+    let done = export_copies(&target.client, copies, writer)
+        .await
+        .map_err(|error| export_failure(&name, error))?;
+    for warning in export_warnings(&done) {
+        KVCTL.complain(&warning);
     }
     let summary =
         json!({ "exported": done.keys, "incomplete": done.incomplete.len(), "file": name });
@@ -289,14 +239,4 @@ async fn drop_copies(
 
 fn require_taken(action: &str, result: Result<Vec<Unanswered>, Error>) -> Result<(), Failure> {
     require_live(&result.map_err(|error| Failure::of(action, &error))?)
-}
-
-fn require_live(unanswered: &[Unanswered]) -> Result<(), Failure> {
-    let Some(Unanswered { name, error, .. }) = unanswered.iter().find(|member| member.is_live())
-    else {
-        return Ok(());
-    };
-    let advice = advice::for_unanswered(unanswered);
-    let message = format!("cannot ask {}: {error}; {advice}", quoted(name.as_bytes()));
-    Err(Failure::new(Exit::Unavailable, message))
 }

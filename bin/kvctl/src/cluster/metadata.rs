@@ -2,11 +2,11 @@
 
 use clap::{Args, Subcommand};
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::ClusterState;
+use kvorum_inspect::internal::cluster::metadata::text;
 
 use super::upgrade::{self, UpgradeCommand};
 use crate::KVCTL;
-use crate::output::{Align, Cell, Table, ask, print, print_json};
+use crate::output::{ask, print, print_json};
 use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
@@ -93,41 +93,4 @@ async fn accept_data_loss(target: &Target, is_confirmed: bool) -> Result<(), Fai
         return print_json(&serde_json::json!({ "accepted": true }));
     }
     print("the lost partitions start again empty; wait until kvctl health passes\n")
-}
-
-fn text(state: &ClusterState) -> String {
-    let recovered = match state.recoveries {
-        0 => String::new(),
-        1 => ", recovered once".to_owned(),
-        times => format!(", recovered {times} times"),
-    };
-    let ClusterState { cluster, version, protocol, answered_by, .. } = state;
-    let head = if cluster.is_empty() {
-        format!("{answered_by} belongs to no cluster yet\n")
-    } else {
-        format!(
-            "cluster {cluster}, version {version}, protocol {protocol}{recovered}, as seen by \
-             {answered_by}\n"
-        )
-    };
-    let mut table = Table::new([
-        ("NAME", Align::Left),
-        ("STATE", Align::Left),
-        ("VOTER", Align::Left),
-        ("VERSION", Align::Right),
-        ("PROTOCOL", Align::Right),
-    ]);
-    let number = |number: Option<String>| number.unwrap_or_else(|| "?".to_owned());
-    for member in &state.members {
-        table.row([
-            Cell::from(&member.name),
-            Cell::from(&member.state),
-            Cell::from(if member.is_voter { "yes" } else { "no" }),
-            Cell::from(number(member.version.map(|it| it.to_string()))),
-            Cell::from(number(member.protocol.map(|it| it.to_string()))),
-        ]);
-    }
-    let why = state.undecidable.iter();
-    let why = why.map(|why| format!("keyspaces cannot be changed: {why}\n"));
-    format!("{head}{}{}", table.render(false), why.collect::<String>())
 }

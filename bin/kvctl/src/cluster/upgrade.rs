@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
-use kvorum_cli::{Exit, Failure, one_line};
+use kvorum_cli::{Exit, Failure};
 use kvorum_client::{ClusterMember, ClusterState};
+use kvorum_inspect::internal::cluster::upgrade::text;
 use serde_json::json;
 
 use crate::output::{print, print_json};
@@ -50,17 +51,7 @@ pub(crate) async fn run(target: &Target, command: UpgradeCommand) -> Result<(), 
     if target.wants_json() {
         return print_json(&json!({"held": is_held, "protocol": protocol, "not_upgraded": old}));
     }
-    print(if is_held {
-        format!(
-            "held at peer protocol {protocol}: versions that support it can rejoin\n\
-             to commit to the upgrade, run: kvctl cluster upgrade finish\n"
-        )
-    } else if old.is_empty() {
-        format!("finished: the cluster uses peer protocol {protocol}\n")
-    } else {
-        let old = one_line(&old.join(", "));
-        format!("the hold has ended; the cluster switches once you have upgraded {old}\n")
-    })
+    print(text(is_held, protocol, &old))
 }
 
 /// Ends the hold, and waits until the cluster uses the newest protocol that all members support.

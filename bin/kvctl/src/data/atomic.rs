@@ -1,11 +1,12 @@
 //! `kvctl cas` and `kvctl incr`.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Compared, Expected, json};
+use kvorum_client::{Expected, json};
+use kvorum_inspect::internal::data::write::found;
 
 use crate::args::{self, CasArgs, IncrArgs};
 use crate::data::put;
-use crate::output::{print, print_json, quoted};
+use crate::output::{print, print_json};
 use crate::target::{Target, key_action};
 
 pub(crate) async fn compare_and_set(target: &Target, cas: CasArgs) -> Result<(), Failure> {
@@ -50,15 +51,5 @@ pub(crate) async fn increment(target: &Target, incr: IncrArgs) -> Result<(), Fai
         print_json(&json::increment(&key, &sum))
     } else {
         print(format!("{}\n", sum.value))
-    }
-}
-
-fn found(compared: &Compared) -> String {
-    match &compared.current {
-        Some(_) if !compared.current_type.is_string() => {
-            format!("its value is a {} (version {})", compared.current_type, compared.version)
-        }
-        Some(value) => format!("its value is {} (version {})", quoted(value), compared.version),
-        None => "the key does not exist".to_owned(),
     }
 }

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Bytes, DeleteOptions, GetOptions};
+use kvorum_inspect::internal::data::write::Write;
 
 use crate::KVCTL;
 use crate::args::{self, DelArgs};
-use crate::output::{Write, print_written, quoted};
+use crate::output::{print_written, quoted};
 use crate::target::{Target, key_action};
 
 /// Bounds on the timeout of the read that checks whether the key exists. Its result only affects

@@ -1,8 +1,9 @@
 //! `kvctl get`: reads one or more keys, sequentially.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Bytes, Error, GetOptions, Got, TypedGot, json};
-use kvorum_dump::{Expiry, OutputFormat, Record, Value};
+use kvorum_client::{Bytes, Error, GetOptions, TypedGot, json};
+use kvorum_inspect::internal::data::get::{Style, shown};
+use kvorum_inspect::internal::wording::amended;
 use kvorum_json::Shown;
 
 use crate::KVCTL;
@@ -10,7 +11,7 @@ use crate::args::{self, GetArgs};
 use crate::data::collection;
 use crate::data::several::MissingKeys;
 use crate::output::terminal::print_data;
-use crate::output::{amended, note_fallback, print, print_json, quoted, unix_ms};
+use crate::output::{note_fallback, print, print_json, quoted, unix_ms};
 use crate::target::{Target, key_action};
 
 pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
@@ -37,17 +38,6 @@ pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
         several.add(one(target, key, &options, style, &get).await)?;
     }
     several.end()
-}
-
-/// Format of the text output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Style {
-    /// One value per line.
-    Values,
-    /// `key<TAB>value`, escaped as in `scan`. Used for multiple keys.
-    Pairs,
-    /// Only the bytes of the value.
-    Raw,
 }
 
 async fn one(
@@ -130,72 +120,4 @@ fn shown_collection(key: &[u8], elements: &Shown, style: Style) -> Option<Vec<u8
         Style::Pairs => collection::write_pair(key, elements, &mut text),
     }
     Some(text)
-}
-
-fn shown(key: &Bytes, got: &Got, style: Style) -> Vec<u8> {
-    let mut text = Vec::new();
-    for version in &got.versions {
-        match style {
-            Style::Raw => return version.value.to_vec(),
-            Style::Values => {
-                text.extend_from_slice(&version.value);
-                text.push(b'\n');
-            }
-            Style::Pairs => {
-                let value = Value::new(version.value.clone(), Expiry::Unspecified);
-                OutputFormat::Tsv.write(&Record::new(key.clone(), vec![value]), &mut text);
-            }
-        }
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use kvorum_client::{Replicas, Timestamp, Version};
-
-    use super::*;
-
-    fn got(values: &[&'static [u8]]) -> Got {
-        let version = |value: &&'static [u8]| Version {
-            value: (*value).into(),
-            actor: 0xab,
-            timestamp: Timestamp(7 << 16 | 2),
-            expires_at_ms: None,
-        };
-        let replicas = Replicas { wanted: 2, answered: 2, agreed: 1, sloppy: false };
-        let context = if values.is_empty() { &b""[..] } else { b"\xff\xfe" };
-        Got { versions: values.iter().map(version).collect(), context: context.into(), replicas }
-    }
-
-    #[test]
-    fn json_shape_is_stable() {
-        let text =
-            |key: &[u8], values| serde_json::to_string(&json::get(key, &got(values), 0)).unwrap();
-        let replicas = r#""replicas":{"wanted":2,"answered":2,"agreed":1,"sloppy":false}}"#;
-        let rest = concat!(
-            r#""actor":"00000000000000ab","timestamp":"7.2","expires_at":null,"#,
-            r#""expires_in_ms":null}],"context":"__4","#
-        );
-        let plain = r#"{"key":"k","found":true,"values":[{"value":"v","encoding":"utf8","#;
-        assert_eq!(text(b"k", &[b"v"]), [plain, rest, replicas].concat());
-        let encoded = concat!(
-            r#"{"key":"/w==","key_encoding":"base64","found":true,"#,
-            r#""values":[{"value":"/g==","encoding":"base64","#
-        );
-        assert_eq!(text(b"\xff", &[b"\xfe"]), [encoded, rest, replicas].concat());
-        assert_eq!(
-            text(b"k", &[]),
-            format!(r#"{{"key":"k","found":false,"values":[],"context":null,{replicas}"#)
-        );
-    }
-
-    #[test]
-    fn values_are_printed_raw_or_as_tsv_for_multiple_keys() {
-        let got = got(&[b"a\xff", b""]);
-        let shown = |style| shown(&"k\t".into(), &got, style);
-        assert_eq!(shown(Style::Values), b"a\xff\n\n");
-        assert_eq!(shown(Style::Raw), b"a\xff");
-        assert_eq!(shown(Style::Pairs), b"k\\t\ta\xff\nk\\t\t\n");
-    }
 }

@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use kvorum_cli::internal::supervisor::{self, Guard, JobEnd};
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Bytes, Lock, LockHolder, LockOptions, json};
+use kvorum_inspect::internal::data::lock::held_by;
 use serde_json::json;
 
 use crate::KVCTL;
 use crate::args::{self, Global, LockArgs};
 use crate::output::{print_json, quoted};
-use crate::security::date;
 use crate::target::{Target, key_action};
 
 pub(crate) async fn run(global: Global, args: LockArgs) -> Result<ExitCode, Failure> {
@@ -74,11 +74,4 @@ async fn acquire(
     let lock = target.client.lock_as(name.clone(), &me, &options, on_taken).await;
     let lock = lock.map_err(|error| Failure::of(&key_action("lock", name), &error))?;
     Ok(lock.ok_or(last.flatten()))
-}
-
-fn held_by(holder: Option<&LockHolder>) -> String {
-    match holder {
-        Some(holder) => format!("held by {} since {}", holder.name, date(holder.since_ms)),
-        None => "held by an unnamed client".to_owned(),
-    }
 }

@@ -5,9 +5,10 @@ use std::io::Read;
 
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Bytes, PutOptions};
+use kvorum_inspect::internal::data::write::Write;
 
 use crate::args::{self, PutArgs};
-use crate::output::{Write, print_written};
+use crate::output::print_written;
 use crate::target::{Target, key_action};
 
 /// Upper bound on any cluster's value size limit. Input beyond this is not read.

@@ -7,13 +7,14 @@ use kvorum_bulk::{flatten_next, to_record};
 use kvorum_cli::Failure;
 use kvorum_client::{Error, RangeOptions, Replicas, Row, ScanOptions, TypedRow, WatchCursor, json};
 use kvorum_dump::{OutputFormat, Record, add_bom_if_ambiguous, write_tsv_key};
+use kvorum_inspect::internal::wording::number_of_keys;
 use kvorum_json::Shown;
 
 use crate::KVCTL;
 use crate::args::{self, RangeArgs, ScanArgs};
 use crate::data::collection;
 use crate::output::terminal::{print_data, print_json_text};
-use crate::output::{number_of_keys, print, unix_ms};
+use crate::output::{print, unix_ms};
 use crate::target::Target;
 
 /// Output state of a scan.

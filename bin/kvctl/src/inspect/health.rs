@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use kvorum_cli::{Exit, Failure};
+use kvorum_cli::Failure;
 use kvorum_client::{Error, Health, StopCheck};
-use kvorum_inspect::internal::health::summary;
+use kvorum_inspect::internal::health::{must_not_stop, summary, unhealthy};
 
 use crate::KVCTL;
 use crate::output::{print, print_json};
@@ -51,14 +51,7 @@ pub(crate) async fn ok_to_stop(
     if check.is_ok() {
         return Ok(());
     }
-    let keyspaces = check.without_quorum.iter();
-    let keyspaces: Vec<_> = keyspaces.map(|(name, count)| format!("{count} of {name}")).collect();
-    let causes: String = check.problems.iter().map(|it| format!("; {}", it.message)).collect();
-    let message = format!(
-        "do not stop {names}: partitions would have no quorum ({}){causes}; see kvctl health",
-        keyspaces.join(", ")
-    );
-    Err(Failure::new(Exit::Nothing, message))
+    Err(must_not_stop(&names, &check))
 }
 
 pub(crate) async fn run(target: &Target, wait: Option<Duration>) -> Result<(), Failure> {
@@ -76,9 +69,5 @@ pub(crate) async fn run(target: &Target, wait: Option<Duration>) -> Result<(), F
     if report.is_healthy() {
         return Ok(());
     }
-    let seen_by = &report.answered_by;
-    let messages = report.problems.iter().map(|problem| problem.message.as_str());
-    let problems = Vec::from_iter(messages).join("; ");
-    let message = format!("not healthy, as seen by {seen_by}: {problems}; see kvctl status");
-    Err(Failure::new(Exit::Nothing, message))
+    Err(unhealthy(&report))
 }

@@ -10,12 +10,13 @@ use kvorum_cli::{Failure, one_line};
 use kvorum_client::{
     Client, Config, MemberEvent, MemberTracker, Route, Status, StatusWatch, Watched,
 };
+use kvorum_inspect::internal::status;
+use kvorum_inspect::internal::status::events::line;
+use kvorum_inspect::internal::status::states::meaning;
 use tokio::signal::unix::SignalKind;
 use tokio::time::{Instant, sleep};
 
 use crate::KVCTL;
-use crate::inspect::states::meaning;
-use crate::inspect::status;
 use crate::output::{print, print_json, supports_colour, unix_ms};
 use crate::target::Target;
 
@@ -180,19 +181,3 @@ fn lines(style: Style, events: &[MemberEvent]) -> Result<(), Failure> {
     }
     Ok(())
 }
-
-/// `12:00:01 n3 up -> suspect (seen by n1)`.
-fn line(event: &MemberEvent) -> String {
-    let MemberEvent { at_ms, name, kind, from, to, seen_by, .. } = event;
-    let seconds = at_ms / 1000 % 86_400;
-    let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let what = match (kind.as_str(), from, to) {
-        ("present", _, Some(to)) => format!("is {to}"),
-        (_, Some(from), Some(to)) => format!("{from} -> {to}"),
-        _ => kind.clone(),
-    };
-    format!("{hours:02}:{minutes:02}:{seconds:02} {name} {what} (seen by {seen_by})")
-}
-
-#[cfg(test)]
-mod tests;

@@ -1,6 +1,7 @@
 //! `kvctl security`: changes to the policy. The status is in `status.rs`.
 
 use kvorum_cli::Failure;
+use kvorum_inspect::internal::security::status::audited;
 
 use super::args::{SecurityCommand, Switch};
 use super::{print_change, status};
@@ -33,7 +34,7 @@ pub(crate) async fn run(target: &Target, command: SecurityCommand) -> Result<(),
             let action = format!("change the auditing of {}", quoted(keyspaces.as_bytes()));
             let change = client.set_audit(&keyspaces, switch == Switch::On).await;
             let change = change.map_err(|error| Failure::of(&action, &error))?;
-            let summary = format!("audited keyspaces: {}", status::audited(&change.policy));
+            let summary = format!("audited keyspaces: {}", audited(&change.policy));
             print_change(target, &change, &summary)
         }
     }

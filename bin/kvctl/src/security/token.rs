@@ -4,13 +4,16 @@ use std::io::IsTerminal as _;
 
 use kvorum_cli::Failure;
 use kvorum_client::IssuedToken;
+use kvorum_inspect::internal::security::last_admin::Loss;
+use kvorum_inspect::internal::security::user::{issued_as_json, issued_note};
+use kvorum_inspect::internal::wording::amended;
 
 use super::args::TokenCommand;
-use super::last_admin::{self, Loss};
-use super::{date, note_unconfirmed, print_change};
+use super::last_admin;
+use super::{note_unconfirmed, print_change};
 use crate::KVCTL;
 use crate::output::private::protect_stdout;
-use crate::output::{amended, print, print_json, quoted};
+use crate::output::{print, print_json, quoted};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, command: TokenCommand) -> Result<(), Failure> {
@@ -36,21 +39,13 @@ pub(crate) async fn run(target: &Target, command: TokenCommand) -> Result<(), Fa
 /// Prints only the token on standard output, so that it can be redirected to a file. Call
 /// [`protect_stdout`] before the token is created, so that a refusal leaves none behind.
 pub(super) fn print_issued(target: &Target, issued: &IssuedToken) -> Result<(), Failure> {
-    let IssuedToken { token, info, user, unconfirmed, .. } = issued;
+    let IssuedToken { token, user, unconfirmed, .. } = issued;
     note_unconfirmed(unconfirmed);
     let printed = if target.wants_json() {
-        print_json(&serde_json::json!({
-            "token": token.expose(),
-            "id": info.id,
-            "expires_at": info.expires_ms,
-            "user": user,
-            "unconfirmed": unconfirmed,
-        }))
+        print_json(&issued_as_json(issued))
     } else {
         if std::io::stdout().is_terminal() {
-            let expiry = info.expires_ms.map(|at| format!(", and expires at {}", date(at)));
-            let expiry = expiry.unwrap_or_default();
-            KVCTL.complain(&format!("the token of {} is shown only once{expiry}", user.name));
+            KVCTL.complain(&issued_note(issued));
         }
         print(format!("{}\n", token.expose()))
     };

@@ -1,15 +1,18 @@
 //! `kvctl user` and `kvctl whoami`.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Error, LimitChange, NewUser, RateLimits, Rights, SecurityChange, User};
+use kvorum_client::{Error, LimitChange, NewUser, Rights, SecurityChange, User};
+use kvorum_inspect::internal::security::last_admin::Loss;
+use kvorum_inspect::internal::security::user::{details, failure, identity_text, limits, table};
+use kvorum_inspect::internal::wording::amended;
 
 use super::args::{RightsArgs, UserCommand};
-use super::last_admin::{self, Loss};
+use super::last_admin;
+use super::print_change;
 use super::token::print_issued;
-use super::{date, fields, print_change};
 use crate::KVCTL;
 use crate::output::private::protect_stdout;
-use crate::output::{Align, Cell, Table, amended, ask, print, print_json, quoted, size};
+use crate::output::{ask, print, print_json, quoted};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, command: UserCommand) -> Result<(), Failure> {
@@ -70,13 +73,7 @@ pub(crate) async fn who_am_i(target: &Target) -> Result<(), Failure> {
     if target.wants_json() {
         return print_json(&identity);
     }
-    print(fields(&[
-        ("user", identity.user),
-        ("token", identity.token_id.unwrap_or_else(|| "none".into())),
-        ("rights", identity.rights.to_string()),
-        ("limits", limits(identity.limits)),
-        ("connection", if identity.encrypted { "TLS" } else { "unencrypted" }.into()),
-    ]))
+    print(identity_text(identity))
 }
 
 async fn create(target: &Target, new: &NewUser) -> Result<(), Failure> {
@@ -96,10 +93,6 @@ async fn create(target: &Target, new: &NewUser) -> Result<(), Failure> {
     print_issued(target, &issued)
 }
 
-fn failure(verb: &str, name: &str, error: &Error) -> Failure {
-    Failure::of(&format!("{verb} user {}", quoted(name.as_bytes())), error)
-}
-
 fn some_rights(args: RightsArgs) -> Result<Rights, Failure> {
     let message = "name at least one right: --read, --write, --manage, --monitor or --admin";
     let rights = Some(Rights::from(args)).filter(|rights| !rights.is_empty());
@@ -109,43 +102,4 @@ fn some_rights(args: RightsArgs) -> Result<Rights, Failure> {
 fn print_rights(target: &Target, change: &SecurityChange) -> Result<(), Failure> {
     let summary = |user: &User| format!("rights of {}: {}", user.name, user.rights);
     print_change(target, change, &change.user.as_ref().map(summary).unwrap_or_default())
-}
-
-fn limits(limits: RateLimits) -> String {
-    let requests = limits.requests_per_second.map(|it| format!("{it} requests/s"));
-    let bytes = limits.bytes_per_second.map(|it| format!("{}/s", size(it)));
-    requests.into_iter().chain(bytes).reduce(|a, b| format!("{a}, {b}")).unwrap_or("none".into())
-}
-
-fn table(users: &[User]) -> String {
-    let mut table = Table::new([
-        ("NAME", Align::Left),
-        ("TOKENS", Align::Right),
-        ("LIMITS", Align::Left),
-        ("RIGHTS", Align::Left),
-    ]);
-    for user in users {
-        let valid = user.tokens.iter().filter(|token| !token.expired).count();
-        let (name, rights) = (Cell::from(&user.name), Cell::from(&user.rights));
-        table.row([name, valid.into(), limits(user.limits).into(), rights]);
-    }
-    table.render(false)
-}
-
-fn details(user: &User) -> String {
-    let text = fields(&[
-        ("name", user.name.clone()),
-        ("rights", user.rights.to_string()),
-        ("limits", limits(user.limits)),
-    ]);
-    if user.tokens.is_empty() {
-        return text;
-    }
-    let mut table = Table::new(["TOKEN ID", "CREATED", "EXPIRES"].map(|it| (it, Align::Left)));
-    for token in &user.tokens {
-        let expires = token.expires_ms.map_or_else(|| "never".into(), date);
-        let expires = if token.expired { format!("{expires} (expired)") } else { expires };
-        table.row([Cell::from(&token.id), date(token.created_ms).into(), expires.into()]);
-    }
-    format!("{text}\n{}", table.render(false))
 }

@@ -1,32 +1,10 @@
 //! The output of `autoscale`: one timestamped line, or one JSON object, per event.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use kvorum_cli::{Failure, one_line};
-use serde::Serialize;
+use kvorum_inspect::internal::cluster::autoscale::{Action, Event, line};
 
 use crate::KVCTL;
 use crate::output::{print, print_json, unix_ms};
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Action {
-    Wait,
-    Add,
-    Decommission,
-    Remove,
-    Error,
-}
-
-#[derive(Debug, Serialize)]
-struct Event<'a> {
-    /// Milliseconds since the Unix epoch.
-    at: u64,
-    action: Action,
-    node: Option<&'a str>,
-    reason: &'a str,
-    dry_run: bool,
-}
 
 #[derive(Debug)]
 pub(super) struct Log {
@@ -53,23 +31,15 @@ impl Log {
         if previous == self.previous && matches!(action, Action::Wait | Action::Error) {
             return Ok(());
         }
-        let at = unix_ms();
+        let event = Event { at: unix_ms(), action, node, reason, dry_run: self.dry_run };
         if self.is_json {
-            return print_json(&Event { at, action, node, reason, dry_run: self.dry_run });
+            return print_json(&event);
         }
-        let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at));
-        let node = node.unwrap_or_default();
-        let what = match action {
-            Action::Wait => "wait".to_owned(),
-            Action::Add => "add a node".to_owned(),
-            Action::Decommission => format!("decommission {node}"),
-            Action::Remove => format!("stop {node}"),
-            Action::Error => {
-                KVCTL.complain(&format!("{time} {reason}"));
-                return Ok(());
-            }
-        };
-        print((one_line(&format!("{time} {what}: {reason}")) + "\n").as_bytes())
+        if action == Action::Error {
+            KVCTL.complain(&line(&event));
+            return Ok(());
+        }
+        print(one_line(&line(&event)) + "\n")
     }
 
     /// Reports a non-fatal failure.

@@ -1,17 +1,16 @@
 //! `kvctl keyspace convert`: starts, watches or aborts a conversion, which the nodes carry out.
 
-mod consequences;
-
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
-use kvorum_cli::{Failure, ProgressLine, one_line};
+use kvorum_cli::{Failure, ProgressLine};
 use kvorum_client::{Conversion, ConversionStatus, Error, Keyspace};
+use kvorum_inspect::internal::keyspace::convert::{forecast, progress};
 
 use super::args::ConvertArgs;
 use super::print_one;
 use crate::KVCTL;
-use crate::output::{age, ask, number_of_keys, quoted, size};
+use crate::output::{ask, quoted};
 use crate::target::Target;
 
 /// Time between the progress lines of one phase in a log.
@@ -38,17 +37,8 @@ pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failur
     } else if conversion.keyspace.placement.name() == placement {
         KVCTL.complain(&format!("{name} already has placement {placement}"));
     } else {
-        if placement == "range" {
-            KVCTL.complain(&format!("nothing is copied, and {name} goes on serving all requests"));
-        } else {
-            KVCTL.complain(&format!(
-                "writes to {name} will be rejected for about {}, while {} are copied; reads go on",
-                age(conversion.duration.as_millis() as u64),
-                size(conversion.bytes)
-            ));
-        }
-        for consequence in consequences::of(&conversion.keyspace, &placement) {
-            KVCTL.complain(&format!("note: {consequence}"));
+        for line in forecast(&name, &conversion, &placement) {
+            KVCTL.complain(&line);
         }
         let question = format!("convert keyspace {name} to placement {placement}?");
         ask::require(args.yes, question, "nothing was converted").await?;
@@ -79,17 +69,4 @@ async fn watch(target: &Target, conversion: &Conversion) -> Result<Keyspace, Err
     let converted = target.client.admin().wait_for_conversion(conversion, show).await;
     line.clear();
     converted
-}
-
-fn progress(status: &ConversionStatus) -> String {
-    let mut text = status.phase.clone();
-    if status.keys > 0 {
-        text += &format!(": {} ({}) copied", number_of_keys(status.keys), size(status.bytes));
-    }
-    if let Some(obstacle) = &status.obstacle {
-        text += &format!(", but {obstacle}");
-    } else if !status.waiting_for.is_empty() {
-        text += &format!("; waiting for {}", status.waiting_for.join(", "));
-    }
-    one_line(&text)
 }

@@ -1,69 +1,52 @@
-//! `kvctl status`.
+//! The text of `kvctl status`.
 
-mod caches;
+pub mod events;
 mod scale_down;
+pub mod states;
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kvorum_cli::internal::state_colour;
-use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Member, RedisIncompatibility, RedisStatus, Status, VerifyProgress};
+use kvorum_cli::internal::{Align, Cell, Table, age, size, state_colour, wrapped};
+use kvorum_cli::one_line;
+use kvorum_client::{
+    CacheStats, Member, RedisIncompatibility, RedisStatus, Status, StatusReport, VerifyProgress,
+};
 
-use crate::cluster::centres::fetch_majority_warning;
-use crate::inspect::states::meaning;
-use crate::output::{Align, Cell, Table, age, print, print_json, size, supports_colour, wrapped};
-use crate::target::Target;
+use self::states::meaning;
 
 /// Default terminal width.
-pub(crate) const WIDTH: usize = 80;
+pub const WIDTH: usize = 80;
 
-pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
-    let status = target.client.admin().status().await;
-    let mut status = status.map_err(|error| Failure::of("get the status", &error))?;
-    if status.status.members.windows(2).any(|pair| pair[0].dc != pair[1].dc) {
-        status.status.warnings.extend(fetch_majority_warning(target).await);
+/// The whole screen. `impact` says how many partitions have no quorum, and `caches` has the
+/// keyspaces with a size limit. A `width` of `usize::MAX` shows all columns.
+pub fn screen(
+    report: &StatusReport,
+    impact: Option<&str>,
+    caches: BTreeMap<String, CacheStats>,
+    width: usize,
+    in_colour: bool,
+) -> String {
+    let impact = impact.map(|impact| wrapped(&one_line(impact), width));
+    let mut text = impact.unwrap_or_default() + &text(&report.status, width, in_colour);
+    for holdup in report.gc.iter().flat_map(|gc| &gc.held_back_by) {
+        text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
     }
-    let width = if wide { usize::MAX } else { WIDTH };
-    let impact = fetch_impact(target, &status.status).await;
-    let caches = caches::fetch(&target.client).await;
-    if target.wants_json() {
-        status.status.warnings.splice(..0, impact);
-        let Some(caches) = caches else { return print_json(&status) };
-        let mut document = serde_json::json!(status);
-        document["caches"] = serde_json::json!(caches);
-        print_json(&document)
-    } else {
-        let impact = impact.map(|impact| wrapped(&one_line(&impact), width));
-        let mut text = impact.unwrap_or_default() + &text(&status.status, width, supports_colour());
-        for holdup in status.gc.iter().flat_map(|gc| &gc.held_back_by) {
-            text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
-        }
-        if let Some(line) = verification(&status.status.members, &status.verification) {
-            text += &wrapped(&one_line(&line), width);
-        }
-        if let Some(backup) = &status.last_backup {
-            let age_ms = u64::try_from(backup.age.as_millis()).unwrap_or(u64::MAX);
-            let line = format!("last backup: {} ago ({})", age(age_ms), backup.id);
-            text += &wrapped(&one_line(&line), width);
-        }
-        for (name, stats) in caches.unwrap_or_default() {
-            text += &wrapped(&one_line(&caches::line(&name, stats)), width);
-        }
-        for line in status.redis.iter().flat_map(|it| redis(&status.status.answered_by, it)) {
-            text += &wrapped(&one_line(&line), width);
-        }
-        print(text.as_bytes())
+    if let Some(line) = verification(&report.status.members, &report.verification) {
+        text += &wrapped(&one_line(&line), width);
     }
-}
-
-/// Says how many partitions have no quorum, if any.
-async fn fetch_impact(target: &Target, status: &Status) -> Option<String> {
-    if status.warnings.is_empty() && status.members.iter().all(|member| member.state == "up") {
-        return None;
+    if let Some(backup) = &report.last_backup {
+        let age_ms = u64::try_from(backup.age.as_millis()).unwrap_or(u64::MAX);
+        let line = format!("last backup: {} ago ({})", age(age_ms), backup.id);
+        text += &wrapped(&one_line(&line), width);
     }
-    let mut problems = target.client.admin().health().await.ok()?.problems.into_iter();
-    problems.find(|problem| problem.kind == "no_quorum").map(|problem| problem.message)
+    for (name, stats) in caches {
+        text += &wrapped(&one_line(&cache_line(&name, stats)), width);
+    }
+    for line in report.redis.iter().flat_map(|it| redis(&report.status.answered_by, it)) {
+        text += &wrapped(&one_line(&line), width);
+    }
+    text
 }
 
 /// Sums up background verification over the members that report it. Their reports lag behind a
@@ -86,6 +69,21 @@ fn verification(members: &[Member], reports: &[VerifyProgress]) -> Option<String
         oldest.node,
         age(u64::try_from(oldest.oldest_age?.as_millis()).unwrap_or(u64::MAX)),
     ))
+}
+
+fn cache_line(name: &str, stats: CacheStats) -> String {
+    let CacheStats { max_bytes, used_bytes, hits, misses, evictions, .. } = stats;
+    let percent = |part: u64, whole: u64| 100.0 * part as f64 / whole as f64;
+    let fill = percent(used_bytes, max_bytes);
+    let ratio = match hits.saturating_add(misses) {
+        0 => "no lookups".to_owned(),
+        lookups => format!("hit ratio {:.1}%", percent(hits, lookups)),
+    };
+    format!(
+        "cache {name}: {} of {} ({fill:.0}%), {ratio}, {evictions} evictions",
+        size(used_bytes),
+        size(max_bytes)
+    )
 }
 
 /// Describes the Redis port of the responding node, and what applications have missed on it.
@@ -142,7 +140,7 @@ const WIDE_ONLY_COLUMNS: usize = 4;
 
 /// Renders a cluster summary, the member table, and notes and warnings. The output fits in `width`
 /// unless names are too long.
-pub(crate) fn text(status: &Status, width: usize, in_colour: bool) -> String {
+pub fn text(status: &Status, width: usize, in_colour: bool) -> String {
     let cluster = if status.cluster.is_empty() { "none yet" } else { &status.cluster };
     let layout = if status.epoch == 0 {
         "no layout yet".to_owned()

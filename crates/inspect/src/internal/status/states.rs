@@ -1,7 +1,7 @@
 //! Explanations of the member states, for operators.
 
 /// Returns `None` for states that need no explanation.
-pub(crate) fn meaning(state: &str) -> Option<&'static str> {
+pub fn meaning(state: &str) -> Option<&'static str> {
     Some(match state {
         "suspect" => "one node cannot reach it, not yet confirmed by a second; it is still used",
         "unreachable" => {

@@ -1,45 +1,13 @@
-//! `kvctl trace`.
+//! The text of `kvctl trace`.
 
-use std::ffi::OsString;
 use std::time::Duration;
 
-use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Trace, TraceEvent, TraceStep, json};
+use kvorum_cli::internal::{Align, Cell, Table};
+use kvorum_cli::one_line;
+use kvorum_client::{Trace, TraceEvent, TraceStep};
 
-use crate::output::{Align, Cell, Table, print, print_json};
-use crate::target::{Target, key_action};
-use crate::{KVCTL, args};
-
-pub(crate) async fn run(
-    target: &Target,
-    key: OsString,
-    value: Option<OsString>,
-) -> Result<(), Failure> {
-    let (key, value) = (args::bytes(key), value.map(args::bytes));
-    let result = target.client.trace(key.clone(), value).await;
-    let trace = result.map_err(|error| Failure::of(&key_action("trace", &key), &error))?;
-    if target.wants_json() {
-        print_json(&json::trace(&key, &trace))?;
-    } else {
-        print(text(&trace).as_bytes())?;
-        if let Some(node) = forwarded_to(&trace) {
-            KVCTL.complain(&format!(
-                "note: {node} coordinated the request; to see its steps, pass its address with -e \
-                 (see `kvctl status`)"
-            ));
-        }
-    }
-    let Some(error) = trace.error else { return Ok(()) };
-    Err(Failure::of(&key_action("trace", &key), &error))
-}
-
-/// Returns the node that the request was forwarded to. The trace does not include its steps.
-fn forwarded_to(trace: &Trace) -> Option<&str> {
-    let forwarded = trace.steps.iter().find(|step| step.event == TraceEvent::HandedOn);
-    forwarded.map(|step| step.node.as_str())
-}
-
-fn text(trace: &Trace) -> String {
+/// A row for each step, with its time and that since the step before.
+pub fn text(trace: &Trace) -> String {
     let mut table = Table::new([("AT", Align::Right), ("DELTA", Align::Right), ("", Align::Left)]);
     let is_write = trace.steps.iter().any(|step| step.event == TraceEvent::Sent);
     let mut before = Duration::ZERO;
@@ -50,6 +18,12 @@ fn text(trace: &Trace) -> String {
         table.row([Cell::from(ms(step.at)), Cell::from(ms(after)), Cell::from(one_line(&what))]);
     }
     table.render(false)
+}
+
+/// Returns the node that the request was forwarded to. The trace does not include its steps.
+pub fn forwarded_to(trace: &Trace) -> Option<&str> {
+    let forwarded = trace.steps.iter().find(|step| step.event == TraceEvent::HandedOn);
+    forwarded.map(|step| step.node.as_str())
 }
 
 fn describe(TraceStep { event, node, .. }: &TraceStep, is_write: bool) -> String {

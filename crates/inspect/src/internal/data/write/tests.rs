@@ -1,5 +1,7 @@
 //! Tests of the output formatting.
 
+use kvorum_cli::internal::age;
+
 use super::*;
 
 #[test]

@@ -1,49 +1,11 @@
-//! `kvctl ring`.
+//! The text of `kvctl ring`.
 
-use std::ffi::OsString;
-
-use kvorum_cli::{Exit, Failure, one_line};
+use kvorum_cli::internal::{Align, Cell, Table};
+use kvorum_cli::one_line;
 use kvorum_client::{Place, Ring, Share};
 
-use crate::KVCTL;
-use crate::args;
-use crate::output::{Align, Cell, Table, print, print_json, quoted};
-use crate::target::{Target, key_action};
-
-pub(crate) async fn run(target: &Target, key: Option<OsString>) -> Result<(), Failure> {
-    match key.map(args::bytes) {
-        Some(key) => one_key(target, &key).await,
-        None => balance(target).await,
-    }
-}
-
-async fn one_key(target: &Target, key: &[u8]) -> Result<(), Failure> {
-    let ring = target.client.ring(Some(key)).await;
-    let ring = ring.map_err(|error| Failure::of(&key_action("locate", key), &error))?;
-    let Some(place) = ring.place else {
-        let message = format!(
-            "cannot locate {}: the cluster has no layout yet; see kvctl status",
-            quoted(key)
-        );
-        return Err(Failure::new(Exit::Unavailable, message));
-    };
-    if target.wants_json() {
-        return print_json(&place);
-    }
-    if target.keyspace == "default" {
-        // The replicas depend on the keyspace's placement.
-        KVCTL.complain("note: this is the key in keyspace `default`; -k selects another");
-    }
-    print(place_text(&place))
-}
-
-async fn balance(target: &Target) -> Result<(), Failure> {
-    let ring = target.client.ring(None).await;
-    let ring = ring.map_err(|error| Failure::of("get the layout", &error))?;
-    if target.wants_json() { print_json(&ring) } else { print(balance_text(&ring).as_bytes()) }
-}
-
-fn place_text(place: &Place) -> String {
+/// A key's token, partition, replicas and fallback nodes.
+pub fn place_text(place: &Place) -> String {
     let names = |names: &[String]| {
         if names.is_empty() { "none".to_owned() } else { one_line(&names.join(" ")) }
     };
@@ -56,7 +18,8 @@ fn place_text(place: &Place) -> String {
     )
 }
 
-fn balance_text(ring: &Ring) -> String {
+/// Each node's share of the partitions, beside the share that its weight asks for.
+pub fn balance_text(ring: &Ring) -> String {
     if ring.epoch == 0 {
         return "no layout yet\n".into();
     }

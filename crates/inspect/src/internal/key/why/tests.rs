@@ -1,5 +1,7 @@
 //! Tests of the text and JSON output of `why`.
 
+use kvorum_client::json;
+
 use super::*;
 
 fn why() -> Why {

@@ -1,30 +1,13 @@
-//! `kvctl verify`.
+//! The text of `kvctl verify`.
 
-use kvorum_cli::{Exit, Failure, ProgressLine};
+use kvorum_cli::internal::{Align, Cell, Table, quoted, size};
+use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::{Unanswered, Verification, VerifiedNode};
 
-use crate::KVCTL;
-use crate::output::{Align, Cell, Table, advice, print, print_json, quoted, size};
-use crate::target::Target;
+use crate::internal::advice;
 
-pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
-    // The total is unknown until the nodes have started.
-    let line = ProgressLine::new(KVCTL, None);
-    let shown = line.clone();
-    let progress = move |read, of| shown.say(|| format!("{} of {}", size(read), size(of)));
-    let report = target.client.verify(progress).await;
-    line.clear();
-    let report = report.map_err(|error| Failure::of("verify the data", &error))?;
-    for member in &report.unanswered {
-        KVCTL.complain(&unresponsive_note(member));
-    }
-    let failure = failure(&report);
-    let printed =
-        if target.wants_json() { print_json(&report) } else { print(text(&report).as_bytes()) };
-    printed.and(failure.map_or(Ok(()), Err))
-}
-
-fn text(report: &Verification) -> String {
+/// A row for each node, and then the corruption that was found.
+pub fn text(report: &Verification) -> String {
     if report.nodes.is_empty() {
         return String::new();
     }
@@ -42,20 +25,20 @@ fn text(report: &Verification) -> String {
         };
         table.row([Cell::from(name), (*tables).into(), size(*bytes).into(), result.into()]);
         for line in damage.iter().chain(Some(note).filter(|note| !note.is_empty())) {
-            lines += &format!("{name}: {}\n", kvorum_cli::one_line(line));
+            lines += &format!("{name}: {}\n", one_line(line));
         }
     }
     table.render(false) + &lines
 }
 
 /// Formats the note for a member that was not checked.
-fn unresponsive_note(member: &Unanswered) -> String {
+pub fn unresponsive_note(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
     format!("note: {}, which is {state}, was not checked: {error}", quoted(name.as_bytes()))
 }
 
 /// Corruption takes precedence over unresponsive members, because retrying does not fix it.
-fn failure(report: &Verification) -> Option<Failure> {
+pub fn failure(report: &Verification) -> Option<Failure> {
     let names = |names: Vec<&String>| {
         let quoted: Vec<String> = names.iter().map(|name| quoted(name.as_bytes())).collect();
         quoted.join(", ")

@@ -3,7 +3,7 @@
 use kvorum_client::{Error, Unanswered};
 
 /// The advice of a command that asks every member.
-pub(crate) fn for_unanswered(members: &[Unanswered]) -> &'static str {
+pub fn for_unanswered(members: &[Unanswered]) -> &'static str {
     if members.iter().any(is_out_of_reach) {
         "this command connects to each member: see kvctl status, and run kvctl where their \
          advertised addresses can be reached"
@@ -13,7 +13,7 @@ pub(crate) fn for_unanswered(members: &[Unanswered]) -> &'static str {
 }
 
 /// Whether the cluster reaches a member and kvctl does not, as in another node's container.
-pub(crate) fn is_out_of_reach(member: &Unanswered) -> bool {
+pub fn is_out_of_reach(member: &Unanswered) -> bool {
     let error = &member.error;
     member.is_live() && matches!(error, Error::Connect { .. }) && !error.is_tls_failure()
 }

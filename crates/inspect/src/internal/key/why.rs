@@ -1,39 +1,33 @@
-//! `kvctl why`.
+//! The text of `kvctl why`.
 
 mod strong;
 
-use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
-use kvorum_cli::{Failure, one_line};
-use kvorum_client::{
-    Agreement, GcWait, Timestamp, Why, WhyEntry, WhyHint, WhyReplica, WhyVersion, json,
-};
+use kvorum_cli::internal::{Align, Cell, Table, age, quoted};
+use kvorum_cli::one_line;
+use kvorum_client::{Agreement, GcWait, Timestamp, Why, WhyEntry, WhyHint, WhyReplica, WhyVersion};
 
-use crate::KVCTL;
-use crate::args;
-use crate::output::{Align, Cell, Table, actor, age, print, print_json, quoted, unix_ms};
-use crate::target::{Target, key_action};
-
-pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
-    let key = args::bytes(key);
-    let why = target.client.admin().why(key.clone()).await;
-    let why = why.map_err(|error| Failure::of(&key_action("explain", &key), &error))?;
-    if target.wants_json() {
-        return print_json(&json::why(&key, &why));
-    }
-    for note in missing(&why) {
-        KVCTL.complain(&note);
-    }
-    if why.replicas.iter().all(|replica| !replica.found && replica.error.is_none()) {
-        target.note_nothing_found();
-    }
-    let now_ms = unix_ms();
-    let waits: String = why.purge_waits_for.iter().map(|wait| purge_wait(wait, now_ms)).collect();
+/// What each replica holds at the time `unix_ms`, and what keeps a record from being purged.
+pub fn screen(why: &Why, unix_ms: u64) -> String {
+    let waits: String = why.purge_waits_for.iter().map(|wait| purge_wait(wait, unix_ms)).collect();
     let is_strong = why.mode == "strong";
-    let text = if is_strong { strong::text(&why, now_ms) } else { text(&why, now_ms) };
-    print((text + &waits).as_bytes())
+    let text = if is_strong { strong::text(why, unix_ms) } else { text(why, unix_ms) };
+    text + &waits
+}
+
+/// Formats the notes for members whose hints are missing from the table.
+pub fn missing(why: &Why) -> Vec<String> {
+    let names: Vec<String> = why.silent.iter().map(|name| quoted(name.as_bytes())).collect();
+    let silent = format!(
+        "note: no response about hints from {}: there may be more than are shown",
+        names.join(", ")
+    );
+    let unasked =
+        format!("note: {} more members were not asked for hints; see kvctl hints", why.unasked);
+    let notes = [(!names.is_empty()).then_some(silent), (why.unasked > 0).then_some(unasked)];
+    notes.into_iter().flatten().collect()
 }
 
 /// Formats one reason why a tombstone or an expired value is still stored.
@@ -117,19 +111,6 @@ fn agreement(it: &Agreement) -> String {
     format!("partition on {}: {standing}\n", one_line(&it.node))
 }
 
-/// Formats the notes for members whose hints are missing from the table.
-fn missing(why: &Why) -> Vec<String> {
-    let names: Vec<String> = why.silent.iter().map(|name| quoted(name.as_bytes())).collect();
-    let silent = format!(
-        "note: no response about hints from {}: there may be more than are shown",
-        names.join(", ")
-    );
-    let unasked =
-        format!("note: {} more members were not asked for hints; see kvctl hints", why.unasked);
-    let notes = [(!names.is_empty()).then_some(silent), (why.unasked > 0).then_some(unasked)];
-    notes.into_iter().flatten().collect()
-}
-
 /// Returns the causal context entries that match none of the record's versions.
 fn covered(replica: &WhyReplica) -> impl Iterator<Item = &WhyEntry> {
     let stands = |entry: &WhyEntry| {
@@ -168,6 +149,11 @@ fn writer(actor_id: u64, node: Option<&str>) -> String {
         Some(node) => format!("{node} ({})", actor(actor_id)),
         None => actor(actor_id),
     }
+}
+
+/// An actor id, in the same form as in JSON.
+fn actor(actor: u64) -> String {
+    format!("{actor:016x}")
 }
 
 #[cfg(test)]

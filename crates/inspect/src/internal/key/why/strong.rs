@@ -1,10 +1,10 @@
 //! `kvctl why` for a key of a strong keyspace, whose records are ordered by ballot.
 
+use kvorum_cli::internal::{Align, Cell, Table};
 use kvorum_cli::one_line;
 use kvorum_client::{Why, WhyVersion};
 
 use super::{agreement, clock, heading, holds};
-use crate::output::{Align, Cell, Table};
 
 pub(super) fn text(report: &Why, unix_ms: u64) -> String {
     let mut table = Table::new([

@@ -1,54 +1,13 @@
-//! `kvctl hints`.
+//! The text of `kvctl hints`.
 
+use kvorum_cli::internal::{Align, Cell, Table, age, quoted, size};
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Hints, Unanswered};
 
-use crate::KVCTL;
-use crate::output::{Align, Cell, Table, advice, age, print, print_json, quoted, size};
-use crate::target::Target;
+use crate::internal::advice;
 
-pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
-    let hints = target.client.hints().await;
-    let mut hints = hints.map_err(|error| Failure::of("get the hints", &error))?;
-    if hints.unanswered.iter().any(advice::is_out_of_reach) {
-        add_totals(target, &mut hints).await;
-    }
-    for member in &hints.unanswered {
-        KVCTL.complain(&unresponsive_note(member));
-    }
-    let failure = unresponsive_failure(&hints.unanswered);
-    let shown =
-        if target.wants_json() { print_json(&hints) } else { print(text(&hints).as_bytes()) };
-    shown.and(failure.map_or(Ok(()), Err))
-}
-
-/// Asks the endpoint about the members that are out of reach. Its statistics have only totals,
-/// which are the whole answer for a member without hints.
-async fn add_totals(target: &Target, hints: &mut Hints) {
-    let Ok(stats) = target.client.stats(std::time::Duration::ZERO).await else { return };
-    for node in stats.members {
-        let name = node.member.name;
-        let is_missing = |other: &Unanswered| other.name == name && advice::is_out_of_reach(other);
-        let Some(index) = hints.unanswered.iter().position(is_missing) else { continue };
-        let Some(gauges) = node.gauges else { continue };
-        if gauges.hints == 0 {
-            // The cause may be a wrong address, which the operator must still hear of.
-            let error = hints.unanswered.remove(index).error;
-            let name = quoted(name.as_bytes());
-            KVCTL.complain(&format!("note: {name} holds no hints, but is out of reach: {error}"));
-            hints.answered += 1;
-        } else {
-            let total = format!("{} ({})", gauges.hints, size(gauges.hint_bytes));
-            KVCTL.complain(&format!("note: hints on {}: {total}", quoted(name.as_bytes())));
-        }
-    }
-}
-
-fn age_ms(age: std::time::Duration) -> u64 {
-    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn text(hints: &Hints) -> String {
+/// A row for each queue of hints.
+pub fn text(hints: &Hints) -> String {
     if hints.queues.is_empty() {
         let none = match (hints.answered, hints.unanswered.len()) {
             (0, _) => "",
@@ -77,7 +36,7 @@ fn text(hints: &Hints) -> String {
 }
 
 /// Formats the note for a member whose hints are missing from the table.
-fn unresponsive_note(member: &Unanswered) -> String {
+pub fn unresponsive_note(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
     format!(
         "note: the hints of {}, which is {state}, are not shown: {error}",
@@ -86,12 +45,16 @@ fn unresponsive_note(member: &Unanswered) -> String {
 }
 
 /// Fails only for members that are up: those that are down are not expected to respond.
-fn unresponsive_failure(unanswered: &[Unanswered]) -> Option<Failure> {
+pub fn unresponsive_failure(unanswered: &[Unanswered]) -> Option<Failure> {
     let up = unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
     let advice = advice::for_unanswered(unanswered);
     let message = || format!("cannot get the hints of {}; {advice}", names.join(", "));
     (!names.is_empty()).then(|| Failure::new(Exit::Unavailable, message()))
+}
+
+fn age_ms(age: std::time::Duration) -> u64 {
+    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -1,0 +1,63 @@
+//! The text of `kvctl keyspace ranges`, `split` and `merge`.
+
+use kvorum_cli::internal::{Align, Cell, Table, quoted, size};
+use kvorum_client::{KeyspaceRange, RangeListing, RangeMove, RangeStatus};
+
+use crate::internal::wording::number_of_keys;
+
+/// A row for each range, and then the moves in progress.
+pub fn text(listing: &RangeListing) -> String {
+    let mut text = table(&listing.ranges);
+    for running in &listing.moves {
+        text += &format!("{}\n", progress(Some(running)));
+    }
+    text
+}
+
+/// The progress of a move, which is `None` while it waits for another.
+pub fn progress(running: Option<&RangeMove>) -> String {
+    let Some(RangeMove { range, target, keys, bytes, .. }) = running else {
+        return "waiting for another move of one of the journals".to_owned();
+    };
+    let [from, to] = bounds(range);
+    format!(
+        "moving {from} to {to} from partition {} to {target}: {} ({}) copied",
+        range.partition,
+        number_of_keys(*keys),
+        size(*bytes)
+    )
+}
+
+fn bounds(range: &KeyspaceRange) -> [String; 2] {
+    if range.is_hidden {
+        return ["(hidden)"; 2].map(String::from);
+    }
+    let from = if range.from.is_empty() { "(start)".to_owned() } else { quoted(&range.from) };
+    [from, range.to.as_deref().map_or_else(|| "(end)".to_owned(), quoted)]
+}
+
+fn table(ranges: &[RangeStatus]) -> String {
+    let mut table = Table::new([
+        ("FROM", Align::Left),
+        ("TO", Align::Left),
+        ("PARTITION", Align::Right),
+        ("LEADER", Align::Left),
+        ("KEYS", Align::Right),
+        ("SIZE", Align::Right),
+        ("CALLS/S", Align::Right),
+    ]);
+    let or_dash = |text: Option<String>| Cell::from(text.unwrap_or_else(|| "-".to_owned()));
+    for RangeStatus { range, leader, keys, bytes, calls_per_second, .. } in ranges {
+        let [from, to] = bounds(range);
+        table.row([
+            Cell::from(from),
+            Cell::from(to),
+            Cell::from(range.partition),
+            or_dash(leader.clone()),
+            or_dash(keys.map(|keys| keys.to_string())),
+            or_dash(bytes.map(size)),
+            or_dash(calls_per_second.map(|calls| calls.to_string())),
+        ]);
+    }
+    table.render(false)
+}
