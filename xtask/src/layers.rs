@@ -271,7 +271,14 @@ const TABLE: &[(&str, &[&str])] = &[
     // Watching a cluster, debug bundles, and the screens of `kvctl`.
     (
         "kvorum-inspect",
-        &["kvorum-backup", "kvorum-bulk", "kvorum-cli", "kvorum-client", "kvorum-dump"],
+        &[
+            "kvorum-backup",
+            "kvorum-bulk",
+            "kvorum-cli",
+            "kvorum-client",
+            "kvorum-dump",
+            "kvorum-json",
+        ],
     ),
     // The programs.
     ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster", "kvorum-config"]),

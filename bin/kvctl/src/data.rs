@@ -1,7 +1,6 @@
 //! Commands that read and write keys.
 
 pub(crate) mod atomic;
-mod collection;
 pub(crate) mod count;
 pub(crate) mod del;
 pub(crate) mod get;
@@ -11,5 +10,4 @@ pub(crate) mod scan;
 pub(crate) mod several;
 pub(crate) mod token;
 pub(crate) mod txn;
-mod value;
 pub(crate) mod watch;

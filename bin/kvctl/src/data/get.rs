@@ -2,13 +2,14 @@
 
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Bytes, Error, GetOptions, TypedGot, json};
-use kvorum_inspect::internal::data::get::{Style, shown};
+use kvorum_inspect::internal::data::collection;
+use kvorum_inspect::internal::data::get::{
+    Style, raw_siblings_failure, shown, shown_collection, siblings_note,
+};
 use kvorum_inspect::internal::wording::amended;
-use kvorum_json::Shown;
 
 use crate::KVCTL;
 use crate::args::{self, GetArgs};
-use crate::data::collection;
 use crate::data::several::MissingKeys;
 use crate::output::terminal::print_data;
 use crate::output::{note_fallback, print, print_json, quoted, unix_ms};
@@ -49,7 +50,8 @@ async fn one(
 ) -> Result<(), Failure> {
     let got = target.client.get_typed(key.clone(), options).await;
     if let Err(error @ Error::Precondition { .. }) = &got
-        && let Some(outline) = collection::outline(&target.client, &key).await
+        && let Ok(why) = target.client.admin().why(key.clone()).await
+        && let Some(outline) = collection::outline(&why)
     {
         let failure = Failure::of(&key_action("read", &key), error);
         return Err(amended(failure, |message| format!("{message}; it is {outline}")));
@@ -68,26 +70,17 @@ async fn one(
         if target.wants_json() {
             return print_json(&json::get_as(&key, &got, &elements, unix_ms()));
         }
-        let message = format!(
-            "--raw prints only strings, but {} is a {value_type}; omit it, or use -o json",
-            quoted(&key)
-        );
-        let text = shown_collection(&key, &elements, style);
-        print_data(&text.ok_or_else(|| Failure::new(Exit::Refused, message))?)?;
-        collection::note_length(&key, &elements);
+        print_data(&shown_collection(&key, value_type, &elements, style)?)?;
+        if let Some(note) = collection::length_note(&key, &elements) {
+            KVCTL.complain(&note);
+        }
         return Ok(());
     }
     if get.newest {
         got.versions.truncate(1);
     }
     if style == Style::Raw && got.try_value().is_err() {
-        let message = format!(
-            "--raw prints one value, but {} has {} siblings; read them with -o json and put their \
-             merge with its context, or add --newest",
-            quoted(&key),
-            got.versions.len()
-        );
-        return Err(Failure::new(Exit::Refused, message));
+        return Err(raw_siblings_failure(&key, &got));
     }
     let found = !got.versions.is_empty();
     if target.wants_json() {
@@ -96,13 +89,7 @@ async fn one(
         print_data(&shown(&key, &got, style))?;
         note_fallback(&got.replicas);
         if got.versions.len() > 1 && style != Style::Raw {
-            let (count, context) =
-                (got.versions.len(), json::encode_context(&got.context).unwrap_or_default());
-            KVCTL.complain(&format!(
-                "{} has {count} siblings, newest first; put a value with --context {context} to \
-                 replace them",
-                quoted(&key)
-            ));
+            KVCTL.complain(&siblings_note(&key, &got));
         }
     }
     if found {
@@ -110,14 +97,4 @@ async fn one(
     }
     let message = format!("there is no key {} in {}", quoted(&key), target.keyspace_phrase());
     Err(Failure::new(Exit::Nothing, message))
-}
-
-fn shown_collection(key: &[u8], elements: &Shown, style: Style) -> Option<Vec<u8>> {
-    let mut text = Vec::new();
-    match style {
-        Style::Raw => return None,
-        Style::Values => text = format!("{elements}\n").into(),
-        Style::Pairs => collection::write_pair(key, elements, &mut text),
-    }
-    Some(text)
 }

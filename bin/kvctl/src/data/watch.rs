@@ -2,37 +2,19 @@
 
 use std::time::Duration;
 
-use kvorum_cli::{Exit, Failure};
-use kvorum_client::{WatchCursor, WatchError, WatchEvent, WatchEventKind, WatchOptions, json};
-use serde::Serialize;
+use kvorum_cli::Failure;
+use kvorum_client::{WatchCursor, WatchEvent, WatchOptions};
+use kvorum_inspect::internal::data::watch::{cursor_as_json, event_as_json, event_line, failure};
 use tokio::time::timeout;
 
 use crate::KVCTL;
 use crate::args::{self, WatchArgs};
-use crate::data::value;
 use crate::output::print_json;
 use crate::output::terminal::print_data;
 use crate::target::Target;
 
 /// How long a watch is quiet before `--cursors` looks at its cursor.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
-
-#[derive(Serialize)]
-struct CursorLine {
-    r#type: &'static str,
-    cursor: String,
-}
-
-#[derive(Serialize)]
-struct Line<T> {
-    r#type: &'static str,
-    #[serde(flatten)]
-    entry: T,
-    version: String,
-    cursor: String,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    evicted: bool,
-}
 
 pub(crate) async fn run(target: &Target, args: WatchArgs) -> Result<(), Failure> {
     let options = match args.key {
@@ -69,40 +51,14 @@ pub(crate) async fn run(target: &Target, args: WatchArgs) -> Result<(), Failure>
 
 fn print_cursor(target: &Target, cursor: &WatchCursor) -> Result<(), Failure> {
     if target.wants_json() {
-        return print_json(&CursorLine { r#type: "cursor", cursor: cursor.to_string() });
+        return print_json(&cursor_as_json(cursor));
     }
     print_data(format!("cursor\t{cursor}\n").as_bytes())
 }
 
 fn print_event(target: &Target, event: &WatchEvent, cursor: &WatchCursor) -> Result<(), Failure> {
-    let kind = match event.kind {
-        WatchEventKind::Put => "put",
-        WatchEventKind::Expire => "expire",
-        _ => "delete",
-    };
     if target.wants_json() {
-        let fields = value::fields(&event.key, event.value.as_ref(), event.value_type)?;
-        return print_json(&Line {
-            r#type: kind,
-            entry: json::with_key(&event.key, fields),
-            version: event.version.to_string(),
-            cursor: cursor.to_string(),
-            evicted: event.is_eviction,
-        });
+        return print_json(&event_as_json(event, cursor)?);
     }
-    let mut line = format!("{kind}\t").into_bytes();
-    value::write_line(&event.key, event.value.as_ref(), event.value_type, &mut line)?;
-    print_data(&line)
-}
-
-fn failure(error: WatchError) -> Failure {
-    match error {
-        WatchError::Failed(error) => Failure::of("watch", &error),
-        _ => Failure::new(
-            Exit::Refused,
-            "cannot watch: the changes after the cursor are not available: it has expired or is \
-             mistyped, or the keyspace was truncated, converted or dropped; list the keys again \
-             with `kvctl -k KEYSPACE scan -o json`, and pass its `cursor` to --from",
-        ),
-    }
+    print_data(&event_line(event)?)
 }

@@ -1,7 +1,12 @@
-//! The text of `kvctl get`, for strings.
+//! The text of `kvctl get`.
 
-use kvorum_client::{Bytes, Got};
+use kvorum_cli::internal::quoted;
+use kvorum_cli::{Exit, Failure};
+use kvorum_client::{Bytes, Got, ValueType, json};
 use kvorum_dump::{Expiry, OutputFormat, Record, Value};
+use kvorum_json::Shown;
+
+use super::collection;
 
 /// Format of the text output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,9 +38,53 @@ pub fn shown(key: &Bytes, got: &Got, style: Style) -> Vec<u8> {
     text
 }
 
+/// The elements of a collection. Fails for [`Style::Raw`].
+pub fn shown_collection(
+    key: &[u8],
+    value_type: ValueType,
+    elements: &Shown,
+    style: Style,
+) -> Result<Vec<u8>, Failure> {
+    let mut text = Vec::new();
+    match style {
+        Style::Raw => {
+            let message = format!(
+                "--raw prints only strings, but {} is a {value_type}; omit it, or use -o json",
+                quoted(key)
+            );
+            return Err(Failure::new(Exit::Refused, message));
+        }
+        Style::Values => text = format!("{elements}\n").into(),
+        Style::Pairs => collection::write_pair(key, elements, &mut text),
+    }
+    Ok(text)
+}
+
+/// Says how to replace the siblings of a key.
+pub fn siblings_note(key: &[u8], got: &Got) -> String {
+    let (count, context) =
+        (got.versions.len(), json::encode_context(&got.context).unwrap_or_default());
+    format!(
+        "{} has {count} siblings, newest first; put a value with --context {context} to \
+         replace them",
+        quoted(key)
+    )
+}
+
+/// Explains why `--raw` cannot print a key with siblings.
+pub fn raw_siblings_failure(key: &[u8], got: &Got) -> Failure {
+    let message = format!(
+        "--raw prints one value, but {} has {} siblings; read them with -o json and put their \
+         merge with its context, or add --newest",
+        quoted(key),
+        got.versions.len()
+    );
+    Failure::new(Exit::Refused, message)
+}
+
 #[cfg(test)]
 mod tests {
-    use kvorum_client::{Replicas, Timestamp, Version, json};
+    use kvorum_client::{Replicas, Timestamp, Version};
 
     use super::*;
 

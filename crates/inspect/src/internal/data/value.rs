@@ -7,7 +7,7 @@ use kvorum_client::{ValueType, Version};
 use kvorum_dump::write_tsv_key;
 use serde_json::{Value, json};
 
-use crate::data::collection;
+use super::collection;
 
 /// Returns an object with `value`, and with `encoding`, `value_type` and `expires_at` if needed.
 pub(super) fn fields(

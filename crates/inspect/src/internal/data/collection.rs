@@ -1,18 +1,16 @@
 //! Shows Redis collections in `get` and `scan`.
 
 use kvorum_cli::Failure;
-use kvorum_client::{Bytes, Client, ValueType, Version};
+use kvorum_cli::internal::quoted;
+use kvorum_client::{ValueType, Version, Why};
 use kvorum_dump::write_tsv_key;
 use kvorum_json::Shown;
-
-use crate::KVCTL;
-use crate::output::quoted;
 
 /// Fewer elements can be counted on the screen.
 const NOTED_LENGTH: usize = 100;
 
 /// Decodes a key's value, unless it is a string.
-pub(super) fn elements(
+pub fn elements(
     key: &[u8],
     value_type: ValueType,
     versions: &[Version],
@@ -37,17 +35,17 @@ pub(super) fn write_pair(key: &[u8], elements: &Shown, out: &mut Vec<u8>) {
 }
 
 /// Programs read standard output, so the length of a collection that is shown goes to a note.
-pub(super) fn note_length(key: &[u8], shown: &Shown) {
-    if let Shown::Whole(elements) = shown
-        && elements.length() >= NOTED_LENGTH
-    {
-        KVCTL.complain(&format!("note: {} has {} elements", quoted(key), elements.length()));
+pub fn length_note(key: &[u8], shown: &Shown) -> Option<String> {
+    match shown {
+        Shown::Whole(elements) if elements.length() >= NOTED_LENGTH => {
+            Some(format!("note: {} has {} elements", quoted(key), elements.length()))
+        }
+        _ => None,
     }
 }
 
 /// Describes a collection that is too large for a get, as in `a list of 20000 elements`.
-pub(super) async fn outline(client: &Client, key: &Bytes) -> Option<String> {
-    let why = client.admin().why(key.clone()).await.ok()?;
+pub fn outline(why: &Why) -> Option<String> {
     let (newest, _) = why.ballots.iter().max_by_key(|(_, ballot)| **ballot)?;
     Some(format!("a {} of {} elements", why.value_types.get(newest)?, why.lengths.get(newest)?))
 }
