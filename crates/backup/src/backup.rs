@@ -4,16 +4,15 @@ pub(crate) mod paged;
 mod sort;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvorum_client::{CacheSettings, Consistency, Level, ValueType, Version};
-use kvorum_ring::Placement;
+use kvorum_client::{ValueType, Version};
 
 use crate::format::index::digest;
-use crate::format::manifest::{Keyspace, Manifest, Totals};
+use crate::format::keyspace::{Keyspace, KeyspaceInfo};
+use crate::format::manifest::Manifest;
 use crate::run::merged::Merged;
 use crate::{BackupId, Error, Repository, ValueInfo};
 
@@ -50,53 +49,6 @@ pub struct BackupInfo {
     pub keyspaces: Vec<KeyspaceInfo>,
     /// Whether it includes the users.
     pub has_users: bool,
-}
-
-/// A keyspace in a backup. The settings are those of [`kvorum_client::Keyspace`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct KeyspaceInfo {
-    /// Its name.
-    pub name: String,
-    /// Its id in the cluster that was backed up.
-    pub id: u32,
-    /// `lww`, `causal` or `strong`.
-    pub mode: String,
-    /// Which keys share a partition, in the backup too. With `range`, the backup has all keys in
-    /// the [first partition](Placement::first_partition).
-    pub placement: Placement,
-    /// With placement `range`, the first key of each range but the first. Otherwise empty.
-    pub boundaries: Vec<Bytes>,
-    /// With placement `range`, the size at which its journals split; 0 if they do not.
-    pub split_size_bytes: Option<u64>,
-    /// The replication factor per data centre.
-    pub replication: String,
-    /// The default read consistency level.
-    pub read: Option<Level>,
-    /// The default write consistency level.
-    pub write: Option<Level>,
-    /// The minimum R.
-    pub min_read: u32,
-    /// The minimum W.
-    pub min_write: u32,
-    /// The default TTL.
-    pub ttl: Option<Duration>,
-    /// The kind of quorum, if a user has chosen one.
-    pub consistency: Option<Consistency>,
-    /// The size limit of a key and its value; `None` if the cluster was too old to report it.
-    pub max_pair_bytes: Option<u32>,
-    /// Redis's `notify-keyspace-events`; `None` if the cluster did not report it.
-    pub notifications: Option<String>,
-    /// Its size limit and eviction.
-    pub cache: CacheSettings,
-    /// In a strong keyspace, the highest version that the backup saw; otherwise 0.
-    pub highest_version: u64,
-    /// The number of keys.
-    pub keys: u64,
-    /// The size of the keys and values, uncompressed.
-    pub bytes: u64,
-    /// The size of the largest key with one of its values.
-    pub largest_pair: u32,
 }
 
 /// The keys of one partition of a keyspace, in ascending order. Holds a few MiB at most.
@@ -224,43 +176,6 @@ impl BackupInfo {
             written_bytes: manifest.written_bytes,
             keyspaces,
             has_users: manifest.users.is_some(),
-        }
-    }
-}
-
-impl KeyspaceInfo {
-    fn of(keyspace: &Keyspace) -> KeyspaceInfo {
-        let mut totals = Totals::default();
-        for partition in keyspace.partitions.values() {
-            totals.add(partition.live);
-            totals.bytes = totals.bytes.saturating_add(partition.pages().live.bytes);
-        }
-        let level = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
-        KeyspaceInfo {
-            name: keyspace.name.clone(),
-            id: keyspace.id,
-            mode: keyspace.mode.clone(),
-            placement: keyspace.placement,
-            boundaries: keyspace.boundaries.clone(),
-            split_size_bytes: keyspace.split_size_bytes,
-            replication: keyspace.replication.clone(),
-            read: level(&keyspace.read),
-            write: level(&keyspace.write),
-            min_read: keyspace.min_read,
-            min_write: keyspace.min_write,
-            ttl: keyspace.ttl_ms.map(Duration::from_millis),
-            consistency: match (keyspace.is_strict, keyspace.is_sloppy) {
-                (true, _) => Some(Consistency::Strict),
-                (false, true) => Some(Consistency::Sloppy),
-                (false, false) => None,
-            },
-            max_pair_bytes: keyspace.max_pair_bytes,
-            notifications: keyspace.notifications.clone(),
-            cache: keyspace.cache(),
-            highest_version: keyspace.highest_version,
-            keys: totals.keys,
-            bytes: totals.bytes,
-            largest_pair: totals.largest_pair,
         }
     }
 }

@@ -4,6 +4,7 @@ mod boundaries;
 pub(crate) mod document;
 pub(crate) mod index;
 pub(crate) mod key;
+pub(crate) mod keyspace;
 pub(crate) mod manifest;
 pub(crate) mod pack;
 pub(crate) mod seal;

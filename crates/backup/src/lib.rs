@@ -23,13 +23,14 @@ mod verify;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub use backup::{Backup, BackupInfo, Entries, Entry, KeyspaceInfo};
+pub use backup::{Backup, BackupInfo, Entries, Entry};
 pub use create::{CreateOptions, Created, DEFAULT_RATE, MAX_PARALLEL, Warning};
 pub use error::Error;
 pub use export::{ExportError, Exported};
 pub use format::FORMAT;
 pub use format::index::ValueInfo;
 pub use format::key::Key;
+pub use format::keyspace::KeyspaceInfo;
 pub use id::{BackupId, BadBackupId};
 pub use progress::Progress;
 pub use prune::{PruneOptions, Pruned};

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use kvorum_client::{Bytes, Client, ImportedUsers};
 
-use crate::Backup;
+use crate::{Backup, KeyspaceInfo};
 pub use error::RestoreError;
 use floor::Floor;
 use job::Job;
@@ -104,13 +104,12 @@ pub struct Restore {
 #[derive(Debug)]
 struct Step {
     job: Arc<Job>,
+    /// The keyspace in the backup.
+    source: KeyspaceInfo,
     /// The target's settings; `None` if it does not exist.
     current: Option<Settings>,
     /// Its settings after the restore.
     settings: Settings,
-    /// Where a new keyspace with placement `range` is split, and at which size it splits further.
-    boundaries: Vec<Bytes>,
-    split_size_bytes: Option<u64>,
     /// Whether the target had no key in the restored range.
     is_empty: bool,
     /// The version floor to give it, if it needs one.
@@ -153,7 +152,7 @@ pub enum KeyspaceAction {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SettingDifference {
-    /// `read`, `write`, `min-r`, `min-w`, `ttl`, `consistency` or `max-pair`.
+    /// Its name, such as `read`, `min-w`, `ttl` or `max-pair`.
     pub name: &'static str,
     /// Its value before the restore.
     pub current: String,

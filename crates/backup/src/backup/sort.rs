@@ -9,7 +9,8 @@ use bytes::{Buf, Bytes};
 use kvorum_ring::{Partitions, Placement};
 
 use super::Backup;
-use crate::format::manifest::{Keyspace, Manifest, Partition, Totals};
+use crate::format::keyspace::Keyspace;
+use crate::format::manifest::{Manifest, Partition, Totals};
 use crate::run::merged::Merged;
 use crate::run::packs::{Content, PackWriter};
 use crate::run::spill::{FAN_IN, Spill, VALUE_OVERHEAD_BYTES};

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvorum_client::{BackupRecord, Client, Consistency, Keyspaces};
+use kvorum_client::{BackupRecord, Client, Keyspaces};
 
 use super::Warning;
-use crate::format::manifest::Keyspace;
+use crate::format::keyspace::Keyspace;
 use crate::retry::retrying;
 use crate::{BackupInfo, Error, unix_ms};
 
@@ -51,7 +51,7 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
     for keyspace in keyspaces.iter().filter(|keyspace| !keyspace.ranges.is_empty()) {
         journals.insert(keyspace.id, journals_of(keyspace));
     }
-    let keyspaces = keyspaces.into_iter().map(settings).collect();
+    let keyspaces = keyspaces.into_iter().map(Keyspace::of_cluster).collect();
     let users = match retrying(|| client.export_users()).await {
         Ok(users) => Some(STANDARD.encode(users)),
         Err(error) if error.is_denied() => {
@@ -97,30 +97,4 @@ pub(super) fn journals_of(keyspace: &kvorum_client::Keyspace) -> Vec<Journal> {
     let ranges = keyspace.ranges.iter();
     let starts: BTreeMap<_, _> = ranges.map(|range| (range.partition, &range.from)).collect();
     starts.into_iter().map(|(partition, key)| Journal { partition, key: key.clone() }).collect()
-}
-
-fn settings(keyspace: kvorum_client::Keyspace) -> Keyspace {
-    Keyspace {
-        name: keyspace.name,
-        id: keyspace.id,
-        mode: keyspace.mode,
-        placement: keyspace.placement,
-        boundaries: keyspace.ranges.into_iter().filter_map(|range| range.to).collect(),
-        split_size_bytes: keyspace.split_size_bytes,
-        replication: keyspace.replication,
-        read: keyspace.read.map(|level| level.to_string()),
-        write: keyspace.write.map(|level| level.to_string()),
-        min_read: keyspace.min_read,
-        min_write: keyspace.min_write,
-        ttl_ms: keyspace.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)),
-        is_strict: keyspace.consistency == Some(Consistency::Strict),
-        is_sloppy: keyspace.consistency == Some(Consistency::Sloppy),
-        max_pair_bytes: Some(keyspace.max_pair_bytes),
-        notifications: keyspace.notifications,
-        max_size_bytes: keyspace.cache.max_size_bytes,
-        eviction: keyspace.cache.eviction,
-        max_value_bytes: keyspace.cache.max_value_bytes,
-        highest_version: keyspace.version_floor,
-        partitions: Default::default(),
-    }
 }

@@ -16,7 +16,7 @@ use kvorum_ring::Placement;
 
 use super::cluster::{self, Described, Journal};
 use super::page_merge::PageMerge;
-use crate::format::manifest::Keyspace;
+use crate::format::keyspace::Keyspace;
 use crate::retry::retrying;
 use crate::{Error, lock, placement};
 

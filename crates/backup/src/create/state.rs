@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::partition::Finished;
-use crate::format::manifest::{Checkpoint, Keyspace, Partition};
+use crate::format::keyspace::Keyspace;
+use crate::format::manifest::{Checkpoint, Partition};
 use crate::id::PackId;
 use crate::run::packs::PackWriter;
 

@@ -3,16 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use kvorum_client::CacheSettings;
-use kvorum_ring::Placement;
 use serde::{Deserialize, Serialize};
 
-use super::boundaries;
 use super::index::IndexEntry;
+use super::keyspace::Keyspace;
 use super::pack::Block;
 use crate::id::{BackupId, PackId};
-use crate::placement;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -37,47 +33,6 @@ pub(crate) struct Checkpoint {
     pub(crate) base_packs: Vec<PackId>,
     /// Whether it uses nothing from complete backups.
     pub(crate) is_full: bool,
-}
-
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Keyspace {
-    pub(crate) name: String,
-    /// Tells a keyspace from an earlier one with the same name.
-    pub(crate) id: u32,
-    pub(crate) mode: String,
-    #[serde(default, with = "placement", skip_serializing_if = "placement::is_key")]
-    pub(crate) placement: Placement,
-    /// With placement `range`, the first key of each range but the first.
-    #[serde(default, with = "boundaries", skip_serializing_if = "Vec::is_empty")]
-    pub(crate) boundaries: Vec<Bytes>,
-    /// With placement `range`; 0 is off.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) split_size_bytes: Option<u64>,
-    pub(crate) replication: String,
-    pub(crate) read: Option<String>,
-    pub(crate) write: Option<String>,
-    pub(crate) min_read: u32,
-    pub(crate) min_write: u32,
-    pub(crate) ttl_ms: Option<u64>,
-    pub(crate) is_strict: bool,
-    /// Whether a user has chosen sloppy quorums. Older versions ignore it: that is their default.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_sloppy: bool,
-    pub(crate) max_pair_bytes: Option<u32>,
-    /// Redis's `notify-keyspace-events`, if the cluster reported it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) notifications: Option<String>,
-    /// These three likewise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) max_size_bytes: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) eviction: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) max_value_bytes: Option<u32>,
-    /// In a strong keyspace, the highest version that is known to have been issued.
-    pub(crate) highest_version: u64,
-    /// The partitions that have keys.
-    pub(crate) partitions: BTreeMap<u32, Partition>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,43 +77,6 @@ impl Manifest {
     /// The packs that the backup needs, with the size that each must at least have.
     pub(crate) fn packs(&self) -> BTreeMap<PackId, u64> {
         Keyspace::packs(self.keyspaces.iter())
-    }
-}
-
-impl Keyspace {
-    pub(crate) fn cache(&self) -> CacheSettings {
-        let mut settings = CacheSettings::default();
-        settings.max_size_bytes = self.max_size_bytes;
-        settings.eviction.clone_from(&self.eviction);
-        settings.max_value_bytes = self.max_value_bytes;
-        settings
-    }
-
-    /// The oldest format whose readers ignore none of the keyspace's values and settings.
-    /// `max_value_bytes` does not count, since every new Redis database has it.
-    fn format(&self) -> u16 {
-        if self.notifications.as_ref().is_some_and(|flags| !flags.is_empty())
-            || matches!(self.placement, Placement::Range(_))
-            || self.max_size_bytes > Some(0)
-            || self.partitions.values().any(|partition| partition.live.string_roots > 0)
-        {
-            3
-        } else if self.placement != Placement::Key {
-            2
-        } else {
-            1
-        }
-    }
-
-    /// As [`Manifest::packs`], for some keyspaces.
-    pub(crate) fn packs<'a>(keyspaces: impl Iterator<Item = &'a Self>) -> BTreeMap<PackId, u64> {
-        let mut packs = BTreeMap::new();
-        let partitions = keyspaces.flat_map(|keyspace| keyspace.partitions.values());
-        for block in partitions.flat_map(Partition::blocks) {
-            let size: &mut u64 = packs.entry(block.pack).or_default();
-            *size = block.range().end.max(*size);
-        }
-        packs
     }
 }
 

@@ -11,7 +11,7 @@ use super::guarantees::Guarantees;
 use super::job::Job;
 use super::rights::Caller;
 use super::select::select;
-use super::settings::{Settings, at_least_quorum, cache, notifications, size_limit};
+use super::settings::{Settings, at_least_quorum};
 use super::survey::Survey;
 use super::walk::{Pass, Walk};
 use super::{
@@ -132,22 +132,9 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         if let Some(current) = &current
             && job.is_strong()
         {
-            // The other settings of a strong keyspace are fixed.
-            saved = Settings {
-                ttl: saved.ttl,
-                max_pair_bytes: saved.max_pair_bytes,
-                notifications: saved.notifications,
-                cache: saved.cache,
-                ..current.clone()
-            };
+            saved = saved.for_existing_strong(current);
         }
-        let max_pair_bytes = size_limit(saved.max_pair_bytes, current.as_ref(), survey.pair_bytes);
-        let wanted = Settings {
-            max_pair_bytes,
-            notifications: notifications(&saved, current.as_ref()),
-            cache: cache(&saved, current.as_ref()),
-            ..saved.fitted(&self.outline.replicas)
-        };
+        let wanted = saved.adapted(current.as_ref(), survey.pair_bytes, &self.outline.replicas);
         let may_alter = job.prefix.is_empty()
             && match job.mode {
                 RestoreMode::Empty => is_empty,
@@ -168,7 +155,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             (KeyspaceAction::Keep, None) => {}
         }
         if settings == wanted {
-            self.warn_of_adaptations(name, &wanted, &saved);
+            self.warnings.extend(wanted.adaptation_warnings(&saved, name, &self.outline.replicas));
         }
         let report = KeyspaceRestore {
             source: source.name.clone(),
@@ -187,9 +174,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             write: at_least_quorum(settings.write, &self.outline.replicas),
             ..Job::clone(&job)
         });
-        let boundaries = source.boundaries.clone();
-        let split_size_bytes = source.split_size_bytes;
-        Ok((Step { job, current, settings, boundaries, split_size_bytes, is_empty, floor }, report))
+        Ok((Step { job, source: source.clone(), current, settings, is_empty, floor }, report))
     }
 
     fn is_source_cluster(&self) -> bool {
@@ -259,26 +244,6 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         }
         self.finished_keys += source.keys;
         Ok(survey)
-    }
-
-    fn warn_of_adaptations(&mut self, name: &str, wanted: &Settings, saved: &Settings) {
-        let replicas: u32 = self.outline.replicas.iter().sum();
-        for difference in wanted.differences(saved) {
-            let reason = match difference.name {
-                "max-pair" if saved.max_pair_bytes.is_none() => continue,
-                "max-pair" => "the backup holds larger pairs".to_owned(),
-                "notifications" if saved.notifications.is_none() => continue,
-                "max-size" | "eviction" | "max-value" if saved.cache.eviction.is_none() => continue,
-                "notifications" | "max-size" | "eviction" | "max-value" => {
-                    "they need a strong keyspace with placement single, range or tag".to_owned()
-                }
-                _ if replicas == 1 => "the cluster keeps only one replica".to_owned(),
-                _ => format!("the cluster's {replicas} replicas cannot meet that"),
-            };
-            let (setting, new, old) = (difference.name, difference.current, difference.backup);
-            self.warnings
-                .push(format!("keyspace `{name}` gets {setting} {new}, not {old}: {reason}"));
-        }
     }
 
     fn warn_of_losses(&mut self, source: &KeyspaceInfo, job: &Job, survey: &Survey) {

@@ -175,14 +175,7 @@ impl Step {
                 ("alter", retrying(|| client.admin().alter_keyspace(name, &alteration)).await)
             }
             None => {
-                let mut new =
-                    self.settings.creation(name, &self.job.keyspace_mode).placement(planned.name());
-                for boundary in &self.boundaries {
-                    new = new.split_at(boundary.clone());
-                }
-                if let Some(bytes) = self.split_size_bytes {
-                    new = new.split_size_bytes(bytes);
-                }
+                let new = self.settings.creation(name, &self.source);
                 ("create", retrying(|| client.admin().create_keyspace(&new)).await)
             }
         };

@@ -1,4 +1,5 @@
-//! A keyspace's settings: fitting them to the target's replicas, and comparing them.
+//! A restore's rules for each setting of a keyspace: adapting it to the target, comparing it, and
+//! requesting it. `format/keyspace.rs` has the stored form.
 
 use std::time::Duration;
 
@@ -75,13 +76,68 @@ impl Settings {
     }
 
     /// The notifications, if any are switched on.
-    pub(super) fn active_notifications(&self) -> Option<&str> {
+    fn active_notifications(&self) -> Option<&str> {
         self.notifications.as_deref().filter(|flags| !flags.is_empty())
+    }
+
+    /// Keeps those of these settings that a strong keyspace can alter. The others are fixed, and so
+    /// are taken from `current`.
+    pub(super) fn for_existing_strong(self, current: &Settings) -> Settings {
+        Settings {
+            ttl: self.ttl,
+            max_pair_bytes: self.max_pair_bytes,
+            notifications: self.notifications,
+            cache: self.cache,
+            ..current.clone()
+        }
+    }
+
+    /// Adapts a backup's settings to the target: its `current` settings if it exists, the size of
+    /// the largest pair to restore, and the replicas in each data centre.
+    pub(super) fn adapted(
+        &self,
+        current: Option<&Settings>,
+        pair_bytes: u32,
+        replicas: &[u32],
+    ) -> Settings {
+        Settings {
+            max_pair_bytes: size_limit(self.max_pair_bytes, current, pair_bytes),
+            notifications: notifications(self, current),
+            cache: cache(self, current),
+            ..self.fitted(replicas)
+        }
+    }
+
+    /// A warning for each of the `saved` settings that [`Self::adapted`] has changed.
+    pub(super) fn adaptation_warnings(
+        &self,
+        saved: &Settings,
+        name: &str,
+        replicas: &[u32],
+    ) -> Vec<String> {
+        let replicas: u32 = replicas.iter().sum();
+        let mut warnings = Vec::new();
+        for difference in self.differences(saved) {
+            let reason = match difference.name {
+                "max-pair" if saved.max_pair_bytes.is_none() => continue,
+                "max-pair" => "the backup holds larger pairs".to_owned(),
+                "notifications" if saved.notifications.is_none() => continue,
+                "max-size" | "eviction" | "max-value" if saved.cache.eviction.is_none() => continue,
+                "notifications" | "max-size" | "eviction" | "max-value" => {
+                    "they need a strong keyspace with placement single, range or tag".to_owned()
+                }
+                _ if replicas == 1 => "the cluster keeps only one replica".to_owned(),
+                _ => format!("the cluster's {replicas} replicas cannot meet that"),
+            };
+            let (setting, new, old) = (difference.name, difference.current, difference.backup);
+            warnings.push(format!("keyspace `{name}` gets {setting} {new}, not {old}: {reason}"));
+        }
+        warnings
     }
 
     /// Lowers the levels and minimums to what a partition with these replicas in its data centres
     /// can meet.
-    pub(super) fn fitted(&self, replicas: &[u32]) -> Settings {
+    fn fitted(&self, replicas: &[u32]) -> Settings {
         let fit = |level: Option<Level>, minimum: u32| {
             let is_possible = responses(level, replicas) <= replicas.iter().sum();
             let level = if is_possible { level } else { Some(Level::All) };
@@ -120,9 +176,11 @@ impl Settings {
         ]
     }
 
-    pub(super) fn creation(&self, name: &str, mode: &str) -> NewKeyspace {
-        let new = NewKeyspace::new(name)
-            .mode(mode)
+    /// A new keyspace with these settings. Those that a restore never alters come from `source`.
+    pub(super) fn creation(&self, name: &str, source: &KeyspaceInfo) -> NewKeyspace {
+        let mut new = NewKeyspace::new(name)
+            .mode(&source.mode)
+            .placement(source.placement.name())
             .read(self.read)
             .write(self.write)
             .min_read(self.min_read)
@@ -131,6 +189,12 @@ impl Settings {
             .consistency(self.consistency)
             .cache(self.cache.clone())
             .max_pair_bytes(self.max_pair_bytes);
+        for boundary in &source.boundaries {
+            new = new.split_at(boundary.clone());
+        }
+        if let Some(bytes) = source.split_size_bytes {
+            new = new.split_size_bytes(bytes);
+        }
         match self.active_notifications() {
             Some(flags) => new.notifications(flags),
             None => new,
@@ -175,11 +239,7 @@ pub(super) fn at_least_quorum(level: Option<Level>, replicas: &[u32]) -> Level {
 
 /// The size limit to give a keyspace: the backup's, unless that is unknown or below the `needed`
 /// one. An existing keyspace then keeps its own, which has been checked.
-pub(super) fn size_limit(
-    saved: Option<u32>,
-    current: Option<&Settings>,
-    needed: u32,
-) -> Option<u32> {
+fn size_limit(saved: Option<u32>, current: Option<&Settings>, needed: u32) -> Option<u32> {
     match (saved, current) {
         (Some(limit), _) if limit >= needed => Some(limit),
         (_, Some(current)) => current.max_pair_bytes,
@@ -190,7 +250,7 @@ pub(super) fn size_limit(
 
 /// The notifications to give a keyspace: the backup's, unless the backup or an existing keyspace
 /// has no such setting.
-pub(super) fn notifications(saved: &Settings, current: Option<&Settings>) -> Option<String> {
+fn notifications(saved: &Settings, current: Option<&Settings>) -> Option<String> {
     match current {
         Some(current) if saved.notifications.is_none() || current.notifications.is_none() => {
             current.notifications.clone()
@@ -200,7 +260,7 @@ pub(super) fn notifications(saved: &Settings, current: Option<&Settings>) -> Opt
 }
 
 /// The same for its cache settings.
-pub(super) fn cache(saved: &Settings, current: Option<&Settings>) -> CacheSettings {
+fn cache(saved: &Settings, current: Option<&Settings>) -> CacheSettings {
     match current {
         Some(current) if saved.cache.eviction.is_none() || current.cache.eviction.is_none() => {
             current.cache.clone()

@@ -11,7 +11,7 @@ use kvorum_ring::{Partitions, Placement};
 
 use crate::create::cluster::Described;
 use crate::create::source::{Changes, Page, Part, Row, Source};
-use crate::format::manifest::Keyspace;
+use crate::format::keyspace::Keyspace;
 use crate::{Error, unix_ms};
 
 const PARTITIONS: u32 = 4;
