@@ -1,22 +1,20 @@
-//! `kvctl backup` and `kvctl restore`: flags, messages and exit codes around `kvorum-backup`. Only
-//! `create` and `restore` get a client, so the others work when no cluster is left.
+//! `kvctl backup` and `kvctl restore`: flags and calls around `kvorum-backup`. Only `create` and
+//! `restore` get a client, so the others work when no cluster is left.
 
 pub(crate) mod args;
 mod create;
-mod describe;
 pub(crate) mod export;
-mod failure;
 mod list;
 mod progress;
 mod prune;
 pub(crate) mod restore;
-mod time;
 mod verify;
 
 use kvorum_backup::{Credentials, Key, Repository, Selector, Storage, StorageOptions};
 use kvorum_bulk::StopSignal;
 use kvorum_cli::Failure;
 use kvorum_client::Retry;
+use kvorum_inspect::internal::backup::failure;
 
 use self::args::{BackupCommand, ChoiceArgs, CredentialSource, LocationArgs};
 use crate::KVCTL;

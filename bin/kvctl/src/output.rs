@@ -4,16 +4,15 @@ pub(crate) mod ask;
 pub(crate) mod private;
 pub(crate) mod terminal;
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use kvorum_cli::Failure;
 use kvorum_client::{Replicas, Written, json};
 use kvorum_inspect::internal::data::write::{Write, fallback_note, summary};
 use serde::Serialize;
 
-pub(crate) use kvorum_cli::internal::{Align, Table, age, quoted, size, supports_colour};
+pub(crate) use kvorum_cli::internal::{quoted, size, supports_colour};
 pub(crate) use kvorum_cli::print;
-pub(crate) use kvorum_inspect::internal::wording::{amended, number_of_keys};
 
 use crate::KVCTL;
 use crate::output::terminal::print_json_text;
@@ -31,6 +30,11 @@ pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
 pub(crate) fn unix_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The time since `started`, to the millisecond.
+pub(crate) fn seconds_since(started: Instant) -> f64 {
+    started.elapsed().as_millis() as f64 / 1000.0
 }
 
 /// Prints the result of a write.

@@ -4,6 +4,7 @@
 //! failures. `kvctl` makes the calls, and prints.
 
 pub mod advice;
+pub mod backup;
 pub mod big_keys;
 pub mod bundle;
 pub mod clients;
@@ -18,4 +19,5 @@ pub mod keyspace;
 pub mod security;
 pub mod status;
 pub mod top;
+pub mod transfer;
 pub mod wording;

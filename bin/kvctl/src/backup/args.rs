@@ -8,8 +8,9 @@ use clap::{Arg, Subcommand, ValueEnum};
 use kvorum_backup::{BackupId, MAX_PARALLEL};
 use kvorum_cli::duration;
 use kvorum_client::Level;
+use kvorum_inspect::internal::backup::time;
 
-use super::time;
+use crate::output::unix_ms;
 
 const HEADING: &str = "Location options";
 
@@ -86,7 +87,7 @@ pub(crate) struct ChoiceArgs {
     pub(crate) backup: Option<BackupId>,
     /// Use the newest backup that had ended by this time: '2h ago', '2026-03-01 14:30' (UTC), a
     /// date (00:00 UTC), or RFC 3339
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub(crate) at: Option<u64>,
 }
 
@@ -312,6 +313,10 @@ impl RestoreArgs {
 /// Takes the place of the global `-k` in a command, to give it another help text.
 fn keyspace_flag(help: &'static str) -> Arg {
     Arg::new("keyspace").short('k').long("keyspace").value_name("NAME").help(help)
+}
+
+fn parse_time(text: &str) -> Result<u64, String> {
+    time::parse(text, unix_ms())
 }
 
 fn parse_rate(text: &str) -> Result<Rate, String> {

@@ -2,15 +2,14 @@
 
 use std::time::Instant;
 
-use kvorum_backup::{CreateOptions, Created};
+use kvorum_backup::CreateOptions;
 use kvorum_cli::Failure;
-use serde_json::json;
+use kvorum_inspect::internal::backup::create::{as_json, failure, summary, warnings};
 
 use super::args::{CreateArgs, Rate};
-use super::describe::{self, counted};
 use super::progress::Meter;
-use super::{failure, warn};
-use crate::output::{number_of_keys, print, print_json, size};
+use super::warn;
+use crate::output::{print, print_json, seconds_since};
 use crate::target::Target;
 use crate::transfer::interrupt;
 
@@ -27,42 +26,11 @@ pub(super) async fn run(target: &Target, args: CreateArgs) -> Result<(), Failure
     let stop = interrupt::on_signals();
     let created = repository.create(&target.client, &options, stop, |it| meter.show(it)).await;
     drop(meter);
-    let created = created.map_err(|error| match error {
-        kvorum_backup::Error::Cluster { action, source } => {
-            Failure::offering("-r", &action, &source)
-        }
-        error => failure::of(error),
-    })?;
-    let warnings: Vec<_> = created.warnings.iter().map(ToString::to_string).collect();
-    warn(&warnings);
-    let seconds = describe::seconds(started);
+    let created = created.map_err(failure)?;
+    warn(&warnings(&created));
+    let seconds = seconds_since(started);
     if !target.wants_json() {
         return print(summary(&created, seconds));
     }
-    let mut json = describe::as_json(&created.info);
-    json["parent"] = json!(created.parent);
-    json["resumed"] = json!(created.resumed.is_some());
-    json["changed"] = json!(created.changed);
-    json["deleted"] = json!(created.deleted);
-    json["seconds"] = json!(seconds);
-    json["warnings"] = json!(warnings);
-    print_json(&json)
-}
-
-fn summary(created: &Created, seconds: f64) -> String {
-    let info = &created.info;
-    let changes = || format!("{} new or changed, {} deleted", created.changed, created.deleted);
-    let basis = match (created.resumed, created.parent) {
-        (Some(unfinished), _) => format!("resumed {unfinished}: {}", changes()),
-        (None, Some(parent)) => format!("since {parent}: {}", changes()),
-        (None, None) => "full backup".to_owned(),
-    };
-    format!(
-        "created backup {}: {} ({}) in {}\n{basis}; wrote {} in {seconds:.1} s\n",
-        info.id,
-        number_of_keys(info.keys),
-        size(info.bytes),
-        counted(info.keyspaces.len(), "keyspace"),
-        size(info.written_bytes),
-    )
+    print_json(&as_json(&created, seconds))
 }

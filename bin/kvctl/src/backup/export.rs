@@ -4,18 +4,18 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Instant;
 
-use kvorum_backup::ExportError;
 use kvorum_bulk::Destination;
 use kvorum_cli::{Exit, Failure};
 use kvorum_dump::OutputFormat;
-use serde_json::json;
+use kvorum_inspect::internal::backup::export::{as_json, as_text, explain};
+use kvorum_inspect::internal::backup::{describe, failure};
 
 use super::args::ExportArgs;
 use super::progress::Meter;
-use super::{describe, failure, unless_stopped};
+use super::unless_stopped;
 use crate::KVCTL;
 use crate::output::private::stdout_for_export;
-use crate::output::{number_of_keys, quoted, size};
+use crate::output::{quoted, seconds_since, unix_ms};
 use crate::transfer::interrupt;
 use crate::transfer::progress::print_summary;
 
@@ -37,7 +37,7 @@ pub(super) async fn run(args: ExportArgs, keyspace: &str, json: bool) -> Result<
     };
     let backup = unless_stopped(&mut stop, "nothing was exported", opening).await?;
     if !(json && is_file) {
-        KVCTL.complain(&describe::picked(backup.info(), args.choice.at));
+        KVCTL.complain(&describe::picked(backup.info(), args.choice.at, unix_ms()));
     }
 
     let prefix = args.prefix.map(OsString::into_encoded_bytes).unwrap_or_default();
@@ -53,22 +53,9 @@ pub(super) async fn run(args: ExportArgs, keyspace: &str, json: bool) -> Result<
         let name = quoted(keyspace.as_bytes());
         KVCTL.complain(&format!("note: no key of keyspace {name} matched; -k selects another"));
     }
-    let seconds = describe::seconds(started);
-    let keys = number_of_keys(done.keys);
-    let mut text = format!("exported {keys} ({}) in {seconds:.1} s", size(done.bytes));
-    if done.expired > 0 {
-        text += &format!("; skipped {} that expired", done.expired);
-    }
-    let summary = json!({
-        "backup": describe::as_json(backup.info()),
-        "keyspace": keyspace,
-        "exported": done.keys,
-        "bytes": done.bytes,
-        "expired": done.expired,
-        "seconds": seconds,
-        "file": name,
-    });
-    print_summary(&text, json.then_some(&summary), is_file)
+    let seconds = seconds_since(started);
+    let summary = as_json(backup.info(), keyspace, &done, seconds, &name);
+    print_summary(&as_text(&done, seconds), json.then_some(&summary), is_file)
 }
 
 /// Rejects a directory, and a name whose extension promises another format.
@@ -83,17 +70,4 @@ pub(crate) fn check_file(path: &Path) -> Result<(), Failure> {
         return Ok(());
     };
     Err(Failure::new(Exit::Usage, format!("cannot write {}: {why}", path.display())))
-}
-
-fn explain(name: &str, error: ExportError) -> Failure {
-    match error {
-        ExportError::Backup(error) => failure::of(error),
-        ExportError::Write(error) => Failure::writing(name, &error),
-        ExportError::Stopped => {
-            Failure::other(format!("stopped; the export to {name} is incomplete, start it again"))
-        }
-        ExportError::UnknownKeyspace { .. } => Failure::new(Exit::Nothing, error.to_string()),
-        ExportError::Unrepresentable { .. } => Failure::new(Exit::Refused, error.to_string()),
-        other => Failure::other(other.to_string()),
-    }
 }

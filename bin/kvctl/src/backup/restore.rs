@@ -1,22 +1,21 @@
 //! `kvctl restore`: plans, asks if data would be lost, and runs the plan.
 
-mod report;
-
 use std::time::Instant;
 
-use kvorum_backup::{
-    BackupId, BackupInfo, Error, Repository, Restore, RestoreError, RestoreMode, RestoreOptions,
-    Selector,
+use kvorum_backup::{BackupInfo, Repository, Restore, RestoreMode, RestoreOptions, Selector};
+use kvorum_cli::Failure;
+use kvorum_inspect::internal::backup::restore::report::Report;
+use kvorum_inspect::internal::backup::restore::{
+    earlier_backup_note, expired_note, explain, explain_midway,
 };
-use kvorum_cli::{Exit, Failure};
+use kvorum_inspect::internal::backup::{describe, failure};
 
-use self::report::Report;
 use super::args::{Rate, RestoreArgs};
 use super::progress::Meter;
-use super::{describe, failure, unless_stopped, warn};
+use super::{unless_stopped, warn};
 use crate::KVCTL;
 use crate::args::bytes;
-use crate::output::{amended, ask, number_of_keys, print, print_json};
+use crate::output::{ask, print, print_json, seconds_since, unix_ms};
 use crate::target::Target;
 use crate::transfer::interrupt;
 
@@ -37,7 +36,7 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
         Ok((backup.map_err(failure::of)?, repository))
     };
     let (backup, repository) = unless_stopped(&mut stop, UNCHANGED, opening).await?;
-    let picked = describe::picked(backup.info(), args.choice.at);
+    let picked = describe::picked(backup.info(), args.choice.at, unix_ms());
     if !target.wants_json() {
         // A closed pipe counts as success, so it must not end the command here.
         let _ = print(format!("{picked}\n"));
@@ -56,11 +55,7 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
     let mut report = Report::of_plan(&plan);
     let counts = plan.counts();
     if counts.expired > 0 {
-        KVCTL.complain(&format!(
-            "note: skipping {} that expired since the backup; --revive-expired TTL restores \
-             expired values with a new TTL",
-            number_of_keys(counts.expired)
-        ));
+        KVCTL.complain(&expired_note(counts.expired));
     }
     if args.choice.backup.is_none() && counts.written + counts.deleted + counts.skipped == 0 {
         let noting = async {
@@ -78,16 +73,20 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
         let mut meter = Meter::new("restoring");
         let restored = plan.run(stop, |it| meter.show(it)).await;
         drop(meter);
-        let restored = restored.map_err(|error| explain_midway(error, backup.info().id, &args))?;
+        let restored =
+            restored.map_err(|error| explain_midway(error, backup.info().id, args.choice.at))?;
         warn(&restored.warnings);
         report.complete(restored);
     }
-    let seconds = describe::seconds(started);
+    let seconds = seconds_since(started);
     let printed = if target.wants_json() {
         print_json(&report.as_json(backup.info(), seconds))
     } else {
         print(report.details() + &report.summary(seconds))
     };
+    for line in report.skipped_keys() {
+        KVCTL.complain(&line);
+    }
     // First, because a closed pipe counts as success.
     report.require_nothing_skipped()?;
     printed
@@ -115,13 +114,7 @@ async fn note_earlier_backups(repository: &Repository, backup: &BackupInfo) {
     let before = Selector::At(backup.ended_ms.saturating_sub(1));
     // A restore does not fail because of another backup.
     let Ok(earlier) = repository.open(&before).await else { return };
-    KVCTL.complain(&format!(
-        "note: no key needs restoring from backup {}, but earlier backups exist. If it was made \
-         after the loss or during a restore, choose another, such as --backup {}; see \
-         `kvctl backup list`",
-        backup.id,
-        earlier.info().id
-    ));
+    KVCTL.complain(&earlier_backup_note(backup.id, earlier.info().id));
 }
 
 /// Shows the plan on standard error, and asks whether to carry it out.
@@ -129,46 +122,5 @@ async fn confirm(target: &Target, report: &Report) -> Result<(), Failure> {
     let outline = target.client.outline().await;
     let cluster = outline.map_err(|error| Failure::of("read the cluster's id", &error))?.cluster;
     eprint!("{}", report.details());
-    let counts = report.counts();
-    let question = format!(
-        "overwrite {} and delete {} in cluster {cluster}, with all changes above?",
-        number_of_keys(counts.overwritten),
-        counts.deleted,
-    );
-    ask::confirm(question, UNCHANGED).await
-}
-
-fn explain(error: RestoreError) -> Failure {
-    let exit = match error {
-        RestoreError::Backup(error) => return failure::of(error),
-        RestoreError::Cluster { action, source } => {
-            return Failure::of(&action, &source);
-        }
-        RestoreError::NoLayout => Exit::Unavailable,
-        RestoreError::Options(_) => Exit::Usage,
-        RestoreError::UnknownKeyspace { .. } | RestoreError::NoUsers => Exit::Nothing,
-        RestoreError::NotEmpty { .. }
-        | RestoreError::Denied { .. }
-        | RestoreError::PairTooLarge { .. }
-        | RestoreError::NeedsJournal { .. }
-        | RestoreError::WeakerGuarantees { .. }
-        | RestoreError::Mode { .. } => Exit::Refused,
-        _ => Exit::Other,
-    };
-    Failure::new(exit, error.to_string())
-}
-
-/// Explains a failure after the first write may have been made. The advice names the backup,
-/// because the same command may later pick a backup of the half-restored keyspace.
-fn explain_midway(error: RestoreError, backup: BackupId, args: &RestoreArgs) -> Failure {
-    let instead = if args.choice.at.is_some() { " instead of --at" } else { "" };
-    let advice = match error {
-        RestoreError::Backup(Error::Corrupt { .. }) => String::new(),
-        _ => format!(". To continue it, run the command again with --backup {backup}{instead}"),
-    };
-    let failure = match error {
-        RestoreError::Stopped => Failure::other("stopped"),
-        _ => explain(error),
-    };
-    amended(failure, |message| format!("{message}; the restore is incomplete{advice}"))
+    ask::confirm(report.question(&cluster), UNCHANGED).await
 }

@@ -1,20 +1,20 @@
-//! `kvctl import`: opens the input, runs the import, and explains why it ended early.
+//! `kvctl import`: opens the input, runs the import, and prints its result.
 
 mod redis;
-mod report;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kvorum_bulk::{ImportError, ImportOptions, Ttl, import};
+use kvorum_bulk::{ImportEvent, ImportOptions, Ttl, import};
 use kvorum_cli::{Exit, Failure};
 use kvorum_dump::{Error, ReadOptions, Reader};
+use kvorum_inspect::internal::transfer::import::report::{Report, as_json, as_text, format_notes};
+use kvorum_inspect::internal::transfer::import::{failure, unreadable};
 
 use super::interrupt;
+use super::progress::{Progress, print_summary};
 use crate::args::ImportArgs;
-use crate::output::{amended, quoted};
 use crate::target::Target;
-use report::Report;
 
 pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure> {
     if let Some(url) = args.redis_url() {
@@ -44,11 +44,23 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
         }
     };
     let options = options(&args);
+    let progress = Progress::new(reader.file_size());
+    progress.complain(format_notes(&name, &reader));
     let mut report = Report::new(&name, &reader, &keyspace, options.ttl);
-    let result =
-        import(&target.client, &keyspace, reader, &options, stop, |it| report.event(it)).await;
-    report.progress.clear();
-    report.finish(&result.map_err(|error| failure(&name, error))?, target)
+    let on_event = |event: ImportEvent<'_>| match event {
+        ImportEvent::Read(bytes) => progress.read(bytes),
+        ImportEvent::Stored(totals) => progress.show(totals),
+        event => progress.complain(report.record(event)),
+    };
+    let result = import(&target.client, &keyspace, reader, &options, stop, on_event).await;
+    progress.clear();
+    let done = result.map_err(|error| failure(&name, error))?;
+
+    progress.complain(report.notes(&done));
+    let summary = progress.summary(done.totals);
+    let text = target.with_keyspace(&as_text(&done, &summary));
+    print_summary(&text, target.wants_json().then_some(&as_json(&done, &summary)), true)?;
+    report.require_no_bad_lines(&done)
 }
 
 fn options(args: &ImportArgs) -> ImportOptions {
@@ -76,79 +88,4 @@ async fn open(file: Option<PathBuf>, args: &ImportArgs) -> Result<Reader, Error>
         None => Reader::new(io::stdin(), options),
     });
     opened.await.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))
-}
-
-fn unreadable(name: &str, error: Error) -> Failure {
-    let (exit, message) = match error {
-        Error::Io(error) => (
-            Exit::Other,
-            format!("cannot read {name}: {error}; check the path and its permissions"),
-        ),
-        Error::Malformed(why) => (Exit::Refused, format!("cannot read {name}: {why}")),
-        Error::Corrupt(error) => (
-            Exit::Refused,
-            format!(
-                "cannot read {name}: {error}. The file is corrupt, and nothing was stored. Import \
-                 all of it again from an intact copy"
-            ),
-        ),
-        Error::UnmarkedUtf16(likely) => (
-            Exit::Refused,
-            format!(
-                "cannot import {name}: it looks like UTF-16 without a byte-order mark; use \
-                 --encoding {likely}, or --encoding bytes if it holds binary data"
-            ),
-        ),
-        Error::ColumnsNeedCsv(format) => (
-            Exit::Usage,
-            format!(
-                "--key, --value, --columns and --separator are for CSV, but {name} is read as \
-                 {format}; add --format csv"
-            ),
-        ),
-        Error::EscapesNeedTsv(format) => (
-            Exit::Usage,
-            format!("--no-escapes is for tsv and csv, but {name} is read as {format}; remove it"),
-        ),
-        Error::FormatMismatch { expected, found } => {
-            let by =
-                if Path::new(name).extension().is_some() { ", based on its name," } else { "" };
-            let why = format!("it is read as {expected}{by} but looks like {found}");
-            (Exit::Refused, format!("cannot import {name}: {why}; use --format {found}"))
-        }
-        other => (Exit::Refused, format!("cannot import {name}: {other}")),
-    };
-    Failure::new(exit, message)
-}
-
-fn failure(name: &str, error: ImportError) -> Failure {
-    match error {
-        ImportError::Write { resume_line: line, key, source } => {
-            let what = format!("import line {line} of {name} ({})", quoted(&key));
-            resumable(Failure::offering("-w", &what, &source), line)
-        }
-        ImportError::Stopped { resume_line: line } => Failure::other(format!(
-            "stopped in {name}: lines before {line} are done, resume with --from-line {line}"
-        )),
-        // Earlier records may be corrupt too, so resuming is not enough.
-        ImportError::Read { resume_line: line, source: Error::Corrupt(error) } => {
-            let message = format!(
-                "cannot read {name}: {error}. The file is corrupt, and the lines before line \
-                 {line} were stored. Import all of it again from an intact copy"
-            );
-            Failure::new(Exit::Refused, message)
-        }
-        ImportError::Read { resume_line, source } => {
-            resumable(unreadable(name, source), resume_line)
-        }
-        other => Failure::other(format!("cannot import {name}: {other}")),
-    }
-}
-
-/// Adds the line to resume from.
-fn resumable(failure: Failure, line: u64) -> Failure {
-    amended(failure, |message| {
-        let stop = if message.ends_with('?') { "" } else { "." };
-        format!("{message}{stop} The lines before it are done: resume with --from-line {line}")
-    })
 }

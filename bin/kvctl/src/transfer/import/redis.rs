@@ -1,26 +1,19 @@
-//! `kvctl import redis://`: checks the flags, connects to both sides, and explains failures.
-
-mod report;
-
-use std::io;
+//! `kvctl import redis://`: checks the flags, connects to both sides, and runs the import.
 
 use kvorum_bulk::{
-    RedisError, RedisImportError, RedisInfo, RedisSource, RedisUrl, find_or_create_database,
-    import_redis, is_database,
+    RedisImportEvent, RedisInfo, RedisSource, RedisUrl, find_or_create_database, import_redis,
+    is_database,
 };
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{ClientTls, IdentityFiles, Keyspace, Placement};
+use kvorum_client::{ClientTls, IdentityFiles, Keyspace};
 use kvorum_dump::Encoding;
+use kvorum_inspect::internal::transfer::redis::report::{Report, source_notes};
+use kvorum_inspect::internal::transfer::redis::{PASSWORD_VARIABLE, failure, unreadable};
 
 use crate::args::{self, ImportArgs};
-use crate::output::{amended, quoted};
 use crate::target::Target;
 use crate::transfer::interrupt;
-use report::Report;
-
-/// An alternative to a password in the URL, which other users of the machine can read.
-const PASSWORD_VARIABLE: &str = "KVORUM_REDIS_PASSWORD";
-const INCOMPLETE: &str = "The copy is incomplete: run the import again";
+use crate::transfer::progress::{Progress, print_summary};
 
 pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Result<(), Failure> {
     if let Some(flag) = file_flag(args) {
@@ -40,16 +33,28 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Re
         let message = format!("`{}` is strong, and always uses a quorum; omit -w", target.keyspace);
         return Err(Failure::new(Exit::Usage, message));
     }
+    let progress = Progress::new(source.info().keys);
+    progress.complain(source_notes(&url, source.info()));
     let mut report = Report::new(&url, source.info(), &target.keyspace);
     let (options, stop) = (super::options(args), interrupt::on_signals());
-    let result =
-        import_redis(&target.client, &keyspace, source, &options, stop, |it| report.event(it))
-            .await;
-    report.progress.clear();
-    if keyspace.is_strong() && keyspace.placement == Placement::Key {
-        report.suggest_conversion();
-    }
-    report.finish(&result.map_err(|error| failure(target, &url, error))?, target.wants_json())
+    let on_event = |event: RedisImportEvent<'_>| match event {
+        RedisImportEvent::Read(keys) => progress.read(keys),
+        RedisImportEvent::Stored(totals) => progress.show(totals),
+        event => progress.complain(report.record(event)),
+    };
+    let result = import_redis(&target.client, &keyspace, source, &options, stop, on_event).await;
+    progress.clear();
+    progress.complain(report.conversion_note(&keyspace));
+    let done = result.map_err(|error| failure(&target.keyspace, &url, error))?;
+
+    progress.complain(report.empty_note(&done));
+    let summary = progress.summary(done.totals);
+    let json = report.as_json(&done, &summary);
+    let text = report.as_text(&done, &summary);
+    let printed = print_summary(&text, target.wants_json().then_some(&json), true);
+    // First, because a closed pipe counts as success.
+    report.require_nothing_skipped(&done)?;
+    printed
 }
 
 pub(super) fn needless_tls() -> Failure {
@@ -115,66 +120,4 @@ async fn keyspace(target: &Target, url: &RedisUrl) -> Result<Keyspace, Failure> 
         }
     };
     Err(Failure::new(Exit::Refused, format!("cannot {what}: {why}")))
-}
-
-fn unreadable(url: &RedisUrl, error: &RedisError) -> Failure {
-    let password = format!("in the URL or in {PASSWORD_VARIABLE}");
-    let scheme = if url.is_tls() {
-        "use redis:// if the port has no TLS, or --source-tls-cert if it needs a certificate"
-    } else {
-        "use rediss:// if the port needs TLS"
-    };
-    let (exit, advice) = match error {
-        RedisError::Connect(_) => {
-            (Exit::Unavailable, "check the address, and that Redis is running".into())
-        }
-        RedisError::Tls(error) => {
-            let why = error.reason();
-            let advice = format!("give a private CA with --source-tls-ca; {scheme}");
-            return Failure::new(Exit::Unavailable, format!("cannot read {url}: {why}; {advice}"));
-        }
-        RedisError::Io(error) if error.kind() == io::ErrorKind::TimedOut => {
-            (Exit::Unavailable, format!("raise --timeout if it is busy, or {scheme}"))
-        }
-        RedisError::Io(_) => (Exit::Unavailable, format!("check that Redis is running; {scheme}")),
-        RedisError::Protocol => (Exit::Other, format!("check the port, and {scheme}")),
-        RedisError::PasswordNeeded => (Exit::Refused, format!("give it {password}")),
-        RedisError::WrongPassword => (Exit::Refused, format!("check those {password}")),
-        RedisError::PasswordUnexpected => (Exit::Refused, format!("remove the one {password}")),
-        RedisError::Redirected => {
-            (Exit::Refused, "import from each of its primaries, while no slots are moving".into())
-        }
-        RedisError::StaleReplica => {
-            let advice = "import from the primary, or wait for the link; if the primary is lost, \
-                          promote the replica with `REPLICAOF NO ONE`";
-            (Exit::Refused, advice.into())
-        }
-        RedisError::Sentinel => (Exit::Refused, "use the address of the primary".into()),
-        RedisError::Refused { command: "SELECT", .. } => {
-            (Exit::Refused, "check the database number at the end of the URL".into())
-        }
-        _ => (Exit::Refused, "check the server's state, and its user's permissions".into()),
-    };
-    Failure::new(exit, format!("cannot read {url}: {error}; {advice}"))
-}
-
-fn failure(target: &Target, url: &RedisUrl, error: RedisImportError) -> Failure {
-    let failure = match error {
-        RedisImportError::Causal => {
-            let message = format!(
-                "cannot import {url} into `{}`: it is a causal keyspace; choose a strong one",
-                target.keyspace
-            );
-            return Failure::new(Exit::Refused, message);
-        }
-        RedisImportError::Source(error) => unreadable(url, &error),
-        RedisImportError::Write { key, source } => {
-            Failure::offering("-w", &format!("import {} from {url}", quoted(&key)), &source)
-        }
-        other => Failure::other(format!("the import of {url} {other}")),
-    };
-    amended(failure, |message| {
-        let stop = if message.ends_with('?') { "" } else { "." };
-        format!("{message}{stop} {INCOMPLETE}")
-    })
 }

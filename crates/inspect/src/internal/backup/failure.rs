@@ -3,7 +3,8 @@
 use kvorum_backup::{Error, StorageError, StorageErrorKind};
 use kvorum_cli::{Exit, Failure};
 
-pub(super) fn of(error: Error) -> Failure {
+/// Explains an error of any operation on backups.
+pub fn of(error: Error) -> Failure {
     let exit = match &error {
         Error::Storage(error) => return of_storage(error),
         Error::Cluster { action, source } => return Failure::of(action, source),
@@ -28,7 +29,8 @@ pub(super) fn of(error: Error) -> Failure {
     Failure::new(exit, error.to_string())
 }
 
-pub(super) fn of_storage(error: &StorageError) -> Failure {
+/// Explains an error of the directory or the bucket.
+pub fn of_storage(error: &StorageError) -> Failure {
     let exit = match error.kind() {
         StorageErrorKind::Usage => Exit::Usage,
         StorageErrorKind::Unavailable => Exit::Unavailable,

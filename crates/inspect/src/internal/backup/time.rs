@@ -4,15 +4,14 @@
 use chrono::DateTime;
 use kvorum_cli::duration;
 
-use crate::output::unix_ms;
-
 /// The last millisecond of the year 9999, which is the latest time that can be formatted.
 const LATEST_MS: u64 = 253_402_300_799_999;
 
-pub(super) fn parse(text: &str) -> Result<u64, String> {
+/// Parses a time. A relative one, such as `2h ago`, counts back from `now_ms`.
+pub fn parse(text: &str, now_ms: u64) -> Result<u64, String> {
     const EXPECTED: &str = "expected a time such as '2h ago', 2026-03-01, '2026-03-01 14:30' (UTC) \
                             or 2026-03-01T14:30:00+01:00";
-    parse_at(text, unix_ms()).ok_or_else(|| {
+    parse_at(text, now_ms).ok_or_else(|| {
         let age = text.trim().strip_suffix("ago").map(|age| duration::parse(age.trim_end()));
         match age {
             Some(Err(message)) => message,
@@ -22,7 +21,7 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
 }
 
 /// Formats a time: `2026-03-01 14:30:00`.
-pub(super) fn utc(ms: u64) -> String {
+pub fn utc(ms: u64) -> String {
     let time = DateTime::from_timestamp_millis(ms.min(LATEST_MS) as i64);
     time.expect("chrono covers the year 9999").format("%F %T").to_string()
 }

@@ -1,13 +1,11 @@
 //! A backup in text and in JSON. Its contents are untrusted, so text goes through `one_line`.
 
-use std::time::Instant;
-
 use kvorum_backup::BackupInfo;
+use kvorum_cli::internal::age;
 use kvorum_cli::one_line;
 use serde_json::{Value, json};
 
 use super::time::utc;
-use crate::output::{age, unix_ms};
 
 pub(super) fn as_json(info: &BackupInfo) -> Value {
     let keyspaces = info.keyspaces.iter().map(|keyspace| {
@@ -34,7 +32,7 @@ pub(super) fn as_json(info: &BackupInfo) -> Value {
 }
 
 /// Says which backup was picked, and how the time `at` was understood.
-pub(super) fn picked(info: &BackupInfo, at: Option<u64>) -> String {
+pub fn picked(info: &BackupInfo, at: Option<u64>, now_ms: u64) -> String {
     let because =
         at.map(|at| format!("; it is the newest as of {} UTC", utc(at))).unwrap_or_default();
     one_line(&format!(
@@ -42,7 +40,7 @@ pub(super) fn picked(info: &BackupInfo, at: Option<u64>) -> String {
         info.id,
         info.cluster,
         utc(info.ended_ms),
-        age(unix_ms().saturating_sub(info.ended_ms)),
+        age(now_ms.saturating_sub(info.ended_ms)),
     ))
 }
 
@@ -50,9 +48,4 @@ pub(super) fn picked(info: &BackupInfo, at: Option<u64>) -> String {
 pub(super) fn counted(count: impl TryInto<u64>, noun: &str) -> String {
     let count = count.try_into().unwrap_or(u64::MAX);
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-/// The time since `started`, to the millisecond.
-pub(super) fn seconds(started: Instant) -> f64 {
-    started.elapsed().as_millis() as f64 / 1000.0
 }

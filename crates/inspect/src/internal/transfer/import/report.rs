@@ -1,21 +1,21 @@
-//! Prints the progress, bad lines, notes and summary of an import.
+//! The bad lines, notes and summary of an import from a file.
 
 use kvorum_bulk::{ImportEvent, ImportSummary, Ttl};
+use kvorum_cli::internal::quoted;
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::Keyspace;
 use kvorum_dump::{Format, Reader};
 use serde::Serialize;
 
-use crate::output::quoted;
-use crate::target::Target;
-use crate::transfer::progress::{Progress, print_summary};
+use crate::internal::transfer::summary::Summary;
 
 /// Further bad lines, and expired or repeated keys, are only counted.
 const BAD_LINES_SHOWN: u64 = 10;
 const KEYS_SHOWN: usize = 3;
 
-pub(super) struct Report<'a> {
-    pub(super) progress: Progress,
+/// Collects the events of an import, for its notes.
+#[derive(Debug)]
+pub struct Report<'a> {
     /// The name of the input.
     name: &'a str,
     keyspace: &'a Keyspace,
@@ -40,23 +40,10 @@ struct Imported {
 }
 
 impl<'a> Report<'a> {
-    /// Starts the progress line, and warns if the input seems to have another format.
-    pub(super) fn new(name: &'a str, reader: &Reader, keyspace: &'a Keyspace, ttl: Ttl) -> Self {
-        let progress = Progress::new(reader.file_size());
+    /// Starts the report of an import that has not read any entry yet.
+    pub fn new(name: &'a str, reader: &Reader, keyspace: &'a Keyspace, ttl: Ttl) -> Self {
         let format = reader.format();
-        if let Some(found) = reader.suspected_format() {
-            progress.complain(&format!(
-                "note: {name} is read as {format}, but looks like {found}: use --format {found} if \
-                 it is"
-            ));
-        }
-        if matches!(format, Format::Etcd | Format::Consul) {
-            progress.complain(&format!(
-                "note: {name} is read as an export of {format}, and its base64 is decoded"
-            ));
-        }
         Report {
-            progress,
             name,
             keyspace,
             from_line: reader.start_line(),
@@ -69,20 +56,19 @@ impl<'a> Report<'a> {
         }
     }
 
-    pub(super) fn event(&mut self, event: ImportEvent<'_>) {
+    /// Records an event, and returns the lines to show at once.
+    pub fn record(&mut self, event: ImportEvent<'_>) -> Vec<String> {
         let name = self.name;
+        let mut lines = Vec::new();
         match event {
-            ImportEvent::Read(bytes) => self.progress.read(bytes),
-            ImportEvent::Stored(totals) => self.progress.show(totals),
             ImportEvent::Note { line, note } => {
-                self.progress.complain(&format!("note: {name} line {line}: {note}"));
+                lines.push(format!("note: {name} line {line}: {note}"));
             }
             ImportEvent::BadLine { line, reason } if self.bad_lines < BAD_LINES_SHOWN => {
                 self.bad_lines += 1;
-                self.progress.complain(&format!("{name} line {line}: {reason}"));
+                lines.push(format!("{name} line {line}: {reason}"));
                 if self.bad_lines == BAD_LINES_SHOWN {
-                    self.progress
-                        .complain(&format!("further bad lines of {name} are only counted"));
+                    lines.push(format!("further bad lines of {name} are only counted"));
                 }
             }
             ImportEvent::Expired { line, key } if self.expired_keys.len() < KEYS_SHOWN => {
@@ -93,9 +79,11 @@ impl<'a> Report<'a> {
             }
             _ => {}
         }
+        lines
     }
 
-    pub(super) fn finish(self, done: &ImportSummary, target: &Target) -> Result<(), Failure> {
+    /// The notes on a finished import.
+    pub fn notes(&self, done: &ImportSummary) -> Vec<String> {
         let ImportSummary { totals, bad_lines, expired, repeated, unspecified_expiries, .. } =
             *done;
         let notes = [
@@ -104,24 +92,12 @@ impl<'a> Report<'a> {
             (repeated > 0).then(|| self.repeated_note(done)),
             self.ttl_note(unspecified_expiries),
         ];
-        notes.iter().flatten().for_each(|note| self.progress.complain(&format!("note: {note}")));
-        let summary = self.progress.summary(totals);
-        let mut text = format!("imported {}", summary.text());
-        if repeated > 0 {
-            text += &format!(", {} of them with a repeated key", repeated_count(done));
-        }
-        if expired > 0 {
-            text += &format!(", skipped {expired} that had expired");
-        }
-        let json = Imported {
-            imported: summary.pairs,
-            bytes: summary.bytes,
-            seconds: summary.seconds,
-            bad_lines,
-            expired,
-            repeated,
-        };
-        print_summary(&target.with_keyspace(&text), target.wants_json().then_some(&json), true)?;
+        notes.iter().flatten().map(|note| format!("note: {note}")).collect()
+    }
+
+    /// Fails if any line of the input could not be imported.
+    pub fn require_no_bad_lines(&self, done: &ImportSummary) -> Result<(), Failure> {
+        let bad_lines = done.bad_lines;
         let lines = match bad_lines {
             0 => return Ok(()),
             1 => "1 line".into(),
@@ -184,6 +160,48 @@ impl<'a> Report<'a> {
                  ({count} of them); --no-ttl would keep them forever"
             )
         })
+    }
+}
+
+/// Notes on how the input is read, and whether it seems to have another format.
+pub fn format_notes(name: &str, reader: &Reader) -> Vec<String> {
+    let format = reader.format();
+    let mut notes = Vec::new();
+    if let Some(found) = reader.suspected_format() {
+        notes.push(format!(
+            "note: {name} is read as {format}, but looks like {found}: use --format {found} if \
+             it is"
+        ));
+    }
+    if matches!(format, Format::Etcd | Format::Consul) {
+        notes.push(format!(
+            "note: {name} is read as an export of {format}, and its base64 is decoded"
+        ));
+    }
+    notes
+}
+
+/// The summary line.
+pub fn as_text(done: &ImportSummary, summary: &Summary) -> String {
+    let mut text = format!("imported {}", summary.text());
+    if done.repeated > 0 {
+        text += &format!(", {} of them with a repeated key", repeated_count(done));
+    }
+    if done.expired > 0 {
+        text += &format!(", skipped {} that had expired", done.expired);
+    }
+    text
+}
+
+/// The summary, as JSON.
+pub fn as_json(done: &ImportSummary, summary: &Summary) -> impl Serialize {
+    Imported {
+        imported: summary.pairs,
+        bytes: summary.bytes,
+        seconds: summary.seconds,
+        bad_lines: done.bad_lines,
+        expired: done.expired,
+        repeated: done.repeated,
     }
 }
 

@@ -3,16 +3,17 @@
 use kvorum_backup::{
     BackupInfo, KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, Restored,
 };
+use kvorum_cli::internal::{Align, Table, quoted, size};
 use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::ImportedUsers;
 use serde_json::{Value, json};
 
-use crate::KVCTL;
-use crate::backup::describe;
-use crate::output::{Align, Table, number_of_keys, quoted, size};
+use crate::internal::backup::describe;
+use crate::internal::wording::number_of_keys;
 
+/// The plan of a restore, or its result once it is complete.
 #[derive(Debug)]
-pub(super) struct Report {
+pub struct Report {
     keyspaces: Vec<KeyspaceRestore>,
     users: Option<ImportedUsers>,
     warnings: Vec<String>,
@@ -20,7 +21,8 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) fn of_plan(plan: &Restore) -> Report {
+    /// Describes a restore that has not run yet.
+    pub fn of_plan(plan: &Restore) -> Report {
         Report {
             keyspaces: plan.keyspaces().to_vec(),
             users: plan.users().cloned(),
@@ -30,21 +32,21 @@ impl Report {
     }
 
     /// Replaces the plan with what was done.
-    pub(super) fn complete(&mut self, restored: Restored) {
+    pub fn complete(&mut self, restored: Restored) {
         self.keyspaces = restored.keyspaces;
         self.users = restored.users;
         self.warnings.extend(restored.warnings);
         self.is_done = true;
     }
 
-    pub(super) fn counts(&self) -> RestoreCounts {
+    fn counts(&self) -> RestoreCounts {
         let mut sum = RestoreCounts::default();
         self.keyspaces.iter().for_each(|keyspace| sum += keyspace.counts);
         sum
     }
 
     /// A table of the keyspaces, followed by their changed settings and the users.
-    pub(super) fn details(&self) -> String {
+    pub fn details(&self) -> String {
         let columns = ["ADDED", "OVERWRITTEN", "DELETED", "UNCHANGED", "EXPIRED"];
         let columns =
             [("KEYSPACE", Align::Left)].into_iter().chain(columns.map(|it| (it, Align::Right)));
@@ -80,7 +82,8 @@ impl Report {
         table.render(false) + &notes
     }
 
-    pub(super) fn summary(&self, seconds: f64) -> String {
+    /// The last line.
+    pub fn summary(&self, seconds: f64) -> String {
         let counts = self.counts();
         let written = format!("{} ({})", number_of_keys(counts.written), size(counts.bytes));
         let deleted = |verb| match counts.deleted {
@@ -94,19 +97,40 @@ impl Report {
         }
     }
 
-    /// Names the keys that are skipped for their siblings, and fails if there are any.
-    pub(super) fn require_nothing_skipped(&self) -> Result<(), Failure> {
+    /// Asks whether to carry out the plan, below its details.
+    pub fn question(&self, cluster: &str) -> String {
+        let counts = self.counts();
+        format!(
+            "overwrite {} and delete {} in cluster {cluster}, with all changes above?",
+            number_of_keys(counts.overwritten),
+            counts.deleted,
+        )
+    }
+
+    /// A line for each key that is skipped for its siblings.
+    pub fn skipped_keys(&self) -> Vec<String> {
+        let verb = self.skip_verb();
+        let mut lines = Vec::new();
+        for keyspace in &self.keyspaces {
+            let name = quoted(keyspace.source.as_bytes());
+            for key in &keyspace.skipped_keys {
+                lines.push(format!("{verb} {} in keyspace {name}", quoted(key)));
+            }
+        }
+        lines
+    }
+
+    fn skip_verb(&self) -> &'static str {
+        if self.is_done { "skipped" } else { "would skip" }
+    }
+
+    /// Fails if any key is skipped for its siblings.
+    pub fn require_nothing_skipped(&self) -> Result<(), Failure> {
         let skipped = self.counts().skipped;
         if skipped == 0 {
             return Ok(());
         }
-        let verb = if self.is_done { "skipped" } else { "would skip" };
-        for keyspace in &self.keyspaces {
-            let name = quoted(keyspace.source.as_bytes());
-            for key in &keyspace.skipped_keys {
-                KVCTL.complain(&format!("{verb} {} in keyspace {name}", quoted(key)));
-            }
-        }
+        let verb = self.skip_verb();
         let message = format!(
             "{verb} {} with more siblings than can be written; merge those from `kvctl backup \
              export`, or add --accept-loss to restore the newest",
@@ -115,7 +139,8 @@ impl Report {
         Err(Failure::new(Exit::Refused, message))
     }
 
-    pub(super) fn as_json(&self, backup: &BackupInfo, seconds: f64) -> Value {
+    /// The whole report, as JSON.
+    pub fn as_json(&self, backup: &BackupInfo, seconds: f64) -> Value {
         let keyspace = |keyspace: &KeyspaceRestore| {
             let settings = keyspace.settings.iter();
             let settings = settings
