@@ -1,6 +1,7 @@
 //! Tests of catalog changes and validation.
 
 use super::*;
+use crate::Consistency;
 
 fn initial() -> Catalog {
     Catalog::found(Secret([7; 32]))

@@ -221,9 +221,12 @@ fn conversion_from_wire(conversion: &v1::Conversion) -> Result<Conversion, Catal
 
 #[cfg(test)]
 mod tests {
+    use kvorum_cluster::{KeyspaceChange, KeyspaceOptions, Mode};
+    use kvorum_quorum::Level;
     use prost::Message;
 
     use super::*;
+    use crate::codec::client::level_to_wire;
 
     fn settings() -> Settings {
         Settings {
