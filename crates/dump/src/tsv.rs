@@ -308,6 +308,7 @@ mod tests {
     fn a_header_is_refused_unless_it_is_skipped_or_may_be_an_exported_entry() {
         for file in [
             "value\tkey\n1\ta\n",
+            "key\tvalue\na\t1\n",
             "Key\tValue\r\na\t1\r\n",
             "\u{feff}key\tvalue\na\t1\n",
             "Stock\nkey\tvalue\na\t1\n",
@@ -317,7 +318,7 @@ mod tests {
         }
         assert!(keys("value\tkey\n1\ta\n", 2).is_err());
         assert_eq!(keys("key\tvalue\r\na\t1\r\n", 2).unwrap(), ["a"]);
-        assert_eq!(keys("key\tvalue\na\t1\n", 1).unwrap(), ["key", "a"]);
+        assert_eq!(keys("a\t1\nkey\tvalue\n", 1).unwrap(), ["a", "key"]);
     }
 
     #[test]

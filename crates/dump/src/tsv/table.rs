@@ -1,5 +1,5 @@
 //! Refuses a spreadsheet's table that TSV would misread. Exports must import, so lines that an
-//! export may have written get notes instead, except for the header `value<TAB>key`.
+//! export may have written get notes instead, except for a header of `key` and `value`.
 
 use super::is_blank;
 use super::notes::{cells, has_header};
@@ -22,7 +22,8 @@ pub(super) fn check(head: &[u8], is_from_editor: bool, from_line: u64) -> Result
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         // Skipping a header does not help if it puts the columns in another order.
         let is_pair = line.eq_ignore_ascii_case(b"key\tvalue");
-        let is_harmless = is_pair && (may_be_export || number < from_line);
+        // In the first line the pair is far more likely a header than an exported entry.
+        let is_harmless = is_pair && (number < from_line || may_be_export && number > 1);
         if names_key_and_value(line) && !is_harmless {
             return Err(advice(number, "looks like a header, which tsv would store as an entry"));
         }
