@@ -48,6 +48,8 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-textfile", &[]),
     // Plain protobuf types; conversions live in the crates that use them.
     ("kvorum-wire", &[]),
+    // What a cluster reports to an operator, which the server fills and the client returns.
+    ("kvorum-monitor", &["kvorum-wire"]),
     // One node without I/O, from its data to its control plane and its shards.
     (
         "kvorum-record",
@@ -228,6 +230,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-redis-port",
             "kvorum-http",
             "kvorum-memcached",
+            "kvorum-monitor",
             "kvorum-stats",
             "kvorum-journal",
             "kvorum-cluster",
@@ -238,7 +241,10 @@ const TABLE: &[(&str, &[&str])] = &[
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
-    ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum", "kvorum-tls-client"]),
+    (
+        "kvorum-client",
+        &["kvorum-wire", "kvorum-ring", "kvorum-quorum", "kvorum-tls-client", "kvorum-monitor"],
+    ),
     // Command-line code shared by the programs.
     ("kvorum-cli", &["kvorum-auth", "kvorum-client", "kvorum-textfile", "kvorum-wire"]),
     // Local clusters, and load tests, which inject faults into them.

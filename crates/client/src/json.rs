@@ -9,27 +9,9 @@
 //! are not UTF-8 are base64 with an `encoding` or `key_encoding` field. Results from
 //! `strong` keyspaces have a `version`, which is a decimal string.
 
-/// Implements `Serialize` as an object with these fields, in this order. It is for types whose JSON
-/// has computed fields; the others derive it.
-macro_rules! shape {
-    ($type:ty, |$it:ident| { $($field:ident: $value:expr),+ $(,)? }) => {
-        impl serde::Serialize for $type {
-            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                use serde::ser::SerializeStruct as _;
-                let $it = self;
-                let fields = [$(stringify!($field)),+].len();
-                let mut object = serializer.serialize_struct(stringify!($type), fields)?;
-                $(object.serialize_field(stringify!($field), &$value)?;)+
-                object.end()
-            }
-        }
-    };
-}
-
 mod admin;
 pub(crate) mod field;
 mod keys;
-mod monitor;
 mod ranges;
 mod strong;
 

@@ -35,7 +35,6 @@ pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
 pub use admin::layout::workload::{NodeWorkload, Workload};
 pub use admin::layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};
 pub use admin::members::Unanswered;
-pub use admin::members::state::MemberState;
 pub use admin::outline::Outline;
 pub use admin::redis::{RedisIncompatibility, RedisStatus};
 pub use admin::repair::history::{CopyPage, CopyRegister, JournalCopies, JournalCopy};
@@ -65,16 +64,6 @@ pub use data::scan::{Cursor, Page, Row, Scan, UnknownCursor};
 pub use data::typed::{TypedGot, TypedPage, TypedRow, ValueType};
 pub use error::{Attempt, Cause, Error, Outcome};
 pub use kvorum_quorum::Level;
-pub use monitor::big_keys::{BigKey, BigKeys, StreamGroup};
-pub use monitor::clients::{ClientConnection, Clients, SlowCommand};
-pub use monitor::diagnostics::{Diagnostics, MemberDiagnostics, NodeDiagnostics, SeenMember};
-pub use monitor::disk::{DiskParts, DiskPoint, DiskUsage, NodeDisk};
-pub use monitor::hot_keys::{HotKey, HotKeys};
-pub use monitor::stats::{
-    CacheStats, HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges,
-    RequestRate, Stats, Traffic,
-};
-pub use monitor::{ClusterEvent, Respondent};
 pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};
 pub use strong::lock::{Lock, LockHolder, LockLost, LockOptions};
 pub use strong::transaction::optimistic::OptimisticTransaction;
@@ -83,6 +72,12 @@ pub use strong::update::{Change, Updated};
 pub use strong::watch::cursor::WatchCursor;
 pub use strong::watch::{Watch, WatchError, WatchEvent, WatchEventKind, WatchOptions};
 
+pub use kvorum_monitor::{
+    BigKey, BigKeys, CacheStats, ClientConnection, Clients, ClusterEvent, Diagnostics, DiskParts,
+    DiskPoint, DiskUsage, HistoryPoint, HotKey, HotKeys, KeyspaceStats, Latency, MemberDiagnostics,
+    MemberState, MemberStats, NodeActivity, NodeDiagnostics, NodeDisk, NodeGauges, RequestRate,
+    Respondent, SeenMember, SlowCommand, Stats, StreamGroup, Traffic,
+};
 pub use kvorum_ring::{Placement, Token};
 pub use kvorum_tls_client::{ClientTls, Error as TlsError, IdentityFiles};
 pub use kvorum_wire::RELEASE;

@@ -1,14 +1,9 @@
 //! Calls of the `Monitor` service. The node that is asked queries all members, so these calls need
 //! neither a quorum nor a route from the client to every member.
 
-pub(crate) mod big_keys;
-pub(crate) mod clients;
-mod convert;
-pub(crate) mod diagnostics;
-pub(crate) mod disk;
-pub(crate) mod hot_keys;
-pub(crate) mod stats;
+use core::time::Duration;
 
+use kvorum_monitor::{BigKeys, Clients, Diagnostics, DiskUsage, HotKeys, Stats};
 use kvorum_wire::v1;
 use kvorum_wire::v1::monitor_client::MonitorClient;
 use tonic::{Response, Status};
@@ -19,68 +14,89 @@ use crate::{Client, Error};
 
 type Service = MonitorClient<Channel>;
 
-/// A member that the responding node has asked.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Respondent {
-    /// The member's name.
-    pub name: String,
-    /// The member's id.
-    pub id: String,
-    /// The member's data centre.
-    pub dc: String,
-    /// The member's rack.
-    pub rack: String,
-    /// As in [`Member::state`](crate::Member::state).
-    pub state: String,
-    /// `answered`, `no_answer`, `older_version`, or `omitted` if the response would have been too
-    /// large. Later versions may add values.
-    pub answer: String,
-    /// Why the member's data is missing; `None` if it answered.
-    pub error: Option<String>,
-    /// The member's software version; `None` if it has never answered the responding node.
-    pub version: Option<String>,
-    /// The address of the member's HTTP port, as of its last answer.
-    pub http: Option<String>,
-}
-
-/// A change in the cluster, as one node observed it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize))]
-#[non_exhaustive]
-pub struct ClusterEvent {
-    /// The observer's time, in milliseconds since the Unix epoch.
-    #[cfg_attr(feature = "serde", serde(rename = "at"))]
-    pub at_ms: u64,
-    /// A stable name, such as `down` or `rebalance_started`. Later versions may add names.
-    pub kind: String,
-    /// The name of the member or keyspace concerned, if any.
-    pub subject: Option<String>,
-    /// A human-readable description.
-    pub message: String,
-}
-
-impl Respondent {
-    /// Whether the result includes this member's data.
-    #[must_use]
-    pub fn has_answered(&self) -> bool {
-        self.answer == "answered"
-    }
-
-    /// Whether the member runs a version without statistics.
-    #[must_use]
-    pub fn is_older_version(&self) -> bool {
-        self.answer == "older_version"
-    }
-
-    /// Whether the member's data was left out to keep the response small.
-    #[must_use]
-    pub fn is_omitted(&self) -> bool {
-        self.answer == "omitted"
-    }
-}
-
 impl Client {
+    /// Returns the statistics of all members, with a history that reaches back as far as `history`,
+    /// but at most an hour. The result may be a second old. Needs the right `monitor`.
+    ///
+    /// # Errors
+    /// As [`Admin::status`](crate::Admin::status); [`Error::Protocol`] if the endpoints run an
+    /// older version. A member that does not answer is not an error: see
+    /// [`MemberStats::member`](crate::MemberStats::member).
+    pub async fn stats(&self, history: Duration) -> Result<Stats, Error> {
+        let history_seconds = u32::try_from(history.as_secs()).unwrap_or(u32::MAX);
+        let call = async |mut node: Service| node.stats(v1::StatsRequest { history_seconds }).await;
+        self.monitor(call).await.map(Stats::from)
+    }
+
+    /// Returns the hot keys of all keyspaces. Needs the right `monitor`, and `read` on a keyspace
+    /// to see the names of its keys.
+    ///
+    /// # Errors
+    /// As [`Client::stats`].
+    pub async fn hot_keys(&self) -> Result<HotKeys, Error> {
+        let call = async |mut node: Service| node.hot_keys(v1::HotKeysRequest {}).await;
+        self.monitor(call).await.map(HotKeys::from)
+    }
+
+    /// Returns the big keys of one keyspace, or of all. Needs the right `monitor`, and `read` on a
+    /// keyspace to see the names of its keys.
+    ///
+    /// # Errors
+    /// As [`Client::stats`], and if the keyspace does not exist.
+    pub async fn big_keys(&self, keyspace: Option<&str>) -> Result<BigKeys, Error> {
+        let request = v1::BigKeysRequest { keyspace: keyspace.unwrap_or_default().to_owned() };
+        let call = async |mut node: Service| node.big_keys(request.clone()).await;
+        self.monitor(call).await.map(BigKeys::from)
+    }
+
+    /// Returns at most `limit` connections, or 1,000 if that is 0, and at most 2,000 of each node.
+    /// Needs the right `monitor`, and `read` on a keyspace to see the names of clients and keys.
+    ///
+    /// # Errors
+    /// As [`Client::stats`].
+    pub async fn clients(&self, limit: u32) -> Result<Clients, Error> {
+        let call = async |mut node: Service| node.clients(v1::ClientsRequest { limit }).await;
+        self.monitor(call).await.map(Clients::from)
+    }
+
+    /// Returns the disk usage. `node` and `keyspace` restrict its total and its history. Needs the
+    /// right `monitor`.
+    ///
+    /// # Errors
+    /// As [`Client::stats`], and if the node or the keyspace does not exist.
+    pub async fn disk_usage(
+        &self,
+        node: Option<&str>,
+        keyspace: Option<&str>,
+    ) -> Result<DiskUsage, Error> {
+        let request = v1::DiskRequest {
+            node: node.unwrap_or_default().to_owned(),
+            keyspace: keyspace.unwrap_or_default().to_owned(),
+        };
+        let call = async |mut node: Service| node.disk(request.clone()).await;
+        self.monitor(call).await.map(DiskUsage::from)
+    }
+
+    /// Returns the diagnostics of all members. In a large cluster some are
+    /// [omitted](crate::Respondent::is_omitted); fetch those with [`Client::diagnostics_of`].
+    /// Needs the right `admin`.
+    ///
+    /// # Errors
+    /// As [`Client::stats`].
+    pub async fn diagnostics(&self) -> Result<Diagnostics, Error> {
+        self.diagnostics_of("").await
+    }
+
+    /// Returns the diagnostics of the member with this name, or of all if `node` is empty.
+    ///
+    /// # Errors
+    /// As [`Client::stats`]; [`Error::NotFound`] if there is no such member.
+    pub async fn diagnostics_of(&self, node: &str) -> Result<Diagnostics, Error> {
+        let request = v1::DiagnosticsRequest { node: node.into() };
+        let call = async |mut service: Service| service.diagnostics(request.clone()).await;
+        self.monitor(call).await.map(Diagnostics::from)
+    }
+
     /// Tries the nodes in turn.
     async fn monitor<T>(
         &self,
@@ -91,35 +107,4 @@ impl Client {
         let (_, response) = calls::ask_on(&core.routes, core.config.timeout, open, call).await?;
         Ok(response)
     }
-}
-
-impl From<v1::Respondent> for Respondent {
-    fn from(member: v1::Respondent) -> Self {
-        Self {
-            name: member.name,
-            id: member.id,
-            dc: member.dc,
-            rack: member.rack,
-            state: member.state,
-            answer: member.answer,
-            error: non_empty(member.error),
-            version: non_empty(member.version),
-            http: non_empty(member.http),
-        }
-    }
-}
-
-impl From<v1::ClusterEvent> for ClusterEvent {
-    fn from(event: v1::ClusterEvent) -> Self {
-        let v1::ClusterEvent { at_ms, kind, subject, message } = event;
-        Self { at_ms, kind, subject: non_empty(subject), message }
-    }
-}
-
-fn non_empty(text: String) -> Option<String> {
-    Some(text).filter(|text| !text.is_empty())
-}
-
-fn convert_all<T, U: From<T>>(items: Vec<T>) -> Vec<U> {
-    items.into_iter().map(U::from).collect()
 }

@@ -1,7 +1,7 @@
 // The commands that have held a database up, and the connections of all nodes.
 
 import { h } from "./dom.js";
-import { UNKNOWN, bytes, duration, micros, plural, printable, rate } from "./format.js";
+import { UNKNOWN, bytes, decoded, duration, micros, plural, printable, rate } from "./format.js";
 import { state } from "./model.js";
 import { kvctl } from "./shell.js";
 import {
@@ -18,19 +18,19 @@ const SENDER_COLUMNS = [
 const SLOW_COLUMNS = [
   ...SENDER_COLUMNS,
   { title: "Command", cell: (slow) => h("span.tag", null, slow.command) },
-  { title: "Key", cell: (slow) => label(slow.key) },
+  { title: "Key", cell: (slow) => label(decoded(slow.key, slow.key_encoding)) },
   { title: "Held up", cell: (slow) => slow.keyspace },
   { title: "Times", class: "number", cell: (slow) => slow.times },
   { title: "Longest", class: "number", cell: (slow) => micros(slow.duration_us) },
-  { title: "Last", cell: (slow) => `${duration(state.cluster.now_ms - slow.at_ms)} ago` },
+  { title: "Last", cell: (slow) => `${duration(state.cluster.now_ms - slow.at)} ago` },
 ];
 
 const CONNECTION_COLUMNS = [
   ...SENDER_COLUMNS,
   { title: "Port", cell: ({ port }) => h("span.tag", null, port) },
-  { title: "Requests/s", class: "number", cell: ({ requests }) => rate(requests) },
-  { title: "In/s", class: "number", cell: (connection) => bytes(connection.bytes_in) },
-  { title: "Out/s", class: "number", cell: (connection) => bytes(connection.bytes_out) },
+  { title: "Requests/s", class: "number", cell: (row) => rate(row.requests_per_second) },
+  { title: "In/s", class: "number", cell: (connection) => bytes(connection.bytes_in_per_second) },
+  { title: "Out/s", class: "number", cell: (connection) => bytes(connection.bytes_out_per_second) },
   { title: "Unread", class: "number", cell: (connection) => bytes(connection.unread_bytes) },
   { title: "Waits for", cell: wait },
 ];
@@ -38,12 +38,12 @@ const CONNECTION_COLUMNS = [
 export const clients = { path: "clients", title: "Clients", source: "clients", view };
 
 function view() {
-  const { connections, slow_commands: slow, total, missing } = state.clients;
+  const { connections, slow_commands: slow, total, silent } = state.clients;
   const order = total > connections.length
     ? `the ${connections.length} that are stuck or busiest` : "stuck and busy ones first";
   return [
     heading("Clients", `${plural(total, "connection")} to all nodes`),
-    missingNote(missing),
+    missingNote(silent),
     [...connections, ...slow].some(({ name }) => name === null) && hiddenNote(),
     card("Slow commands", h("span.muted", null, "all others of the database waited for these"),
       slow.length > 0
@@ -63,7 +63,7 @@ function bySender(commands) {
     const sender = `${slow.address} ${slow.name} ${slow.keyspace} ${slow.command}`;
     const row = rows.get(sender) ?? { ...slow, times: 0 };
     const longest = slow.duration_us > row.duration_us ? slow : row;
-    rows.set(sender, { ...longest, at_ms: row.at_ms, times: row.times + 1 });
+    rows.set(sender, { ...longest, at: row.at, times: row.times + 1 });
   }
   return [...rows.values()];
 }
@@ -74,12 +74,12 @@ function label(name) {
   return name === "" || name.text === "" ? UNKNOWN : h("span.key", null, printable(name));
 }
 
-function wait({ waits_for: what, command, keyspace, key, waited_ms: waitedMs }) {
+function wait({ waits_for: what, command, keyspace, key, key_encoding, waited_ms: waitedMs }) {
   const since = waitedMs !== null && h("span.muted", null, ` ${micros(waitedMs * 1000)}`);
   switch (what) {
     case "nothing": return UNKNOWN;
     case "reader": return badge("warn", "the client to read");
-    case "element": return ["an element of ", label(key), since];
+    case "element": return ["an element of ", label(decoded(key, key_encoding)), since];
     case "cluster": return [command ? `${command} on ${keyspace}` : "a reply", since];
     default: return [what, since];
   }

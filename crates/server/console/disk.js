@@ -16,7 +16,7 @@ const SHORTEST_RANGE_MS = 120000;
 export const disk = { path: "disk", title: "Disk", source: "disk", view };
 
 function view() {
-  const { nodes, total, missing, selection } = state.disk;
+  const { nodes, total, silent, selection } = state.disk;
   const parts = selection.keyspace ? KEYSPACE_PARTS : NODE_PARTS;
   const chosen = nodes.filter(({ node }) => !selection.node || node === selection.node);
   const room = (node) => node.free_bytes && Math.max(0, node.free_bytes - node.kept_free_bytes);
@@ -25,7 +25,7 @@ function view() {
       h("div.row.inline", null,
         filter("Node", "node", nodes.map(({ node }) => node)),
         filter("Keyspace", "keyspace", state.cluster.keyspaces.map(({ name }) => name)))),
-    missingNote(missing),
+    missingNote(silent),
     history(parts),
     card("Parts", null, table("Parts", partColumns(total), parts)),
     card("Keyspaces", h("span.muted", null, selection.node ?? "all replicas"),

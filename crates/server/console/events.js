@@ -24,19 +24,30 @@ let chosen = "";
 
 export const events = { path: "events", title: "Events", view };
 
+/** The events of the cluster, the newest first. */
+export function latestEvents() {
+  return state.cluster.stats.events.toReversed();
+}
+
+/** The subject of an event, unless that is a keyspace. */
+function nodeOf({ kind, subject }) {
+  return kind.startsWith("keyspace_") ? null : subject;
+}
+
 export function eventList(shown) {
   if (shown.length === 0) return empty("No events", "Membership and layout changes appear here.");
   return h("ol.events", null, shown.map((event) =>
-    h("li", { key: `${event.at_ms} ${event.message}` },
-      h("time.muted", { title: dateTime(event.at_ms) }, clock(event.at_ms)),
+    h("li", { key: `${event.at} ${event.message}` },
+      h("time.muted", { title: dateTime(event.at) }, clock(event.at)),
       icon(TONES.get(event.kind) ?? "idle"),
       h("span", null, event.message),
-      h("span.muted.age", null, `${duration(state.cluster.now_ms - event.at_ms)} ago`))));
+      h("span.muted.age", null, `${duration(state.cluster.now_ms - event.at)} ago`))));
 }
 
 function view() {
-  const { events: all, node } = state.cluster;
-  const names = [...new Set([chosen, ...all.map((event) => event.node)])].filter(Boolean).sort();
+  const { node } = state.cluster;
+  const all = latestEvents();
+  const names = [...new Set([chosen, ...all.map(nodeOf)])].filter(Boolean).sort();
   const onchange = ({ target }) => {
     chosen = target.value;
     update();
@@ -45,7 +56,7 @@ function view() {
     heading("Events", `What ${node} has observed since it started, newest first`,
       h("div.row.inline", null, select("Node", { value: chosen, onchange },
         [["", "All nodes"], ...names.map((name) => [name, name])]))),
-    h("section.card", null, eventList(all.filter((event) => !chosen || event.node === chosen))),
+    h("section.card", null, eventList(all.filter((event) => !chosen || nodeOf(event) === chosen))),
     commandCard([
       ["Follow membership changes", kvctl("status --watch")],
       ["Collect the events and settings of all nodes", kvctl("debug-bundle", ["kvorum.tar.gz"])],

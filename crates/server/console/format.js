@@ -58,6 +58,17 @@ export function bytesOf({ hex, text }) {
   return hex == null ? new TextEncoder().encode(text) : fromHex(hex);
 }
 
+/** A name in the JSON of `kvctl`, which is UTF-8 or base64, as a key of the API; or `null`. */
+export function decoded(name, encoding) {
+  if (name === null) return null;
+  if (encoding === "base64") {
+    return { text: null, hex: toHex(Uint8Array.from(atob(name), (byte) => byte.charCodeAt(0))) };
+  }
+  // As on the node, control characters other than white space make a name binary.
+  const isReadable = !/[^\P{Cc}\t\n\r]/u.test(name);
+  return { text: isReadable ? name : null, hex: toHex(new TextEncoder().encode(name)) };
+}
+
 /** A key or a short value on one line. Characters that are invisible or reorder text are named. */
 export function printable({ hex, text }) {
   if (text == null) return `0x${hex}`;

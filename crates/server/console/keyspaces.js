@@ -14,9 +14,9 @@ const COLUMNS = [
   { title: "Read / write level", cell: (it) => `${it.read} / ${it.write}` },
   { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : duration(it.ttl_ms)) },
   { title: "Size limit", class: "number", cell: (it) => bytes(it.max_pair_bytes || null) },
-  { title: "Stored", class: "number", cell: (it) => bytes(it.bytes) },
-  { title: "Reads/s", class: "number", cell: (it) => rate(it.reads) },
-  { title: "Writes/s", class: "number", cell: (it) => rate(it.writes) },
+  { title: "Stored", class: "number", cell: ({ stats }) => bytes(stats?.bytes) },
+  { title: "Reads/s", class: "number", cell: ({ stats }) => rate(stats?.reads_per_second) },
+  { title: "Writes/s", class: "number", cell: ({ stats }) => rate(stats?.writes_per_second) },
 ];
 
 const CACHE_COLUMNS = [
@@ -39,17 +39,18 @@ function view() {
   const names = all.map((keyspace) => keyspace.name);
   return [
     heading("Keyspaces", `${plural(all.length, "keyspace")} · sizes include all replicas`),
-    missingNote(state.cluster.missing),
+    missingNote(state.cluster.stats.silent),
     h("section.card", null, table("Keyspaces", COLUMNS, all, (keyspace) => keyspace.name)),
-    caches(all.filter((keyspace) => keyspace.cache)),
+    caches(all.filter(({ stats }) => stats?.cache)),
     commands(names, names.includes(chosen) ? chosen : names[0] ?? "default"),
   ];
 }
 
 function caches(limited) {
   if (limited.length === 0) return null;
+  const rows = limited.map((keyspace) => ({ ...keyspace, cache: keyspace.stats.cache }));
   return card("Caches", "one copy of the data · counted since the nodes started",
-    table("Caches", CACHE_COLUMNS, limited, (keyspace) => keyspace.name));
+    table("Caches", CACHE_COLUMNS, rows, (keyspace) => keyspace.name));
 }
 
 function hitRatio({ hits, misses }) {

@@ -62,6 +62,16 @@ export function memberNamed(name) {
   return state.cluster?.members.find((member) => member.name === name);
 }
 
+/** A member's statistics; `undefined` if it has joined since they were gathered. */
+export function statsOf(member) {
+  return state.cluster?.stats.nodes.find((node) => node.id === member?.id);
+}
+
+/** Whether a member runs a version without statistics. */
+export function isOlder(member) {
+  return statsOf(member)?.answer === "older_version";
+}
+
 /** The tone of a state; `unknown` for those that a later version added. */
 export function toneOf(memberState) {
   return MEMBER_TONES.get(memberState) ?? "unknown";
@@ -69,7 +79,8 @@ export function toneOf(memberState) {
 
 /** A member's conditions besides its state, as `[tone, text]`. */
 export function conditionsOf(member) {
-  const { recovering, answer } = member;
+  const { recovering } = member;
+  const isSilent = statsOf(member)?.answer !== "answered" && !isOlder(member);
   const isExpected = ["good", "busy"].includes(toneOf(member.state));
   return [
     member.store_failed && ["bad", "store failed"],
@@ -77,8 +88,8 @@ export function conditionsOf(member) {
     member.clock_wrong && ["bad", "clock wrong"],
     member.verification?.diverged_keys > 0 && ["warn", "diverged"],
     recovering && ["warn", `recovering ${recovering.done}/${recovering.total}`],
-    answer === "older" && ["idle", "older version"],
-    answer === "silent" && isExpected && ["warn", "no response"],
+    isOlder(member) && ["idle", "older version"],
+    isSilent && isExpected && ["warn", "no response"],
   ].filter(Boolean);
 }
 
@@ -86,10 +97,9 @@ export function byName(a, b) {
   return a.name.localeCompare(b.name, "en", { numeric: true });
 }
 
-/** Reads and writes per second; `null` if neither is known. */
-export function throughput(figures) {
-  if (figures?.reads == null && figures?.writes == null) return null;
-  return (figures.reads ?? 0) + (figures.writes ?? 0);
+/** Reads and writes per second; `null` if the traffic is not known. */
+export function throughput(traffic) {
+  return traffic ? traffic.reads_per_second + traffic.writes_per_second : null;
 }
 
 /** The address of the key page for a key of the API. */

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { UNKNOWN, bytes, count, duration, micros, percent, plural, rate } from "./format.js";
-import { byName, state, throughput, toneOf } from "./model.js";
+import { byName, state, statsOf, throughput, toneOf } from "./model.js";
 import { kvctl } from "./shell.js";
 import { command, conditionBadges, facts, heading, meter, stateBadge } from "./widgets.js";
 
@@ -40,11 +40,12 @@ function centre({ name, members }) {
 }
 
 function nodeCard(member) {
-  const { stats, load, verification } = member;
+  const { load, verification } = member;
+  const { version, traffic, activity, gauges } = statsOf(member) ?? {};
   const share = (permille) => meter(permille == null ? null : permille / 1000);
   const about = [
     member.client,
-    member.version && `version ${member.version}`,
+    version && `version ${version}`,
     member.voter && "voter",
     `weight ${member.weight}`,
   ];
@@ -58,23 +59,23 @@ function nodeCard(member) {
     h("p.muted", null, about.filter(Boolean).join(" · ")),
     conditionBadges(member),
     facts([
-      ["Requests/s", rate(throughput(stats))],
-      ["Errors/s", rate(stats?.errors)],
-      ["p99", micros(stats?.p99_us)],
+      ["Requests/s", rate(throughput(traffic))],
+      ["Errors/s", rate(traffic?.errors_per_second)],
+      ["p99", micros(traffic?.latency?.p99_us)],
       ["Partitions", count(member.partitions)],
-      ["Leads", count(member.leads)],
+      ["Leads", count(gauges?.leads)],
       ["Stored", bytes(member.bytes)],
-      ["Hints held", count(stats?.hints)],
-      ["CPU", percent(stats?.cpu)],
+      ["Hints held", count(gauges?.hints)],
+      ["CPU", percent(activity?.cpu_cores)],
       ["Memory", share(load?.memory_permille)],
       ["Disk", share(load?.disk_permille)],
       ["Due to verify", count(verification?.due)],
       ["Oldest unverified", verification?.oldest_partition == null ? UNKNOWN
         : `partition ${verification.oldest_partition}`],
       ["Unverified for", duration(verification?.oldest_age_ms)],
-      ["Connections", count(stats?.connections)],
+      ["Connections", count(gauges?.connections)],
       isLost ? ["Last heard", ago(member.heartbeat_age_ms)]
-        : ["Uptime", duration(stats?.uptime_ms)],
+        : ["Uptime", duration(gauges?.uptime_ms)],
       ["Console", !isLost && /^https?:\/\//.test(member.console)
         ? h("a", { href: member.console, "aria-label": `Open the console of ${member.name}` },
           "Open")

@@ -2,11 +2,11 @@
 
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
-import { eventList } from "./events.js";
+import { eventList, latestEvents } from "./events.js";
 import {
   UNKNOWN, bytes, compact, count, duration, micros, percent, plural, rate,
 } from "./format.js";
-import { byName, memberNamed, state, throughput, toneOf, update } from "./model.js";
+import { byName, memberNamed, state, statsOf, throughput, toneOf, update } from "./model.js";
 import { refresh } from "./poll.js";
 import { kvctl } from "./shell.js";
 import {
@@ -46,13 +46,14 @@ function view() {
     h("div.section-head", null,
       h("h2", null, "Client requests"),
       choice("Time range", RANGES, rangeSeconds, chooseRange)),
-    missingNote(cluster.missing),
-    h("div.charts", null, charts(cluster.stats).map((it) => chart(it, shown, rangeSeconds * 1000))),
+    missingNote(cluster.stats.silent),
+    h("div.charts", null,
+      charts(cluster.stats.total).map((it) => chart(it, shown, rangeSeconds * 1000))),
     h("div.split", null,
       card("Nodes", h("a", { href: "#/nodes" }, "All details"),
         h("ul.strip", null, cluster.members.toSorted(byName).map(nodeTile))),
       card("Recent events", h("a", { href: "#/events" }, "All events"),
-        eventList(cluster.events.slice(0, 6)))),
+        eventList(latestEvents().slice(0, 6)))),
   ];
 }
 
@@ -67,7 +68,8 @@ function verdict(cluster) {
     problems.length > 0 && plural(problems.length, "problem"),
     moves > 0 && `rebalancing, ${plural(moves, "replica")} to move`,
   ];
-  const hints = cluster.stats?.hints;
+  const held = cluster.stats.nodes.flatMap(({ gauges }) => gauges?.hints ?? []);
+  const hints = held.length > 0 ? held.reduce((sum, number) => sum + number) : null;
   const backup = cluster.last_backup;
   return h("section.card.verdict", { class: tone },
     h("div.verdict-head", null,
@@ -119,9 +121,10 @@ function nodeDownRemedy([name]) {
   return [advice, kvctl("node remove --lost", [name])];
 }
 
-function charts(stats) {
-  const total = throughput(stats);
-  const share = stats?.errors > 0 && total > 0 && percent(Math.min(stats.errors / total, 1));
+function charts(traffic) {
+  const total = throughput(traffic);
+  const errors = traffic?.errors_per_second;
+  const share = errors > 0 && total > 0 && percent(Math.min(errors / total, 1));
   const perSecond = { format: (it) => (it == null ? UNKNOWN : `${rate(it)}/s`) };
   return [
     {
@@ -130,8 +133,8 @@ function charts(stats) {
       current: rate(total),
       unit: "requests/s",
       series: [
-        { field: "reads", name: "reads", class: "first" },
-        { field: "writes", name: "writes", class: "second" },
+        { field: "reads_per_second", name: "reads", class: "first" },
+        { field: "writes_per_second", name: "writes", class: "second" },
       ],
       formatAxis: compact,
       least: 4,
@@ -139,15 +142,15 @@ function charts(stats) {
     {
       ...perSecond,
       title: "Errors",
-      current: rate(stats?.errors),
+      current: rate(errors),
       unit: share ? `errors/s · ${share} of requests` : "errors/s",
-      series: [{ field: "errors", name: "errors", class: "errors" }],
+      series: [{ field: "errors_per_second", name: "errors", class: "errors" }],
       formatAxis: compact,
       least: 4,
     },
     {
       title: "Latency",
-      current: micros(stats?.p99_us),
+      current: micros(traffic?.latency?.p99_us),
       unit: "p99",
       series: [
         { field: "p99_us", name: "p99", class: "first" },
@@ -161,13 +164,14 @@ function charts(stats) {
 }
 
 function nodeTile(member) {
+  const traffic = statsOf(member)?.traffic;
   return h("li.tile", { key: member.id, class: toneOf(member.state), "data-node": member.name },
     h("div.tile-head", null, h("strong", null, member.name), stateBadge(member)),
     h("p.muted", null, `${member.dc} / ${member.rack}`),
     conditionBadges(member),
     facts([
-      ["Requests/s", rate(throughput(member.stats))],
-      ["p99", micros(member.stats?.p99_us)],
+      ["Requests/s", rate(throughput(traffic))],
+      ["p99", micros(traffic?.latency?.p99_us)],
       ["Partitions", count(member.partitions)],
     ]));
 }

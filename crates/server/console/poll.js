@@ -44,8 +44,15 @@ async function poll() {
       (pageFailure) => page === state.page && { pageFailure },
     ),
   ]);
-  const history = page.hasCharts ? { ...cluster.history, endMs: cluster.now_ms } : state.history;
+  const history = page.hasCharts ? historyOf(cluster) : state.history;
   return { who, cluster, history, failure: null, pageFailure: null, updatedAt: Date.now(), ...own };
+}
+
+/** The history of the client requests, as the charts take it. */
+function historyOf({ stats, now_ms: endMs }) {
+  const points = stats.history.map(({ age_ms: ageMs, nodes, traffic }) =>
+    ({ ...traffic, ...traffic?.latency, nodes, at_ms: stats.at - ageMs }));
+  return { points, step_ms: stats.step_ms || 1000, endMs };
 }
 
 function requireLogin(failure) {

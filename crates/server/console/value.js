@@ -2,7 +2,7 @@
 
 import { getBlob } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, bytesOf, count, dateTime, plural, printable, toHex } from "./format.js";
+import { bytes, bytesOf, count, dateTime, decoded, plural, printable, toHex } from "./format.js";
 import { update } from "./model.js";
 import { choice, note, table } from "./widgets.js";
 
@@ -10,7 +10,10 @@ const FORMS = [["text", "Text"], ["hex", "Hex"]];
 
 /** The columns for the consumer groups of a stream. */
 export const GROUP_COLUMNS = [
-  { title: "Group", cell: (group) => h("span.key", null, printable(group.name)) },
+  {
+    title: "Group",
+    cell: (group) => h("span.key", null, printable(decoded(group.name, group.name_encoding))),
+  },
   { title: "Consumers", class: "number", cell: (group) => count(group.consumers) },
   { title: "Pending", class: "number", cell: (group) => count(group.pending) },
   { title: "Lag", class: "number", cell: (group) => count(group.lag) },

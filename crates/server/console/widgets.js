@@ -3,7 +3,7 @@
 
 import { announce, h } from "./dom.js";
 import { list, percent } from "./format.js";
-import { conditionsOf, memberNamed, toneOf } from "./model.js";
+import { conditionsOf, isOlder, memberNamed, toneOf } from "./model.js";
 
 const CIRCLE = "M8 1.5a6.5 6.5 0 0 1 0 13a6.5 6.5 0 0 1 0-13z";
 const ICONS = {
@@ -41,8 +41,8 @@ export function note(tone, ...text) {
 /** Names the members whose statistics are not included. */
 export function missingNote(names) {
   if (!names?.length) return null;
-  const isOlder = (name) => memberNamed(name)?.answer === "older";
-  const explained = names.map((it) => `${it} (${isOlder(it) ? "older version" : "no response"})`);
+  const reason = (name) => (isOlder(memberNamed(name)) ? "older version" : "no response");
+  const explained = names.map((name) => `${name} (${reason(name)})`);
   return note("warn", `These statistics do not include ${list(explained)}.`);
 }
 

@@ -1,5 +1,5 @@
-//! Live statistics as plain data: what one node reports, what the cluster reports, and how the
-//! second is computed from the first. No I/O, and no protocol.
+//! Live statistics as plain data: what one node reports, and how the reports of all members merge
+//! into the types of `kvorum-monitor`. No I/O, and no protocol.
 
 mod big_keys;
 mod clients;
@@ -19,4 +19,4 @@ pub(crate) use contacts::ContactsReport;
 pub(crate) use disk::*;
 pub(crate) use hot_keys::hot_keys;
 pub(crate) use node::*;
-pub(crate) use stats::{merge_stats, step_for};
+pub(crate) use stats::{merge_stats, request_rates, step_for, sum_caches};

@@ -134,7 +134,7 @@ fn by_default_an_open_cluster_shows_keys_and_values_only_for_a_token() {
         let hottest = [&reader, &visitor].map(|it| it.json("/api/hotkeys")["keys"][0].clone());
         Some(hottest).filter(|hottest| hottest.iter().all(Value::is_object))
     });
-    assert_eq!(shown["key"], json!({"text": "k", "hex": "6b"}));
+    assert_eq!(json!([shown["key"], shown["key_encoding"]]), json!(["k", "utf8"]));
     assert_eq!(json!([hidden["keyspace"], hidden["key"]]), json!(["default", null]));
 }
 
@@ -217,7 +217,7 @@ fn a_node_without_a_quorum_names_the_others_and_has_no_figures_for_them() {
         json!([second["console"], second["dc"], second["state"]]),
         json!([link, "dc1", "up"])
     );
-    assert_eq!(second["version"], healthy["version"]);
+    assert_eq!(named(&healthy["stats"]["nodes"], "n2")["version"], healthy["version"]);
     assert_eq!(named(&healthy["keyspaces"], "locks")["mode"], "strong");
     // The first regular comparison can be seconds away.
     cluster.run("n1", &["repair"]);
@@ -237,23 +237,27 @@ fn a_node_without_a_quorum_names_the_others_and_has_no_figures_for_them() {
     let degraded = visitor.json_when("/api/cluster", |it| {
         let states = ["n2", "n3"].map(|name| &named(&it["members"], name)["state"]);
         let are_gone = states.iter().all(|state| *state == "down" || *state == "unreachable");
-        are_gone && it["missing"] == json!(["n2", "n3"])
+        are_gone && it["stats"]["silent"] == json!(["n2", "n3"])
     });
     assert_eq!(degraded["health"]["healthy"], false);
     for name in ["n2", "n3"] {
         assert!(degraded["health"]["problems"].to_string().contains(name), "{degraded}");
         let member = named(&degraded["members"], name);
-        let figures = json!([member["answer"], member["stats"], member["load"]]);
-        assert_eq!(figures, json!(["silent", null, null]), "{member}");
+        assert_eq!(member["load"], Value::Null, "{member}");
+        let stats = named(&degraded["stats"]["nodes"], name);
+        let figures =
+            json!([stats["answer"], stats["traffic"], stats["activity"], stats["gauges"]]);
+        assert_eq!(figures, json!(["no_answer", null, null, null]), "{stats}");
     }
     assert_eq!(named(&degraded["members"], "n2")["console"], link);
-    assert!(named(&degraded["members"], "n1")["stats"]["hints"].is_number());
+    assert!(named(&degraded["stats"]["nodes"], "n1")["gauges"]["hints"].is_number());
     assert_eq!(visitor.json("/api/partitions")["count"], 16);
-    assert_eq!(visitor.json("/api/hotkeys")["missing"], json!(["n2", "n3"]));
+    assert_eq!(visitor.json("/api/hotkeys")["silent"], json!(["n2", "n3"]));
     let latest = visitor.json_when("/api/cluster?history=60", |it| {
-        it["history"]["points"].as_array().unwrap().last().is_some_and(|it| it["nodes"] == 1)
+        it["stats"]["history"].as_array().unwrap().last().is_some_and(|it| it["nodes"] == 1)
     });
-    assert!(latest["events"].as_array().unwrap().iter().any(|it| it["node"] == "n3"), "{latest}");
+    let events = latest["stats"]["events"].as_array().unwrap();
+    assert!(events.iter().any(|event| event["subject"] == "n3"), "{latest}");
 }
 
 #[test]

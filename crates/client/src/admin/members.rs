@@ -24,13 +24,8 @@ impl Unanswered {
     /// Whether the member is up, joining or leaving, and so should have responded.
     #[must_use]
     pub fn is_live(&self) -> bool {
-        is_live(&self.state)
+        self.member_state().is_live()
     }
-}
-
-/// Whether a member in this state should respond.
-pub(crate) fn is_live(state: &str) -> bool {
-    matches!(state, "up" | "joining" | "leaving")
 }
 
 impl Client {

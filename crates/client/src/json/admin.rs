@@ -1,8 +1,8 @@
 //! The shapes of results about the cluster.
 
+use kvorum_monitor::{shape, whole_millis};
 use serde::{Serialize, Serializer};
 
-use super::field::whole_millis;
 use crate::{
     ConversionStatus, GcStatus, Health, Keyspace, KeyspaceRange, LastBackup, LayoutReport,
     Placement, RedisStatus, Status, StatusReport, StopCheck, Verification, VerifyProgress,

@@ -3,25 +3,19 @@
 use core::fmt::Display;
 use core::time::Duration;
 
+pub(crate) use kvorum_monitor::json::millis;
+use kvorum_monitor::whole_millis;
 use serde::{Serialize, Serializer};
 
-use crate::{Respondent, Unanswered};
+use crate::Unanswered;
 
 type Written<S> = Result<<S as Serializer>::Ok, <S as Serializer>::Error>;
-
-pub(crate) fn millis<S: Serializer>(duration: &Duration, serializer: S) -> Written<S> {
-    whole_millis(*duration).serialize(serializer)
-}
 
 pub(crate) fn optional_millis<S: Serializer>(
     duration: &Option<Duration>,
     serializer: S,
 ) -> Written<S> {
     duration.map(whole_millis).serialize(serializer)
-}
-
-pub(crate) fn micros<S: Serializer>(duration: &Duration, serializer: S) -> Written<S> {
-    whole_micros(*duration).serialize(serializer)
 }
 
 /// A string, because many JSON tools round numbers above 2^53.
@@ -35,18 +29,4 @@ pub(crate) fn actor<S: Serializer>(actor: &u64, serializer: S) -> Written<S> {
 
 pub(crate) fn names<S: Serializer>(members: &[Unanswered], serializer: S) -> Written<S> {
     serializer.collect_seq(members.iter().map(|member| &member.name))
-}
-
-/// The names of the members that have not answered.
-pub(crate) fn silent<S: Serializer>(members: &[Respondent], serializer: S) -> Written<S> {
-    let silent = members.iter().filter(|member| !member.has_answered());
-    serializer.collect_seq(silent.map(|member| &member.name))
-}
-
-pub(super) fn whole_millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-pub(super) fn whole_micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }

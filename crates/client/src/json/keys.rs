@@ -5,11 +5,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use kvorum_monitor::json::text;
+use kvorum_monitor::{shape, whole_micros};
 use serde::Serialize;
 
-use super::field::whole_micros;
 use crate::data::result::STRONG_ACTOR;
 use crate::{
     Got, Replicas, Row, Timestamp, Trace, TraceEvent, TraceStep, ValueType, Version, Why,
@@ -238,14 +239,6 @@ fn values<'a, C>(
             expires_in_ms: version.expires_at_ms.map(|at| at.saturating_sub(now_ms)),
         })
         .collect()
-}
-
-/// Bytes as a string, and its encoding unless that is UTF-8.
-pub(super) fn text(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
-    match str::from_utf8(bytes) {
-        Ok(text) => (text.into(), None),
-        Err(_) => (STANDARD.encode(bytes).into(), Some("base64")),
-    }
 }
 
 fn strong_version(actor: u64, timestamp: Timestamp) -> Option<String> {

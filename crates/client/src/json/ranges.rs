@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
+use kvorum_monitor::json::text;
 use serde::{Serialize, Serializer};
 
-use super::keys::text;
 use crate::{KeyspaceRange, RangeListing, RangeMove, RangeStatus};
 
 #[derive(Serialize)]

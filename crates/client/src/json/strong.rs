@@ -3,9 +3,10 @@
 
 use std::borrow::Cow;
 
+use kvorum_monitor::json::text;
 use serde::{Serialize, Serializer};
 
-use super::keys::{keyed, text};
+use super::keys::keyed;
 use crate::{Compared, Incremented, Replicas, ValueType};
 
 /// The result of a compare-and-set.

@@ -1,39 +1,23 @@
-//! Connections and slow commands. `monitor.proto` describes the fields.
+//! Connections and slow commands.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
-use bytes::Bytes;
 use kvorum_frontend::{SlowCommand, SlowCommands, Wait};
+use kvorum_monitor::{ClientConnection, Clients};
+
+use super::Gathered;
 
 /// The most connections in the report of one member.
 pub(crate) const MAX_CONNECTIONS_OF_MEMBER: usize = 2000;
 /// A request that has run for this long counts as stuck.
-const STUCK_MS: u64 = 500;
+const STUCK_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ClientsReport {
     pub(crate) total: u64,
     pub(crate) connections: Vec<ClientConnection>,
     pub(crate) slow_commands: Vec<SlowCommand>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct ClientConnection {
-    pub(crate) node: String,
-    pub(crate) port: String,
-    pub(crate) address: String,
-    pub(crate) user: String,
-    pub(crate) name: Option<String>,
-    pub(crate) keyspace: String,
-    pub(crate) command: String,
-    pub(crate) age_ms: u64,
-    pub(crate) requests_per_second: f64,
-    pub(crate) bytes_in_per_second: f64,
-    pub(crate) bytes_out_per_second: f64,
-    pub(crate) unread_bytes: u64,
-    pub(crate) waits_for: String,
-    pub(crate) key: Option<Bytes>,
-    pub(crate) waited_ms: Option<u64>,
 }
 
 impl ClientsReport {
@@ -45,7 +29,7 @@ impl ClientsReport {
             all.connections.extend(report.connections);
             all.slow_commands.extend(report.slow_commands);
         }
-        all.connections.sort_by_cached_key(|connection| Reverse(connection.rank()));
+        all.connections.sort_by_cached_key(|connection| Reverse(rank(connection)));
         all.connections.truncate(limit);
         all.slow_commands.sort_by_key(|slow| Reverse(slow.at_us));
         all.slow_commands.truncate(SlowCommands::KEPT);
@@ -70,13 +54,40 @@ impl ClientsReport {
     }
 }
 
-impl ClientConnection {
-    /// Clients that do not read rank highest, then stuck requests, and then the busiest.
-    fn rank(&self) -> impl Ord + use<> {
-        let unread = if self.waits_for == Wait::Reader.name() { self.unread_bytes } else { 0 };
-        let is_running = [Wait::Cluster.name(), Wait::Memory.name()].contains(&&*self.waits_for);
-        let stuck_ms = self.waited_ms.filter(|waited| is_running && *waited >= STUCK_MS);
-        let traffic = self.bytes_in_per_second + self.bytes_out_per_second;
-        (unread, stuck_ms, self.requests_per_second.ceil() as u64, traffic as u64, self.age_ms)
+impl From<Gathered<ClientsReport>> for Clients {
+    fn from(gathered: Gathered<ClientsReport>) -> Self {
+        let ClientsReport { total, connections, slow_commands } = gathered.content;
+        let mut clients = Self::default();
+        clients.answered_by = gathered.answered_by;
+        clients.members = gathered.members;
+        clients.total = total;
+        clients.connections = connections;
+        clients.slow_commands = slow_commands.into_iter().map(without_words).collect();
+        clients
     }
+}
+
+/// A slow command as operators see it. Its words may hold values, and are only for `SLOWLOG GET`.
+pub(crate) fn without_words(slow: SlowCommand) -> kvorum_monitor::SlowCommand {
+    let mut shown = kvorum_monitor::SlowCommand::default();
+    shown.at_ms = slow.at_us / 1000;
+    shown.duration = Duration::from_micros(slow.duration_us);
+    shown.keyspace = slow.keyspace;
+    shown.command = slow.command;
+    shown.key = slow.key;
+    shown.node = slow.node;
+    shown.address = slow.address;
+    shown.user = slow.user;
+    shown.name = slow.name;
+    shown
+}
+
+/// Clients that do not read rank highest, then stuck requests, and then the busiest.
+fn rank(connection: &ClientConnection) -> impl Ord + use<> {
+    let waits_for = connection.waits_for.as_str();
+    let unread = if waits_for == Wait::Reader.name() { connection.unread_bytes } else { 0 };
+    let is_running = [Wait::Cluster.name(), Wait::Memory.name()].contains(&waits_for);
+    let stuck = connection.waited.filter(|waited| is_running && *waited >= STUCK_AFTER);
+    let traffic = connection.bytes_in_per_second + connection.bytes_out_per_second;
+    (unread, stuck, connection.requests_per_second.ceil() as u64, traffic as u64, connection.age)
 }

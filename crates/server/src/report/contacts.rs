@@ -2,9 +2,10 @@
 //! time to notice a stop, and misses a node that sends heartbeats but cannot be reached.
 
 use kvorum_control::{Problem, ProblemKind};
+use kvorum_monitor::answer;
 use kvorum_record::NodeId;
 
-use super::{Answer, Gathered};
+use super::Gathered;
 
 /// Whether a node serves, and what it knows of the other members.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,7 +26,7 @@ impl Gathered<Vec<ContactsReport>> {
         let member = respondent(id)?;
         let own = self.content.iter().find(|report| report.node == id);
         let deaf_to = self.content.iter().find(|report| report.unreachable.contains(&id));
-        let (kind, condition) = if member.answer == Answer::Missing {
+        let (kind, condition) = if member.answer == answer::NO_ANSWER {
             let why = member.error.as_deref().unwrap_or_default();
             (ProblemKind::NodeDown, format!("does not answer {}: {why}", self.answered_by))
         } else if own.is_some_and(|report| report.stopping.contains(&id)) {
@@ -44,28 +45,27 @@ impl Gathered<Vec<ContactsReport>> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::report::Respondent;
+    use kvorum_monitor::Respondent;
 
-    fn gathered(answers: [Answer; 3]) -> Gathered<Vec<ContactsReport>> {
-        let member = |(number, answer): (u64, Answer)| Respondent {
-            name: format!("n{number}"),
-            id: NodeId(number).to_string(),
-            dc: String::new(),
-            rack: String::new(),
-            state: "up".to_owned(),
-            answer,
-            error: Some("it did not answer in time".to_owned()),
-            version: None,
-            http: None,
+    use super::*;
+
+    fn gathered(answers: [&str; 3]) -> Gathered<Vec<ContactsReport>> {
+        let member = |(number, answer): (u64, &str)| {
+            let mut member = Respondent::default();
+            member.name = format!("n{number}");
+            member.id = NodeId(number).to_string();
+            member.state = "up".to_owned();
+            member.answer = answer.to_owned();
+            member.error = Some("it did not answer in time".to_owned());
+            member
         };
-        let report = |(number, _): (u64, Answer)| ContactsReport {
+        let report = |(number, _): (u64, &str)| ContactsReport {
             node: NodeId(number),
             not_ready: None,
             stopping: Vec::new(),
             unreachable: Vec::new(),
         };
-        let answered = (1..).zip(answers).filter(|(_, answer)| *answer == Answer::Answered);
+        let answered = (1..).zip(answers).filter(|(_, answer)| *answer == answer::ANSWERED);
         Gathered {
             answered_by: "n1".to_owned(),
             members: (1..).zip(answers).map(member).collect(),
@@ -80,13 +80,13 @@ mod tests {
 
     #[test]
     fn a_member_must_answer_even_if_gossip_says_that_it_is_up() {
-        let gathered = gathered([Answer::Answered, Answer::OlderVersion, Answer::Missing]);
+        let gathered = gathered([answer::ANSWERED, answer::OLDER_VERSION, answer::NO_ANSWER]);
         assert_eq!(messages(&gathered), ["n3 does not answer n1: it did not answer in time"]);
     }
 
     #[test]
     fn a_member_that_answers_must_serve_and_be_reachable_for_all() {
-        let mut gathered = gathered([Answer::Answered; 3]);
+        let mut gathered = gathered([answer::ANSWERED; 3]);
         assert!(messages(&gathered).is_empty());
         gathered.content[0].stopping.push(NodeId(1));
         gathered.content[1].not_ready = Some("it is starting".to_owned());

@@ -1,39 +1,13 @@
-//! What data directories hold, and how that has changed. `monitor.proto` describes the fields.
+//! What data directories hold, and how that has changed.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
-use serde::Serialize;
+use kvorum_monitor::{DiskParts, DiskPoint, DiskUsage, NodeDisk, whole_millis};
 
 use super::MAX_STEPS;
 
 /// The least time between the points of a history.
 pub(crate) const DISK_STEP_MS: u64 = 5000;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct DiskParts {
-    pub(crate) live: u64,
-    pub(crate) garbage: u64,
-    pub(crate) journal: u64,
-    pub(crate) log: u64,
-    pub(crate) hints: u64,
-    pub(crate) reserve: u64,
-    pub(crate) other: u64,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub(crate) struct NodeDisk {
-    pub(crate) node: String,
-    pub(crate) parts: DiskParts,
-    pub(crate) keyspaces: BTreeMap<String, DiskParts>,
-    pub(crate) free_bytes: Option<u64>,
-    pub(crate) kept_free_bytes: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(crate) struct DiskPoint {
-    pub(crate) age_ms: u64,
-    pub(crate) parts: DiskParts,
-}
 
 /// The report of one member.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -43,70 +17,50 @@ pub(crate) struct DiskReport {
     pub(crate) history: Vec<DiskPoint>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub(crate) struct ClusterDisk {
-    pub(crate) nodes: Vec<NodeDisk>,
-    pub(crate) total: DiskParts,
-    pub(crate) history: Vec<DiskPoint>,
-    pub(crate) freed_by: BTreeMap<&'static str, String>,
+pub(crate) fn sum_parts(mut sum: DiskParts, parts: DiskParts) -> DiskParts {
+    sum.live = sum.live.saturating_add(parts.live);
+    sum.garbage = sum.garbage.saturating_add(parts.garbage);
+    sum.journal = sum.journal.saturating_add(parts.journal);
+    sum.log = sum.log.saturating_add(parts.log);
+    sum.hints = sum.hints.saturating_add(parts.hints);
+    sum.reserve = sum.reserve.saturating_add(parts.reserve);
+    sum.other = sum.other.saturating_add(parts.other);
+    sum
 }
 
-impl DiskParts {
-    pub(crate) fn by_name(self) -> [(&'static str, u64); 7] {
-        [
-            ("live", self.live),
-            ("garbage", self.garbage),
-            ("journal", self.journal),
-            ("log", self.log),
-            ("hints", self.hints),
-            ("reserve", self.reserve),
-            ("other", self.other),
-        ]
-    }
-
-    pub(crate) fn total(self) -> u64 {
-        self.by_name().iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add)
-    }
-
-    pub(crate) fn plus(self, other: Self) -> Self {
-        Self {
-            live: self.live.saturating_add(other.live),
-            garbage: self.garbage.saturating_add(other.garbage),
-            journal: self.journal.saturating_add(other.journal),
-            log: self.log.saturating_add(other.log),
-            hints: self.hints.saturating_add(other.hints),
-            reserve: self.reserve.saturating_add(other.reserve),
-            other: self.other.saturating_add(other.other),
-        }
-    }
+pub(crate) fn disk_point(age: Duration, parts: DiskParts) -> DiskPoint {
+    let mut point = DiskPoint::default();
+    point.age = age;
+    point.parts = parts;
+    point
 }
 
-impl ClusterDisk {
-    /// Sums the history of all members, or of those named `only`. It reaches back only as far as
-    /// all of them do, because a missing member would look like growth.
-    pub(crate) fn merge(reports: Vec<DiskReport>, only: Option<&str>) -> Self {
-        let mut nodes = Vec::new();
-        let mut histories = Vec::new();
-        for DiskReport { current, history } in reports {
-            let Some(current) = current else { continue };
-            if only.is_none_or(|name| name == current.node) {
-                histories.push(history);
-            }
-            nodes.push(current);
+/// Sums the history of all members, or of those named `only`. It reaches back only as far as all
+/// of them do, because a missing member would look like growth.
+pub(crate) fn merge_disks(reports: Vec<DiskReport>, only: Option<&str>) -> DiskUsage {
+    let mut usage = DiskUsage::default();
+    let mut histories = Vec::new();
+    for DiskReport { current, history } in reports {
+        let Some(current) = current else { continue };
+        if only.is_none_or(|name| name == current.node) {
+            histories.push(history);
         }
-        let sum_at = |age_ms| {
-            let points = histories
-                .iter()
-                .filter_map(|history| history.iter().rfind(|point| point.age_ms >= age_ms));
-            points.map(|point| point.parts).fold(DiskParts::default(), DiskParts::plus)
-        };
-        let span_ms = histories.iter().filter_map(|history| Some(history.first()?.age_ms)).min();
-        let span_ms = span_ms.unwrap_or(0);
-        let steps = span_ms.div_ceil(DISK_STEP_MS).min(MAX_STEPS as u64 - 1);
-        let ages = (0..=steps).rev().map(|step| span_ms.saturating_mul(step) / steps.max(1));
-        let history = ages.map(|age_ms| DiskPoint { age_ms, parts: sum_at(age_ms) }).collect();
-        Self { nodes, total: sum_at(0), history, freed_by: BTreeMap::new() }
+        usage.nodes.push(current);
     }
+    let sum_at = |age| {
+        let points =
+            histories.iter().filter_map(|history| history.iter().rfind(|point| point.age >= age));
+        points.map(|point| point.parts).fold(DiskParts::default(), sum_parts)
+    };
+    let span = histories.iter().filter_map(|history| Some(history.first()?.age)).min();
+    let span_ms = span.map_or(0, whole_millis);
+    let steps = span_ms.div_ceil(DISK_STEP_MS).min(MAX_STEPS as u64 - 1);
+    for step in (0..=steps).rev() {
+        let age = Duration::from_millis(span_ms.saturating_mul(step) / steps.max(1));
+        usage.history.push(disk_point(age, sum_at(age)));
+    }
+    usage.total = sum_at(Duration::ZERO);
+    usage
 }
 
 #[cfg(test)]
@@ -114,12 +68,14 @@ mod tests {
     use super::*;
 
     fn report(node: &str, points: &[(u64, u64)]) -> DiskReport {
-        let history = points.iter().map(|&(age_ms, live)| DiskPoint {
-            age_ms,
-            parts: DiskParts { live, ..DiskParts::default() },
+        let history = points.iter().map(|&(age_ms, live)| {
+            let mut parts = DiskParts::default();
+            parts.live = live;
+            disk_point(Duration::from_millis(age_ms), parts)
         });
-        let current = Some(NodeDisk { node: node.into(), ..NodeDisk::default() });
-        DiskReport { current, history: history.collect() }
+        let mut current = NodeDisk::default();
+        current.node = node.into();
+        DiskReport { current: Some(current), history: history.collect() }
     }
 
     #[test]
@@ -129,7 +85,7 @@ mod tests {
             report("n2", &[(10_000, 100), (0, 100)]),
         ];
         let live = |only| {
-            let history = ClusterDisk::merge(reports.clone(), only).history;
+            let history = merge_disks(reports.clone(), only).history;
             history.iter().map(|point| point.parts.live).collect::<Vec<_>>()
         };
         assert_eq!(live(None), [101, 102, 103]);

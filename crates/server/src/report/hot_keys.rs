@@ -1,9 +1,10 @@
 //! Decides which keys are hot, from the members' summaries of sampled requests.
 
 use kvorum_cluster::View;
+use kvorum_monitor::HotKey;
 use kvorum_ring::{Placement, Token};
 
-use super::{HotKey, HotKeysReport, KeyId, KeySummary, SAMPLE_ONE_IN, SUMMARY_KEYS};
+use super::{HotKeysReport, KeyId, KeySummary, SAMPLE_ONE_IN, SUMMARY_KEYS};
 
 /// A hot key certainly takes this share of the reads or of the writes. It is above the error of a
 /// summary, which is at most one part in [`SUMMARY_KEYS`].
@@ -30,7 +31,7 @@ pub(crate) fn hot_keys(reports: &[&HotKeysReport], view: &View) -> Vec<HotKey> {
 }
 
 /// The merged summary only provides the candidates, because the members' windows differ in length.
-fn select(access: &'static str, summaries: &[Scaled<'_>], view: &View) -> Vec<HotKey> {
+fn select(access: &str, summaries: &[Scaled<'_>], view: &View) -> Vec<HotKey> {
     let Some(layout) = &view.layout else { return Vec::new() };
     let mut merged = KeySummary::new(SUMMARY_KEYS);
     summaries.iter().for_each(|(summary, _)| merged.merge(summary));
@@ -48,18 +49,18 @@ fn select(access: &'static str, summaries: &[Scaled<'_>], view: &View) -> Vec<Ho
         };
         let name = |index: u16| layout.members()[usize::from(index)].name.to_string();
         let per_second = f64::midpoint(least, most);
-        Some(HotKey {
-            keyspace: view.catalog.by_id(entry.key.keyspace)?.name.to_string(),
-            key: Some(entry.label.start.clone()),
-            truncated: entry.label.is_truncated,
-            access,
-            per_second,
-            error_per_second: (most - least) / 2.0 + noise,
-            share: per_second / total,
-            bytes_per_second: bytes * per_second / least,
-            partition: partition.0.into(),
-            replicas: layout.holders(partition).into_iter().map(name).collect(),
-        })
+        let mut hot = HotKey::default();
+        hot.keyspace = view.catalog.by_id(entry.key.keyspace)?.name.to_string();
+        hot.key = Some(entry.label.start.clone());
+        hot.truncated = entry.label.is_truncated;
+        hot.access = access.to_owned();
+        hot.per_second = per_second;
+        hot.error_per_second = (most - least) / 2.0 + noise;
+        hot.share = per_second / total;
+        hot.bytes_per_second = bytes * per_second / least;
+        hot.partition = partition.0.into();
+        hot.replicas = layout.holders(partition).into_iter().map(name).collect();
+        Some(hot)
     });
     hot.take(MAX_KEYS).collect()
 }

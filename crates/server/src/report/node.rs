@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_monitor::{KeyspaceStats, NodeDiagnostics, NodeGauges, RequestRate};
 use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_ring::PartitionId;
 use kvorum_stats::{Distribution, Summary};
 
-use super::{
-    BigKey, ClientsReport, DiskReport, KeyspaceStats, NodeDiagnostics, NodeGauges, RequestRate,
-};
+use super::{ClientsReport, DiskReport, VersionedKey};
 
 /// How far back a node's history reaches.
 pub(crate) const HISTORY_SECONDS: u32 = 3600;
@@ -61,14 +60,14 @@ pub(crate) enum Content {
     Stats(Box<StatsReport>),
     HotKeys(HotKeysReport),
     Diagnostics(NodeDiagnostics),
-    BigKeys(Vec<BigKey>),
+    BigKeys(Vec<VersionedKey>),
     Clients(ClientsReport),
     Disk(DiskReport),
     Contacts(super::ContactsReport),
 }
 
 impl Content {
-    pub(crate) fn into_big_keys(self) -> Option<Vec<BigKey>> {
+    pub(crate) fn into_big_keys(self) -> Option<Vec<VersionedKey>> {
         if let Self::BigKeys(keys) = self { Some(keys) } else { None }
     }
 

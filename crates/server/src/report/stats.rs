@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kvorum_monitor::{
+    CacheStats, HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, RequestRate,
+    Respondent, Stats, Traffic,
+};
 use kvorum_stats::Distribution;
 
-use super::{
-    CacheStats, HISTORY_SECONDS, HistoryPoint, KeyspaceStats, LatencyQuantiles, MAX_STEPS,
-    MemberStats, NodeActivity, RequestRate, RequestTraffic, Respondent, Sample, Stats, StatsReport,
-};
+use super::{HISTORY_SECONDS, MAX_STEPS, Sample, StatsReport};
 
 /// The steps of a history, in seconds. There are few, so that callers can share results.
 const STEPS: [u32; 4] = [1, 5, 15, HISTORY_SECONDS / MAX_STEPS as u32];
@@ -24,42 +25,69 @@ pub(crate) fn step_for(window: Duration) -> u32 {
 /// The parts of [`Stats`] that come from the members' reports.
 pub(crate) fn merge_stats(members: Vec<(Respondent, Option<StatsReport>)>, step: u32) -> Stats {
     let reports: Vec<&StatsReport> = members.iter().filter_map(|(_, it)| it.as_ref()).collect();
-    let (total, keyspaces) = (recent_traffic(&reports), keyspaces(&reports));
-    let history = (0..MAX_STEPS).rev().filter_map(|index| point(&reports, index, step)).collect();
-    let members = members.into_iter().map(|(member, report)| MemberStats {
-        member,
-        traffic: report.as_ref().and_then(|report| recent_traffic(&[report])),
-        activity: report.as_ref().and_then(|it| it.recent.as_ref()).map(|it| activity(&[it])),
-        gauges: report.map(|report| report.gauges),
-    });
-    let members = members.collect();
-    Stats { members, total, keyspaces, step_seconds: step, history, ..Stats::default() }
+    let mut stats = Stats::default();
+    stats.total = recent_traffic(&reports);
+    stats.keyspaces = keyspaces(&reports);
+    stats.step = Duration::from_secs(step.into());
+    stats.history = (0..MAX_STEPS).rev().filter_map(|index| point(&reports, index, step)).collect();
+    for (member, report) in members {
+        let mut own = MemberStats::default();
+        own.member = member;
+        if let Some(report) = report {
+            own.traffic = recent_traffic(&[&report]);
+            own.activity = report.recent.as_ref().map(|sample| activity(&[sample]));
+            own.gauges = Some(report.gauges);
+        }
+        stats.members.push(own);
+    }
+    stats
 }
 
-fn recent_traffic(reports: &[&StatsReport]) -> Option<RequestTraffic> {
+/// Adds the part of another shard or member.
+pub(crate) fn sum_caches(mut sum: CacheStats, part: CacheStats) -> CacheStats {
+    sum.max_bytes = sum.max_bytes.max(part.max_bytes);
+    sum.used_bytes = sum.used_bytes.saturating_add(part.used_bytes);
+    sum.hits = sum.hits.saturating_add(part.hits);
+    sum.misses = sum.misses.saturating_add(part.misses);
+    sum.evictions = sum.evictions.saturating_add(part.evictions);
+    sum
+}
+
+/// Lists rates that are keyed by their operation and outcome.
+pub(crate) fn request_rates(rates: BTreeMap<(&str, &str), f64>) -> Vec<RequestRate> {
+    let rates = rates.into_iter().map(|((operation, outcome), per_second)| {
+        let mut rate = RequestRate::default();
+        rate.operation = operation.to_owned();
+        rate.outcome = outcome.to_owned();
+        rate.per_second = per_second;
+        rate
+    });
+    rates.collect()
+}
+
+fn recent_traffic(reports: &[&StatsReport]) -> Option<Traffic> {
     let samples: Vec<&Sample> = reports.iter().filter_map(|it| it.recent.as_ref()).collect();
+    if samples.is_empty() {
+        return None;
+    }
     let mut rates: BTreeMap<(&str, &str), f64> = BTreeMap::new();
     for rate in reports.iter().flat_map(|report| &report.requests) {
         *rates.entry((&rate.operation, &rate.outcome)).or_default() += rate.per_second;
     }
-    let requests = rates.into_iter().map(|((operation, outcome), per_second)| RequestRate {
-        operation: operation.to_owned(),
-        outcome: outcome.to_owned(),
-        per_second,
-    });
-    let requests = requests.collect();
-    (!samples.is_empty()).then(|| RequestTraffic { requests, ..traffic(&samples) })
+    let mut total = traffic(&samples);
+    total.requests = request_rates(rates);
+    Some(total)
 }
 
 fn keyspaces(reports: &[&StatsReport]) -> Vec<KeyspaceStats> {
     let mut sums: BTreeMap<&str, KeyspaceStats> = BTreeMap::new();
     for one in reports.iter().flat_map(|report| &report.keyspaces) {
-        let new = || KeyspaceStats { name: one.name.clone(), ..KeyspaceStats::default() };
-        let sum = sums.entry(&one.name).or_insert_with(new);
+        let sum = sums.entry(&one.name).or_default();
+        sum.name.clone_from(&one.name);
         sum.reads += one.reads;
         sum.writes += one.writes;
         sum.errors += one.errors;
-        sum.cache = sum.cache.into_iter().chain(one.cache).reduce(CacheStats::plus);
+        sum.cache = sum.cache.into_iter().chain(one.cache).reduce(sum_caches);
         sum.bytes = sum.bytes.into_iter().chain(one.bytes).reduce(u64::saturating_add);
     }
     sums.into_values().collect()
@@ -68,19 +96,22 @@ fn keyspaces(reports: &[&StatsReport]) -> Vec<KeyspaceStats> {
 fn point(reports: &[&StatsReport], index: usize, step: u32) -> Option<HistoryPoint> {
     let samples: Vec<&Sample> =
         reports.iter().filter_map(|report| report.history.get(index)?.as_ref()).collect();
+    if samples.is_empty() {
+        return None;
+    }
     let sum = |of: fn(&Sample) -> u64| samples.iter().map(|it| of(it)).fold(0, u64::saturating_add);
-    (!samples.is_empty()).then(|| HistoryPoint {
-        age_seconds: index as u32 * step,
-        members: samples.len() as u32,
-        traffic: traffic(&samples),
-        activity: activity(&samples),
-        hints: sum(|it| it.hints),
-        streaming: sum(|it| it.streaming),
-        out_of_sync: sum(|it| it.out_of_sync),
-    })
+    let mut point = HistoryPoint::default();
+    point.age = Duration::from_secs(index as u64 * u64::from(step));
+    point.members = samples.len() as u32;
+    point.traffic = Some(traffic(&samples));
+    point.activity = Some(activity(&samples));
+    point.hints = sum(|it| it.hints);
+    point.streaming = sum(|it| it.streaming);
+    point.out_of_sync = sum(|it| it.out_of_sync);
+    Some(point)
 }
 
-fn traffic(samples: &[&Sample]) -> RequestTraffic {
+fn traffic(samples: &[&Sample]) -> Traffic {
     let (mut reads, mut writes) = (Distribution::default(), Distribution::default());
     for sample in samples {
         reads.merge(&sample.read_latency);
@@ -88,33 +119,34 @@ fn traffic(samples: &[&Sample]) -> RequestTraffic {
     }
     let (read_latency, write_latency) = (quantiles(&reads), quantiles(&writes));
     reads.merge(&writes);
-    RequestTraffic {
-        reads: rate(samples, |it| it.reads),
-        writes: rate(samples, |it| it.writes),
-        errors: rate(samples, |it| it.errors),
-        bytes_in: rate(samples, |it| it.bytes_in),
-        bytes_out: rate(samples, |it| it.bytes_out),
-        latency: quantiles(&reads),
-        read_latency,
-        write_latency,
-        requests: Vec::new(),
-    }
+    let mut traffic = Traffic::default();
+    traffic.reads = rate(samples, |it| it.reads);
+    traffic.writes = rate(samples, |it| it.writes);
+    traffic.errors = rate(samples, |it| it.errors);
+    traffic.bytes_in = rate(samples, |it| it.bytes_in);
+    traffic.bytes_out = rate(samples, |it| it.bytes_out);
+    traffic.latency = quantiles(&reads);
+    traffic.read_latency = read_latency;
+    traffic.write_latency = write_latency;
+    traffic
 }
 
 fn activity(samples: &[&Sample]) -> NodeActivity {
     let has_cpu = samples.iter().any(|sample| sample.cpu_us.is_some());
-    NodeActivity {
-        cpu_cores: has_cpu.then(|| rate(samples, |it| it.cpu_us.unwrap_or(0)) / 1e6),
-        repair_keys: rate(samples, |it| it.repair_keys),
-        repair_bytes: rate(samples, |it| it.repair_bytes),
-    }
+    let mut activity = NodeActivity::default();
+    activity.cpu_cores = has_cpu.then(|| rate(samples, |it| it.cpu_us.unwrap_or(0)) / 1e6);
+    activity.repair_keys = rate(samples, |it| it.repair_keys);
+    activity.repair_bytes = rate(samples, |it| it.repair_bytes);
+    activity
 }
 
 fn rate(samples: &[&Sample], count: fn(&Sample) -> u64) -> f64 {
     samples.iter().map(|it| count(it) as f64 * 1000.0 / it.duration_ms as f64).sum()
 }
 
-fn quantiles(latency: &Distribution) -> Option<LatencyQuantiles> {
-    let micros = |quantile| latency.quantile(quantile).map(|it| it.as_micros() as u64);
-    Some(LatencyQuantiles { p50_us: micros(0.5)?, p99_us: micros(0.99)? })
+fn quantiles(latency: &Distribution) -> Option<Latency> {
+    let mut quantiles = Latency::default();
+    quantiles.p50 = latency.quantile(0.5)?;
+    quantiles.p99 = latency.quantile(0.99)?;
+    Some(quantiles)
 }

@@ -2,30 +2,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_cluster::{Catalog, Layout, LayoutMember, View};
+use kvorum_monitor::{HotKey, Respondent};
 use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_ring::{Partitions, Replication, Token};
 
 use super::*;
 
 fn member(samples: &[Option<Sample>]) -> (Respondent, Option<StatsReport>) {
-    let text = String::new;
-    let respondent = Respondent {
-        name: text(),
-        id: text(),
-        dc: text(),
-        rack: text(),
-        state: text(),
-        answer: Answer::Answered,
-        error: None,
-        version: None,
-        http: None,
-    };
     let report = samples.first().cloned().map(|recent| StatsReport {
         recent,
         history: samples.to_vec(),
         ..StatsReport::default()
     });
-    (respondent, report)
+    (Respondent::default(), report)
 }
 
 fn sample(duration_ms: u64, reads: u64, latency_us: u64) -> Option<Sample> {
@@ -38,7 +27,8 @@ fn totals_add_rates_and_merge_histograms() {
     let members = vec![member(&[sample(5000, 900, 128)]), member(&[sample(1000, 100, 8192)])];
     let total = merge_stats(members, 1).total.unwrap();
     assert_eq!((total.reads, total.write_latency), (180.0 + 100.0, None));
-    let LatencyQuantiles { p50_us, p99_us } = total.latency.unwrap();
+    let latency = total.latency.unwrap();
+    let (p50_us, p99_us) = (latency.p50.as_micros(), latency.p99.as_micros());
     assert!((120..=128).contains(&p50_us) && (7680..=8192).contains(&p99_us), "{total:?}");
 }
 
@@ -47,8 +37,11 @@ fn missing_data_is_absent_and_each_point_counts_its_members() {
     let one = || sample(1000, 10, 100);
     let members = vec![member(&[one(), None, one()]), member(&[one()]), member(&[])];
     let stats = merge_stats(members, 5);
-    let points: Vec<_> =
-        stats.history.iter().map(|it| (it.age_seconds, it.members, it.traffic.reads)).collect();
+    let points: Vec<_> = stats
+        .history
+        .iter()
+        .map(|point| (point.age.as_secs(), point.members, point.traffic.as_ref().unwrap().reads))
+        .collect();
     assert_eq!(points, [(10, 1, 10.0), (0, 2, 20.0)]);
     let silent = &stats.members[2];
     assert!(silent.gauges.is_none() && silent.traffic.is_none() && silent.activity.is_none());
@@ -91,7 +84,7 @@ fn skewed(samples: u32, period: u32) -> Vec<u32> {
 #[test]
 fn a_hot_key_has_its_rate_summed_over_windows_of_different_lengths() {
     let [key] = &hot(&[(10, skewed(1000, 20)), (20, skewed(2000, 20))])[..] else { panic!() };
-    assert_eq!((key.key.as_deref(), key.access), (Some(&b"0"[..]), "read"));
+    assert_eq!((key.key.as_deref(), key.access.as_str()), (Some(&b"0"[..]), "read"));
     assert_eq!((key.per_second, key.bytes_per_second, key.share), (160.0, 16_000.0, 0.05));
     assert_eq!(key.replicas, ["n1"]);
 }

@@ -17,7 +17,7 @@ use self::tracker::Tracker;
 use super::control_loop::Snapshot;
 use crate::codec::opaque::{decode_keys, encode_keys};
 use crate::host::clock::Clock;
-use crate::report::{BigKey, choose_big_keys};
+use crate::report::{VersionedKey, choose_big_keys};
 use crate::storage::bounded_file;
 use crate::storage::data_dir::replace_in;
 use kvorum_engine::Engine;
@@ -59,10 +59,10 @@ impl BigKeys {
         lock(&self.0[shard])
     }
 
-    pub(crate) fn report(&self, view: &View, keyspace: Option<&str>) -> Vec<BigKey> {
+    pub(crate) fn report(&self, view: &View, keyspace: Option<&str>) -> Vec<VersionedKey> {
         let all = self.0.iter().flat_map(|tracker| lock(tracker).report(&view.catalog));
         choose_big_keys(
-            all.filter(|key| keyspace.is_none_or(|name| name == key.keyspace)).collect(),
+            all.filter(|key| keyspace.is_none_or(|name| name == key.big.keyspace)).collect(),
         )
     }
 

@@ -7,12 +7,13 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use kvorum_frontend::lock;
+use kvorum_monitor::{DiskParts, NodeDisk};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use super::control_loop::Snapshot;
 use crate::host::clock::Clock;
-use crate::report::{DISK_STEP_MS, DiskParts, DiskPoint, DiskReport, MAX_STEPS, NodeDisk};
+use crate::report::{DISK_STEP_MS, DiskReport, MAX_STEPS, disk_point};
 use crate::storage::disk_parts::{Contents, Files, divide};
 use crate::storage::disk_space::DiskSpace;
 use kvorum_engine::Engine;
@@ -69,8 +70,7 @@ impl DiskUsage {
             is_complete: true,
         };
         let known = state.points.iter().chain([&latest]).rev().map_while(|point| {
-            let age_ms = now.saturating_sub(point.at).as_millis() as u64;
-            Some(DiskPoint { age_ms, parts: point.parts_of(keyspace)? })
+            Some(disk_point(now.saturating_sub(point.at), point.parts_of(keyspace)?))
         });
         let mut history: Vec<_> = known.collect();
         history.reverse();
@@ -157,7 +157,7 @@ mod tests {
             }
             let history = usage.report(None, now).history;
             assert!((MAX_STEPS / 2..=MAX_STEPS + 1).contains(&history.len()));
-            assert_eq!(history[0].age_ms / 3_600_000, covered_hours);
+            assert_eq!(history[0].age.as_secs() / 3600, covered_hours);
         }
     }
 }

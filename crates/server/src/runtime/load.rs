@@ -10,12 +10,13 @@ use kvorum_cluster::View;
 use kvorum_control::Load;
 use kvorum_frontend::lock;
 use kvorum_journal::Activity;
+use kvorum_monitor::CacheStats;
 use kvorum_node::strong::JournalStats;
 use kvorum_node::{Phases, strong};
 use kvorum_record::KeyspaceId;
 
 use crate::host::resident::resident_bytes;
-use crate::report::CacheStats;
+use crate::report::sum_caches;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::DiskSpace;
 
@@ -75,10 +76,15 @@ pub(crate) fn caches(shards: &Shards, view: &View) -> BTreeMap<String, CacheStat
         let parts = shards.iter().map(|shard| {
             let part = lock(&shard.caches).get(&keyspace.id).copied().unwrap_or_default();
             let Activity { hits, misses, evictions, .. } = part.activity;
-            CacheStats { max_bytes, used_bytes: part.bytes, hits, misses, evictions }
+            let mut stats = CacheStats::default();
+            stats.max_bytes = max_bytes;
+            stats.used_bytes = part.bytes;
+            stats.hits = hits;
+            stats.misses = misses;
+            stats.evictions = evictions;
+            stats
         });
-        caches
-            .insert(keyspace.name.to_string(), parts.reduce(CacheStats::plus).unwrap_or_default());
+        caches.insert(keyspace.name.to_string(), parts.reduce(sum_caches).unwrap_or_default());
     }
     caches
 }

@@ -15,10 +15,11 @@ mod shared;
 
 use std::sync::Arc;
 
+use kvorum_monitor::{Diagnostics, HotKeys, Stats};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use crate::report::{Content, Diagnostics, Gathered, HotKeys, NodeReport, Stats, Topic};
+use crate::report::{Content, Gathered, NodeReport, Topic};
 use gather::Gatherer;
 use local::Local;
 pub(crate) use local::Sources;

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use kvorum_cluster::View;
 use kvorum_engine::Space;
 use kvorum_journal::ENTRY_PREFIX;
+use kvorum_monitor::{DiskParts, NodeDisk};
 use kvorum_record::{HINTS_KEYSPACE, KeyRange, KeyspaceId};
 use kvorum_ring::Placement;
 
-use crate::report::{DiskParts, NodeDisk};
+use crate::report::sum_parts;
 use kvorum_engine::Engine;
 
 /// Each journal costs two lookups in the index of a table. The entries of further ones count as
@@ -133,21 +134,24 @@ pub(crate) fn divide(files: Files, contents: Option<&Contents>, hint_bytes: u64)
         let tables =
             Fit { estimated: contents.spaces().map(in_tables).sum(), actual: files.tables };
         let log = Fit { estimated: contents.spaces().map(in_log).sum(), actual: files.log };
-        let parts_of = |space: Space| DiskParts {
-            live: tables.share(space.table_live_bytes) + log.share(space.log_live_bytes),
-            garbage: tables.share(space.table_garbage_bytes),
-            log: log.share(space.log_garbage_bytes),
-            ..DiskParts::default()
+        let parts_of = |space: Space| {
+            let mut parts = DiskParts::default();
+            parts.live = tables.share(space.table_live_bytes) + log.share(space.log_live_bytes);
+            parts.garbage = tables.share(space.table_garbage_bytes);
+            parts.log = log.share(space.log_garbage_bytes);
+            parts
         };
 
         // Hints share their keyspace with metadata, which goes to `other`.
-        let internal = parts_of(contents.internal);
-        disk.parts = DiskParts { live: 0, hints: internal.live.min(hint_bytes), ..internal };
+        disk.parts = parts_of(contents.internal);
+        disk.parts.hints = disk.parts.live.min(hint_bytes);
+        disk.parts.live = 0;
         for (name, own) in &contents.keyspaces {
-            let entries = parts_of(own.entries);
-            let parts =
-                parts_of(own.values).plus(DiskParts { live: 0, journal: entries.live, ..entries });
-            disk.parts = disk.parts.plus(parts);
+            let mut entries = parts_of(own.entries);
+            entries.journal = entries.live;
+            entries.live = 0;
+            let parts = sum_parts(parts_of(own.values), entries);
+            disk.parts = sum_parts(disk.parts, parts);
             disk.keyspaces.insert(name.clone(), parts);
         }
         // These tables belong to dropped keyspaces, or to a compaction that is running.
@@ -202,15 +206,15 @@ mod tests {
         let contents = Contents { internal: space, keyspaces };
 
         let files = Files { total: 3000, tables: 1600, log: 1000, opaque: 0 };
-        let expected = DiskParts {
-            live: 430,
-            garbage: 400,
-            journal: 430,
-            log: 60,
-            hints: 400,
-            reserve: 850,
-            other: 430,
-        };
+        let mut expected = DiskParts::default();
+        expected.live = 430;
+        expected.garbage = 400;
+        expected.journal = 430;
+        expected.log = 60;
+        expected.hints = 400;
+        expected.reserve = 850;
+        expected.other = 430;
+
         assert_eq!(divide(files, Some(&contents), 400).parts, expected);
 
         let compressed = Files { total: 800, tables: 750, log: 7, opaque: 0 };

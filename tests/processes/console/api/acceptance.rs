@@ -73,7 +73,7 @@ fn ten_consoles_under_full_load_keep_polling_and_leave_no_node_suspect() {
     println!("throughput: {alone:.0} alone, {watched:.0} watched, ratio {:.3}", watched / alone);
     for node in &cluster.nodes {
         let overview = Visitor::of(&node.http).json("/api/cluster");
-        let events = overview["events"].as_array().unwrap();
+        let events = overview["stats"]["events"].as_array().unwrap();
         assert!(
             !events.is_empty() && events.iter().all(|it| it["kind"] != "suspect"),
             "{events:?}"

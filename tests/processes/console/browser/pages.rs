@@ -8,26 +8,27 @@ use crate::harness::{Cluster, block_on, client, wait_for};
 /// Adds what an older and a later version would cause, and a history with two gaps.
 fn add_other_versions(cluster: &mut Value) {
     let mut older = cluster["members"][0].clone();
-    for field in ["version", "console", "load", "stats"] {
+    for field in ["console", "load"] {
         older[field] = Value::Null;
     }
     let mut later = older.clone();
     older["name"] = json!("older");
     older["id"] = json!("01");
-    older["answer"] = json!("older");
     later["name"] = json!("later");
     later["id"] = json!("02");
     later["state"] = json!("hibernating");
     cluster["members"].as_array_mut().unwrap().extend([older, later]);
-    cluster["missing"] = json!(["older"]);
+    let without_figures = json!({"id": "01", "name": "older", "answer": "older_version"});
+    cluster["stats"]["nodes"].as_array_mut().unwrap().push(without_figures);
+    cluster["stats"]["silent"] = json!(["older"]);
     cluster["health"]["healthy"] = json!(false);
     cluster["health"]["problems"] =
         json!([{"kind": "overheated", "node": null, "message": "the rack is too hot"}]);
 
-    let now_ms = cluster["now_ms"].as_u64().unwrap();
-    let points = [(9, Some(5)), (8, Some(5)), (4, Some(5)), (3, None), (2, Some(7))]
-        .map(|(age, errors)| json!({"at_ms": now_ms - age * 1000, "errors": errors}));
-    cluster["history"] = json!({"step_ms": 1000, "points": points});
+    let point = |(age, errors): (u64, Option<u64>)| json!({"age_ms": age * 1000, "traffic": {"errors_per_second": errors}});
+    let points = [(9, Some(5)), (8, Some(5)), (4, Some(5)), (3, None), (2, Some(7))].map(point);
+    cluster["stats"]["step_ms"] = json!(1000);
+    cluster["stats"]["history"] = json!(points);
 }
 
 fn assert_input_survives_refreshes(browser: &mut Chromium) {

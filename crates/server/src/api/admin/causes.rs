@@ -7,13 +7,14 @@ use futures_util::future::join_all;
 use humantime::format_duration;
 use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
+use kvorum_monitor::DiskUsage;
 use kvorum_redis::Kind;
 
 use super::{Admin, AdminError};
 use crate::api::{Action, data};
 use crate::report::{
-    BigKey, ClientsReport, ClusterDisk, Content, Gathered, MAX_CONNECTIONS_OF_MEMBER, Topic,
-    choose_big_keys,
+    ClientsReport, Content, Gathered, MAX_CONNECTIONS_OF_MEMBER, Topic, VersionedKey,
+    choose_big_keys, merge_disks,
 };
 use crate::runtime::control_loop::Snapshot;
 
@@ -25,7 +26,7 @@ impl Admin {
     pub(crate) async fn big_keys(
         &self,
         keyspace: Option<String>,
-    ) -> Result<Gathered<Vec<BigKey>>, AdminError> {
+    ) -> Result<Gathered<Vec<VersionedKey>>, AdminError> {
         let node = self.authorize(Action::new("bigkeys", Right::Monitor))?;
         self.require_keyspace(keyspace.as_deref())?;
         let gathered =
@@ -34,11 +35,11 @@ impl Admin {
             gathered.ok_or_else(AdminError::stopping)?.map(|all| choose_big_keys(all.concat()));
 
         let may_read = self.read_rights();
-        for key in big.content.iter_mut().filter(|key| !may_read(&key.keyspace)) {
-            key.key = None;
+        for key in big.content.iter_mut().filter(|key| !may_read(&key.big.keyspace)) {
+            key.big.key = None;
         }
         let mut lookups = Vec::new();
-        for key in &mut big.content {
+        for VersionedKey { big: key, .. } in &mut big.content {
             if key.value_type == Kind::Stream.name()
                 && lookups.len() < MAX_STREAMS
                 && let Some(name) = key.key.clone()
@@ -46,7 +47,7 @@ impl Admin {
                 lookups.push(async move {
                     if let Ok(Some(queue)) = self.queue(&key.keyspace, name).await {
                         key.length = Some(queue.length);
-                        key.stream = queue.stream;
+                        key.groups = queue.groups;
                     }
                 });
             }
@@ -74,7 +75,7 @@ impl Admin {
         &self,
         member: Option<String>,
         keyspace: Option<String>,
-    ) -> Result<Gathered<ClusterDisk>, AdminError> {
+    ) -> Result<DiskUsage, AdminError> {
         let node = self.authorize(Action::new("disk", Right::Monitor))?;
         self.require_keyspace(keyspace.as_deref())?;
         let gathered = node.monitor.gather(Topic::Disk { keyspace }, Content::into_disk).await;
@@ -85,8 +86,10 @@ impl Admin {
             let message = format!("there is no member `{name}`; see `kvctl status`");
             return Err(AdminError::change(ChangeErrorKind::Missing, message));
         }
-        let mut disk = gathered.map(|all| ClusterDisk::merge(all, member.as_deref()));
-        disk.content.freed_by = freed_by(&node.snapshot.borrow());
+        let mut disk = merge_disks(gathered.content, member.as_deref());
+        disk.answered_by = gathered.answered_by;
+        disk.members = gathered.members;
+        disk.freed_by = freed_by(&node.snapshot.borrow());
         Ok(disk)
     }
 
@@ -105,7 +108,7 @@ impl Admin {
 }
 
 /// What will free each part of the disk, and when.
-fn freed_by(snapshot: &Snapshot) -> BTreeMap<&'static str, String> {
+fn freed_by(snapshot: &Snapshot) -> BTreeMap<String, String> {
     let tombstones = match &snapshot.gc {
         Some(gc) if gc.holdups.is_empty() => format!("stay for {}", format_duration(gc.grace)),
         _ => "wait for the member that `kvctl status` names".to_owned(),
@@ -123,7 +126,7 @@ fn freed_by(snapshot: &Snapshot) -> BTreeMap<&'static str, String> {
         names if names.is_empty() => "their delivery, as soon as a node is back".to_owned(),
         names => format!("the return or removal of {names}; see `kvctl hints`"),
     };
-    BTreeMap::from([
+    let remedies = [
         ("live", "deletes, expiry and eviction; `kvctl bigkeys` names the largest keys".into()),
         ("garbage", garbage),
         ("journal", journal),
@@ -131,5 +134,6 @@ fn freed_by(snapshot: &Snapshot) -> BTreeMap<&'static str, String> {
         ("hints", hints),
         ("reserve", "nothing: the next writes use it, and it does not grow with the data".into()),
         ("other", "you: files in lsm/damaged, and the copies in `kvctl history list`".into()),
-    ])
+    ];
+    remedies.into_iter().map(|(part, remedy)| (part.to_owned(), remedy)).collect()
 }

@@ -8,12 +8,12 @@ use kvorum_cluster::{Cluster, Keyspace, KeyspaceChange, Layout};
 use kvorum_control::{ChangeError, ChangeErrorKind, ClusterChange, ConversionStatus, Proposal};
 use kvorum_engine::Shares;
 use kvorum_frontend::Right;
+use kvorum_monitor::{MemberStats, NodeGauges};
 use kvorum_record::NodeId;
 use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 
 use super::{Action, Admin, AdminError, NodeHandle, layout_of};
-use crate::report::{MemberStats, NodeGauges};
 use crate::runtime::control_loop::ControlEvent;
 use crate::storage::disk_space::{DiskSpace, Reading};
 

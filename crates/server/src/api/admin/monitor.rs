@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use kvorum_control::ChangeErrorKind;
 use kvorum_frontend::Right;
+use kvorum_monitor::{Diagnostics, HotKeys, Stats};
 
 use super::{Admin, AdminError};
 use crate::api::Action;
-use crate::report::{Diagnostics, HotKeys, Stats, step_for};
+use crate::report::step_for;
 
 impl Admin {
     /// Current figures, and their history over this window, which is capped at an hour.
@@ -18,7 +19,7 @@ impl Admin {
         let node = self.authorize(Action::new("stats", Right::Monitor))?;
         let stats = node.monitor.stats(step_for(history)).await.ok_or_else(AdminError::stopping)?;
         let mut stats = Arc::unwrap_or_clone(stats);
-        stats.history.retain(|point| Duration::from_secs(point.age_seconds.into()) < history);
+        stats.history.retain(|point| point.age < history);
         Ok(stats)
     }
 

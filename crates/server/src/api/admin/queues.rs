@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_frontend::Right;
+use kvorum_monitor::StreamGroup;
 use kvorum_node::strong::Invocation;
 use kvorum_node::{ClientOperation, ClientResponse};
 use kvorum_record::KeyspaceId;
@@ -15,7 +16,7 @@ use kvorum_redis_leader::call::{GroupCall, Verdict, Words, decode_replies};
 use super::{Admin, AdminError};
 use crate::api::{Action, data};
 use crate::codec::opaque::{decode_output, encode_call};
-use crate::report::{KEY_LABEL_BYTES, StreamGroup, StreamGroups};
+use crate::report::KEY_LABEL_BYTES;
 
 /// A database that is held up must not hold up the pages and scrapes that would show it.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,7 +29,8 @@ const LENGTH_COMMANDS: [&str; 5] = ["llen", "zcard", "xlen", "scard", "hlen"];
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) length: u64,
-    pub(crate) stream: Option<StreamGroups>,
+    /// The consumer groups of a stream.
+    pub(crate) groups: Option<Vec<StreamGroup>>,
 }
 
 impl Admin {
@@ -57,7 +59,7 @@ async fn read_whole(keyspace: KeyspaceId, key: Bytes) -> Option<Queue> {
         return Some(Queue::default());
     };
     let entry = Entry::from_tagged(record.tag(), record.entry()?.value)?;
-    Some(Queue { length: paged::length(&entry)?, stream: None })
+    Some(Queue { length: paged::length(&entry)?, groups: None })
 }
 
 async fn ask_leader(keyspace: KeyspaceId, key: Bytes) -> Option<Queue> {
@@ -81,16 +83,16 @@ async fn ask_leader(keyspace: KeyspaceId, key: Bytes) -> Option<Queue> {
         return None;
     };
     let replies = decode_replies(&replies)?;
-    let stream = replies.get(LENGTH_COMMANDS.len()).and_then(groups);
-    Some(Queue { length: replies.iter().find_map(count)?, stream })
+    let groups = replies.get(LENGTH_COMMANDS.len()).and_then(groups);
+    Some(Queue { length: replies.iter().find_map(count)?, groups })
 }
 
-fn groups(reply: &Reply) -> Option<StreamGroups> {
+fn groups(reply: &Reply) -> Option<Vec<StreamGroup>> {
     let Reply::Array(replies) = reply else { return None };
     let mut groups: Vec<_> = replies.iter().map(group).collect::<Option<_>>()?;
     groups.sort_by_key(|group| Reverse((group.lag.unwrap_or(u64::MAX), group.pending)));
     groups.truncate(MAX_GROUPS);
-    Some(StreamGroups { groups })
+    Some(groups)
 }
 
 fn group(reply: &Reply) -> Option<StreamGroup> {
@@ -99,12 +101,12 @@ fn group(reply: &Reply) -> Option<StreamGroup> {
         fields.iter().find(|(found, _)| *found == Reply::bulk(name)).map(|(_, value)| value)
     };
     let Reply::Bulk(name) = field("name")? else { return None };
-    Some(StreamGroup {
-        name: Bytes::copy_from_slice(&name[..name.len().min(KEY_LABEL_BYTES)]),
-        consumers: count(field("consumers")?)?,
-        pending: count(field("pending")?)?,
-        lag: count(field("lag")?),
-    })
+    let mut group = StreamGroup::default();
+    group.name = Bytes::copy_from_slice(&name[..name.len().min(KEY_LABEL_BYTES)]);
+    group.consumers = count(field("consumers")?)?;
+    group.pending = count(field("pending")?)?;
+    group.lag = count(field("lag")?);
+    Some(group)
 }
 
 fn count(reply: &Reply) -> Option<u64> {

@@ -3,15 +3,13 @@
 use kvorum_frontend::SlowCommand;
 use kvorum_wire::v1;
 
-use super::{each, respondent};
-use crate::report::{
-    BigKey, ClientsReport, ClusterDisk, DiskPoint, DiskReport, Gathered, NodeDisk, StreamGroups,
-};
+use super::each;
+use crate::report::{ClientsReport, DiskReport, Gathered, VersionedKey, without_words};
 
-pub(crate) fn big_keys(gathered: Gathered<Vec<BigKey>>) -> v1::BigKeysResponse {
+pub(crate) fn big_keys(gathered: Gathered<Vec<VersionedKey>>) -> v1::BigKeysResponse {
     v1::BigKeysResponse {
         answered_by: gathered.answered_by,
-        members: each(gathered.members, respondent),
+        members: each(gathered.members, Into::into),
         keys: each(gathered.content, Into::into),
     }
 }
@@ -20,50 +18,31 @@ pub(crate) fn clients(gathered: Gathered<ClientsReport>) -> v1::ClientsResponse 
     let v1::ClientsReport { total, connections, slow_commands } = gathered.content.into();
     v1::ClientsResponse {
         answered_by: gathered.answered_by,
-        members: each(gathered.members, respondent),
+        members: each(gathered.members, Into::into),
         total,
         connections,
         slow_commands,
     }
 }
 
-pub(crate) fn disk(gathered: Gathered<ClusterDisk>) -> v1::DiskResponse {
-    let ClusterDisk { nodes, total, history, freed_by } = gathered.content;
-    v1::DiskResponse {
-        answered_by: gathered.answered_by,
-        members: each(gathered.members, respondent),
-        nodes: each(nodes, encode_node_disk),
-        total: Some(total.into()),
-        history: each(history, encode_point),
-        freed_by: freed_by.into_iter().map(|(part, text)| (part.to_owned(), text)).collect(),
+impl From<VersionedKey> for v1::BigKey {
+    fn from(key: VersionedKey) -> Self {
+        Self { version: key.version, ..key.big.into() }
     }
 }
 
-impl From<StreamGroups> for v1::StreamGroups {
-    fn from(stream: StreamGroups) -> Self {
-        Self { groups: each(stream.groups, Into::into) }
-    }
-}
-
-impl From<v1::StreamGroups> for StreamGroups {
-    fn from(stream: v1::StreamGroups) -> Self {
-        Self { groups: each(stream.groups, Into::into) }
+impl From<v1::BigKey> for VersionedKey {
+    fn from(key: v1::BigKey) -> Self {
+        Self { version: key.version, big: key.into() }
     }
 }
 
 impl From<ClientsReport> for v1::ClientsReport {
     fn from(report: ClientsReport) -> Self {
-        let slow_commands = each(report.slow_commands, |slow| v1::SlowCommand {
+        let slow_commands = each(report.slow_commands, |mut slow| v1::SlowCommand {
             at_us: slow.at_us,
-            duration_us: slow.duration_us,
-            keyspace: slow.keyspace,
-            command: slow.command,
-            key: slow.key,
-            node: slow.node,
-            address: slow.address,
-            user: slow.user,
-            name: slow.name,
-            words: slow.words,
+            words: std::mem::take(&mut slow.words),
+            ..without_words(slow).into()
         });
         Self {
             total: report.total,
@@ -97,44 +76,38 @@ impl From<v1::ClientsReport> for ClientsReport {
 
 impl From<DiskReport> for v1::DiskReport {
     fn from(report: DiskReport) -> Self {
-        Self {
-            current: report.current.map(encode_node_disk),
-            history: each(report.history, encode_point),
-        }
+        Self { current: report.current.map(Into::into), history: each(report.history, Into::into) }
     }
 }
 
 impl From<v1::DiskReport> for DiskReport {
     fn from(report: v1::DiskReport) -> Self {
-        let current = report.current.map(|disk| NodeDisk {
-            node: disk.node,
-            parts: disk.parts.unwrap_or_default().into(),
-            keyspaces: disk
-                .keyspaces
-                .into_iter()
-                .map(|(name, parts)| (name, parts.into()))
-                .collect(),
-            free_bytes: disk.free_bytes,
-            kept_free_bytes: disk.kept_free_bytes,
-        });
-        let history = each(report.history, |point| DiskPoint {
-            age_ms: point.age_ms,
-            parts: point.parts.unwrap_or_default().into(),
-        });
-        Self { current, history }
+        Self { current: report.current.map(Into::into), history: each(report.history, Into::into) }
     }
 }
 
-fn encode_node_disk(disk: NodeDisk) -> v1::NodeDisk {
-    v1::NodeDisk {
-        node: disk.node,
-        parts: Some(disk.parts.into()),
-        keyspaces: disk.keyspaces.into_iter().map(|(name, parts)| (name, parts.into())).collect(),
-        free_bytes: disk.free_bytes,
-        kept_free_bytes: disk.kept_free_bytes,
-    }
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn encode_point(point: DiskPoint) -> v1::DiskPoint {
-    v1::DiskPoint { age_ms: point.age_ms, parts: Some(point.parts.into()) }
+    #[test]
+    fn what_only_nodes_keep_survives_encoding() {
+        let key = v1::BigKey { bytes: 2000, version: 7, ..v1::BigKey::default() };
+        assert_eq!(v1::BigKey::from(VersionedKey::from(key.clone())), key);
+
+        let slow = v1::SlowCommand {
+            at_us: 1_000_234,
+            duration_us: 15_001,
+            keyspace: "db0".into(),
+            command: "EVAL".into(),
+            key: Some("queue".into()),
+            node: "n1".into(),
+            address: "client:5000".into(),
+            user: "ada".into(),
+            name: Some("reporting".into()),
+            words: vec!["eval".into(), "return 1".into()],
+        };
+        let report = v1::ClientsReport { total: 3, connections: vec![], slow_commands: vec![slow] };
+        assert_eq!(v1::ClientsReport::from(ClientsReport::from(report.clone())), report);
+    }
 }

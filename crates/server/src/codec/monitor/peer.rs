@@ -8,10 +8,10 @@ use kvorum_wire::v1;
 use v1::node_report::Topic as Reported;
 use v1::node_report_request::Topic as Requested;
 
-use super::{each, node_diagnostics, non_empty};
+use super::{each, non_empty};
 use crate::report::{
-    ClusterEvent, ContactsReport, Content, HotKeysReport, KeyId, KeyLabel, KeySummary, MAX_STEPS,
-    NodeDiagnostics, NodeReport, SUMMARY_KEYS, Sample, StatsReport, Topic,
+    ContactsReport, Content, HotKeysReport, KeyId, KeyLabel, KeySummary, MAX_STEPS, NodeReport,
+    SUMMARY_KEYS, Sample, StatsReport, Topic,
 };
 
 pub(crate) fn encode_request(topic: Topic) -> v1::NodeReportRequest {
@@ -58,7 +58,7 @@ pub(crate) fn encode_report(report: NodeReport) -> v1::NodeReport {
             reads: Some(encode_summary(&it.reads)),
             writes: Some(encode_summary(&it.writes)),
         }),
-        Content::Diagnostics(it) => Reported::Diagnostics(node_diagnostics(it)),
+        Content::Diagnostics(diagnostics) => Reported::Diagnostics(diagnostics.into()),
         Content::BigKeys(keys) => {
             Reported::BigKeys(v1::BigKeysReport { keys: each(keys, Into::into) })
         }
@@ -98,22 +98,10 @@ pub(crate) fn decode_report(report: v1::NodeReport) -> Option<NodeReport> {
             stopping: each(contacts.stopping, NodeId),
             unreachable: each(contacts.unreachable, NodeId),
         }),
-        Reported::Diagnostics(it) => Content::Diagnostics(NodeDiagnostics {
-            settings: it.settings,
-            metrics: it.metrics,
-            events: each(it.events, decode_event),
-            members: each(it.members, Into::into),
-            epoch: it.epoch,
-            warnings: it.warnings,
-        }),
+        Reported::Diagnostics(diagnostics) => Content::Diagnostics(diagnostics.into()),
     };
     let v1::NodeReport { node, version, http, .. } = report;
     Some(NodeReport { node: NodeId(node), version, http, content })
-}
-
-fn decode_event(event: v1::ClusterEvent) -> ClusterEvent {
-    let v1::ClusterEvent { at_ms, kind, subject, message } = event;
-    ClusterEvent { at_ms, kind, subject: non_empty(subject), message }
 }
 
 fn encode_sample(it: Sample) -> v1::UsageSample {

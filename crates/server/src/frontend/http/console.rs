@@ -17,7 +17,6 @@ mod query;
 mod ranges;
 mod shards;
 mod shared;
-mod statistics;
 mod value;
 
 use std::sync::Arc;
@@ -140,7 +139,7 @@ impl Console {
             Endpoint::WhoAmI => to_bytes(&self.who_am_i(&viewer, connection)),
             Endpoint::Cluster => self.overviews.get(&self.node, &viewer, query).await?,
             Endpoint::Partitions => self.partitions.get(partitions::build(viewer.admin())).await?,
-            Endpoint::HotKeys => to_bytes(&statistics::hot_keys(&viewer).await?),
+            Endpoint::HotKeys => causes::hot_keys(&viewer).await?,
             Endpoint::BigKeys => causes::big_keys(&self.shards, viewer).await?,
             Endpoint::Clients => causes::clients(&viewer).await?,
             Endpoint::Disk => causes::disk(&viewer, query).await?,

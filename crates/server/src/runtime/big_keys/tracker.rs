@@ -11,12 +11,13 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use kvorum_cluster::{Catalog, Now};
 use kvorum_journal::Row;
+use kvorum_monitor::BigKey;
 use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
 use kvorum_redis::{Entry, Kind, paged};
 use kvorum_redis_leader::unit::{entry_of, kind_of};
 
 use crate::codec::opaque::decode_row;
-use crate::report::BigKey;
+use crate::report::VersionedKey;
 
 /// Smaller values are not followed, so most writes cost only a comparison and a lookup.
 const MIN_BYTES: usize = 1 << 10;
@@ -129,7 +130,7 @@ impl Tracker {
         self.keys.keys().map(|key| key.as_bytes().clone()).collect()
     }
 
-    pub(super) fn report(&self, catalog: &Catalog) -> Vec<BigKey> {
+    pub(super) fn report(&self, catalog: &Catalog) -> Vec<VersionedKey> {
         let describe = |(key, tracked): (&StoredKey, &Tracked)| {
             let Tracked { size, marks: [start, _], check_at: None, .. } = *tracked else {
                 return None;
@@ -141,17 +142,15 @@ impl Tracker {
             }
             let seconds = (self.now - start.at).as_secs_f64().max(1.0);
             let rate = |from: u64, to: u64| (to as f64 - from as f64) / seconds;
-            Some(BigKey {
-                keyspace: keyspace.name.to_string(),
-                key: Some(name),
-                value_type: Kind::from_tag(size.tag)?.name().to_owned(),
-                length: size.length,
-                bytes: size.bytes,
-                elements_per_second: rate(start.length, size.length.unwrap_or(0)),
-                bytes_per_second: rate(start.bytes, size.bytes),
-                version: size.version,
-                stream: None,
-            })
+            let mut big = BigKey::default();
+            big.keyspace = keyspace.name.to_string();
+            big.key = Some(name);
+            big.value_type = Kind::from_tag(size.tag)?.name().to_owned();
+            big.length = size.length;
+            big.bytes = size.bytes;
+            big.elements_per_second = rate(start.length, size.length.unwrap_or(0));
+            big.bytes_per_second = rate(start.bytes, size.bytes);
+            Some(VersionedKey { big, version: size.version })
         };
         self.keys.iter().filter_map(describe).collect()
     }

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_frontend::{Activity, Wait};
+use kvorum_monitor::ClientConnection;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::Sources;
 use crate::net::meter::ConnectionTraffic;
-use crate::report::{ClientConnection, ClientsReport, KEY_LABEL_BYTES, MAX_CONNECTIONS_OF_MEMBER};
+use crate::report::{ClientsReport, KEY_LABEL_BYTES, MAX_CONNECTIONS_OF_MEMBER};
 use crate::runtime::mailbox::Mail;
 
 const RATE_WINDOW: Duration = Duration::from_secs(5);
@@ -77,22 +78,23 @@ fn describe(
         Wait::Element(key) => Some(Bytes::copy_from_slice(&key[..key.len().min(KEY_LABEL_BYTES)])),
         _ => None,
     };
-    ClientConnection {
-        node: node.to_owned(),
-        port: port.to_owned(),
-        address: traffic.remote.address().map(|address| address.to_string()).unwrap_or_default(),
-        user: labels.user.as_deref().unwrap_or_default().to_owned(),
-        // The keyspace decides who may see a name. A client that has just come or gone has none.
-        name: Some(if activity.keyspace.is_some() { labels.name } else { String::new() }),
-        keyspace: activity.keyspace.unwrap_or_default().to_owned(),
-        command: activity.command.unwrap_or_default().to_uppercase().replace('|', " "),
-        age_ms: traffic.age.as_millis() as u64,
-        requests_per_second: traffic.requests_per_second,
-        bytes_in_per_second: traffic.bytes_in_per_second,
-        bytes_out_per_second: traffic.bytes_out_per_second,
-        unread_bytes: traffic.blocked_bytes.max(activity.unread_bytes as u64),
-        waits_for: waits_for.name().to_owned(),
-        key,
-        waited_ms: activity.waited.map(|waited| waited.as_millis() as u64),
-    }
+    let mut connection = ClientConnection::default();
+    connection.node = node.to_owned();
+    connection.port = port.to_owned();
+    connection.address =
+        traffic.remote.address().map(|address| address.to_string()).unwrap_or_default();
+    connection.user = labels.user.as_deref().unwrap_or_default().to_owned();
+    // The keyspace decides who may see a name. A client that has just come or gone has none.
+    connection.name = Some(if activity.keyspace.is_some() { labels.name } else { String::new() });
+    connection.keyspace = activity.keyspace.unwrap_or_default().to_owned();
+    connection.command = activity.command.unwrap_or_default().to_uppercase().replace('|', " ");
+    connection.age = traffic.age;
+    connection.requests_per_second = traffic.requests_per_second;
+    connection.bytes_in_per_second = traffic.bytes_in_per_second;
+    connection.bytes_out_per_second = traffic.bytes_out_per_second;
+    connection.unread_bytes = traffic.blocked_bytes.max(activity.unread_bytes as u64);
+    connection.waits_for = waits_for.name().to_owned();
+    connection.key = key;
+    connection.waited = activity.waited;
+    connection
 }

@@ -6,8 +6,7 @@ use std::collections::VecDeque;
 use kvorum_cluster::{Catalog, JournalCopy, Layout, View};
 use kvorum_control::{MemberChange, MemberEvent};
 use kvorum_gossip::State;
-
-use crate::report::ClusterEvent;
+use kvorum_monitor::ClusterEvent;
 
 const MAX_EVENTS: usize = 200;
 
@@ -24,8 +23,12 @@ impl Events {
         if self.0.len() == MAX_EVENTS {
             self.0.pop_front();
         }
-        let (kind, subject) = (kind.to_owned(), subject.map(str::to_owned));
-        self.0.push_back(ClusterEvent { at_ms, kind, subject, message });
+        let mut event = ClusterEvent::default();
+        event.at_ms = at_ms;
+        event.kind = kind.to_owned();
+        event.subject = subject.map(str::to_owned);
+        event.message = message;
+        self.0.push_back(event);
     }
 
     pub(super) fn on_member(&mut self, MemberEvent { at_ms, name, change, .. }: &MemberEvent) {

@@ -8,6 +8,7 @@ use kvorum_cluster::Address;
 use kvorum_control::{MemberState, MemberStatus};
 use kvorum_frontend::lock;
 use kvorum_gossip::State;
+use kvorum_monitor::{Diagnostics, HotKeys, MemberDiagnostics, Respondent, Stats, answer};
 use kvorum_record::{NodeId, ShardIndex};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -17,10 +18,7 @@ use super::local::Local;
 use super::shared::Shared;
 use crate::peer::lane::Introduction;
 use crate::peer::reports::ReportClient;
-use crate::report::{
-    self, Answer, Content, Diagnostics, Gathered, HotKeys, NoReport, NodeReport, Respondent, Stats,
-    Topic,
-};
+use crate::report::{self, Content, Gathered, NoReport, NodeReport, Topic};
 
 /// How long members have to answer. The rest of the second is for merging and responding.
 const TIMEOUT: Duration = Duration::from_millis(900);
@@ -78,8 +76,11 @@ impl Gatherer {
                 _ => Err(wrong_topic()),
             };
             let members = self.gather(Topic::Stats { step }, None, take).await?;
-            let (answered_by, events) = (self.local.sources.name.clone(), self.local.events());
-            Some(Stats { answered_by, at_ms, events, ..report::merge_stats(members, step) })
+            let mut stats = report::merge_stats(members, step);
+            stats.answered_by = self.local.sources.name.clone();
+            stats.at_ms = at_ms;
+            stats.events = self.local.events();
+            Some(stats)
         };
         shared.get(compute).await
     }
@@ -93,12 +94,12 @@ impl Gatherer {
             let members = self.gather(Topic::HotKeys, None, take).await?;
             let reports: Vec<_> = members.iter().filter_map(|(_, it)| it.as_ref()).collect();
             let window = reports.iter().map(|report| report.duration).max().unwrap_or_default();
-            Some(HotKeys {
-                answered_by: self.local.sources.name.clone(),
-                window_seconds: u32::try_from(window.as_secs()).unwrap_or(u32::MAX),
-                keys: report::hot_keys(&reports, &self.local.view()),
-                members: members.into_iter().map(|(member, _)| member).collect(),
-            })
+            let mut hot = HotKeys::default();
+            hot.answered_by = self.local.sources.name.clone();
+            hot.window = Duration::from_secs(window.as_secs());
+            hot.keys = report::hot_keys(&reports, &self.local.view());
+            hot.members = members.into_iter().map(|(member, _)| member).collect();
+            Some(hot)
         };
         self.hot_keys.get(compute).await
     }
@@ -108,14 +109,23 @@ impl Gatherer {
             let mut used = 0;
             let take = move |content| {
                 let Content::Diagnostics(it) = content else { return Err(wrong_topic()) };
-                if used > 0 && used + it.approximate_bytes() > DIAGNOSTICS_BYTES {
+                let bytes = report::approximate_bytes(&it);
+                if used > 0 && used + bytes > DIAGNOSTICS_BYTES {
                     return Err(NoReport::Omitted);
                 }
-                used += it.approximate_bytes();
+                used += bytes;
                 Ok(it)
             };
             let members = self.gather(Topic::Diagnostics, only.as_deref(), take).await?;
-            Some(Diagnostics { answered_by: self.local.sources.name.clone(), members })
+            let mut all = Diagnostics::default();
+            all.answered_by = self.local.sources.name.clone();
+            for (member, diagnostics) in members {
+                let mut own = MemberDiagnostics::default();
+                own.member = member;
+                own.diagnostics = diagnostics;
+                all.members.push(own);
+            }
+            Some(all)
         };
         match only {
             Some(_) => compute.await.map(Arc::new),
@@ -237,31 +247,31 @@ impl Gatherer {
 
     fn respondent(&self, member: MemberStatus, missing: Option<&NoReport>) -> Respondent {
         let (answer, error) = match missing {
-            None => (Answer::Answered, None),
-            Some(NoReport::Failed(why)) => (Answer::Missing, Some(why.as_str())),
+            None => (answer::ANSWERED, None),
+            Some(NoReport::Failed(why)) => (answer::NO_ANSWER, Some(why.as_str())),
             Some(NoReport::OlderVersion) => {
                 self.last_known().remove(&member.id);
                 (
-                    Answer::OlderVersion,
+                    answer::OLDER_VERSION,
                     Some("it runs an older version, which lacks these statistics"),
                 )
             }
             Some(NoReport::Omitted) => {
-                (Answer::Omitted, Some("the response is full; ask for this member by name"))
+                (answer::OMITTED, Some("the response is full; ask for this member by name"))
             }
         };
         let (version, http) = self.last_known().get(&member.id).cloned().unzip();
-        Respondent {
-            name: member.name,
-            id: member.id.to_string(),
-            dc: member.dc,
-            rack: member.rack,
-            state: member.state.to_string(),
-            answer,
-            error: error.map(str::to_owned),
-            version,
-            http,
-        }
+        let mut respondent = Respondent::default();
+        respondent.name = member.name;
+        respondent.id = member.id.to_string();
+        respondent.dc = member.dc;
+        respondent.rack = member.rack;
+        respondent.state = member.state.to_string();
+        respondent.answer = answer.to_owned();
+        respondent.error = error.map(str::to_owned);
+        respondent.version = version;
+        respondent.http = http;
+        respondent
     }
 
     fn last_known(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, (String, String)>> {

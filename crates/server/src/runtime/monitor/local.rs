@@ -9,6 +9,7 @@ use kvorum_cluster::{Agreement, View};
 use kvorum_control::{ControlInput, MemberStatus, PartitionUsage, Status, UsageUnit};
 use kvorum_frontend::{Service, lock};
 use kvorum_gossip::State;
+use kvorum_monitor::{ClusterEvent, NodeDiagnostics, NodeGauges, SeenMember};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
@@ -20,9 +21,8 @@ use crate::host::clock::Clock;
 use crate::host::resident::resident_bytes;
 use crate::peer::credentials::PeerCredentials;
 use crate::report::{
-    ClientsReport, ClusterEvent, ContactsReport, Content, HotKeysReport, NodeDiagnostics,
-    NodeGauges, NodeReport, PartitionSummary, SAMPLE_ONE_IN, SUMMARY_KEYS, SeenMember, StatsReport,
-    Topic,
+    ClientsReport, ContactsReport, Content, HotKeysReport, NodeReport, PartitionSummary,
+    SAMPLE_ONE_IN, SUMMARY_KEYS, StatsReport, Topic,
 };
 use crate::runtime::big_keys::BigKeys;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, Snapshot};
@@ -247,23 +247,23 @@ impl Local {
             repairing.retain(|partition| out_of_sync.binary_search(partition).is_ok());
         }
         let (disk_used_bytes, disk_bytes) = disk_space.used().unzip();
-        Some(NodeGauges {
-            uptime_seconds: clock.elapsed().as_secs(),
-            connections: self.sources.usage.totals().connections,
-            cores: self.cores,
-            memory_bytes: resident_bytes(),
-            memory_budget_bytes: self.sources.memory_budget,
-            store_bytes: self.store_bytes().await?,
-            disk_used_bytes,
-            disk_bytes,
-            hints: figures.hints,
-            hint_bytes: figures.hint_bytes,
-            repair_waiting: figures.repair.waiting,
-            leads: view.layout.as_ref().map(|layout| layout.leads(view.me) as u32),
-            streaming: streaming(&view).collect(),
-            out_of_sync,
-            repairing,
-        })
+        let mut gauges = NodeGauges::default();
+        gauges.uptime = Duration::from_secs(clock.elapsed().as_secs());
+        gauges.connections = self.sources.usage.totals().connections;
+        gauges.cores = self.cores;
+        gauges.memory_bytes = resident_bytes();
+        gauges.memory_budget_bytes = self.sources.memory_budget;
+        gauges.store_bytes = self.store_bytes().await?;
+        gauges.disk_used_bytes = disk_used_bytes;
+        gauges.disk_bytes = disk_bytes;
+        gauges.hints = figures.hints;
+        gauges.hint_bytes = figures.hint_bytes;
+        gauges.repair_waiting = figures.repair.waiting;
+        gauges.leads = view.layout.as_ref().map(|layout| layout.leads(view.me) as u32);
+        gauges.streaming = streaming(&view).collect();
+        gauges.out_of_sync = out_of_sync;
+        gauges.repairing = repairing;
+        Some(gauges)
     }
 
     /// As the control thread has last measured it, which does not wait for the disk.
@@ -292,22 +292,24 @@ impl Local {
 
     async fn diagnostics(&self) -> Option<NodeDiagnostics> {
         let Status { members, epoch, warnings, .. } = self.status().await?;
-        let seen = |member: MemberStatus| SeenMember {
-            name: member.name,
-            id: member.id.to_string(),
-            peer: member.peer.to_string(),
-            state: member.state.to_string(),
-            heartbeat_age_ms: member.heartbeat_age.map(|age| age.as_millis() as u64),
+        let seen = |member: MemberStatus| {
+            let mut seen = SeenMember::default();
+            seen.name = member.name;
+            seen.id = member.id.to_string();
+            seen.peer = member.peer.to_string();
+            seen.state = member.state.to_string();
+            seen.heartbeat_age_ms = member.heartbeat_age.map(|age| age.as_millis() as u64);
+            seen
         };
         let mut metrics = (self.sources.metrics_text)();
         metrics.truncate(metrics.floor_char_boundary(MAX_METRICS_BYTES));
-        Some(NodeDiagnostics {
-            settings: self.sources.settings.clone(),
-            metrics,
-            events: self.events(),
-            members: members.into_iter().map(seen).collect(),
-            epoch,
-            warnings,
-        })
+        let mut diagnostics = NodeDiagnostics::default();
+        diagnostics.settings = self.sources.settings.clone();
+        diagnostics.metrics = metrics;
+        diagnostics.events = self.events();
+        diagnostics.members = members.into_iter().map(seen).collect();
+        diagnostics.epoch = epoch;
+        diagnostics.warnings = warnings;
+        Some(diagnostics)
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use kvorum_monitor::KeyspaceStats;
 use kvorum_stats::{Histogram, History};
 
-use crate::report::{HISTORY_SECONDS, KeyspaceStats, MAX_STEPS, RequestRate, Sample, StatsReport};
+use crate::report::{HISTORY_SECONDS, MAX_STEPS, Sample, StatsReport, request_rates};
 
 /// Current rates cover the intervals of this many readings.
 const RECENT: usize = 5;
@@ -90,16 +91,13 @@ impl Sampler {
             *if series.is_read { &mut keyspace.reads } else { &mut keyspace.writes } += rate;
             keyspace.errors += if series.is_error { rate } else { 0.0 };
         }
-        let requests = requests.into_iter().map(|((operation, outcome), per_second)| RequestRate {
-            operation: operation.to_owned(),
-            outcome: outcome.to_owned(),
-            per_second,
-        });
-        let named = |(name, stats): (&str, _)| KeyspaceStats { name: name.to_owned(), ..stats };
+        for (name, stats) in &mut keyspaces {
+            stats.name = (*name).to_owned();
+        }
         StatsReport {
             recent: Some(between(first, last)),
-            requests: requests.collect(),
-            keyspaces: keyspaces.into_iter().map(named).collect(),
+            requests: request_rates(requests),
+            keyspaces: keyspaces.into_values().collect(),
             ..report
         }
     }

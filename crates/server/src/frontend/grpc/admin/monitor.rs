@@ -6,7 +6,7 @@ use kvorum_wire::v1;
 use tonic::{Request, Response, Status};
 
 use super::AdminService;
-use crate::codec::monitor::{self, causes, non_empty};
+use crate::codec::monitor::{causes, non_empty};
 
 /// These fit into the 4 MiB that gRPC clients accept by default.
 const DEFAULT_CONNECTIONS: usize = 1000;
@@ -18,14 +18,14 @@ impl v1::monitor_server::Monitor for AdminService {
         request: Request<v1::StatsRequest>,
     ) -> Result<Response<v1::StatsResponse>, Status> {
         let history = Duration::from_secs(request.get_ref().history_seconds.into());
-        Ok(Response::new(monitor::stats(self.admin(&request).stats(history).await?)))
+        Ok(Response::new(self.admin(&request).stats(history).await?.into()))
     }
 
     async fn hot_keys(
         &self,
         request: Request<v1::HotKeysRequest>,
     ) -> Result<Response<v1::HotKeysResponse>, Status> {
-        Ok(Response::new(monitor::hot_keys(self.admin(&request).hot_keys().await?)))
+        Ok(Response::new(self.admin(&request).hot_keys().await?.into()))
     }
 
     async fn big_keys(
@@ -54,7 +54,7 @@ impl v1::monitor_server::Monitor for AdminService {
     ) -> Result<Response<v1::DiskResponse>, Status> {
         let admin = self.admin(&request);
         let v1::DiskRequest { node, keyspace } = request.into_inner();
-        Ok(Response::new(causes::disk(admin.disk(non_empty(node), non_empty(keyspace)).await?)))
+        Ok(Response::new(admin.disk(non_empty(node), non_empty(keyspace)).await?.into()))
     }
 
     async fn diagnostics(
@@ -63,6 +63,6 @@ impl v1::monitor_server::Monitor for AdminService {
     ) -> Result<Response<v1::DiagnosticsResponse>, Status> {
         let admin = self.admin(&request);
         let node = Some(request.into_inner().node).filter(|name| !name.is_empty());
-        Ok(Response::new(monitor::diagnostics(admin.diagnostics(node).await?)))
+        Ok(Response::new(admin.diagnostics(node).await?.into()))
     }
 }

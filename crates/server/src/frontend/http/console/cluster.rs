@@ -9,16 +9,16 @@ use bytes::Bytes;
 use kvorum_cluster::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, View};
 use kvorum_control::{ClusterStatus, Health, MemberStatus, VerifyProgress};
 use kvorum_frontend::PortStatus;
+use kvorum_monitor::{KeyspaceStats, MemberStats};
 use kvorum_quorum::Level;
 use serde_json::{Value, json};
 
 use super::error::ApiError;
 use super::hosts::without_port;
 use super::query::Query;
+use super::render;
 use super::shared::Shared;
-use super::{render, statistics};
 use crate::api::admin::{Admin, NodeHandle, StatusReport, Viewer};
-use crate::report::{KeyspaceStats, MemberStats};
 
 /// The lengths of history that are offered, in seconds. A request is rounded up to one of them.
 const HISTORIES: [u64; 8] = [0, 60, 120, 300, 600, 900, 1800, 3600];
@@ -66,6 +66,7 @@ async fn overview(
 ) -> Result<Overview, ApiError> {
     // The statistics can take a second, so the rest is read after them.
     let mut stats = admin.stats(history).await?;
+    // Each visitor gets only the keyspaces that it may see, so they leave the shared document.
     let keyspaces = std::mem::take(&mut stats.keyspaces).into();
     let (report, health, cluster) =
         tokio::try_join!(admin.status(), admin.health(), admin.cluster())?;
@@ -94,10 +95,7 @@ async fn overview(
             "warnings": status.warnings,
             "redis_notes": redis.as_ref().map(redis_notes).unwrap_or_default(),
             "members": members.collect::<Value>(),
-            "stats": statistics::total(&stats),
-            "missing": statistics::missing(stats.members.iter().map(|it| &it.member)),
-            "history": statistics::history(&stats),
-            "events": statistics::events(&stats),
+            "stats": stats,
         })
     });
     Ok(Overview { document: document.await?, keyspaces })
@@ -175,12 +173,10 @@ fn member(
         "rack": member.rack,
         "weight": member.weight,
         "voter": cluster.members.iter().any(|it| it.id == member.id && it.is_voter),
-        "version": stats.and_then(|it| it.member.version.as_deref()),
         "client": member.client.to_string(),
         "peer": member.peer.to_string(),
         "console": http.map(|http| console_url(scheme, http, &member.client)),
         "partitions": member.partitions,
-        "leads": stats.and_then(|stats| stats.gauges.as_ref()?.leads),
         "bytes": has_reported.then_some(member.bytes),
         "heartbeat_age_ms": member.heartbeat_age.and_then(|it| u64::try_from(it.as_millis()).ok()),
         "recovering": member.in_doubt.then_some(recovery),
@@ -189,8 +185,6 @@ fn member(
         "store_failed": member.store_failed,
         "clock_wrong": member.clock_wrong,
         "load": (has_reported && is_live).then_some(load),
-        "answer": statistics::answer(stats),
-        "stats": stats.and_then(statistics::of_member),
     })
 }
 
@@ -230,11 +224,8 @@ fn keyspace(
         "ttl_ms": settings.ttl_ms,
         "max_pair_bytes": view.catalog.pair_bytes(keyspace.id).unwrap_or(cluster_limit),
         "readable": viewer.may_read(&keyspace.name),
-        "bytes": stats.and_then(|it| it.bytes),
         "eviction": view.catalog.cache(keyspace.id).eviction.map(kvorum_journal::Eviction::name),
-        "cache": stats.and_then(|stats| stats.cache),
-        "reads": stats.map(|it| it.reads),
-        "writes": stats.map(|it| it.writes),
+        "stats": stats,
     })
 }
 

@@ -13,7 +13,7 @@ use super::encode::{self, non_empty};
 use super::error::{ApiError, ErrorKind};
 use super::query::Query;
 use super::shards::Shards;
-use super::{STORE_TIMEOUT, causes, large, render, value};
+use super::{STORE_TIMEOUT, large, render, value};
 use crate::api::admin::{AdminError, Queue, Reader, Viewer};
 use crate::frontend::grpc;
 use crate::runtime::mailbox::Traced;
@@ -41,8 +41,8 @@ pub(super) async fn describe(
         tokio::join!(look_up(&reader, key), grpc::why(reader.admin(), why), queue)
     };
     let ((read, why, queue), permit) = shards.run(lookups).await?;
-    if let Ok(Some(Queue { stream: Some(stream), .. })) = queue {
-        document["groups"] = causes::groups(&stream);
+    if let Ok(Some(Queue { groups: Some(groups), .. })) = queue {
+        document["groups"] = json!(groups);
     }
     let read = match read.map_err(ApiError::from) {
         Err(error) if error.kind != ErrorKind::Unavailable => return Err(error),

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kvorum_cluster::View;
+use kvorum_monitor::{DiskParts, NodeDisk};
 use kvorum_redis_leader::Database;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry;
 
 use super::{Sources, encode};
-use crate::report::{DiskParts, NodeDisk};
+use crate::report::sum_parts;
 use crate::runtime::usage::Totals;
 use kvorum_engine::{Figure, FigureKind, Number, Unit};
 
@@ -47,7 +48,7 @@ pub(super) fn encode_keyspace_parts(
     let mut by_label: BTreeMap<&str, DiskParts> = BTreeMap::new();
     for (name, parts) in &disk.keyspaces {
         let sum = by_label.entry(totals.label_of(name)).or_default();
-        *sum = sum.plus(*parts);
+        *sum = sum_parts(*sum, *parts);
     }
     if by_label.is_empty() {
         return Ok(());

@@ -1,9 +1,9 @@
 //! The metrics of the journals that this node leads. They lag by up to a few seconds.
 
 use kvorum_cluster::View;
+use kvorum_monitor::CacheStats;
 use kvorum_node::strong::JournalStats;
 
-use crate::report::CacheStats;
 use crate::runtime::load::{Shards, caches};
 use kvorum_engine::{Figure, Unit};
 

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use kvorum_monitor::StreamGroup;
 use percent_encoding::percent_decode_str;
 use tokio::runtime::Handle;
 
 use crate::api::Principal;
 use crate::api::admin::{Admin, AdminError, NodeHandle, Queue};
-use crate::report::StreamGroup;
 
 const MAX_QUEUES: usize = 100;
 
@@ -85,7 +85,7 @@ fn encode(queues: &[Labelled]) -> String {
     let by_group = |figure: fn(&StreamGroup) -> Option<u64>| {
         let mut series = Vec::new();
         for (labels, queue) in queues {
-            for group in queue.stream.iter().flat_map(|stream| &stream.groups) {
+            for group in queue.groups.iter().flatten() {
                 let labels = format!(r#"{labels},group="{}""#, escaped(&group.name));
                 series.extend(figure(group).map(|value| (labels, value)));
             }

@@ -24,7 +24,7 @@ impl Tracker {
 
     fn find(&self, name: &str) -> Option<BigKey> {
         let keys = self.report(&Catalog::default());
-        keys.into_iter().find(|key| key.key.as_deref() == Some(name.as_bytes()))
+        keys.into_iter().map(|key| key.big).find(|key| key.key.as_deref() == Some(name.as_bytes()))
     }
 }
 

@@ -1,12 +1,10 @@
 //! The largest and the fastest-growing keys of a cluster.
 
 use bytes::Bytes;
-use kvorum_wire::v1;
 
-use super::{Respondent, Service, convert_all};
+use crate::Respondent;
 #[cfg(feature = "serde")]
-use crate::json::field;
-use crate::{Client, Error};
+use crate::json;
 
 /// The big keys of a cluster, which its nodes follow as they store them.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -16,7 +14,7 @@ pub struct BigKeys {
     /// The 20 largest and the 20 fastest-growing of each keyspace, the largest first.
     pub keys: Vec<BigKey>,
     /// The members, sorted by name. Those that did not answer are not covered.
-    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "json::silent"))]
     pub members: Vec<Respondent>,
     /// The name of the node that responded.
     #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
@@ -57,41 +55,4 @@ pub struct StreamGroup {
     pub pending: u64,
     /// The entries that are not delivered yet; `None` if deletions have made that unknown.
     pub lag: Option<u64>,
-}
-
-impl Client {
-    /// Returns the big keys of one keyspace, or of all. Needs the right `monitor`, and `read` on a
-    /// keyspace to see the names of its keys.
-    ///
-    /// # Errors
-    /// As [`Client::stats`], and if the keyspace does not exist.
-    pub async fn big_keys(&self, keyspace: Option<&str>) -> Result<BigKeys, Error> {
-        let request = v1::BigKeysRequest { keyspace: keyspace.unwrap_or_default().to_owned() };
-        let call = async |mut node: Service| node.big_keys(request.clone()).await;
-        let response = self.monitor(call).await?;
-        Ok(BigKeys {
-            answered_by: response.answered_by,
-            members: convert_all(response.members),
-            keys: response.keys.into_iter().map(big_key).collect(),
-        })
-    }
-}
-
-fn big_key(key: v1::BigKey) -> BigKey {
-    let group = |v1::StreamGroup { name, consumers, pending, lag }| StreamGroup {
-        name,
-        consumers,
-        pending,
-        lag,
-    };
-    BigKey {
-        keyspace: key.keyspace,
-        key: key.key,
-        value_type: key.value_type,
-        length: key.length,
-        bytes: key.bytes,
-        elements_per_second: key.elements_per_second,
-        bytes_per_second: key.bytes_per_second,
-        groups: key.stream.map(|stream| stream.groups.into_iter().map(group).collect()),
-    }
 }

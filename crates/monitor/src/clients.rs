@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::v1;
 
-use super::{Respondent, Service, convert_all};
+use crate::Respondent;
 #[cfg(feature = "serde")]
-use crate::json::field;
-use crate::{Client, Error};
+use crate::json;
 
 /// The clients of all nodes.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -22,7 +20,7 @@ pub struct Clients {
     /// The latest 128, the newest first.
     pub slow_commands: Vec<SlowCommand>,
     /// The members, sorted by name. Those that did not answer are not covered.
-    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "json::silent"))]
     pub members: Vec<Respondent>,
     /// The name of the node that responded.
     #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
@@ -87,57 +85,4 @@ pub struct SlowCommand {
     pub user: String,
     /// The client's name, or empty; `None` unless the user may read the keyspace.
     pub name: Option<String>,
-}
-
-impl Client {
-    /// Returns at most `limit` connections, or 1,000 if that is 0, and at most 2,000 of each node.
-    /// Needs the right `monitor`, and `read` on a keyspace to see the names of clients and keys.
-    ///
-    /// # Errors
-    /// As [`Client::stats`].
-    pub async fn clients(&self, limit: u32) -> Result<Clients, Error> {
-        let call = async |mut node: Service| node.clients(v1::ClientsRequest { limit }).await;
-        let response = self.monitor(call).await?;
-        Ok(Clients {
-            answered_by: response.answered_by,
-            members: convert_all(response.members),
-            total: response.total,
-            connections: response.connections.into_iter().map(connection).collect(),
-            slow_commands: response.slow_commands.into_iter().map(slow_command).collect(),
-        })
-    }
-}
-
-fn connection(connection: v1::ClientConnection) -> ClientConnection {
-    ClientConnection {
-        node: connection.node,
-        port: connection.port,
-        address: connection.address,
-        user: connection.user,
-        name: connection.name,
-        keyspace: connection.keyspace,
-        command: connection.command,
-        requests_per_second: connection.requests_per_second,
-        bytes_in_per_second: connection.bytes_in_per_second,
-        bytes_out_per_second: connection.bytes_out_per_second,
-        unread_bytes: connection.unread_bytes,
-        waits_for: connection.waits_for,
-        key: connection.key,
-        age: Duration::from_millis(connection.age_ms),
-        waited: connection.waited_ms.map(Duration::from_millis),
-    }
-}
-
-fn slow_command(slow: v1::SlowCommand) -> SlowCommand {
-    SlowCommand {
-        at_ms: slow.at_us / 1000,
-        duration: Duration::from_micros(slow.duration_us),
-        keyspace: slow.keyspace,
-        command: slow.command,
-        key: slow.key,
-        node: slow.node,
-        address: slow.address,
-        user: slow.user,
-        name: slow.name,
-    }
 }

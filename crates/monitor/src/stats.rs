@@ -1,13 +1,10 @@
 //! Request rates, latencies and resource usage of all members, and their history.
 
-use core::time::Duration;
+use std::time::Duration;
 
-use kvorum_wire::v1;
-
-use super::{ClusterEvent, Respondent, Service};
 #[cfg(feature = "serde")]
-use crate::json::field;
-use crate::{Client, Error};
+use crate::json;
+use crate::{ClusterEvent, Respondent};
 
 /// Live statistics of a cluster. Missing data is `None`, never 0, and totals cover only the members
 /// that answered.
@@ -82,10 +79,10 @@ pub struct Traffic {
 #[non_exhaustive]
 pub struct Latency {
     /// The median.
-    #[cfg_attr(feature = "serde", serde(rename = "p50_us", serialize_with = "field::micros"))]
+    #[cfg_attr(feature = "serde", serde(rename = "p50_us", serialize_with = "json::micros"))]
     pub p50: Duration,
     /// The 99th percentile.
-    #[cfg_attr(feature = "serde", serde(rename = "p99_us", serialize_with = "field::micros"))]
+    #[cfg_attr(feature = "serde", serde(rename = "p99_us", serialize_with = "json::micros"))]
     pub p99: Duration,
 }
 
@@ -123,7 +120,7 @@ pub struct NodeActivity {
 #[non_exhaustive]
 pub struct NodeGauges {
     /// The time since the process started.
-    #[cfg_attr(feature = "serde", serde(rename = "uptime_ms", serialize_with = "field::millis"))]
+    #[cfg_attr(feature = "serde", serde(rename = "uptime_ms", serialize_with = "json::millis"))]
     pub uptime: Duration,
     /// Open client connections, of all protocols.
     pub connections: u64,
@@ -200,7 +197,7 @@ pub struct CacheStats {
 #[non_exhaustive]
 pub struct HistoryPoint {
     /// How long before [`Stats::at_ms`] the step ended.
-    #[cfg_attr(feature = "serde", serde(rename = "age_ms", serialize_with = "field::millis"))]
+    #[cfg_attr(feature = "serde", serde(rename = "age_ms", serialize_with = "json::millis"))]
     pub age: Duration,
     /// The number of members that the point covers. A member's history starts with its process.
     #[cfg_attr(feature = "serde", serde(rename = "nodes"))]
@@ -215,18 +212,4 @@ pub struct HistoryPoint {
     pub streaming: u64,
     /// The highest number of partitions out of sync.
     pub out_of_sync: u64,
-}
-
-impl Client {
-    /// Returns the statistics of all members, with a history that reaches back as far as `history`,
-    /// but at most an hour. The result may be a second old. Needs the right `monitor`.
-    ///
-    /// # Errors
-    /// As [`Admin::status`](crate::Admin::status); [`Error::Protocol`] if the endpoints run an
-    /// older version. A member that does not answer is not an error: see [`MemberStats::member`].
-    pub async fn stats(&self, history: Duration) -> Result<Stats, Error> {
-        let history_seconds = u32::try_from(history.as_secs()).unwrap_or(u32::MAX);
-        let call = async |mut node: Service| node.stats(v1::StatsRequest { history_seconds }).await;
-        self.monitor(call).await.map(Stats::from)
-    }
 }

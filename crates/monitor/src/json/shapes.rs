@@ -1,9 +1,9 @@
-//! The shapes of statistics, hot keys and diagnostics. Missing data is `null`.
+//! The shapes of statistics, keys and clients. Missing data is `null`.
 
-use super::field::{whole_micros, whole_millis};
-use super::keys::text;
+use super::{silent_names, text};
 use crate::{
-    BigKey, ClientConnection, HotKey, MemberStats, Respondent, SlowCommand, Stats, StreamGroup,
+    BigKey, ClientConnection, HotKey, MemberStats, SlowCommand, Stats, StreamGroup, shape,
+    whole_micros, whole_millis,
 };
 
 shape!(Stats, |it| {
@@ -11,7 +11,7 @@ shape!(Stats, |it| {
     at: it.at_ms,
     total: it.total,
     nodes: it.members,
-    silent: silent(it.members.iter().map(|stats| &stats.member)),
+    silent: silent_names(it.members.iter().map(|stats| &stats.member)),
     keyspaces: it.keyspaces,
     step_ms: whole_millis(it.step),
     history: it.history,
@@ -97,8 +97,3 @@ shape!(SlowCommand, |slow| {
     user: slow.user,
     name: slow.name,
 });
-
-fn silent<'a>(members: impl IntoIterator<Item = &'a Respondent>) -> Vec<&'a str> {
-    let silent = members.into_iter().filter(|member| !member.has_answered());
-    silent.map(|member| member.name.as_str()).collect()
-}

@@ -3,12 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvorum_wire::v1;
-
-use super::{Respondent, Service, convert_all};
+use crate::Respondent;
 #[cfg(feature = "serde")]
-use crate::json::field;
-use crate::{Client, Error};
+use crate::json;
 
 /// The disk usage of a cluster.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -24,7 +21,7 @@ pub struct DiskUsage {
     /// By the name of a part: what will free it, and when.
     pub freed_by: BTreeMap<String, String>,
     /// The members, sorted by name. Those that did not answer are not covered.
-    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "json::silent"))]
     pub members: Vec<Respondent>,
     /// The name of the node that responded.
     #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
@@ -75,7 +72,7 @@ pub struct DiskParts {
 #[non_exhaustive]
 pub struct DiskPoint {
     /// How long ago it was.
-    #[cfg_attr(feature = "serde", serde(rename = "age_ms", serialize_with = "field::millis"))]
+    #[cfg_attr(feature = "serde", serde(rename = "age_ms", serialize_with = "json::millis"))]
     pub age: Duration,
     /// The parts at that time.
     pub parts: DiskParts,
@@ -101,51 +98,4 @@ impl DiskParts {
     pub fn total(self) -> u64 {
         self.by_name().map(|(_, bytes)| bytes).fold(0, u64::saturating_add)
     }
-}
-
-impl Client {
-    /// Returns the disk usage. `node` and `keyspace` restrict its total and its history. Needs the
-    /// right `monitor`.
-    ///
-    /// # Errors
-    /// As [`Client::stats`], and if the node or the keyspace does not exist.
-    pub async fn disk_usage(
-        &self,
-        node: Option<&str>,
-        keyspace: Option<&str>,
-    ) -> Result<DiskUsage, Error> {
-        let request = v1::DiskRequest {
-            node: node.unwrap_or_default().to_owned(),
-            keyspace: keyspace.unwrap_or_default().to_owned(),
-        };
-        let call = async |mut node: Service| node.disk(request.clone()).await;
-        let response = self.monitor(call).await?;
-        let point = |point: v1::DiskPoint| DiskPoint {
-            age: Duration::from_millis(point.age_ms),
-            parts: parts(point.parts.unwrap_or_default()),
-        };
-        Ok(DiskUsage {
-            answered_by: response.answered_by,
-            members: convert_all(response.members),
-            nodes: response.nodes.into_iter().map(node_disk).collect(),
-            total: parts(response.total.unwrap_or_default()),
-            history: response.history.into_iter().map(point).collect(),
-            freed_by: response.freed_by.into_iter().collect(),
-        })
-    }
-}
-
-fn node_disk(disk: v1::NodeDisk) -> NodeDisk {
-    NodeDisk {
-        node: disk.node,
-        parts: parts(disk.parts.unwrap_or_default()),
-        keyspaces: disk.keyspaces.into_iter().map(|(name, own)| (name, parts(own))).collect(),
-        free_bytes: disk.free_bytes,
-        kept_free_bytes: disk.kept_free_bytes,
-    }
-}
-
-fn parts(parts: v1::DiskParts) -> DiskParts {
-    let v1::DiskParts { live, garbage, journal, log, hints, reserve, other } = parts;
-    DiskParts { live, garbage, journal, log, hints, reserve, other }
 }

@@ -1,14 +1,12 @@
 //! The keys that take a large share of a cluster's requests.
 
-use core::time::Duration;
+use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::v1;
 
-use super::{Respondent, Service, convert_all};
+use crate::Respondent;
 #[cfg(feature = "serde")]
-use crate::json::field;
-use crate::{Client, Error};
+use crate::json;
 
 /// The hot keys of a cluster, estimated from a sample of the requests.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -18,10 +16,10 @@ pub struct HotKeys {
     /// At most 20 for reads and 20 for writes, the highest rate first. Empty under even load.
     pub keys: Vec<HotKey>,
     /// The time that the figures cover: 10 to 20 seconds, or less after a start.
-    #[cfg_attr(feature = "serde", serde(rename = "window_ms", serialize_with = "field::millis"))]
+    #[cfg_attr(feature = "serde", serde(rename = "window_ms", serialize_with = "json::millis"))]
     pub window: Duration,
     /// The members, sorted by name. Requests to those that did not answer are not counted.
-    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "field::silent"))]
+    #[cfg_attr(feature = "serde", serde(rename = "silent", serialize_with = "json::silent"))]
     pub members: Vec<Respondent>,
     /// The name of the node that responded.
     #[cfg_attr(feature = "serde", serde(rename = "seen_by"))]
@@ -52,39 +50,4 @@ pub struct HotKey {
     pub partition: u32,
     /// The names of the key's replicas, in order of preference.
     pub replicas: Vec<String>,
-}
-
-impl Client {
-    /// Returns the hot keys of all keyspaces. Needs the right `monitor`, and `read` on a keyspace
-    /// to see the names of its keys.
-    ///
-    /// # Errors
-    /// As [`Client::stats`].
-    pub async fn hot_keys(&self) -> Result<HotKeys, Error> {
-        let call = async |mut node: Service| node.hot_keys(v1::HotKeysRequest {}).await;
-        let response = self.monitor(call).await?;
-        Ok(HotKeys {
-            answered_by: response.answered_by,
-            members: convert_all(response.members),
-            window: Duration::from_secs(response.window_seconds.into()),
-            keys: convert_all(response.keys),
-        })
-    }
-}
-
-impl From<v1::HotKey> for HotKey {
-    fn from(key: v1::HotKey) -> Self {
-        Self {
-            keyspace: key.keyspace,
-            key: key.key,
-            truncated: key.truncated,
-            access: key.access,
-            per_second: key.per_second,
-            error_per_second: key.error_per_second,
-            share: key.share,
-            bytes_per_second: key.bytes_per_second,
-            partition: key.partition,
-            replicas: key.replicas,
-        }
-    }
 }
