@@ -25,7 +25,10 @@ fn add_other_versions(cluster: &mut Value) {
     cluster["health"]["problems"] =
         json!([{"kind": "overheated", "node": null, "message": "the rack is too hot"}]);
 
-    let point = |(age, errors): (u64, Option<u64>)| json!({"age_ms": age * 1000, "traffic": {"errors_per_second": errors}});
+    let point = |(age, errors): (u64, Option<u64>)| {
+        let traffic = json!({"errors_per_second": errors});
+        json!({"age_ms": age * 1000, "traffic": traffic})
+    };
     let points = [(9, Some(5)), (8, Some(5)), (4, Some(5)), (3, None), (2, Some(7))].map(point);
     cluster["stats"]["step_ms"] = json!(1000);
     cluster["stats"]["history"] = json!(points);
