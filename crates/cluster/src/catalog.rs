@@ -377,12 +377,14 @@ impl Catalog {
 
     /// The cluster version that this catalog belongs to; 0 until that is known.
     #[must_use]
+    #[inline]
     pub fn version(&self) -> u64 {
         self.version
     }
 
     /// The shared secret; `None` until the cluster's catalog is known.
     #[must_use]
+    #[inline]
     pub fn secret(&self) -> Option<&Secret> {
         self.secret.as_ref()
     }
@@ -390,6 +392,7 @@ impl Catalog {
     /// The users and the security policy. They are those of an open cluster until the cluster's
     /// catalog is known.
     #[must_use]
+    #[inline]
     pub fn security(&self) -> &Arc<Security> {
         &self.security
     }
@@ -402,6 +405,7 @@ impl Catalog {
 
     /// The last successful backup, if one has been recorded.
     #[must_use]
+    #[inline]
     pub fn last_backup(&self) -> Option<&BackupRecord> {
         self.last_backup.as_ref()
     }
@@ -414,18 +418,21 @@ impl Catalog {
 
     /// The next id to assign. An unused lower id belongs to a dropped keyspace.
     #[must_use]
+    #[inline]
     pub fn next_id(&self) -> u32 {
         self.next_id
     }
 
     /// The keyspaces, in ascending order of their ids.
     #[must_use]
+    #[inline]
     pub fn keyspaces(&self) -> &[Keyspace] {
         &self.keyspaces
     }
 
     /// Looks a keyspace up by name; the empty name is the default one.
     #[must_use]
+    #[inline]
     pub fn by_name(&self, name: &str) -> Option<&Keyspace> {
         let name = if name.is_empty() { DEFAULT_KEYSPACE_NAME } else { name };
         Some(&self.keyspaces[self.index_of(name).ok()?])
@@ -433,17 +440,20 @@ impl Catalog {
 
     /// Looks a keyspace up by id.
     #[must_use]
+    #[inline]
     pub fn by_id(&self, id: KeyspaceId) -> Option<&Keyspace> {
         Some(&self.keyspaces[self.index_of_id(id)?])
     }
 
     /// Whether `id` is the id or the current storage id of a strong keyspace.
     #[must_use]
+    #[inline]
     pub fn is_strong(&self, id: KeyspaceId) -> bool {
         self.has_strong && self.owner(id).is_some_and(|keyspace| keyspace.mode == Mode::Strong)
     }
 
     /// Whether any keyspace is strong.
+    #[inline]
     pub fn has_strong(&self) -> bool {
         self.has_strong
     }

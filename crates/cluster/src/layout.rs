@@ -300,12 +300,14 @@ impl Layout {
 
     /// The cluster's limit on rebalancing traffic; `None` if no operator has set one.
     #[must_use]
+    #[inline]
     pub fn transfer_rate(&self) -> Option<TransferRate> {
         self.transfer_rate
     }
 
     /// The maximum entry size (key plus value), in bytes.
     #[must_use]
+    #[inline]
     pub fn pair_bytes(&self) -> u32 {
         self.pair_bytes
     }
@@ -314,23 +316,27 @@ impl Layout {
     /// bytes: twice the maximum entry size, but at least 128 KiB. Merging replicas can exceed it,
     /// and the message size limit allows for that.
     #[must_use]
+    #[inline]
     pub fn sibling_bytes(&self) -> usize {
         (2 * self.pair_bytes as usize).max(128 << 10)
     }
 
     /// The layout's epoch, which starts at 1.
     #[must_use]
+    #[inline]
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
     /// The state of a partition's replica set.
     #[must_use]
+    #[inline]
     pub fn row(&self, partition: PartitionId) -> Row {
         self.rows.get(usize::from(partition.0)).copied().unwrap_or_default()
     }
 
     /// The partitions for which `node` is recovering, with their replica set versions.
+    #[inline]
     pub fn silent(&self, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> + '_ {
         self.rows_with(node, |row| row.silent)
     }
@@ -347,6 +353,7 @@ impl Layout {
     /// The partitions that `node` must stream from the other replicas, with their replica set
     /// versions. The node is recovering, is pending, or remains while another replica leaves. A
     /// [lost](Self::is_lost) partition has no replica to stream from.
+    #[inline]
     pub fn to_fill(&self, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> + '_ {
         let unfilled = self.rows_with(node, |row| row.silent.union(row.fetching));
         unfilled.filter(|(partition, _)| !self.is_lost(*partition))
@@ -376,6 +383,7 @@ impl Layout {
 
     /// The target replica set of a partition.
     #[must_use]
+    #[inline]
     pub fn wanted(&self, partition: PartitionId) -> &[MemberIndex] {
         self.wanted.get(usize::from(partition.0)).map_or(&[], Vec::as_slice)
     }
@@ -394,42 +402,49 @@ impl Layout {
     /// Whether an operator has removed `node` as permanently lost. It may still appear in replica
     /// sets, but no replica waits for it.
     #[must_use]
+    #[inline]
     pub fn is_removed(&self, node: NodeId) -> bool {
         self.removed.contains(&node)
     }
 
     /// The members that were removed as permanently lost.
     #[must_use]
+    #[inline]
     pub fn removed(&self) -> &BTreeSet<NodeId> {
         &self.removed
     }
 
     /// The replication factor of each data centre.
     #[must_use]
+    #[inline]
     pub fn replication(&self) -> &Replication {
         &self.replication
     }
 
     /// The members, in ascending order of their ids.
     #[must_use]
+    #[inline]
     pub fn members(&self) -> &[LayoutMember] {
         &self.members
     }
 
     /// The replicas and fallback nodes of each partition.
     #[must_use]
+    #[inline]
     pub fn table(&self) -> &PartitionTable<MemberIndex> {
         &self.table
     }
 
     /// The number of partitions.
     #[must_use]
+    #[inline]
     pub fn partitions(&self) -> Partitions {
         self.table.partitions()
     }
 
     /// The index of a node in [`Self::members`].
     #[must_use]
+    #[inline]
     pub fn index_of(&self, id: NodeId) -> Option<MemberIndex> {
         let found = self.members.binary_search_by_key(&id, |member| member.id).ok()?;
         MemberIndex::try_from(found).ok()
@@ -448,6 +463,7 @@ impl Layout {
 
     /// The number of replicas that a node will hold after rebalancing.
     #[must_use]
+    #[inline]
     pub fn wanted_share(&self, id: NodeId) -> usize {
         let index = self.index_of(id);
         let is_wanted = |row: &&Vec<MemberIndex>| index.is_some_and(|index| row.contains(&index));

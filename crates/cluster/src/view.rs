@@ -91,12 +91,14 @@ impl Replica {
     /// Whether the replica is expected to have the partition's data: it is not recovering, pending
     /// or removed.
     #[must_use]
+    #[inline]
     pub fn is_complete(&self) -> bool {
         !(self.silent || self.joins || self.removed)
     }
 
     /// Whether the replica prevents checkpoints of its partition, and so the purging of tombstones.
     #[must_use]
+    #[inline]
     pub fn prevents_checkpoints(&self) -> bool {
         !self.up || self.leaves || !self.is_complete()
     }
@@ -180,6 +182,7 @@ impl View {
     }
 
     /// Whether both views have the same layout.
+    #[inline]
     pub fn has_same_layout(&self, other: &Self) -> bool {
         match (&self.layout, &other.layout) {
             (Some(a), Some(b)) => Arc::ptr_eq(a, b) || a == b,
@@ -196,6 +199,7 @@ impl View {
 
     /// The restrictions on this node.
     #[must_use]
+    #[inline]
     pub fn fitness(&self) -> Fitness {
         self.fitness
     }
@@ -216,12 +220,14 @@ impl View {
 
     /// The peer protocol that the cluster uses; the newest until this node has joined one.
     #[must_use]
+    #[inline]
     pub fn protocol(&self) -> u32 {
         self.protocol
     }
 
     /// The times of garbage collection, once all members support it.
     #[must_use]
+    #[inline]
     pub fn gc(&self) -> Option<GcTimes> {
         self.gc
     }
@@ -229,6 +235,7 @@ impl View {
     /// A coarse measure of the round trip to a peer: at most one second, and zero on a LAN or if it
     /// is unknown.
     #[must_use]
+    #[inline]
     pub fn round_trip(&self, peer: NodeId) -> Duration {
         self.conditions.round_trip(peer)
     }
@@ -260,6 +267,7 @@ impl View {
 
     /// Ranks equally quick replicas for a read. The order is the same in all partitions, so that
     /// reads share their batches, and starts after this node, so that all are asked equally often.
+    #[inline]
     pub fn partner_rank(&self, replica: &Replica) -> u64 {
         if replica.centre != self.local_centre {
             return 0;
@@ -269,24 +277,28 @@ impl View {
 
     /// Whether a member's disk has recently made no progress for a second.
     #[must_use]
+    #[inline]
     pub fn is_disk_stalled(&self, member: NodeId) -> bool {
         self.conditions.stalled_disks.contains(&member)
     }
 
     /// Whether a member has announced a planned stop. That lasts until it has started again.
     #[must_use]
+    #[inline]
     pub fn is_stopping(&self, member: NodeId) -> bool {
         self.conditions.stopping.contains(&member)
     }
 
     /// Whether requests avoid a member because it is stopping, or its disk is stalled.
     #[must_use]
+    #[inline]
     pub fn is_impaired(&self, member: NodeId) -> bool {
         self.is_disk_stalled(member) || self.is_stopping(member)
     }
 
     /// Whether a member's disk is almost full.
     #[must_use]
+    #[inline]
     pub fn is_disk_full(&self, member: NodeId) -> bool {
         self.conditions.full_disks.contains(&member)
     }
@@ -308,35 +320,41 @@ impl View {
 
     /// The text of a member's [label](kvorum_control::ControlInput::Label).
     #[must_use]
+    #[inline]
     pub fn label(&self, member: NodeId, name: &str) -> Option<&str> {
         self.conditions.labels.get(&member)?.get(name).map(|text| &**text)
     }
 
     /// The version of a partition's replica set, which messages about the partition carry.
     #[must_use]
+    #[inline]
     pub fn row_version(&self, partition: PartitionId) -> RowVersion {
         self.layout.as_ref().map_or(RowVersion::default(), |layout| layout.row(partition).since)
     }
 
     /// Whether this node is a recovering replica of the partition, and may be missing writes.
     #[must_use]
+    #[inline]
     pub fn is_silent(&self, partition: PartitionId) -> bool {
         self.replicas(partition).any(|replica| replica.id == self.me && replica.silent)
     }
 
     /// Whether this node accepts writes for a partition, as a current or pending replica.
+    #[inline]
     pub fn holds(&self, partition: PartitionId) -> bool {
         self.replicas(partition).any(|replica| replica.id == self.me && !replica.removed)
     }
 
     /// The partition of a key under [`Placement::Key`], once there is a layout.
     #[must_use]
+    #[inline]
     pub fn partition_of(&self, key: &[u8]) -> Option<PartitionId> {
         Some(Placement::Key.partition_of(self.layout.as_ref()?.partitions(), key))
     }
 
     /// The partition of a keyspace's key, once there is a layout.
     #[must_use]
+    #[inline]
     pub fn partition_in(&self, keyspace: KeyspaceId, key: &[u8]) -> Option<PartitionId> {
         match self.catalog.placement(keyspace) {
             Placement::Range(_) => self.catalog.owner_of_key(keyspace, key),
@@ -348,6 +366,7 @@ impl View {
     /// journals of `single` and `range` keyspaces. The name breaks ties, so that concurrent choices
     /// differ too.
     #[must_use]
+    #[inline]
     pub fn least_used_partition(&self, name: &str) -> PartitionId {
         self.least_used_partitions(name, 1)[0]
     }
@@ -421,6 +440,7 @@ impl View {
     }
 
     /// The replica at a position in the partition's replica set.
+    #[inline]
     pub fn replica(&self, partition: PartitionId, slot: usize) -> Option<Replica> {
         let index = *self.row(partition).get(slot)?;
         Some(self.placed(index, &self.layout.as_ref()?.row(partition), slot))
@@ -440,6 +460,7 @@ impl View {
     }
 
     /// The fallback nodes of a partition for sloppy quorums, in ring order.
+    #[inline]
     pub fn fallbacks(&self, partition: PartitionId) -> impl Iterator<Item = Replica> + Clone {
         let row =
             self.layout.as_ref().map_or(&[][..], |layout| layout.table().fallbacks(partition));
@@ -447,17 +468,20 @@ impl View {
     }
 
     /// The data centre and liveness of a layout member.
+    #[inline]
     pub fn standing_of(&self, id: NodeId) -> Option<Replica> {
         self.member_states.iter().find(|member_states| member_states.id == id).copied()
     }
 
     /// Whether a node is not known to be down or to have left. Always true for this node.
+    #[inline]
     pub fn is_up(&self, id: NodeId) -> bool {
         is_up(self.me, &self.members, id)
     }
 
     /// The number of this node's data centre.
     #[must_use]
+    #[inline]
     pub fn local_centre(&self) -> u8 {
         self.local_centre
     }
@@ -476,6 +500,7 @@ impl View {
     /// The kind of quorum of keyspaces that name none. They stay sloppy until the switch, so that
     /// operators have time to choose that.
     #[must_use]
+    #[inline]
     pub fn default_consistency(&self) -> Option<Consistency> {
         if self.protocol < SAFE_DEFAULTS_PROTOCOL { Some(Consistency::Sloppy) } else { None }
     }
@@ -500,6 +525,7 @@ impl View {
 
     /// Looks a keyspace up by its id.
     #[must_use]
+    #[inline]
     pub fn keyspace(&self, id: KeyspaceId) -> Option<&Keyspace> {
         self.catalog.by_id(id)
     }
@@ -531,6 +557,7 @@ fn is_up(me: NodeId, members: &BTreeMap<NodeId, ViewMember>, id: NodeId) -> bool
 impl ViewMember {
     /// Whether requests are sent to this member. Suspect members still receive them.
     #[must_use]
+    #[inline]
     pub fn is_usable(&self) -> bool {
         matches!(self.state, State::Up | State::Suspect)
     }

@@ -44,24 +44,28 @@ impl StoredKey {
 
     /// The keyspace.
     #[must_use]
+    #[inline]
     pub fn keyspace(&self) -> KeyspaceId {
         KeyspaceId(u32::from_be_bytes([self.0[0], self.0[1], self.0[2], self.0[3]]))
     }
 
     /// The partition.
     #[must_use]
+    #[inline]
     pub fn partition(&self) -> PartitionId {
         PartitionId(u16::from_be_bytes([self.0[4], self.0[5]]))
     }
 
     /// The client's key, without the prefix.
     #[must_use]
+    #[inline]
     pub fn key(&self) -> Bytes {
         self.0.slice(PREFIX..)
     }
 
     /// The whole stored key.
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &Bytes {
         &self.0
     }
@@ -148,6 +152,7 @@ impl KeyRange {
 
     /// Whether the range ends before it starts. Engines reject such a range, some by panicking.
     #[must_use]
+    #[inline]
     pub fn is_reversed(&self) -> bool {
         self.end
             .as_ref()
@@ -167,6 +172,7 @@ impl KeyRange {
 
     /// Whether a stored key lies in the range.
     #[must_use]
+    #[inline]
     pub fn contains(&self, key: &[u8]) -> bool {
         let from =
             if self.after_start { key > self.start.as_ref() } else { key >= self.start.as_ref() };

@@ -90,12 +90,14 @@ pub struct Version {
 impl Version {
     /// Whether a reader at that wall-clock time sees a value.
     #[must_use]
+    #[inline]
     pub fn is_live(&self, unix_ms: u64) -> bool {
         self.value.is_some() && !self.is_expired(unix_ms)
     }
 
     /// Whether the version has expired. An expired value acts as a tombstone.
     #[must_use]
+    #[inline]
     pub fn is_expired(&self, unix_ms: u64) -> bool {
         self.expires_at_ms.is_some_and(|at| at <= unix_ms)
     }
@@ -144,12 +146,14 @@ impl Record {
 
     /// Whether this is a record of a `causal` keyspace.
     #[must_use]
+    #[inline]
     pub fn is_causal(&self) -> bool {
         self.body()[0] == CAUSAL
     }
 
     /// The expiry time of a strong value, or of an `lww` value without attempts. The outer `None`
     /// is for tombstones and all other records.
+    #[inline]
     pub fn single_value_expiry(&self) -> Option<Option<u64>> {
         let record = if self.is_strong() { self.body() } else { &self.0 };
         let [LWW, flags @ (0 | EXPIRES), ..] = *record else { return None };
@@ -175,6 +179,7 @@ impl Record {
 
     /// The time of its newest dot.
     #[must_use]
+    #[inline]
     pub fn time(&self) -> Timestamp {
         self.dot().time
     }
@@ -196,6 +201,7 @@ impl Record {
     }
 
     /// A number that increases with each winning `lww` version; 0 for other records.
+    #[inline]
     pub fn rank(&self) -> u64 {
         if self.is_causal() || self.is_strong() { 0 } else { self.time().to_bits() }
     }
@@ -228,12 +234,14 @@ impl Record {
     }
 
     /// The versions visible at that wall-clock time, which excludes tombstones and expired values.
+    #[inline]
     pub fn live_versions(&self, unix_ms: u64) -> impl Iterator<Item = Version> + use<> {
         self.versions().filter(move |version| version.is_live(unix_ms))
     }
 
     /// Whether a reader at that wall-clock time sees any value.
     #[must_use]
+    #[inline]
     pub fn is_live(&self, unix_ms: u64) -> bool {
         match self.single_value_expiry() {
             Some(expiry) => expiry.is_none_or(|at| at > unix_ms),
@@ -300,6 +308,7 @@ impl Record {
     /// Distinguishes this record from others of the same key. The digest of an `lww` record without
     /// attempts is its dot; any other record is hashed in full.
     #[must_use]
+    #[inline]
     pub fn digest(&self) -> Digest {
         if self.0[0] != LWW {
             return Digest::of([self.0.as_ref()].into_iter());
@@ -309,6 +318,7 @@ impl Record {
 
     /// The encoding.
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &Bytes {
         &self.0
     }
@@ -329,6 +339,7 @@ impl Record {
 
     /// Whether merging `other` into this record would change nothing.
     #[must_use]
+    #[inline]
     pub fn covers(&self, other: &Self) -> bool {
         self == other || merge_two(self, other).0 == *self
     }

@@ -74,6 +74,7 @@ impl Conversion {
     }
 
     /// Whether it has to start again, because a replica may be missing acknowledged copies.
+    #[inline]
     pub fn is_outdated(&self, layout: &Layout) -> bool {
         let has_changed = |partition| layout.row(partition).since != RowVersion(self.since);
         !self.has_switched() && layout.partitions().iter().any(has_changed)
@@ -83,12 +84,14 @@ impl Conversion {
 impl Catalog {
     /// The placement of the keyspace with this id.
     #[must_use]
+    #[inline]
     pub fn placement(&self, keyspace: KeyspaceId) -> Placement {
         self.index_of_id(keyspace).map_or(Placement::Key, |index| self.keyspaces[index].placement)
     }
 
     /// The storage id that the causal contexts of a converted keyspace go on naming.
     #[must_use]
+    #[inline]
     pub fn context_id(&self, keyspace: KeyspaceId) -> Option<KeyspaceId> {
         self.owner(keyspace)?.context_id
     }
@@ -104,6 +107,7 @@ impl Catalog {
 
     /// Whether the keyspace with this id or storage id has transactions and watches.
     #[must_use]
+    #[inline]
     pub fn has_journals(&self, id: KeyspaceId) -> bool {
         self.is_strong(id) && self.placement_of_storage(id) != Placement::Key
     }
@@ -129,6 +133,7 @@ impl Catalog {
     }
 
     /// Whether a feed's storage id is the keyspace's, or may be in a later catalog.
+    #[inline]
     pub fn may_follow(&self, keyspace: KeyspaceId, id: KeyspaceId) -> bool {
         self.by_storage_id(id)
             .map_or(!self.is_retired(id) && self.may_store(keyspace, id), |owner| {
@@ -138,6 +143,7 @@ impl Catalog {
 
     /// The time up to which a strong keyspace's values had expired before its last conversion.
     #[must_use]
+    #[inline]
     pub fn expired_ms(&self, id: KeyspaceId) -> u64 {
         self.owner(id).map_or(0, |keyspace| keyspace.expired_ms)
     }
@@ -155,12 +161,14 @@ impl Catalog {
 
     /// The conversion in progress. A cluster runs one at a time.
     #[must_use]
+    #[inline]
     pub fn conversion(&self) -> Option<&Conversion> {
         self.conversion.as_ref()
     }
 
     /// The last keyspace whose conversion has failed, until an abort, a truncation or a new one.
     #[must_use]
+    #[inline]
     pub fn failed_conversion(&self) -> Option<KeyspaceId> {
         self.failed_conversion
     }
@@ -243,11 +251,13 @@ impl Catalog {
     }
 
     /// The conversion of the keyspace with this id or storage id.
+    #[inline]
     pub fn conversion_of(&self, id: KeyspaceId) -> Option<&Conversion> {
         self.conversion().filter(|running| running.keyspace == self.storage.owner(id).unwrap_or(id))
     }
 
     /// Whether a conversion is filling this storage id.
+    #[inline]
     pub fn is_staged(&self, id: KeyspaceId) -> bool {
         self.conversion().is_some_and(|running| running.storage_id == id && !running.has_switched())
     }

@@ -112,11 +112,13 @@ fn id_at(counter: u64) -> KeyspaceId {
 impl Catalog {
     /// The id in the stored keys of the keyspace `id`, if that exists.
     #[must_use]
+    #[inline]
     pub fn storage_id(&self, id: KeyspaceId) -> Option<KeyspaceId> {
         self.storage.by_keyspace.get(&id).copied().or_else(|| self.by_id(id).map(|it| it.id))
     }
 
     /// Changes whenever a storage id is assigned, by a new keyspace or by a truncation.
+    #[inline]
     pub fn storage_epoch(&self) -> u64 {
         u64::from(self.next_id) << 32 | u64::from(self.storage.counter as u32)
     }
@@ -133,6 +135,7 @@ impl Catalog {
 
     /// Looks a keyspace up by its current storage id.
     #[must_use]
+    #[inline]
     pub fn by_storage_id(&self, id: KeyspaceId) -> Option<&Keyspace> {
         match self.storage.owners.get(&id) {
             Some(owner) => self.by_id(*owner),
@@ -141,6 +144,7 @@ impl Catalog {
     }
 
     /// The storage id of every keyspace, and that of a conversion, in ascending order.
+    #[inline]
     pub fn storage_ids(&self) -> impl Iterator<Item = KeyspaceId> + Clone + '_ {
         let ids = self.keyspaces.iter().map(|keyspace| keyspace.id);
         let original = ids.filter(|id| !self.storage.by_keyspace.contains_key(id));
@@ -150,6 +154,7 @@ impl Catalog {
     /// Whether the data under a storage id belongs to a dropped or truncated keyspace. An id that
     /// is neither live nor retired may come from a later catalog.
     #[must_use]
+    #[inline]
     pub fn is_retired(&self, id: KeyspaceId) -> bool {
         self.by_storage_id(id).is_none() && self.assigned().any(|range| range.contains(&id.0))
     }
@@ -176,17 +181,20 @@ impl Catalog {
     }
 
     /// Whether a truncation, in this catalog or a later one, may have assigned or retired the id.
+    #[inline]
     pub fn is_from_truncation(&self, id: KeyspaceId) -> bool {
         id.0 >= MAX_KEYSPACE_ID || self.storage.by_keyspace.contains_key(&id)
     }
 
     /// Whether the keyspace `keyspace` may have had, or may later have, the storage id `id`.
+    #[inline]
     pub fn may_store(&self, keyspace: KeyspaceId, id: KeyspaceId) -> bool {
         id == keyspace || (id.0 >= MAX_KEYSPACE_ID && !self.storage.owners.contains_key(&id))
     }
 
     /// The counter from which truncations take fresh storage ids.
     #[must_use]
+    #[inline]
     pub fn storage_counter(&self) -> u64 {
         self.storage.counter
     }

@@ -75,6 +75,7 @@ impl Record {
 
     /// Whether this is a record of a strong keyspace.
     #[must_use]
+    #[inline]
     pub fn is_strong(&self) -> bool {
         self.0[0] == STRONG
     }
@@ -89,6 +90,7 @@ impl Record {
 
     /// The ballot of a strong record.
     #[must_use]
+    #[inline]
     pub fn ballot(&self) -> Option<Ballot> {
         Ballot::decode(&mut self.header()?)
     }
@@ -103,6 +105,7 @@ impl Record {
 
     /// The value of a strong or `lww` record, even if it has expired.
     #[must_use]
+    #[inline]
     pub fn entry(&self) -> Option<Entry> {
         let version = self.versions().next().filter(|_| !self.is_causal())?;
         Some(Entry { value: version.value?, tag: self.tag(), expires_at_ms: version.expires_at_ms })
@@ -110,6 +113,7 @@ impl Record {
 
     /// The type tag of the value; 0 for plain bytes, and outside strong keyspaces.
     #[must_use]
+    #[inline]
     pub fn tag(&self) -> u8 {
         let after_ballot =
             |mut header: &[u8]| Ballot::decode(&mut header).and(header.first().copied());
@@ -119,11 +123,13 @@ impl Record {
     /// The version of a strong record, as [`Condition::Version`](crate::strong::Condition) takes
     /// it.
     #[must_use]
+    #[inline]
     pub fn version(&self) -> u64 {
         self.time().to_bits()
     }
 
     /// The history of a strong record.
+    #[inline]
     pub fn history(&self) -> Option<History> {
         let (.., lineage, receipts) = split(self.header()?)?;
         Some(History { lineage, receipts: Receipts::decode(receipts)? })
