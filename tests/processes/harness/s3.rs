@@ -4,7 +4,7 @@
 mod proxy;
 mod rclone;
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 pub(crate) use self::proxy::S3Proxy;
 pub(crate) use self::rclone::Rclone;
+use xtask::process::http::Response;
+
 use super::{WAIT_TIMEOUT, free_port, missing, wait_for};
 
 const BUCKET: &str = "backups";
@@ -198,15 +200,11 @@ fn http(port: u16, method: &str, path: &str, body: &[u8]) -> Option<(u16, Vec<u8
     );
     stream.write_all(&[head.as_bytes(), body].concat()).ok()?;
     let mut reader = BufReader::new(&stream);
-    let lines = reader.by_ref().lines().map_while(Result::ok);
-    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-    let status = head.first()?.split(' ').nth(1)?.parse().ok()?;
-    let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
-    if length.is_none() {
+    let mut response = Response::read(&mut reader).ok()?;
+    if !response.headers.contains_key("content-length") {
         // SeaweedFS may wait for the client to close first.
         let _ = stream.shutdown(Shutdown::Write);
+        reader.read_to_end(&mut response.body).ok()?;
     }
-    let mut response = Vec::new();
-    reader.take(length.unwrap_or(u64::MAX)).read_to_end(&mut response).ok()?;
-    Some((status, response))
+    Some((response.status, response.body))
 }
