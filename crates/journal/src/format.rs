@@ -128,8 +128,9 @@ impl Row {
         register.strip_prefix(&[Kind::Row as u8])
     }
 
-    /// A quick test on an encoded row, far faster than decoding it. False means that the row has no
-    /// extent, or has an empty value; true means that it may have one.
+    /// A quick test on an encoded row, far faster than decoding it. True means that the row may
+    /// have an extent. False means that it has none, provided that its value is not empty, and that
+    /// its version and both halves of the extent's id are nonzero, as with a random id.
     #[doc(hidden)]
     #[inline]
     #[must_use]

@@ -96,7 +96,8 @@ pub struct Conditions {
     /// Rows with an expiry up to this time have expired. `None` while the caller does not trust its
     /// clock; nothing expires then.
     pub expired_ms: Option<u64>,
-    /// The lowest version that a transaction may get.
+    /// The lowest version that this journal may give to a transaction. One that another journal
+    /// coordinates keeps the version that it got there.
     pub min_version: u64,
     /// Whether each expired or evicted key becomes a [`Notice`].
     pub announces_expiry: bool,

@@ -178,8 +178,8 @@ fn script_error(limit: Limit, limits: &Limits) -> Error {
     error.reworded(format!("{error}. The limit depends on the node's {setting}"))
 }
 
-/// Returns the first error reply that is due to a limit of Kvorum, such as the size of a key. Redis
-/// itself would have run that command.
+/// Fails with the first error reply that has a `Reason`: a limit of Kvorum, such as the size of a
+/// key, or an unknown or unsupported command or feature. Redis itself might have run that command.
 pub fn within_limits(replies: &[Reply]) -> Result<(), Error> {
     replies.iter().try_for_each(|reply| match reply {
         Reply::Error(error) if error.reason().is_some() => Err(error.clone()),

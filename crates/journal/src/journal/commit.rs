@@ -16,8 +16,9 @@ use crate::splice::Splice;
 use crate::table::Table;
 use crate::{Corrupt, Cursor, Effect, Io, Mutant, Reply};
 
-/// After a batch is sent, the next one may evaluate jobs for this long. Later jobs stay queued, so
-/// that they can still be [withdrawn](Journal::withdraw) if the quorum does not respond.
+/// While a batch waits for its quorum, the next one may evaluate jobs for at most this long.
+/// Further jobs stay queued until the quorum responds, so that they can still be withdrawn if it
+/// does not.
 const LOOKAHEAD: Duration = Duration::from_millis(50);
 
 /// The batch in flight: it is evaluated, and waits for a quorum.

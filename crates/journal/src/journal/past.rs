@@ -163,9 +163,9 @@ impl<C> Journal<C> {
             }
             return None;
         }
-        // That the index has no receipt proves something only if it has all receipts above the
-        // anchor. If it has forgotten some, a retry searches the entries, and a first attempt is
-        // sent back for a newer anchor.
+        // A miss in the receipt index proves that the request has not run only if the index has all
+        // receipts above the anchor. If it has forgotten some, a retry searches the entries, and a
+        // first attempt that has an anchor is sent back for a newer one.
         let is_indexed = anchor >= Some(self.receipts.forgotten_version)
             || job.searched >= Some(self.receipts.forgotten_position);
         // Receipts stay behind when a range moves. If an attempt has run at the key's previous

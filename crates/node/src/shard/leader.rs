@@ -108,7 +108,9 @@ struct StrongRequest {
     key: Bytes,
     command: Command,
     attempt: Option<Attempt>,
-    /// The number of nodes that have forwarded the command.
+    /// How often the command has been forwarded since its routing last started afresh, which
+    /// happens when this node may have been deposed, or the key has moved to another journal. At
+    /// most `MAX_HOPS`.
     hops: u8,
     deadline: Duration,
 }

@@ -171,7 +171,8 @@ pub(super) fn is_working_leader(env: &Env<'_>, partition: PartitionId) -> bool {
         && is_fit_to_lead(env, partition)
 }
 
-/// Whether this node could commit any command, and do so promptly.
+/// Whether this node, as leader, could promptly commit every kind of command, including those that
+/// need disk space or a confirmed clock.
 fn is_fit_to_lead(env: &Env<'_>, partition: PartitionId) -> bool {
     reaches_quorum(env, partition)
         && obstacle_to_leading(env, true).is_none()

@@ -79,7 +79,7 @@ pub(crate) enum JobResult {
 pub(crate) struct Unresolved {
     pub(super) storage_id: KeyspaceId,
     pub(super) proposal: Ballot,
-    /// The outcome, if the proposal has taken effect.
+    /// The outcome to return if the next leader reports that the proposal has taken effect.
     pub(super) outcome: Outcome,
 }
 

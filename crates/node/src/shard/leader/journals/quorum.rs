@@ -31,7 +31,8 @@ use crate::{Body, Op, Rows};
 /// The interval between repeats of an unanswered request doubles within these bounds.
 const MIN_RESEND: Duration = Duration::from_millis(200);
 const MAX_RESEND: Duration = Duration::from_secs(2);
-/// A large write gets the time to cross a link of 8 Mbit/s, which a repeat would only congest.
+/// Added for each byte of a write to the wait before it is repeated: the transfer time at 8 Mbit/s.
+/// An earlier repeat would only congest the network.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
 /// A confirmation first asks only the [`Fastest`] quorum. It asks all other replicas after twice

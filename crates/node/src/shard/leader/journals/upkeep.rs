@@ -64,7 +64,9 @@ fn wake_all(journals: &mut Journals) {
     }
 }
 
-/// Lets the journals flush and expire, and closes those that have ended.
+/// Advances the journals that are awake, so that they flush and delete expired rows. Closes those
+/// that this node can no longer lead, for example because its term has ended, and unused ones that
+/// sleep. Periodically opens those that it should lead.
 pub(crate) fn tick(env: &mut Env<'_>) {
     let now = env.cx.now().elapsed;
     let journals = &mut env.state.journals;
