@@ -128,7 +128,12 @@ struct Puts {
 impl Puts {
     fn new(records: u64, value_size: u16, client: usize) -> Puts {
         let value = crate::drive::payload(value_size);
-        Puts { records, value, random: fastrand::Rng::with_seed(client as u64), commands: Vec::new() }
+        Puts {
+            records,
+            value,
+            random: fastrand::Rng::with_seed(client as u64),
+            commands: Vec::new(),
+        }
     }
 
     /// A random key, named as by `valkey-benchmark`.

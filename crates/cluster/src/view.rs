@@ -318,7 +318,7 @@ impl View {
             })
     }
 
-    /// The text of a member's [label](kvorum_control::ControlInput::Label).
+    /// The text of a member's label.
     #[must_use]
     #[inline]
     pub fn label(&self, member: NodeId, name: &str) -> Option<&str> {

@@ -182,9 +182,9 @@ pub enum ControlInput {
     IdentitySaved(Result<(), String>),
     /// Reports from the shards.
     Reported(Box<MergedReports>),
-    /// The content of a [`ShardEffect::GcReport`](crate::ShardEffect::GcReport).
+    /// The content of a `ShardEffect::GcReport`.
     GcReport(GcReport),
-    /// A [`ShardEffect::ConversionReport`](crate::ShardEffect::ConversionReport).
+    /// A `ShardEffect::ConversionReport`.
     ConversionReport(ConversionReport),
     /// This node's largest or busiest partitions, every few seconds. From them, every node's status
     /// names a partition that is far larger or busier than the others.
@@ -199,9 +199,9 @@ pub enum ControlInput {
     /// or unencrypted clients. TLS can be required only once all members have announced that, and
     /// without force only while they name no client.
     InsecureClients(Vec<IpAddr>),
-    /// The time, as in [`Now::elapsed`](kvorum_cluster::Now::elapsed), since which the log or the store's
-    /// reads have waited for the disk without any progress; `None` if nothing waits. It must
-    /// precede each [`Control::handle_timeout`](super::Control::handle_timeout).
+    /// The time, as in `Now::elapsed`, since which the log or the store's reads have waited for the
+    /// disk without any progress; `None` if nothing waits. It must precede each
+    /// [`Control::handle_timeout`](super::Control::handle_timeout).
     DiskWait(Option<Duration>),
     /// The current addresses of one of the [`ControlConfig::seed_names`].
     SeedResolved {

@@ -249,14 +249,14 @@ impl Control {
         self.settle(out);
     }
 
-    /// Takes a [`ShardEffect::VerifyReport`](crate::ShardEffect::VerifyReport). Returns the
-    /// divergences that are new in it, for the caller to log.
+    /// Takes a `ShardEffect::VerifyReport`. Returns the divergences that are new in it, for the
+    /// caller to log.
     pub fn handle_verify_report(&mut self, report: VerifyReport) -> Vec<Divergence> {
         self.verification.record(report)
     }
 
-    /// Takes a [`ShardEffect::HistoryReport`](crate::ShardEffect::HistoryReport). Returns the
-    /// copies of all shards, for the caller to show.
+    /// Takes a `ShardEffect::HistoryReport`. Returns the copies of all shards, for the caller to
+    /// show.
     pub fn handle_history_report(&mut self, report: HistoryReport) -> Vec<JournalCopy> {
         self.identity.data_loss_mut().set_emptied(report.shard, report.resyncs);
         let copies = self.reports.set_copies(report.shard, report.copies);

@@ -161,7 +161,7 @@ impl Shard {
         self.parts.cx.followed(client)
     }
 
-    /// The Merkle trees and the index of garbage, for [`Openings::seal`](kvorum_record::Openings::seal). It
+    /// The Merkle trees and the index of garbage, for [`kvorum_record::Openings::seal`]. It
     /// is valid only if all appends reach the store, and no input follows.
     pub fn save(&mut self) -> Vec<u8> {
         if let Some(tree) = self.parts.store.backfill_place() {

@@ -85,8 +85,7 @@ impl Openings {
         self.starts[..at].iter().map(|later| later.sequence).fold(sequence, u64::min)
     }
 
-    /// Packs each shard's [saved state](crate::Shard::save) into a file, after the store has been
-    /// closed at `sequence`.
+    /// Packs each shard's saved state into a file, after the store has been closed at `sequence`.
     #[must_use]
     pub fn seal(&self, sequence: u64, shards: &[Vec<u8>]) -> Vec<u8> {
         let mut file = Vec::new();
@@ -110,7 +109,7 @@ impl Openings {
     }
 }
 
-/// The [states of running shards](crate::Shard::try_save), from which they recover after a crash.
+/// The states of running shards, from which they recover after a crash.
 #[derive(Clone, Debug)]
 pub struct Savepoint {
     opening: u64,

@@ -1,5 +1,5 @@
-//! Plans the move that relieves one journal. Its load is divided by its samples alone. To divide its
-//! data, ever more of the journal is measured, until an interval of the wanted size is found.
+//! Plans the move that relieves one journal. Its load is divided by its samples alone. To divide
+//! its data, ever more of the journal is measured, until an interval of the wanted size is found.
 
 use kvorum_cluster::MAX_RANGE_JOURNALS;
 use kvorum_journal::{Range, RangeReport, Sizes};

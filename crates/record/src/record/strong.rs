@@ -120,8 +120,7 @@ impl Record {
         self.header().and_then(after_ballot).unwrap_or(PLAIN)
     }
 
-    /// The version of a strong record, as [`Condition::Version`](crate::strong::Condition) takes
-    /// it.
+    /// The version of a strong record, as `Condition::Version` takes it.
     #[must_use]
     #[inline]
     pub fn version(&self) -> u64 {
