@@ -136,10 +136,8 @@ fn a_node_that_cannot_open_its_store_says_so_until_it_can() {
     node.stop();
     disk.fill(0);
     node.launch();
-    wait_for("the metric reports the failure", || {
-        node.metric_with("kvorum_store_failed", "").filter(|is_failed| *is_failed > 0.0)
-    });
-    assert!(node.returns_ok("/livez"));
+    wait_for("the node is alive", || node.returns_ok("/livez").then_some(()));
+    wait_for("the metric is set", || (node.metric("kvorum_store_failed") > 0.0).then_some(()));
     let ready = node.http("/readyz");
     assert!(ready.starts_with("HTTP/1.1 503") && ready.contains("No space left"), "{ready}");
 
