@@ -9,7 +9,7 @@ const TESTS: [&str; 4] = ["redis::", "journal::", "cache::", "ranges::backup::"]
 const DIFFERENTIAL_TEST: &str = "redis::differential::long::a_single_database";
 const TOO_SLOW: [&str; 4] = ["acceptance::", "speed::", "::measure_", "long::"];
 /// These check what differs with `range`.
-const DIFFERENT: [&str; 16] = [
+const DIFFERENT: [&str; 18] = [
     // It cannot be converted.
     "a_full_keyspace_refuses_growth",
     "backups_exports_and_imports_carry_large_values",
@@ -19,6 +19,7 @@ const DIFFERENT: [&str; 16] = [
     "a_refusal_names_the_conversion",
     // It has several journals, and they never rest.
     "only_a_new_cluster_creates_single_databases",
+    "ports_get_placement_single",
     "journal::histories::",
     "a_stop_ends_a_wait",
     "clients_find_the_leader_and_then_its_successor",
@@ -30,6 +31,8 @@ const DIFFERENT: [&str; 16] = [
     // `NOLOOP` has no effect, and a move invalidates all keys.
     "tracking::a_read_key_is_invalidated_once",
     "tracking::options_choose_the_keys",
+    // It counts all requests, and the mover scans for keys.
+    "a_command_counts_once_whatever_its_keys_and_retries",
 ];
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
