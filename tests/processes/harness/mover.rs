@@ -11,7 +11,7 @@ use super::block_on;
 
 const PAUSE: Duration = Duration::from_millis(20);
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// With this many ranges, a keyspace is only merged.
+/// With this many ranges, a keyspace is only merged. With two, it is only split.
 const MANY_RANGES: usize = 4;
 /// A split is at one of the keyspace's first keys.
 const SCANNED_KEYS: u64 = 200;
@@ -74,7 +74,7 @@ async fn change(
         Placement::Single(_) => {
             client.admin().convert_keyspace(name, "range").await?;
         }
-        Placement::Range(_) if random.usize(1..MANY_RANGES) < keyspace.ranges.len() => {
+        Placement::Range(_) if random.usize(2..MANY_RANGES) < keyspace.ranges.len() => {
             let later = &keyspace.ranges[random.usize(1..keyspace.ranges.len())];
             client.admin().merge_range(name, later.from.clone(), |_| {}).await?;
         }
