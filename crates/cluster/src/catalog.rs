@@ -465,10 +465,12 @@ impl Catalog {
     }
 
     /// The keyspace with this id or current storage id.
+    #[inline]
     fn owner(&self, id: KeyspaceId) -> Option<&Keyspace> {
         self.by_id(self.storage.owner(id).unwrap_or(id))
     }
 
+    #[inline]
     fn index_of_id(&self, id: KeyspaceId) -> Option<usize> {
         self.keyspaces.binary_search_by_key(&id, |keyspace| keyspace.id).ok()
     }

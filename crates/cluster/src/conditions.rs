@@ -35,6 +35,7 @@ pub struct Conditions {
 
 impl Conditions {
     /// The round trip to a peer: at most one second, and zero on a LAN or if it is unknown.
+    #[inline]
     pub fn round_trip(&self, peer: NodeId) -> Duration {
         self.round_trips.get(&peer).copied().unwrap_or_default()
     }

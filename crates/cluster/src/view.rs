@@ -408,6 +408,7 @@ impl View {
 
     /// The replicas of a partition in layout order. Empty if there is no layout or no such
     /// partition.
+    #[inline]
     pub fn replicas(&self, partition: PartitionId) -> impl Iterator<Item = Replica> + Clone {
         let row = self.layout.as_ref().map(|layout| layout.row(partition)).unwrap_or_default();
         self.row(partition)
@@ -455,6 +456,7 @@ impl View {
         }
     }
 
+    #[inline]
     fn row(&self, partition: PartitionId) -> &[MemberIndex] {
         self.layout.as_ref().map_or(&[], |layout| layout.table().replicas(partition))
     }

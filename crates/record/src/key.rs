@@ -26,6 +26,7 @@ pub struct BadStoredKey {
 impl StoredKey {
     /// Builds a stored key, copying `key`.
     #[must_use]
+    #[inline]
     pub fn new(keyspace: KeyspaceId, partition: PartitionId, key: &[u8]) -> Self {
         let mut bytes = Vec::with_capacity(PREFIX + key.len());
         bytes.extend_from_slice(&keyspace.0.to_be_bytes());
@@ -38,6 +39,7 @@ impl StoredKey {
     ///
     /// # Errors
     /// Fails if no key follows the prefix.
+    #[inline]
     pub fn parse(bytes: Bytes) -> Result<Self, BadStoredKey> {
         if bytes.len() > PREFIX { Ok(Self(bytes)) } else { Err(BadStoredKey { len: bytes.len() }) }
     }

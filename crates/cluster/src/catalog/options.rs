@@ -160,6 +160,7 @@ impl Catalog {
     /// The maximum entry size (key plus value) of the keyspace `id`; `None` if the cluster's limit
     /// applies.
     #[must_use]
+    #[inline]
     pub fn pair_bytes(&self, id: KeyspaceId) -> Option<u32> {
         self.keyspaces[self.index_of_id(id)?].pair_bytes
     }

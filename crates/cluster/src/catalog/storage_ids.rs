@@ -31,6 +31,7 @@ pub(super) struct StorageIds {
 
 impl StorageIds {
     /// The keyspace that has this id of the ring.
+    #[inline]
     pub(super) fn owner(&self, id: KeyspaceId) -> Option<KeyspaceId> {
         self.owners.get(&id).copied()
     }

@@ -27,6 +27,7 @@ impl Layout {
 
     /// Whether every replica of a partition is blank, or has been removed.
     #[must_use]
+    #[inline]
     pub fn is_lost(&self, partition: PartitionId) -> bool {
         // Every request asks this, so the usual case must not build a draft.
         !self.row(partition).blank.is_empty() && self.draft(partition).is_lost(&self.removed)

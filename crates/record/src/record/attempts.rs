@@ -56,6 +56,7 @@ pub(super) fn check(bytes: &[u8]) -> Result<usize, BadRecord> {
 
 impl Record {
     /// The stored attempts, newest first.
+    #[inline]
     pub fn attempts(&self) -> impl Iterator<Item = Attempted> + '_ {
         let entries = if self.0[0] == ATTEMPTED { &self.0[HEADER..body(&self.0)] } else { &[] };
         entries.chunks_exact(ENTRY_BYTES).map(|entry| {

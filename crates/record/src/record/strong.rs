@@ -96,6 +96,7 @@ impl Record {
     }
 
     /// The encoded ballot of a strong record.
+    #[inline]
     pub(super) fn ballot_bytes(&self) -> Option<&[u8]> {
         let header = self.header()?;
         let mut rest = header;
