@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use kvorum_checkpoint::Marks;
-use kvorum_cluster::*;
 use kvorum_node::*;
 use kvorum_quorum::Level;
 use kvorum_record::*;

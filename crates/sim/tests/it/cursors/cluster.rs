@@ -10,7 +10,7 @@ use kvorum_cluster::*;
 use kvorum_gossip::State;
 use kvorum_node::*;
 use kvorum_record::*;
-use kvorum_ring::{PartitionId, Partitions, Replication};
+use kvorum_ring::{PartitionId, Partitions, Placement, Replication};
 
 use super::Bug;
 use super::check::Oracle;
