@@ -5,13 +5,13 @@
 //! flags, help, errors and `kvnode config` are generated.
 //!
 //! ```
-//! use crate::Settings;
+//! use kvorum_config::Settings;
 //!
 //! let mut settings = Settings::default();
 //! settings.set("name", "n1");
 //! settings.set("memory", "128MiB");
 //! assert_eq!(settings.validate()?.memory, 128 << 20);
-//! # Ok::<(), crate::SettingsError>(())
+//! # Ok::<(), kvorum_config::SettingsError>(())
 //! ```
 
 #![forbid(unsafe_code)]
