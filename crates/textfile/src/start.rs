@@ -57,12 +57,14 @@ impl Start {
 /// Whether the bytes start with a line of UTF-16 text. A NUL byte alone does not tell, because
 /// tab-separated files may hold binary keys and values.
 fn is_utf16_line(first: &[u8], to_unit: fn([u8; 2]) -> u16) -> bool {
-    let (pairs, _) = first.as_chunks::<2>();
+    let line_bytes = first.iter().position(|byte| *byte == b'\n').unwrap_or(first.len());
+    // Later lines must not count: a writer decides on the mark before it knows them. Only the byte
+    // after the line feed does, which completes that character in little-endian order.
+    let (pairs, _) = first[..first.len().min(line_bytes + 2)].as_chunks::<2>();
     // The characters of ASCII, and `None` for all others.
     let characters: Vec<Option<u8>> =
         pairs.iter().map(|pair| u8::try_from(to_unit(*pair)).ok().filter(u8::is_ascii)).collect();
     // In UTF-16, the tab of a tab-separated line is a whole character.
-    let line_bytes = first.iter().position(|byte| *byte == b'\n').unwrap_or(first.len());
     let has_tab = characters.iter().take(line_bytes / 2).any(|found| *found == Some(b'\t'));
     if first[..line_bytes].contains(&b'\t') && !has_tab {
         return false;
@@ -89,7 +91,11 @@ fn is_utf16_line(first: &[u8], to_unit: fn([u8; 2]) -> u16) -> bool {
 /// ```
 #[must_use]
 pub fn needs_mark(first: &[u8]) -> bool {
-    !matches!(Start::of(first), Ok(Start::Plain))
+    // The second line may start with a NUL byte.
+    let line = first.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
+    let may_look_like_utf16 =
+        line.ends_with(b"\n") && is_utf16_line(&[line, b"\0"].concat(), u16::from_le_bytes);
+    may_look_like_utf16 || !matches!(Start::of(first), Ok(Start::Plain))
 }
 
 #[cfg(test)]
@@ -137,6 +143,17 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_binary_line_without_a_mark_stays_plain_before_any_other(
+            line in "[a\\x00]{1,4}\t[a\\x00]{0,4}\n",
+            others in "[a\\x00\t\n]{0,12}",
+        ) {
+            if !needs_mark(line.as_bytes()) {
+                let file = line + &others;
+                prop_assert_eq!(Start::of(file.as_bytes()).unwrap(), Start::Plain);
+            }
+        }
+
         /// A writer decides on the mark before it knows the later lines.
         #[test]
         fn a_line_of_text_stays_plain_with_any_suffix(
