@@ -72,7 +72,8 @@ fn is_utf16_line(first: &[u8], to_unit: fn([u8; 2]) -> u16) -> bool {
     let mut printable = 0;
     for character in characters.iter().flatten() {
         match character {
-            b'\n' | b'\r' => return true,
+            // A line of UTF-8 can end in such a pair too, but has no other character of ASCII.
+            b'\n' | b'\r' => return printable > 0 || characters[0].is_some(),
             b'\t' | b' '..=b'~' => printable += 1,
             _ => return false,
         }
