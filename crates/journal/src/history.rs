@@ -18,7 +18,7 @@
 //!   last link.
 //! - A replica [takes the chains](Stamp::without_registers) of the others before its
 //!   [floor](Stamp::floor) rises.
-//! - A replica that copies its data anew first [drops its unused links](Stamp::drop_unused_links).
+//! - A replica that copies its data again first [drops its unused links](Stamp::drop_unused_links).
 
 use bytes::Bytes;
 use prost::Message;

@@ -240,14 +240,14 @@ struct BatchJob<C> {
     attempt: Option<Attempt>,
     scan: Option<Box<Scan>>,
     /// Set for a watch that has found no changes. It goes through a batch only so that a quorum
-    /// confirms the term before the watcher is told so.
+    /// confirms the term before the watcher learns that.
     watch: Option<Box<Watch>>,
     /// A search has found no receipt of this request in the entries up to this position.
     searched: Option<u64>,
     /// How many of `keys` the open batch has loaded, and has checked for expiry.
     ready: Ready,
     /// The time up to which rows count as expired for this job. It is fixed at the first
-    /// evaluation, so that repeated evaluations see the same keys. It is fixed anew after a
+    /// evaluation, so that repeated evaluations see the same keys. It is fixed again after a
     /// restart, and after most waits during which other jobs run.
     expired_ms: Option<u64>,
     limit_bytes: Option<usize>,

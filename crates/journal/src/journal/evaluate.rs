@@ -405,7 +405,7 @@ impl<C> Journal<C> {
             .notices
             .extend(messages.into_iter().map(|bytes| Notice { bytes, ..Notice::default() }));
         // A retry with an output leaves a receipt even if it changes nothing. Otherwise: a retried
-        // conditional write fails, the client is told so, and the delayed first attempt then
+        // conditional write fails, the client learns that, and the delayed first attempt then
         // arrives and succeeds.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.is_retry)
             && !self.config.omits(Mutant::UnloggedRetry);

@@ -86,7 +86,7 @@ impl Listing {
     pub(super) fn add(&mut self, page: Page) -> Result<(), Failure> {
         self.next = page.next_cursor()?;
         if let Some(cursor) = &self.next {
-            // A server that ignores the cursor sends the same page for ever.
+            // A server that ignores the cursor sends the same page forever.
             let is_new = self.followed.insert(cursor.clone());
             if !is_new || self.followed.len() > MAX_PAGES {
                 return Err(Failure::IncompleteListing);

@@ -115,7 +115,7 @@ pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
             && let (Some(owner), Some(number), Some(page)) =
                 (owners.get(&id), number_of_page(&key), row)
             // Skip pages from before the last owner got the value. That owner's pages are all
-            // copied anew, and such an old page could overwrite a newer one.
+            // copied again, and such an old page could overwrite a newer one.
             && cursor.position >= owner.since
         {
             numbers.entry((id, cursor.position)).or_default().insert(number);

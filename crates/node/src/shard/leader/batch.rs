@@ -247,7 +247,7 @@ impl Batch {
         };
         let is_change = outcome.status == Status::Applied;
         // A retry leaves a receipt even if it changes nothing. Otherwise: a retried compare-and-set
-        // fails, the client is told so, the value changes, and the delayed first attempt arrives
+        // fails, the client learns that, the value changes, and the delayed first attempt arrives
         // and succeeds. With the receipt, that attempt returns the same failure.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
         if let Some(attempt) = job.attempt.filter(|_| is_change || is_retry) {
