@@ -24,6 +24,8 @@ pub struct ClientRequest {
     pub timeout: Duration,
     /// The operation to execute.
     pub operation: ClientOperation,
+    /// Whether the request is background work, which waits for capacity that others leave free.
+    pub is_bulk: bool,
     pub(crate) anchor: Option<Anchor>,
 }
 
@@ -31,7 +33,7 @@ impl ClientRequest {
     /// Creates a request.
     #[must_use]
     pub fn new(keyspace: KeyspaceId, timeout: Duration, operation: ClientOperation) -> Self {
-        Self { keyspace, timeout, operation, anchor: None }
+        Self { keyspace, timeout, operation, is_bulk: false, anchor: None }
     }
 
     /// The request's partition; `None` without a layout, or for a range that crosses groups.
