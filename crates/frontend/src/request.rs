@@ -26,6 +26,8 @@ pub struct ApiRequest {
     pub timeout: Duration,
     pub operation: ClientOperation,
     pub anchor: Option<ClientAnchor>,
+    /// Whether it is background work, which waits for spare capacity.
+    pub is_bulk: bool,
     /// For the first page of a scan: follow the keyspace's placement instead of the keys' hashes.
     pub any_placement: bool,
     /// For a scan: whether a client that knows no placements reads the partitions one by one, as
@@ -59,6 +61,7 @@ impl ApiRequest {
             timeout,
             operation,
             anchor: None,
+            is_bulk: false,
             any_placement: false,
             is_partitionwise: false,
             with_roots: false,

@@ -11,7 +11,10 @@ pub mod limits;
 #[doc(hidden)]
 pub mod names;
 pub mod plain;
+mod priority;
 mod redacted;
+
+pub use priority::{PRIORITY_HEADER, Priority, UnknownPriority};
 
 /// The package `kvorum.v1`. Later versions add fields, cases and calls.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]

@@ -635,6 +635,7 @@ fn invalid_frames() -> Vec<v1::Frame> {
             keyspace: 9,
             timeout_ms: u32::MAX,
             request: Some(v1::Request { id: 1, operation }),
+            is_bulk: false,
         }))
     };
     let row = v1::StoredRow { stored_key: Bytes::new(), record: record() };

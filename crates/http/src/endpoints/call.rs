@@ -11,6 +11,7 @@ use kvorum_frontend::{ApiRequest, Host, Principal, Refusal, Reply, RequestKind, 
 use kvorum_node::strong::{Expiry, Update, Updated};
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, FailureKind};
 use kvorum_quorum::Level;
+use kvorum_wire::Priority;
 
 use super::json::{self, Found, strong_version};
 use crate::downloads::Download;
@@ -19,7 +20,7 @@ use crate::request::parameters::Parameters;
 use crate::request::write_id::WriteId;
 use crate::routes::Target;
 use crate::routes::parameter::{
-    AMOUNT, CONTEXT, IF_ABSENT, IF_MATCH, NO_TTL, READ_LEVEL, TTL, WRITE_ID, WRITE_LEVEL,
+    AMOUNT, CONTEXT, IF_ABSENT, IF_MATCH, NO_TTL, PRIORITY, READ_LEVEL, TTL, WRITE_ID, WRITE_LEVEL,
 };
 
 pub(crate) struct Call<'a> {
@@ -35,6 +36,7 @@ pub(crate) struct Call<'a> {
     /// All operations share this time, which counts from `arrived`.
     pub(super) timeout: Duration,
     pub(super) arrived: Instant,
+    priority: Priority,
     id: Option<WriteId>,
     download: Mutex<Download<'a>>,
     has_counted_fallback: AtomicBool,
@@ -91,6 +93,7 @@ impl<'a> Call<'a> {
             write_level: parameters.parsed(&WRITE_LEVEL)?,
             consistency: parameters.consistency()?,
             timeout: parameters.timeout()?,
+            priority: parameters.parsed(&PRIORITY)?.unwrap_or_default(),
             parameters,
             arrived,
             id,
@@ -119,6 +122,7 @@ impl<'a> Call<'a> {
         kind: RequestKind,
         mut request: ApiRequest,
     ) -> impl Future<Output = Result<Reply, ApiError>> {
+        request.is_bulk = self.priority == Priority::Bulk;
         let is_write = request.operation.is_write();
         if is_write {
             request.anchor = self.id.map(|id| id.anchor);

@@ -76,5 +76,10 @@ pub(crate) const WRITE_ID: Parameter = parameter(
     Syntax::Header,
     "An id from `POST /v1/id`, which makes retries safe.",
 );
+pub(crate) const PRIORITY: Parameter = parameter(
+    kvorum_wire::PRIORITY_HEADER,
+    Syntax::Header,
+    "With `bulk`, the request yields to others while the node is busy. The default is `normal`.",
+);
 pub(crate) const LAST_EVENT_ID: Parameter =
     parameter("last-event-id", Syntax::Header, "A cursor that takes the place of `from`.");

@@ -45,6 +45,7 @@ pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1
         attempt,
         hops: hops.into(),
         journal: journal.map(|partition| partition.0.into()),
+        is_bulk: false,
         action: Some(action),
     }
 }
@@ -69,7 +70,8 @@ pub(super) fn from_wire(wire: v1::Command) -> Result<ClientRequest, BadFrame> {
         journal: wire.journal.map(|id| narrow(id, "partition").map(PartitionId)).transpose()?,
     });
     let timeout = Duration::from_millis(wire.timeout_ms.into());
-    Ok(ClientRequest::new(KeyspaceId(wire.keyspace), timeout, operation))
+    let request = ClientRequest::new(KeyspaceId(wire.keyspace), timeout, operation);
+    Ok(ClientRequest { is_bulk: wire.is_bulk, ..request })
 }
 
 pub(super) fn outcome_to_wire(outcome: Outcome) -> v1::Outcome {

@@ -17,6 +17,7 @@ pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
     use v1::request::Operation as Wire;
     let keyspace = request.keyspace.0;
     let timeout_ms = u32::try_from(request.timeout.as_millis()).unwrap_or(u32::MAX);
+    let is_bulk = request.is_bulk;
     let level = |level: Option<kvorum_quorum::Level>| level.map(level_to_wire);
     let operation = match request.operation {
         ClientOperation::Get { key, level: r, consistency } => {
@@ -56,9 +57,8 @@ pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
             })
         }
         ClientOperation::Command(typed) => {
-            return frame::Message::Command(Box::new(command::to_wire(
-                typed, keyspace, timeout_ms,
-            )));
+            let command = v1::Command { is_bulk, ..command::to_wire(typed, keyspace, timeout_ms) };
+            return frame::Message::Command(Box::new(command));
         }
         ClientOperation::Scan(_)
         | ClientOperation::Range(_)
@@ -68,7 +68,7 @@ pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
         }
     };
     let request = Some(v1::Request { id: 0, operation: Some(operation) });
-    frame::Message::Forward(Box::new(v1::Forward { keyspace, timeout_ms, request }))
+    frame::Message::Forward(Box::new(v1::Forward { keyspace, timeout_ms, request, is_bulk }))
 }
 
 pub(super) fn request_from_wire(forward: v1::Forward) -> Result<ClientRequest, BadFrame> {
@@ -84,7 +84,8 @@ pub(super) fn request_from_wire(forward: v1::Forward) -> Result<ClientRequest, B
         }
     };
     let timeout = Duration::from_millis(forward.timeout_ms.into());
-    Ok(ClientRequest::new(KeyspaceId(forward.keyspace), timeout, operation))
+    let request = ClientRequest::new(KeyspaceId(forward.keyspace), timeout, operation);
+    Ok(ClientRequest { is_bulk: forward.is_bulk, ..request })
 }
 
 /// Unlike a response to a client, this one carries the record in its stored form.

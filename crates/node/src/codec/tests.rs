@@ -43,6 +43,25 @@ fn every_message_round_trips() {
     }
 }
 
+#[test]
+fn a_forwarded_bulk_request_keeps_its_mark_and_is_not_packed() {
+    let keyspace = kvorum_record::KeyspaceId(7);
+    let mut packable = 0;
+    for seed in 0..64 {
+        let strong = samples::typed(seed, keyspace).into_iter();
+        let strong = strong.chain(samples::journal(seed, keyspace));
+        for mut body in samples::ordinary(seed).into_iter().chain(strong) {
+            let is_packable = crate::message::batch::Kind::of(&body).is_some();
+            let Body::Forward { request, .. } = &mut body else { continue };
+            request.is_bulk = true;
+            packable += usize::from(is_packable);
+            assert_eq!(received(&body), body, "seed {seed}");
+            assert_eq!(crate::message::batch::Kind::of(&body), None, "seed {seed}");
+        }
+    }
+    assert!(packable > 0, "no sample would have been packed");
+}
+
 /// Each paragraph of `released.txt` is a frame in hexadecimal, as the codec of b6c8fef3 wrote it.
 #[test]
 fn ordinary_frames_keep_their_released_encoding() {

@@ -102,6 +102,7 @@ pub(super) fn resolve(request: ApiRequest, view: &View) -> Result<ClientRequest,
         }
     }
     let mut resolved = ClientRequest::new(keyspace, request.timeout, operation);
+    resolved.is_bulk = request.is_bulk;
     if let Some(anchor) = request.anchor {
         anchor.attach(&mut resolved, view);
     }

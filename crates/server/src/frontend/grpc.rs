@@ -111,7 +111,8 @@ pub(crate) async fn serve(
                 let requests = Arrivals::plain(requests.limited(), backlog);
                 guard.open_plain(metadata, || {
                     let principal = enforcer.admit(&remote, metadata, data::SESSION)?;
-                    Ok(SessionStream::open(principal, requests, process))
+                    let priority = call_time::priority(metadata)?;
+                    Ok(SessionStream::open(principal, requests, process, priority))
                 })
             };
             plain::serve_stream(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;

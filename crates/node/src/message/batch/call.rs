@@ -32,6 +32,10 @@ pub(super) struct PackedCall<'a> {
 
 impl<'a> PackedCall<'a> {
     pub(super) fn of(request: &'a ClientRequest) -> Option<Self> {
+        // The packed form has no room for the mark.
+        if request.is_bulk {
+            return None;
+        }
         let ClientOperation::Command(KeyCommand {
             ref key,
             command: Command::Anchored(Update::Call { call: ref input, needs_space }, anchor),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvorum_frontend::coverage::Coverage;
 use kvorum_node::{FailureKind, RequestError};
-use kvorum_wire::v1;
+use kvorum_wire::{Priority, v1};
 use tokio::sync::oneshot;
 
 use super::call_time::CallTime;
@@ -33,6 +33,7 @@ impl Call {
             let arrived = turn.time_of(time.timeout_starts(&operation)).min(turn.now());
             let start = convert::timeout_start(&operation, &mut transit, arrived, turn.now());
             let mut request = convert::request_from_wire(operation)?;
+            request.is_bulk = time.priority == Priority::Bulk;
             coverage = turn.attach_coverage(&mut request);
             let call_ends = time.ends.map_or(Duration::MAX, |ends| turn.time_of(ends));
             let deadline = start.saturating_add(request.timeout).min(call_ends);

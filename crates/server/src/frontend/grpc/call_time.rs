@@ -3,13 +3,18 @@
 //!
 //! For a write, that is the earliest time at which the header may have arrived (`arrival.rs`). For
 //! a read it is when the header was read, because a late read is harmless.
+//!
+//! The header `kvorum-priority` says whether the call may spend that time waiting for capacity.
 
 use std::time::{Duration, Instant};
 
+use kvorum_node::{FailureKind, RequestError};
 use kvorum_wire::v1::request::Operation;
+use kvorum_wire::{PRIORITY_HEADER, Priority};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
+use super::status;
 use crate::net::accept::ConnectionInfo;
 
 /// The timing of a unary call.
@@ -19,6 +24,7 @@ pub(crate) struct CallTime {
     arrived: Instant,
     /// The deadline, slightly before the client's own so that the outcome still reaches it.
     pub(crate) ends: Option<Instant>,
+    pub(crate) priority: Priority,
 }
 
 /// The timing recorded when a call's header is read.
@@ -27,17 +33,28 @@ struct Header {
     read: Instant,
     delayed_since: Option<Instant>,
     timeout: Option<Duration>,
+    priority: Priority,
 }
 
 /// An interceptor that records when a call's header was read.
 ///
 /// # Errors
-/// Never fails.
+/// If the call has an unknown priority.
 pub(crate) fn note(mut request: Request<()>) -> Result<Request<()>, Status> {
     let (read, timeout) = (Instant::now(), shortened_timeout(request.metadata()));
     let delayed_since = ConnectionInfo::of(&request).backlog.lock().delayed_since();
-    request.extensions_mut().insert(Header { read, delayed_since, timeout });
+    let priority = priority(request.metadata())?;
+    request.extensions_mut().insert(Header { read, delayed_since, timeout, priority });
     Ok(request)
+}
+
+/// The priority of a call, or of all requests of a session.
+pub(super) fn priority(metadata: &MetadataMap) -> Result<Priority, Status> {
+    let Some(value) = metadata.get(PRIORITY_HEADER) else { return Ok(Priority::Normal) };
+    value.to_str().unwrap_or_default().parse().map_err(|unknown| {
+        let why = format!("invalid `{PRIORITY_HEADER}`: {unknown}");
+        status::of_failure(RequestError::new(FailureKind::Invalid, why))
+    })
 }
 
 impl Header {
@@ -51,13 +68,13 @@ impl Header {
 }
 
 impl CallTime {
-    pub(crate) fn unlimited() -> Self {
-        Self { arrived: Instant::now(), ends: None }
+    pub(crate) fn unlimited(priority: Priority) -> Self {
+        Self { arrived: Instant::now(), ends: None, priority }
     }
 
     pub(crate) fn of_read<T>(request: &Request<T>) -> Self {
         let header = Header::of(request);
-        Self { arrived: header.read, ends: header.ends(header.read) }
+        Self { arrived: header.read, ends: header.ends(header.read), priority: header.priority }
     }
 
     /// After a stall, first lets the connection read its backlog.
@@ -69,7 +86,7 @@ impl CallTime {
             backlog.catch_up().await;
         }
         let ends = header.ends(header.delayed_since.unwrap_or(header.read));
-        Self { arrived: delayed_since.unwrap_or(now), ends }
+        Self { arrived: delayed_since.unwrap_or(now), ends, priority: header.priority }
     }
 
     /// When an operation's `timeout_ms` starts. The client did not choose the default timeout, so a
@@ -127,6 +144,20 @@ mod tests {
         for nonsense in ["", "S", "5", "5s", "-5S", "123456789S", "1.5S", "5é"] {
             assert_eq!(parse(nonsense), None, "{nonsense}");
         }
+    }
+
+    #[test]
+    fn an_unknown_priority_is_refused_with_the_known_ones() {
+        let of = |value: &str| {
+            let mut metadata = MetadataMap::new();
+            metadata.insert(PRIORITY_HEADER, value.parse().unwrap());
+            priority(&metadata)
+        };
+        assert_eq!(priority(&MetadataMap::new()).unwrap(), Priority::Normal);
+        assert_eq!(of("Bulk").unwrap(), Priority::Bulk);
+        let refused = of("low").unwrap_err();
+        assert_eq!(refused.code(), tonic::Code::InvalidArgument);
+        assert!(refused.message().contains("`bulk` or `normal`"), "{refused}");
     }
 
     #[test]

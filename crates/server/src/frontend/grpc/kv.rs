@@ -6,8 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_frontend::Outcome;
 use kvorum_record::ActorId;
-use kvorum_wire::plain;
-use kvorum_wire::v1;
+use kvorum_wire::{Priority, plain, v1};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,7 +16,7 @@ use v1::response::Result as Answer;
 
 use super::batch::{Turnstile, batch};
 use super::call::Call;
-use super::call_time::CallTime;
+use super::call_time::{self, CallTime};
 use super::rules::principal;
 use super::session::SessionStream;
 use super::{chunks, convert, status, unread};
@@ -57,6 +56,7 @@ impl KvService {
         &self,
         operation: Operation,
         principal: Principal,
+        priority: Priority,
         first: Option<(Answer, Unread)>,
     ) -> Result<Response<ResponseStream<T>>, Status> {
         let permit = self.acquire_scan_permit().inspect_err(|_| {
@@ -65,7 +65,7 @@ impl KvService {
         })?;
         let (out, stream) = mpsc::channel(1);
         tokio::spawn(async move {
-            let result = send_pages(operation, principal, first, &out).await;
+            let result = send_pages(operation, principal, priority, first, &out).await;
             drop(permit);
             // However late the client reads on, an aborted scan must not look complete.
             if let Err(status) = result {
@@ -81,6 +81,7 @@ type ChunkSender = mpsc::Sender<Result<Bytes, Status>>;
 async fn send_pages(
     mut operation: Operation,
     mut principal: Principal,
+    priority: Priority,
     first: Option<(Answer, Unread)>,
     out: &ChunkSender,
 ) -> Result<(), Status> {
@@ -90,7 +91,7 @@ async fn send_pages(
     }
     while !out.is_closed() {
         // The client's deadline applies to the whole stream, not to each page.
-        match call(operation.clone(), CallTime::unlimited(), &mut principal).await {
+        match call(operation.clone(), CallTime::unlimited(priority), &mut principal).await {
             Ok((page, _unread)) => {
                 has_begun = true;
                 let has_more = advance(&mut operation, &page);
@@ -241,7 +242,8 @@ impl v1::kv_server::Kv for KvService {
         request: Request<v1::ScanRequest>,
     ) -> Result<Response<Self::ScanStream>, Status> {
         let principal = principal(&request);
-        self.stream_pages(Operation::Scan(request.into_inner()), principal, None)
+        let priority = call_time::priority(request.metadata())?;
+        self.stream_pages(Operation::Scan(request.into_inner()), principal, priority, None)
     }
 
     async fn range(
@@ -258,7 +260,7 @@ impl v1::kv_server::Kv for KvService {
             let only: Self::RangeStream = Box::pin(tokio_stream::once(Ok(page)));
             return Ok(unread::counted(only, unread));
         }
-        self.stream_pages(range, principal, Some((first, unread)))
+        self.stream_pages(range, principal, time.priority, Some((first, unread)))
     }
 
     async fn session(
@@ -267,8 +269,9 @@ impl v1::kv_server::Kv for KvService {
     ) -> Result<Response<Self::SessionStream>, Status> {
         let connection = ConnectionInfo::of(&request).backlog.clone();
         let principal = principal(&request);
+        let priority = call_time::priority(request.metadata())?;
         let requests = Arrivals::grpc(request.into_inner(), connection);
-        let mut session = SessionStream::open(principal, requests, self.process);
+        let mut session = SessionStream::open(principal, requests, self.process, priority);
         session.metadata_mut().insert(plain::OFFER_HEADER, 1.into());
         Ok(session.map(|answers| Box::pin(answers) as Self::SessionStream))
     }

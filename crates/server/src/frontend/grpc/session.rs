@@ -17,7 +17,7 @@ use kvorum_frontend::{Reply, ReplySink, RequestKind};
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{FailureKind, RequestError};
 use kvorum_record::ActorId;
-use kvorum_wire::v1;
+use kvorum_wire::{Priority, v1};
 use tonic::{Code, Response, Status};
 
 use super::status::of_refusal;
@@ -101,6 +101,7 @@ struct Admitted {
 /// The response stream of a session over gRPC or raw TCP.
 pub(crate) struct SessionStream {
     session: Session,
+    priority: Priority,
     transit: Transit,
     admitted: VecDeque<Admitted>,
     /// By id, for the requests in flight that cross journals.
@@ -125,6 +126,7 @@ impl SessionStream {
         principal: Principal,
         incoming: Arrivals<v1::SessionRequest>,
         process: ActorId,
+        priority: Priority,
     ) -> Response<Self> {
         // Bounded by the requests in flight rather than by bytes, so a reply is never dropped.
         let outbox = Outbox::new(usize::MAX);
@@ -135,6 +137,7 @@ impl SessionStream {
                 Port::CLIENT,
                 Box::new(OutboxSink(Arc::clone(&outbox))),
             ),
+            priority,
             transit: Transit::accepted(data::now(), incoming.is_delayed()),
             admitted: VecDeque::new(),
             coverages: BTreeMap::new(),
@@ -220,6 +223,7 @@ impl SessionStream {
                 let is_timed_by_client = convert::asked_ms(&operation).is_some();
                 match convert::request_from_wire(operation) {
                     Ok(mut request) => {
+                        request.is_bulk = self.priority == Priority::Bulk;
                         if let Some(coverage) = turn.attach_coverage(&mut request) {
                             self.coverages.insert(id, coverage);
                         }
