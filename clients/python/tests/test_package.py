@@ -32,6 +32,12 @@ assert shipped.DESCRIPTOR.serialized_pb == current.DESCRIPTOR.serialized_pb
     subprocess.run([sys.executable, tmp_path / "program.py"], check=True)
 
 
+def test_only_a_bulk_client_marks_its_sessions():
+    mark = ("kvorum-priority", "bulk")
+    assert mark in kvorum.Client(bulk=True)._inner._nodes.dialer.headers()
+    assert mark not in kvorum.Client()._inner._nodes.dialer.headers()
+
+
 def test_a_malformed_token_is_not_quoted():
     with pytest.raises(ValueError, match="token") as raised:
         kvorum.Client("127.0.0.1:1", token="top\nsecret")

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
-use kvorum_wire::v1;
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
+use kvorum_wire::{Priority, v1};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -38,6 +38,7 @@ pub(crate) const RESPONSE_MATCHES: &str =
 pub struct Client {
     core: Arc<Core>,
     keyspace: Arc<BoundKeyspace>,
+    priority: Priority,
     /// Not part of `core`, because the refresh task itself holds `core` at times.
     _refreshing: Option<Arc<Refreshing>>,
 }
@@ -48,6 +49,8 @@ pub(crate) struct Core {
     pub(crate) config: Config,
     pub(crate) routes: Routes,
     pub(crate) budget: Budget,
+    /// A busy cluster turns bulk requests away first, which must not use up the others' retries.
+    pub(crate) bulk_budget: Budget,
     /// See `retry/anchor.rs`.
     pub(crate) newest_version: AtomicU64,
 }
@@ -70,7 +73,8 @@ impl Core {
         config.check()?;
         let routes = Routes::new(&config)?;
         let budget = Budget::full(config.retry_reserve);
-        Ok(Core { config, routes, budget, newest_version: AtomicU64::new(0) })
+        let bulk_budget = Budget::full(config.retry_reserve);
+        Ok(Core { config, routes, budget, bulk_budget, newest_version: AtomicU64::new(0) })
     }
 }
 
@@ -120,7 +124,7 @@ impl Client {
             Arc::new(Refreshing(task.abort_handle()))
         });
         let keyspace = BoundKeyspace::new(core.config.keyspace.clone());
-        Client { core, keyspace, _refreshing: refreshing }
+        Client { core, keyspace, priority: Priority::Normal, _refreshing: refreshing }
     }
 
     /// Returns a client of another keyspace, which shares this one's connections and settings.
@@ -139,6 +143,24 @@ impl Client {
     #[must_use]
     pub fn in_keyspace(&self, name: impl Into<String>) -> Client {
         Client { keyspace: BoundKeyspace::new(name.into()), ..self.clone() }
+    }
+
+    /// Returns a client whose reads and writes are bulk work, which yields to other requests. On a
+    /// busy cluster they wait, and fail with [`Error::Overloaded`] if that takes their whole
+    /// timeout. Watches, admin calls and the renewals of locks never wait.
+    ///
+    /// The handle is cheap. All such handles of a client share a second connection to each node,
+    /// and a second retry budget.
+    ///
+    /// ```no_run
+    /// # async fn example(client: kvorum_client::Client) -> Result<(), kvorum_client::Error> {
+    /// let backfill = client.in_keyspace("users").bulk();
+    /// backfill.put("ada", "Ada Lovelace").await?;
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn bulk(&self) -> Client {
+        self.with_priority(Priority::Bulk)
     }
 
     /// The id of the cluster that this client is pinned to: [`Config::cluster`], or else the id
@@ -366,6 +388,14 @@ impl Client {
         &self.core
     }
 
+    pub(crate) fn priority(&self) -> Priority {
+        self.priority
+    }
+
+    pub(crate) fn with_priority(&self, priority: Priority) -> Client {
+        Client { priority, ..self.clone() }
+    }
+
     pub(crate) fn keyspace(&self) -> String {
         self.keyspace.name.clone()
     }
@@ -400,7 +430,7 @@ pub(crate) fn random_id() -> Result<u64, Error> {
 async fn connect_any(routes: &Routes) -> Result<(), Error> {
     let mut failures = Failures::default();
     for node in routes.endpoints() {
-        let opened = match node.session() {
+        let opened = match node.session(Priority::Normal) {
             Ok(session) => session.opened().await,
             Err(failure) => Err(failure),
         };

@@ -64,6 +64,7 @@ class AsyncClient:
         keyspace: str = "default",
         *,
         timeout: Seconds = DEFAULT_TIMEOUT,
+        bulk: bool = False,
         token: str | None = None,
         token_without_tls: bool = False,
         tls: bool = False,
@@ -74,6 +75,8 @@ class AsyncClient:
         """Any of the PEM files switches TLS on. Without `tls_ca`, it trusts the public CAs.
 
         Without TLS, a `token` needs endpoints on loopback, or `token_without_tls`.
+
+        With `bulk`, all reads and writes yield to those of other clients while a node is busy.
         """
         addresses = parse_endpoints(endpoints)
         credentials = None
@@ -81,7 +84,7 @@ class AsyncClient:
             credentials = tls_credentials(tls_ca, tls_cert, tls_key)
         elif token is not None:
             check_unencrypted_token(token, addresses, is_allowed=token_without_tls)
-        self._nodes = Nodes(addresses, Dialer(credentials, token))
+        self._nodes = Nodes(addresses, Dialer(credentials, token, bulk=bulk))
         self._keyspace = keyspace
         self._timeout = to_timeout(timeout)
 

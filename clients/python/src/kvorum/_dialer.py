@@ -80,9 +80,13 @@ def _is_loopback(host: str) -> bool:
 
 
 class Dialer:
-    def __init__(self, tls: grpc.ChannelCredentials | None, token: str | None) -> None:
+    def __init__(
+        self, tls: grpc.ChannelCredentials | None, token: str | None, *, bulk: bool
+    ) -> None:
         self._tls = tls
         self._headers: dict[str, str] = {}
+        if bulk:
+            self._headers["kvorum-priority"] = "bulk"
         if token is not None:
             # gRPC's own error would quote the token.
             if not re.fullmatch(r"[!-~]+", token.strip()):

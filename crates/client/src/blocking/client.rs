@@ -55,6 +55,12 @@ impl Client {
         Client { inner: self.inner.in_keyspace(name), runtime: self.runtime.clone() }
     }
 
+    /// Returns a client whose reads and writes yield to others; see [`crate::Client::bulk`].
+    #[must_use]
+    pub fn bulk(&self) -> Client {
+        Client { inner: self.inner.bulk(), runtime: self.runtime.clone() }
+    }
+
     /// Starts a scan that yields one row at a time.
     pub fn scan_rows(&self, options: ScanOptions) -> Rows {
         Rows { inner: self.inner.scan_rows(options), runtime: self.runtime.clone() }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use kvorum_wire::Priority;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
@@ -34,9 +35,10 @@ impl Opening {
     pub(crate) async fn first(
         &mut self,
         further: Option<Arc<Node>>,
+        priority: Priority,
         until: Instant,
     ) -> Option<Opened> {
-        match further.as_ref().map(|node| (node, node.session())) {
+        match further.as_ref().map(|node| (node, node.session(priority))) {
             Some((node, Ok(session))) => self.add(Arc::clone(node), session),
             Some((node, Err(failure))) => return Some((Arc::clone(node), Err(failure))),
             None => (),

@@ -8,15 +8,17 @@
 //! Retries after overload and timeouts are charged to the client's retry budget, and so is every
 //! further round over the nodes. Moving a request that has not run to the next node is free: it has
 //! caused next to no load, and otherwise a client could not get past a dead or starting node.
+//!
+//! A bulk request may wait at a healthy node. So it is never overdue, its time is no sample, and
+//! its retries have a budget of their own. Only probes show that its node has stopped.
 
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_wire::MAX_REQUEST_BYTES;
-use kvorum_wire::v1;
 use kvorum_wire::v1::error::{Denial, Kind};
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
+use kvorum_wire::{MAX_REQUEST_BYTES, Priority, v1};
 use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
@@ -66,7 +68,11 @@ pub(crate) async fn perform(
     let mut candidates = core.routes.candidates_in(client.keyspace_name(), target, is_strong);
     let (mut is_first_round, mut overloaded) = (true, false);
     let mut next = candidates.next();
-    let latency = usual_latency(&core.routes, &operation);
+    let priority = client.priority();
+    let (latency, budget) = match priority {
+        Priority::Normal => (usual_latency(&core.routes, &operation), &core.budget),
+        Priority::Bulk => (None, &core.bulk_budget),
+    };
     let patience = latency.map(SharedLatency::patience);
     if let Some(late) = candidates.skipped() {
         late.probe(core.routes.reads.patience());
@@ -77,17 +83,17 @@ pub(crate) async fn perform(
     let mut opening = Opening::default();
     let mut anchoring = Anchoring::new(&core.newest_version);
     let mut anchor = None;
-    core.budget.earn();
+    budget.earn();
     loop {
         let has_next = candidates.has_next();
         let accept_timeout = has_next.then(|| SESSION_ACCEPT_TIMEOUT.min(left / 4));
         let (node, session) = if opening.is_empty() {
             let node = next.expect("a client has an endpoint, so there is a first node");
-            let session = node.session();
+            let session = node.session(priority);
             (node, session)
         } else {
             let until = Instant::now() + accept_timeout.unwrap_or(left);
-            let first = Box::pin(opening.first(next, until)).await;
+            let first = Box::pin(opening.first(next, priority, until)).await;
             left = deadline.saturating_duration_since(Instant::now());
             let in_time = |(_, session): &Opened| session.is_err() || !left.is_zero();
             let Some(first) = first.filter(in_time) else { return Err(failures.into_error()) };
@@ -111,7 +117,7 @@ pub(crate) async fn perform(
         let may_leave_early = is_first_attempt && idempotency == Idempotency::Read;
         let has_alternative = || may_leave_early && candidates.has_prompt_alternative(&node);
         let watch = Watch { on_stall, patience, has_alternative: &has_alternative };
-        let limits = Limits { started: now, accept_timeout, wait, watch };
+        let limits = Limits { started: now, accept_timeout, wait, watch, priority };
         let (answer, process) =
             attempt(&node, session, request, limits, idempotency, &mut opening).await;
         let was_first_attempt = core::mem::replace(&mut is_first_attempt, false);
@@ -186,8 +192,8 @@ pub(crate) async fn perform(
         };
         let pause = if backs_off { delays.next() } else { Some(Duration::ZERO) };
         let is_first_move = is_first_round && !is_around;
-        let is_free = is_unrun || is_rejected && is_first_move && core.budget.allows_retries();
-        let affordable = pause.filter(|_| is_free || core.budget.pay());
+        let is_free = is_unrun || is_rejected && is_first_move && budget.allows_retries();
+        let affordable = pause.filter(|_| is_free || budget.pay());
         let Some(pause) = affordable else { return Err(failures.into_error()) };
         if !pause.is_zero() {
             sleep(pause).await;
@@ -296,6 +302,7 @@ struct Limits<'a> {
     /// The time for the response.
     wait: Duration,
     watch: Watch<'a>,
+    priority: Priority,
 }
 
 /// A failed attempt, and whether to retry it.
@@ -327,7 +334,7 @@ async fn attempt(
     node: &Arc<Node>,
     session: Result<Arc<Session>, Failure>,
     request: Operation,
-    Limits { started, accept_timeout, wait, watch }: Limits<'_>,
+    Limits { started, accept_timeout, wait, watch, priority }: Limits<'_>,
     idempotency: Idempotency,
     opening: &mut Opening,
 ) -> (Result<Answer, Failed>, Option<u64>) {
@@ -349,6 +356,9 @@ async fn attempt(
                 Err(Lost::Broken(Failure::Stalled) | Lost::Unsent(Failure::Stalled))
             ) && is_stalled()
             {
+                node.avoid();
+            }
+            if matches!(answer, Err(Lost::TimedOut)) && priority == Priority::Normal {
                 node.avoid();
             }
             let is_broken = matches!(answer, Err(Lost::Broken(_)));
@@ -404,7 +414,6 @@ fn classify(
             })
         }
         Err(Lost::TimedOut) => {
-            node.avoid();
             let advice = if idempotency == Idempotency::Read { TRY_ANOTHER } else { READ_FIRST };
             Err(hung(node, format!("{}. {advice}", silence(node, wait)), idempotency))
         }

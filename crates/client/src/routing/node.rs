@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use kvorum_wire::Priority;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tonic::transport::{Endpoint, Uri};
@@ -31,6 +32,9 @@ pub(crate) struct Node {
     address: String,
     endpoint: Endpoint,
     links: Box<[Mutex<Link>]>,
+    /// A node limits the requests in flight of each session. Bulk requests have their own sessions,
+    /// so that those which wait there leave the others their room.
+    bulk_links: Box<[Mutex<Link>]>,
     turn: AtomicUsize,
     standing: Arc<Standing>,
     ended: Arc<Notify>,
@@ -77,6 +81,7 @@ impl Node {
             address: address.into(),
             endpoint,
             links: (0..connections).map(|_| link()).collect(),
+            bulk_links: (0..connections).map(|_| link()).collect(),
             turn: AtomicUsize::new(0),
             standing: Arc::new(Standing::new()),
             ended,
@@ -98,15 +103,17 @@ impl Node {
 
     /// Returns a new or existing session, which may still be connecting. While backing off from a
     /// failed connection attempt, returns that failure.
-    pub(crate) fn session(&self) -> Result<Arc<Session>, Failure> {
-        let turn =
-            if self.links.len() == 1 { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
-        let mut link =
-            self.links[turn % self.links.len()].lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn session(&self, priority: Priority) -> Result<Arc<Session>, Failure> {
+        let links = match priority {
+            Priority::Normal => &self.links,
+            Priority::Bulk => &self.bulk_links,
+        };
+        let turn = if links.len() == 1 { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
+        let mut link = links[turn % links.len()].lock().unwrap_or_else(PoisonError::into_inner);
         link.session.take_if(|(session, _)| session.is_provisional());
         if let Some((session, upgrade)) = &mut link.session {
             let Some((failure, was_open)) = session.failure() else {
-                let open = || self.open(Transport::Plain(self.address.clone()));
+                let open = || self.open(Transport::Plain(self.address.clone()), priority);
                 if let Some(successor) = upgrade.count(session, open) {
                     *session = Arc::new(successor);
                 }
@@ -127,14 +134,15 @@ impl Node {
             }
             link.closed = None;
         }
-        let session = Arc::new(self.open(Transport::Grpc(Box::new(self.endpoint.clone()))));
+        let session =
+            Arc::new(self.open(Transport::Grpc(Box::new(self.endpoint.clone())), priority));
         link.session = Some((Arc::clone(&session), Upgrade::new()));
         Ok(session)
     }
 
-    fn open(&self, transport: Transport) -> Session {
+    fn open(&self, transport: Transport, priority: Priority) -> Session {
         let (standing, ended) = (Arc::clone(&self.standing), Arc::clone(&self.ended));
-        Session::open(transport, self.dialer.clone(), standing, ended)
+        Session::open(transport, self.dialer.with_priority(priority), standing, ended)
     }
 
     /// Tries the node last for a while, after it has turned a request away or failed to respond.
@@ -152,7 +160,7 @@ impl Node {
 
     /// Finds out whether a late node has recovered, without risking a caller's request.
     pub(crate) fn probe(&self, patience: Duration) {
-        match self.session() {
+        match self.session(Priority::Normal) {
             Ok(session) => session.probe_late_node(patience),
             Err(_) => self.avoid(),
         }

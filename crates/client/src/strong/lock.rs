@@ -190,7 +190,7 @@ impl Client {
             let is_over = deadline.is_some_and(|deadline| Instant::now() >= deadline);
             match result {
                 Ok(compared) if compared.is_applied => {
-                    let lease = Lease::new(self.clone(), name.clone(), holder, ttl, renewed);
+                    let lease = Lease::new(self, name.clone(), holder, ttl, renewed);
                     // A slow request may have used up the TTL.
                     if is_over || lease.is_held() {
                         return Ok(Some(Lock::start(lease, compared.version, options)));

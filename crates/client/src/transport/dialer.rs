@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use kvorum_tls_client::{HandshakeErrorKind, Protocol};
-use kvorum_wire::{CLUSTER_HEADER, plain};
+use kvorum_wire::{CLUSTER_HEADER, PRIORITY_HEADER, Priority, plain};
 use tonic::codegen::StdError;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
@@ -22,11 +22,17 @@ pub(crate) struct Dialer {
     pub(crate) credentials: Credentials,
     /// Marked as sensitive, so `Debug` omits it.
     authorization: Option<AsciiMetadataValue>,
+    priority: Priority,
 }
 
 impl Dialer {
     pub(crate) fn new(cluster: ClusterPin, credentials: Credentials) -> Dialer {
-        Dialer { cluster, authorization: credentials.authorization(), credentials }
+        let authorization = credentials.authorization();
+        Dialer { cluster, credentials, authorization, priority: Priority::Normal }
+    }
+
+    pub(crate) fn with_priority(&self, priority: Priority) -> Dialer {
+        Dialer { priority, ..self.clone() }
     }
 
     /// Connects to `HOST:PORT`. The caller limits the time of the TLS handshake.
@@ -40,7 +46,7 @@ impl Dialer {
         }
     }
 
-    /// The expected cluster and the token.
+    /// The expected cluster, the token and the priority.
     pub(crate) fn metadata(&self) -> MetadataMap {
         let mut metadata = MetadataMap::new();
         if let Some(id) = self.cluster.header() {
@@ -48,6 +54,9 @@ impl Dialer {
         }
         if let Some(authorization) = &self.authorization {
             metadata.insert("authorization", authorization.clone());
+        }
+        if self.priority == Priority::Bulk {
+            metadata.insert(PRIORITY_HEADER, AsciiMetadataValue::from_static("bulk"));
         }
         metadata
     }

@@ -40,6 +40,8 @@ type Script = Box<dyn FnMut(&Operation) -> Reply + Send>;
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     pub(crate) sessions: usize,
+    /// The sessions among those that were marked as bulk work.
+    pub(crate) bulk_sessions: usize,
     /// The requests of each non-empty message.
     pub(crate) messages: Vec<Vec<Operation>>,
     pub(crate) topologies: usize,
@@ -323,7 +325,11 @@ impl Kv for Fake {
             self.inner.log.send_modify(|log| log.refused += 1);
             return Err(Status::unavailable("not yet"));
         }
-        self.inner.log.send_modify(|log| log.sessions += 1);
+        let is_bulk = request.metadata().get("kvorum-priority").is_some_and(|mark| mark == "bulk");
+        self.inner.log.send_modify(|log| {
+            log.sessions += 1;
+            log.bulk_sessions += usize::from(is_bulk);
+        });
         let (answers, receiver) = mpsc::unbounded_channel();
         let fake = self.clone();
         let mut requests = request.into_inner();

@@ -3,6 +3,7 @@
 
 mod attempts;
 mod budget;
+mod bulk;
 mod clock;
 mod cluster;
 mod data;

@@ -6,6 +6,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_wire::Priority;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -37,13 +38,15 @@ struct State {
 impl Lease {
     /// `requested` is when the request that acquired the lock was started.
     pub(super) fn new(
-        client: Client,
+        client: &Client,
         name: Bytes,
         holder: Bytes,
         ttl: Duration,
         requested: Instant,
     ) -> Lease {
         let state = State { renewed: requested, is_taken: false, failure: None };
+        // A renewal that waited for spare capacity could lose the lock.
+        let client = client.with_priority(Priority::Normal);
         Lease { client, name, holder, ttl, state: watch::Sender::new(state) }
     }
 
