@@ -1,5 +1,6 @@
 //! Other programs as clients of a node: stock gRPC, HTTP and Python.
 
+mod bulk;
 mod http;
 #[cfg(feature = "slow")]
 mod pages;

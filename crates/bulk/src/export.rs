@@ -17,8 +17,7 @@ use kvorum_client::{
 use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_ambiguous};
 
 use crate::keyspace::find_keyspace;
-use crate::retries::{ATTEMPTS, Retries};
-use crate::{PageFile, StopSignal, Totals, rate_limit};
+use crate::{PageFile, Retries, StopSignal, Totals};
 pub use error::ExportError;
 use roots::{Fault, Snapshot, flatten_collections, root_of};
 pub use sink::Destination;
@@ -95,9 +94,10 @@ impl Export {
             summary.totals = Totals { records: checkpoint.records, bytes: checkpoint.record_bytes };
             options = options.from(checkpoint.cursor.parse().ok());
         }
+        let client = client.bulk();
         Ok(Export {
-            client: client.clone(),
             scan: client.scan(options),
+            client,
             sink,
             lines: Vec::new(),
             is_empty: summary.totals.records == 0,
@@ -124,11 +124,10 @@ impl Export {
         mut stop: StopSignal,
         mut progress: impl FnMut(Totals),
     ) -> Result<ExportSummary, ExportError> {
-        // An export that cannot start fails immediately.
-        let mut attempts = 1;
+        let mut has_begun = false;
         let mut start = self.scan.cursor().cloned();
-        while let Some(page) = self.next_page(attempts, &mut stop).await? {
-            attempts = ATTEMPTS;
+        while let Some(page) = self.next_page(has_begun, &mut stop).await? {
+            has_begun = true;
             tokio::select! {
                 biased;
                 written = self.write_rows(page.rows.into(), start, &mut progress) => written?,
@@ -145,13 +144,13 @@ impl Export {
 
     async fn next_page(
         &mut self,
-        attempts: u32,
+        has_begun: bool,
         stop: &mut StopSignal,
     ) -> Result<Option<TypedPage>, ExportError> {
-        let mut retries = Retries::attempts(attempts);
+        let mut retries = Retries::default();
         loop {
             let result = tokio::select! {
-                result = rate_limit::next_page(&mut self.scan) => result,
+                result = self.scan.next_typed_page() => result,
                 () = stop.requested() => {
                     return Err(ExportError::Stopped { partial: self.suspend()? });
                 }
@@ -160,7 +159,21 @@ impl Export {
                 Ok(page) => return Ok(page),
                 Err(error) => error,
             };
-            if let Err(error) = retries.wait(error).await {
+            let wait = async {
+                // An export that cannot start fails immediately, unless the cluster is only busy.
+                if has_begun {
+                    retries.wait(error).await
+                } else {
+                    retries.wait_if_busy(error).await
+                }
+            };
+            let waited = tokio::select! {
+                waited = wait => waited,
+                () = stop.requested() => {
+                    return Err(ExportError::Stopped { partial: self.suspend()? });
+                }
+            };
+            if let Err(error) = waited {
                 self.suspend()?;
                 return Err(self.scan_failed(error));
             }

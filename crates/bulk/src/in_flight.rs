@@ -3,7 +3,7 @@
 use tokio::task::JoinSet;
 
 /// Limits on the writes in flight, and on the size of their keys and values.
-pub(crate) const MAX_IN_FLIGHT: usize = 256;
+const MAX_IN_FLIGHT: usize = 256;
 const MAX_BYTES_IN_FLIGHT: usize = 8 * 1024 * 1024;
 
 /// Up to 256 concurrent writes or 8 MiB, each with a result of type `T`. Dropping this cancels

@@ -1,9 +1,9 @@
 //! Counts or deletes the keys that a scan finds. Neither is a snapshot or a transaction.
 
-use kvorum_client::{Bytes, Client, DeleteOptions, Error, ScanOptions};
+use kvorum_client::{Bytes, Client, DeleteOptions, Error, Scan, ScanOptions, TypedPage};
 use tokio::task::JoinSet;
 
-use crate::rate_limit::{next_page, waited_out};
+use crate::Retries;
 
 const MAX_IN_FLIGHT: usize = 64;
 
@@ -27,7 +27,7 @@ pub struct DeleteError {
 /// # Errors
 /// If a page cannot be read.
 pub async fn count_keys(client: &Client, scan: ScanOptions) -> Result<u64, Error> {
-    let mut scan = client.scan(scan.keys_only());
+    let mut scan = client.bulk().scan(scan.keys_only());
     let mut count = 0;
     while let Some(page) = next_page(&mut scan).await? {
         count += page.rows.iter().filter(|it| !it.row.versions.is_empty()).count() as u64;
@@ -45,7 +45,7 @@ pub async fn delete_keys(
     options: &DeleteOptions,
 ) -> Result<u64, Box<DeleteError>> {
     let mut deletes = Deletes::default();
-    let mut result = deletes.start_all(client, scan, options).await;
+    let mut result = deletes.start_all(&client.bulk(), scan, options).await;
     // Deletes in flight may take effect despite the failure, so they are awaited and counted.
     while !deletes.in_flight.is_empty() {
         result = result.and(deletes.finish_one().await);
@@ -83,12 +83,8 @@ impl Deletes {
                 let client = client.clone();
                 let options = options.clone();
                 self.in_flight.spawn(async move {
-                    loop {
-                        let result = client.delete_with(row.key.clone(), &options).await;
-                        if !waited_out(&result).await {
-                            return result.map(drop).map_err(|error| (Some(row.key), error));
-                        }
-                    }
+                    let result = delete(&client, &row.key, &options).await;
+                    result.map_err(|error| (Some(row.key), error))
                 });
             }
         }
@@ -102,4 +98,30 @@ impl Deletes {
         self.indeterminate += u64::from(matches!(result, Err((_, Error::Indeterminate { .. }))));
         result
     }
+}
+
+async fn next_page(scan: &mut Scan) -> Result<Option<TypedPage>, Error> {
+    let mut retries = Retries::default();
+    loop {
+        match scan.next_typed_page().await {
+            Ok(page) => return Ok(page),
+            Err(error) => retries.wait_if_busy(error).await?,
+        }
+    }
+}
+
+async fn delete(client: &Client, key: &Bytes, options: &DeleteOptions) -> Result<(), Error> {
+    let mut retries = Retries::default();
+    let mut indeterminate = None;
+    while let Err(error) = client.delete_with(key.clone(), options).await {
+        if let Error::Indeterminate { endpoint, message } = &error {
+            let (endpoint, message) = (endpoint.clone(), message.clone());
+            indeterminate = Some(Error::Indeterminate { endpoint, message });
+        }
+        if let Err(last) = retries.wait_if_busy(error).await {
+            // The rejection of a retry does not show that an earlier attempt had no effect.
+            return Err(indeterminate.unwrap_or(last));
+        }
+    }
+    Ok(())
 }

@@ -7,7 +7,6 @@ mod in_flight;
 mod keys;
 mod keyspace;
 mod pages;
-mod rate_limit;
 mod retries;
 mod siblings;
 mod stop;

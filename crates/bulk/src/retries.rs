@@ -12,12 +12,19 @@ const WRITE_ATTEMPTS: u32 = 60;
 const PAUSE_BETWEEN_ATTEMPTS: Duration = Duration::from_secs(1);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// A busy cluster turns bulk requests away first, and may stay busy for a while.
+const OVERLOAD_PATIENCE: Duration = Duration::from_secs(60);
 
 /// The budget for repeating one idempotent request while its failures are
 /// [transient](is_transient). Waiting for the user's rate limit costs nothing, because the cluster
-/// is working and has said when to continue. The default is five attempts.
+/// is working and has said when to continue. Overload is waited out for a minute, whatever the
+/// budget. The default is five attempts.
 #[derive(Debug)]
-pub struct Retries(Budget);
+pub struct Retries {
+    budget: Budget,
+    /// Starts with the first overload.
+    overload: Option<Budget>,
+}
 
 #[derive(Debug)]
 enum Budget {
@@ -35,13 +42,13 @@ impl Retries {
     /// Allows `count` attempts, including the first, with a pause of one second between them.
     #[must_use]
     pub fn attempts(count: u32) -> Self {
-        Self(Budget::Attempts { retries_left: count.saturating_sub(1) })
+        Self { budget: Budget::Attempts { retries_left: count.saturating_sub(1) }, overload: None }
     }
 
     /// Allows attempts to start for `limit` from now on, with pauses that grow from 50 ms to 2 s.
     #[must_use]
     pub fn within(limit: Duration) -> Self {
-        Self(Budget::Time { limit, since: Instant::now(), backoff: INITIAL_BACKOFF })
+        Self { budget: Budget::within(limit), overload: None }
     }
 
     pub(crate) fn for_write() -> Self {
@@ -65,11 +72,23 @@ impl Retries {
         }
     }
 
+    /// Like [`Retries::wait`], for a command that should report an outage at once. It repeats only
+    /// the failures that a working but busy cluster causes.
+    pub(crate) async fn wait_if_busy(&mut self, error: Error) -> Result<(), Error> {
+        match error {
+            Error::RateLimited { .. }
+            | Error::Overloaded { .. }
+            | Error::TimedOut { .. }
+            | Error::Indeterminate { .. } => self.wait(error).await,
+            _ => Err(error),
+        }
+    }
+
     /// Waits until the request should be repeated, or returns its error.
     pub(crate) async fn wait(&mut self, error: Error) -> Result<(), Error> {
         if let Error::RateLimited { retry_after, .. } = error {
             sleep(retry_after).await;
-            if let Budget::Time { since, .. } = &mut self.0 {
+            if let Budget::Time { since, .. } = &mut self.budget {
                 *since = Instant::now();
             }
             return Ok(());
@@ -77,13 +96,22 @@ impl Retries {
         if !is_transient(&error) {
             return Err(error);
         }
-        let Some(pause) = self.0.next_pause() else { return Err(error) };
+        let budget = if matches!(error, Error::Overloaded { .. }) {
+            self.overload.get_or_insert_with(|| Budget::within(OVERLOAD_PATIENCE))
+        } else {
+            &mut self.budget
+        };
+        let Some(pause) = budget.next_pause() else { return Err(error) };
         sleep(pause).await;
         Ok(())
     }
 }
 
 impl Budget {
+    fn within(limit: Duration) -> Self {
+        Budget::Time { limit, since: Instant::now(), backoff: INITIAL_BACKOFF }
+    }
+
     /// Charges one failure. Returns `None` if the budget is used up.
     fn next_pause(&mut self) -> Option<Duration> {
         match self {
@@ -136,6 +164,12 @@ mod tests {
         };
         retries.run(request).await.unwrap_err();
         (attempts, started.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn overload_is_waited_out_for_a_minute() {
+        let busy = || Error::Overloaded { endpoint: "a:1".into(), message: "busy".into() };
+        assert_eq!(exhaust(Retries::attempts(1), busy).await.1, 60);
     }
 
     #[tokio::test(start_paused = true)]

@@ -15,6 +15,12 @@ use xtask::process::http;
 
 use crate::harness::{Cluster, Node, REQUEST_TIMEOUT, WAIT_TIMEOUT};
 
+/// Sends one request without a body, and returns the status and the body of its response.
+pub(super) fn ask(node: &Node, line: &str, headers: &[&str]) -> (u16, String) {
+    let response = Connection::to(node).ask(line, headers, "");
+    (response.status, String::from_utf8_lossy(&response.body).into_owned())
+}
+
 struct Connection(BufReader<TcpStream>);
 
 #[derive(Debug)]

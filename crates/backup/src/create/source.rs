@@ -207,7 +207,8 @@ impl Cluster {
             _ if is_pages => options.pages(),
             _ => options.roots(),
         };
-        let page = retrying(|| async { client.scan(options.clone()).next_typed_page().await });
+        let page =
+            retrying(|| async { client.bulk().scan(options.clone()).next_typed_page().await });
         let page = page.await.map_err(|error| {
             let name = client.keyspace_name();
             Error::cluster(format!("scan partition {partition} of keyspace `{name}`"), error)
@@ -271,7 +272,7 @@ impl Source for Cluster {
         let options =
             GetOptions::new().level(*level).consistency(level.map(|_| Consistency::Sloppy));
         let read = retrying(|| async {
-            let read = client.get_typed(key.clone(), &options).await?;
+            let read = client.bulk().get_typed(key.clone(), &options).await?;
             if read.got.replicas.sloppy {
                 // A fallback node has only hints, so its response proves nothing.
                 let message = "too few replicas of the key are up".into();
@@ -362,6 +363,7 @@ impl Source for Cluster {
                 partition = journal.partition;
                 options = options.pages_of(journal.key.clone());
             }
+            // This is no bulk request, or a busy partition would seem to have no quorum.
             let page = client.scan(options).next_page().await;
             page.is_err_and(|error| is_transient(&error)).then_some(partition)
         };

@@ -199,7 +199,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             source_placement: source.placement,
             source_partitions: Partitions::new(sources)
                 .expect("the partitions of a manifest are checked when it is read"),
-            client: self.client.in_keyspace(target),
+            client: self.client.in_keyspace(target).bulk(),
             target_placement,
             target_partitions: Partitions::new(targets).map_err(|_| RestoreError::NoLayout)?,
             keyspace_mode: keyspace_mode.to_owned(),

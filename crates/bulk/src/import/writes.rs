@@ -47,7 +47,7 @@ impl<L: Send + 'static> Writes<L> {
         ttl: Ttl,
     ) -> Self {
         let store = Store {
-            client: client.clone(),
+            client: client.bulk(),
             level,
             is_causal: keyspace.mode == "causal",
             is_strong: keyspace.is_strong(),
