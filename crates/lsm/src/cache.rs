@@ -44,17 +44,22 @@ impl Cached {
 pub(crate) trait BlockCache: Send + Sync {
     /// Looks up an entry and records the access, even on a miss.
     fn get(&self, file: u64, offset: u64) -> Option<Cached>;
+    /// Like [`Self::get`], but never waits for another thread: a busy lock counts as a miss. The
+    /// holder may be a flush, whose low priority can keep it off the CPU for long.
+    fn try_get(&self, file: u64, offset: u64) -> Option<Cached>;
     /// Looks up an entry without recording an access.
     fn peek(&self, file: u64, offset: u64) -> Option<Cached>;
-    /// Records an access to an entry that was reached without a lookup.
+    /// Records an access to an entry that was reached without a lookup, unless that would wait.
     fn touch(&self, file: u64, offset: u64);
     /// Offers an entry to the cache, which may admit it and evict others.
     fn insert(&self, file: u64, offset: u64, cached: Cached);
+    /// Like [`Self::insert`], but drops the entry instead of waiting for another thread.
+    fn try_insert(&self, file: u64, offset: u64, cached: Cached);
     /// Returns whether `bytes` more would fit without an eviction.
     fn has_space(&self, bytes: usize) -> bool;
     /// Removes an entry of a file that will not be read again.
     fn remove(&self, file: u64, offset: u64);
-    /// Returns the bytes in use, including pinned memory.
+    /// Returns the bytes in use, including pinned memory. This never waits for another thread.
     fn weight(&self) -> u64;
     /// Tries to reserve non-evictable memory for the filters and indexes of open tables. Pinned
     /// memory counts against the capacity.

@@ -1,4 +1,5 @@
-//! A simple LRU cache. It is deterministic, as simulation requires.
+//! A simple LRU cache. It is deterministic, as simulation requires. Simulations have one thread, so
+//! its lock is never busy.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -76,6 +77,10 @@ impl BlockCache for LruCache {
         self.entries().get((file, offset))
     }
 
+    fn try_get(&self, file: u64, offset: u64) -> Option<Cached> {
+        self.get(file, offset)
+    }
+
     fn peek(&self, file: u64, offset: u64) -> Option<Cached> {
         self.entries().by_name.get(&(file, offset)).map(|(_, cached)| cached.clone())
     }
@@ -86,6 +91,10 @@ impl BlockCache for LruCache {
 
     fn insert(&self, file: u64, offset: u64, cached: Cached) {
         self.entries().insert((file, offset), cached);
+    }
+
+    fn try_insert(&self, file: u64, offset: u64, cached: Cached) {
+        self.insert(file, offset, cached);
     }
 
     fn has_space(&self, bytes: usize) -> bool {

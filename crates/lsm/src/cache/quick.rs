@@ -3,10 +3,11 @@
 //! no work. With moka, readers run deferred maintenance, which made 1% of reads ten times slower.
 
 use std::hash::{BuildHasher, Hasher};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{Lifecycle, Weighter};
 
 use super::pins::Pins;
 use super::reads::Reads;
@@ -14,7 +15,8 @@ use super::{BlockCache, Cached};
 
 /// A concurrent block cache.
 pub(crate) struct QuickCache {
-    entries: Cache<(u64, u64), Cached, Weight, Mixing>,
+    entries: Cache<(u64, u64), Cached, Weight, Mixing, Total>,
+    total: Total,
     /// The capacity of entries and pins together.
     capacity: u64,
     /// The part of it that the entries leave to pins.
@@ -32,6 +34,40 @@ struct Weight;
 impl Weighter<(u64, u64), Cached> for Weight {
     fn weight(&self, _: &(u64, u64), cached: &Cached) -> u64 {
         cached.weight() as u64
+    }
+}
+
+/// The total weight of the entries. quick_cache would lock each of its shards to add that up.
+#[derive(Clone, Default)]
+struct Total {
+    /// An entry is added after its insertion, and may be evicted before. So this can be negative.
+    bytes: Arc<AtomicI64>,
+    /// Frees evicted entries outside the lock.
+    freeing: DefaultLifecycle<(u64, u64), Cached>,
+}
+
+impl Total {
+    fn add(&self, weight: usize) {
+        self.bytes.fetch_add(weight as i64, Ordering::Relaxed);
+    }
+
+    fn subtract(&self, weight: usize) {
+        self.bytes.fetch_sub(weight as i64, Ordering::Relaxed);
+    }
+
+    fn get(&self) -> u64 {
+        u64::try_from(self.bytes.load(Ordering::Relaxed)).unwrap_or(0)
+    }
+}
+
+impl Lifecycle<(u64, u64), Cached> for Total {
+    type RequestState =
+        <DefaultLifecycle<(u64, u64), Cached> as Lifecycle<(u64, u64), Cached>>::RequestState;
+
+    /// quick_cache also calls this for an entry that is replaced, or too large to be admitted.
+    fn on_evict(&self, state: &mut Self::RequestState, key: (u64, u64), cached: Cached) {
+        self.subtract(cached.weight());
+        self.freeing.on_evict(state, key, cached);
     }
 }
 
@@ -53,11 +89,12 @@ impl QuickCache {
     /// Creates a cache of `capacity` bytes, including pinned memory.
     pub(crate) fn new(capacity: u64) -> Self {
         let entries = usize::try_from(capacity / COMMON_ENTRY).unwrap_or(usize::MAX).max(1);
-        let entries = Cache::with(entries, capacity, Weight, Mixing, DefaultLifecycle::default());
+        let total = Total::default();
+        let entries = Cache::with(entries, capacity, Weight, Mixing, total.clone());
         // Leave headroom, because the cache's shards fill unevenly.
         let offered_bytes = if capacity < SMALL { 0 } else { capacity / 8 * 7 };
         let (pins, reserved) = (Pins::new(capacity / PINNED_SHARE), Mutex::new(0));
-        Self { entries, capacity, reserved, offered_bytes, pins, reads: Arc::default() }
+        Self { entries, total, capacity, reserved, offered_bytes, pins, reads: Arc::default() }
     }
 
     /// Gives the entries the memory that is not pinned. It changes in large steps, because
@@ -77,16 +114,29 @@ impl BlockCache for QuickCache {
         self.entries.get(&(file, offset))
     }
 
+    fn try_get(&self, file: u64, offset: u64) -> Option<Cached> {
+        self.entries.try_get(&(file, offset)).unwrap_or(None)
+    }
+
     fn peek(&self, file: u64, offset: u64) -> Option<Cached> {
         self.entries.peek(&(file, offset))
     }
 
     fn touch(&self, file: u64, offset: u64) {
-        let _ = self.entries.get(&(file, offset));
+        let _ = self.entries.try_get(&(file, offset));
     }
 
     fn insert(&self, file: u64, offset: u64, cached: Cached) {
+        let weight = cached.weight();
         self.entries.insert((file, offset), cached);
+        self.total.add(weight);
+    }
+
+    fn try_insert(&self, file: u64, offset: u64, cached: Cached) {
+        let weight = cached.weight();
+        if self.entries.try_insert((file, offset), cached).is_ok() {
+            self.total.add(weight);
+        }
     }
 
     fn has_space(&self, bytes: usize) -> bool {
@@ -94,11 +144,13 @@ impl BlockCache for QuickCache {
     }
 
     fn remove(&self, file: u64, offset: u64) {
-        self.entries.remove(&(file, offset));
+        if let Some((_, cached)) = self.entries.remove(&(file, offset)) {
+            self.total.subtract(cached.weight());
+        }
     }
 
     fn weight(&self) -> u64 {
-        self.entries.weight() + self.pins.used()
+        self.total.get() + self.pins.used()
     }
 
     fn pin(&self, bytes: u64) -> bool {
@@ -146,5 +198,45 @@ impl Hasher for Mixer {
 
     fn finish(&self) -> u64 {
         self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::table::tests::some_block;
+
+    #[test]
+    fn a_busy_lock_counts_as_a_miss() {
+        let block = Cached::Block(some_block(4000));
+        let cache = QuickCache::new(1 << 20);
+        cache.insert(1, 0, block.clone());
+        // `retain` holds the lock of the entry's shard, so a call that waited would never return.
+        cache.entries.retain(|_, _| {
+            assert!(cache.try_get(1, 0).is_none());
+            cache.touch(1, 0);
+            cache.try_insert(1, 0, Cached::Block(some_block(100)));
+            assert_eq!(cache.weight(), block.weight() as u64);
+            true
+        });
+        assert_eq!(cache.try_get(1, 0).map(|cached| cached.weight()), Some(block.weight()));
+    }
+
+    #[test]
+    fn the_total_weight_follows_all_changes() {
+        let cache = QuickCache::new(256 << 10);
+        for step in 0..3000_u64 {
+            let offset = step * step % 199;
+            let block = Cached::Block(some_block(100 + (step * 37 % 8000) as usize));
+            match step % 100 {
+                0 => cache.insert(1, offset, Cached::Block(some_block(300 << 10))),
+                30 => assert!(cache.pin(100 << 10)),
+                60 => cache.unpin(100 << 10),
+                _ if step % 7 == 0 => cache.remove(1, offset),
+                _ if step % 2 == 0 => cache.try_insert(1, offset, block),
+                _ => cache.insert(1, offset, block),
+            }
+            assert_eq!(cache.total.get(), cache.entries.weight(), "step {step}");
+        }
     }
 }

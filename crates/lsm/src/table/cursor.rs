@@ -9,7 +9,7 @@ pub(crate) use self::scan::Scan;
 use super::block::BlockCursor;
 use super::frame::Handle;
 use super::partition::Partition;
-use super::reader::Table;
+use super::reader::{Reach, Table};
 use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key;
@@ -111,7 +111,7 @@ impl TableCursor {
         let handle = partition.handle(number);
         let scan = self.ahead.follows(handle);
         let in_memory = if self.caching {
-            opened.block_in_memory(partition, number)
+            opened.block_in_memory(partition, number, Reach::Disk)
         } else if self.verifies() {
             None
         } else {
@@ -128,7 +128,7 @@ impl TableCursor {
                         .map_or(window, |share| share.trim(window, partition, number))
                 };
                 let raw = self.ahead.read(&self.table, handle, trim)?;
-                opened.new_block(partition, number, raw, caching)?
+                opened.new_block(partition, number, raw, caching, Reach::Disk)?
             }
             None => opened.read_block(partition, number, caching)?,
         };

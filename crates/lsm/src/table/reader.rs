@@ -220,7 +220,7 @@ impl Search<'_> {
         let partition = match held {
             Held::Pinned(partition) => &**partition,
             Held::Cached(slot) => {
-                loaded = match (opened.partition_in_memory(number, slot), reach) {
+                loaded = match (opened.partition_in_memory(number, slot, reach), reach) {
                     (Some(partition), _) => partition,
                     (None, Reach::Disk) => opened.read_partition(number, slot)?,
                     (None, Reach::Memory(on_miss)) => {
@@ -229,7 +229,9 @@ impl Search<'_> {
                         }
                         let location = &opened.layout.directory.locations[number];
                         match opened.layout.read_partition_nowait(location)? {
-                            Some(partition) => opened.keep_partition(number, slot, partition),
+                            Some(partition) => {
+                                opened.keep_partition(number, slot, partition, reach)
+                            }
                             None => return Ok(Lookup::OnDisk),
                         }
                     }
@@ -246,7 +248,7 @@ impl Search<'_> {
         if block_number == partition.blocks() {
             return Ok(Lookup::Absent);
         }
-        let block = match (opened.block_in_memory(partition, block_number), reach) {
+        let block = match (opened.block_in_memory(partition, block_number, reach), reach) {
             (Some(block), _) => block,
             (None, Reach::Disk) => opened.read_block(partition, block_number, true)?,
             (None, Reach::Memory(on_miss)) => {
@@ -255,7 +257,7 @@ impl Search<'_> {
                     on_miss => on_miss == OnMiss::ReadAndCache,
                 };
                 match opened.layout.source.read_frame_nowait(partition.handle(block_number))? {
-                    Some(raw) => opened.new_block(partition, block_number, raw, keep)?,
+                    Some(raw) => opened.new_block(partition, block_number, raw, keep, reach)?,
                     None => return Ok(Lookup::OnDisk),
                 }
             }
@@ -323,15 +325,38 @@ impl Opened {
     pub(super) fn partition(&self, number: usize) -> Result<Arc<Partition>> {
         match &self.partitions[number] {
             Held::Pinned(partition) => Ok(partition.clone()),
-            Held::Cached(slot) => match self.partition_in_memory(number, slot) {
+            Held::Cached(slot) => match self.partition_in_memory(number, slot, Reach::Disk) {
                 Some(partition) => Ok(partition),
                 None => self.read_partition(number, slot),
             },
         }
     }
 
+    /// Looks an entry up in the cache. A read that must not block does not wait for its lock.
+    fn cached(&self, offset: u64, reach: Reach<'_>) -> Option<Cached> {
+        let file = self.layout.source.number();
+        match reach {
+            Reach::Disk => self.cache.get(file, offset),
+            Reach::Memory(_) => self.cache.try_get(file, offset),
+        }
+    }
+
+    /// Offers an entry to the cache. A read that must not block does not wait for its lock.
+    fn offer(&self, offset: u64, cached: Cached, reach: Reach<'_>) {
+        let file = self.layout.source.number();
+        match reach {
+            Reach::Disk => self.cache.insert(file, offset, cached),
+            Reach::Memory(_) => self.cache.try_insert(file, offset, cached),
+        }
+    }
+
     /// Returns an unpinned partition if it is cached.
-    fn partition_in_memory(&self, number: usize, slot: &Slot<Partition>) -> Option<Arc<Partition>> {
+    fn partition_in_memory(
+        &self,
+        number: usize,
+        slot: &Slot<Partition>,
+        reach: Reach<'_>,
+    ) -> Option<Arc<Partition>> {
         let (file, offset) =
             (self.layout.source.number(), self.layout.directory.locations[number].range().start);
         if let Some(partition) = slot.get() {
@@ -340,7 +365,7 @@ impl Opened {
             }
             return Some(partition);
         }
-        match self.cache.get(file, offset) {
+        match self.cached(offset, reach) {
             Some(Cached::Partition(partition)) => {
                 slot.set(&partition, core::ptr::null());
                 Some(partition)
@@ -352,7 +377,7 @@ impl Opened {
     #[inline(never)]
     fn read_partition(&self, number: usize, slot: &Slot<Partition>) -> Result<Arc<Partition>> {
         let location = &self.layout.directory.locations[number];
-        Ok(self.keep_partition(number, slot, self.layout.read_partition(location)?))
+        Ok(self.keep_partition(number, slot, self.layout.read_partition(location)?, Reach::Disk))
     }
 
     /// Adds a partition that has been read to the cache.
@@ -361,12 +386,12 @@ impl Opened {
         number: usize,
         slot: &Slot<Partition>,
         partition: Partition,
+        reach: Reach<'_>,
     ) -> Arc<Partition> {
         let partition = Arc::new(partition);
         slot.set(&partition, core::ptr::null());
-        let file = self.layout.source.number();
         let offset = self.layout.directory.locations[number].range().start;
-        self.cache.insert(file, offset, Cached::Partition(partition.clone()));
+        self.offer(offset, Cached::Partition(partition.clone()), reach);
         partition
     }
 
@@ -376,6 +401,7 @@ impl Opened {
         &self,
         partition: &Partition,
         number: usize,
+        reach: Reach<'_>,
     ) -> Option<Arc<Block>> {
         let slot = partition.slot(number);
         if let Some(block) = slot.get() {
@@ -386,7 +412,7 @@ impl Opened {
         }
         // The slot is empty after its partition is reloaded, but the block may still be cached. The
         // lookup also informs the cache's eviction policy.
-        match self.cache.get(self.layout.source.number(), partition.handle(number).offset) {
+        match self.cached(partition.handle(number).offset, reach) {
             Some(Cached::Block(block)) => {
                 slot.set(&block, block.bytes().as_ptr_range().end);
                 Some(block)
@@ -403,7 +429,7 @@ impl Opened {
         keep: bool,
     ) -> Result<Arc<Block>> {
         let raw = self.layout.source.read_frame(partition.handle(number))?;
-        self.new_block(partition, number, raw, keep)
+        self.new_block(partition, number, raw, keep, Reach::Disk)
     }
 
     /// Parses a block that has been read, and adds it to the cache if `keep` is set.
@@ -413,13 +439,14 @@ impl Opened {
         number: usize,
         raw: Vec<u8>,
         keep: bool,
+        reach: Reach<'_>,
     ) -> Result<Arc<Block>> {
         let Handle { offset, .. } = partition.handle(number);
         let block = Arc::new(self.layout.source.check(offset, Block::parse(raw))?);
         self.reads.count(Reads::READ);
         if keep {
             partition.slot(number).set(&block, block.bytes().as_ptr_range().end);
-            self.cache.insert(self.layout.source.number(), offset, Cached::Block(block.clone()));
+            self.offer(offset, Cached::Block(block.clone()), reach);
         }
         Ok(block)
     }
