@@ -184,6 +184,15 @@ pub(crate) struct Commit {
 }
 
 impl Commit {
+    /// The numbers of the fields `changes` and `notices`, which are encoded and decoded one by one.
+    pub(crate) const CHANGES_TAG: u32 = 1;
+    pub(crate) const NOTICES_TAG: u32 = 4;
+
+    /// The number of changes and notices.
+    pub(crate) fn rows(&self) -> usize {
+        self.changes.len() + self.notices.len()
+    }
+
     /// The keys that this commit deletes at a version above `version`, each with that version.
     pub(crate) fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
         self.changes

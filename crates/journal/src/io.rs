@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::history::Progress;
+use crate::log::slice::Discard;
 use crate::{Capacity, Mutant, Notice, PeerRequest, Range, Reply, Row};
 
 /// The settings of a journal. Only `slots` and `paged_bytes` must be the same for all leaders.
@@ -38,6 +39,13 @@ pub struct Config {
     /// Returns the size of the data in a row's pages, which counts towards the [`Capacity`]; by
     /// default 0. It must be the same function for all leaders.
     pub paged_bytes: fn(&Row) -> u64,
+    /// Roughly the most rows of a large commit that one call handles, where each KiB that is copied
+    /// counts as another row. An [`Io::Yield`] follows each such *slice*, so that the thread can do
+    /// other work. By default there is no limit, and the journal never yields.
+    pub slice_rows: usize,
+    /// Drops a value that has more rows than a slice. A caller whose thread must stay responsive
+    /// should send the value to another thread. By default it is dropped at once.
+    pub discard: fn(Box<dyn Send>),
     pub(crate) mutant: Option<Mutant>,
 }
 
@@ -53,6 +61,8 @@ impl Default for Config {
             retention: Duration::from_secs(300),
             adds_link: false,
             paged_bytes: |_| 0,
+            slice_rows: usize::MAX,
+            discard: drop,
             mutant: None,
         }
     }
@@ -62,6 +72,11 @@ impl Config {
     /// The size limit of one write: exactly for an entry, and roughly for the rows of a flush.
     pub(crate) fn write_bytes(&self) -> usize {
         self.entry_bytes.max(self.bulk_bytes)
+    }
+
+    /// The function that drops a value with this many rows, unless the journal can do that itself.
+    pub(crate) fn discard_for(&self, rows: usize) -> Option<Discard> {
+        if rows > self.slice_rows { Some(self.discard) } else { None }
     }
 
     /// Switches off one safety rule, for a test.
@@ -278,6 +293,9 @@ pub enum Io {
         /// The request.
         request: PeerRequest,
     },
+    /// Let the thread do its other work, such as polling sockets, and then complete this. The
+    /// journal does its next [slice](Config::slice_rows) of work in that call.
+    Yield,
 }
 
 /// The result of an [`Io`]; empty unless that is a read.

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `recovery` | replays the log when a term begins |
 //! | `batch`, `evaluate`, `load` | run the queued jobs in order, and load the rows that they need |
-//! | `commit` | writes a batch to the log, and replies |
+//! | `record` | adds a transaction's writes to its batch |
+//! | `seal`, `commit`, `apply` | encode a batch, write it to the log, change the rows, and reply |
 //! | `flush` | writes the changed rows to their registers, and trims the log |
 //! | `past`, `images` | read earlier commits, for watchers and retries |
 //! | `announce` | hands out the messages of commits |
@@ -17,6 +18,7 @@
 
 mod across;
 mod announce;
+mod apply;
 mod batch;
 mod census;
 mod commit;
@@ -27,7 +29,9 @@ mod images;
 mod limit;
 mod load;
 mod past;
+mod record;
 mod recovery;
+mod seal;
 mod sleep;
 mod sweep;
 
@@ -41,7 +45,8 @@ use crate::capacity::Sketch;
 use crate::format::peer::Body;
 use crate::format::{Head, Kind, Mark, State};
 use crate::history::Progress;
-use crate::log::{Reader, Tail};
+use crate::log::slice::Slice;
+use crate::log::{Decoder, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::scan::Scan;
 use crate::table::Table;
@@ -51,6 +56,7 @@ use crate::{
 };
 use across::{Across, Aside, Asked, Recovery};
 use announce::Announcer;
+use apply::Applying;
 use batch::Batch;
 use census::Census;
 use commit::Sent;
@@ -59,6 +65,9 @@ use flush::Flush;
 use images::Images;
 use limit::Limit;
 use past::Watcher;
+use record::Recording;
+use recovery::Replaying;
+use seal::Sealing;
 use sweep::Sweep;
 
 pub(crate) use across::stray_ranges;
@@ -228,6 +237,13 @@ enum Pending<C> {
     Images(C, Box<Images>),
     /// A request to the journal with this number.
     Peer(u32, Box<Asked>),
+    // The work that continues after an `Io::Yield`. A variant with a `Reader` yields too, while
+    // that decodes commits.
+    Recording(Box<Recording>),
+    Sealing(Box<Sealing>),
+    Decoding(Box<Decoder>),
+    Applying(Box<Applying>),
+    Replaying(Box<Replaying>),
 }
 
 /// A *job*: a request or a chore that waits in the queue, and then runs as part of a batch.
@@ -326,6 +342,17 @@ impl<C> Pending<C> {
             Self::Page(job) | Self::Search(job, ..) => job.call.as_ref(),
             Self::Feed(watcher, _) => Some(&watcher.call),
             Self::Images(call, _) => Some(call),
+            _ => None,
+        }
+    }
+
+    /// The reader that takes the result, if the I/O is a scan of entries.
+    fn reader(&mut self) -> Option<&mut Reader> {
+        match self {
+            Self::Replay(reader) | Self::Search(_, reader, _) | Self::Feed(_, reader) => {
+                Some(reader)
+            }
+            Self::Images(_, images) => Some(&mut images.reader),
             _ => None,
         }
     }
@@ -449,39 +476,53 @@ impl<C> Journal<C> {
     ///
     /// # Errors
     /// A register cannot be decoded. The journal must then be closed.
-    pub fn complete(&mut self, ticket: Ticket, found: Found) -> Result<(), Corrupt> {
-        match self.pending.remove(&ticket) {
-            None => {}
-            Some(Pending::Head) => self.on_head(found)?,
-            Some(Pending::Replay(reader)) => self.on_replay(reader, found)?,
-            Some(Pending::Link(reader)) => self.recover_records(reader),
-            Some(Pending::Records(recovery)) => self.on_records(recovery, found)?,
-            Some(Pending::Peer(..)) => unreachable!("a send ends with `complete_send`"),
-            Some(Pending::Recommit) => self.on_recovered(),
-            Some(Pending::Load(keys)) => self.on_load(keys, found)?,
-            Some(Pending::Entry) => self.on_entry()?,
-            Some(Pending::Confirm) => self.end_batch(),
-            Some(Pending::FlushStep | Pending::FlushHead) => {
+    pub fn complete(&mut self, ticket: Ticket, mut found: Found) -> Result<(), Corrupt> {
+        let Some(mut pending) = self.pending.remove(&ticket) else { return Ok(()) };
+        if let Some(reader) = pending.reader() {
+            let entries = core::mem::take(&mut found);
+            match reader.read_slice(entries, &self.config, &mut Slice::new(&self.config)) {
+                Ok(true) => {}
+                Ok(false) => {
+                    self.start(Io::Yield, pending);
+                    return Ok(());
+                }
+                Err(corrupt) => return self.fail(pending.into_call(), corrupt),
+            }
+        }
+        match pending {
+            Pending::Head => self.on_head(found)?,
+            Pending::Replay(reader) => self.on_replay(reader)?,
+            Pending::Link(reader) => self.recover_records(reader),
+            Pending::Records(recovery) => self.on_records(recovery, found)?,
+            Pending::Peer(..) => unreachable!("a send ends with `complete_send`"),
+            Pending::Recommit => self.on_recovered(),
+            Pending::Load(keys) => self.on_load(keys, found)?,
+            Pending::Entry => self.on_entry()?,
+            Pending::Confirm => self.end_batch(),
+            Pending::FlushStep | Pending::FlushHead => {
                 assert!(self.flush.is_running(), "a flush outlasts its writes");
                 assert!(!self.flush.is_ready, "a flush has one write in flight");
                 self.flush.is_ready = true;
             }
-            Some(Pending::Page(mut job)) => {
+            Pending::Page(mut job) => {
                 let result = job.scan.as_mut().map_or(Ok(()), |scan| scan.fill(found));
                 self.queue.push_back(job);
                 result?;
             }
-            Some(Pending::PageOfQueued) => {
+            Pending::PageOfQueued => {
                 self.batch.is_loading = false;
                 let job = self.queue.iter_mut().find(|job| job.ticket == Some(ticket));
                 job.and_then(|job| job.scan.as_mut()).map_or(Ok(()), |scan| scan.fill(found))?;
             }
-            Some(Pending::Announce(position)) => drop(self.announcer.running.remove(&position)),
-            Some(Pending::Search(job, reader, may_run)) => {
-                self.on_search(job, reader, may_run, found)?;
-            }
-            Some(Pending::Feed(watcher, reader)) => self.on_feed(watcher, reader, found)?,
-            Some(Pending::Images(call, images)) => self.on_images(call, images, found)?,
+            Pending::Announce(position) => drop(self.announcer.running.remove(&position)),
+            Pending::Search(job, reader, may_run) => self.on_search(job, reader, may_run),
+            Pending::Feed(watcher, reader) => self.on_feed(watcher, reader),
+            Pending::Images(call, images) => self.on_images(call, images)?,
+            Pending::Recording(recording) => self.continue_recording(recording),
+            Pending::Sealing(sealing) => self.continue_sealing(*sealing),
+            Pending::Decoding(decoder) => self.continue_decoding(*decoder)?,
+            Pending::Applying(applying) => self.continue_applying(*applying)?,
+            Pending::Replaying(replaying) => self.continue_replay(replaying)?,
         }
         Ok(())
     }
@@ -506,7 +547,10 @@ impl<C> Journal<C> {
         self.release_commits();
         // Until all entries are replayed, the rows are stale, and may show half of a commit. So
         // nothing is read from them, and no flush starts, which would put old rows over newer ones.
-        if self.stage != Stage::Recovering {
+        //
+        // Between the slices of a large commit, the rows or the counters also show only a part of
+        // it. All other work waits, so that it sees the whole commit or none of it.
+        if self.stage != Stage::Recovering && !self.is_between_slices() {
             self.announce();
             // Start the next write of a flush only while no entry is in flight. It then leaves
             // together with the next entry and shares its disk sync, instead of delaying that
@@ -521,6 +565,8 @@ impl<C> Journal<C> {
             self.start_eviction();
             self.advance_across();
             self.fill_batch(&mut evaluate);
+        }
+        if self.stage != Stage::Recovering && !self.is_between_slices() {
             self.start_census();
             self.continue_moves();
             self.start_ranges();
@@ -567,6 +613,9 @@ impl<C> Journal<C> {
             .chain(self.watchers.into_iter().map(|watcher| watcher.call))
             .chain(self.flush.waiting.into_iter().map(|(call, _)| call))
             .chain(self.announcer.waiting.into_iter().map(|(call, ..)| call));
+        if let Some(discard) = self.config.discard_for(self.batch.commit.rows()) {
+            discard(Box::new((self.batch.commit, self.batch.queued)));
+        }
         // The open batch has not been sent to any replica. Its writes and receipts vanish with this
         // journal, so its requests have not run, whatever their evaluation said.
         let keeps_replies = self.config.omits(Mutant::AnswerUnsentBatch);
@@ -575,7 +624,7 @@ impl<C> Journal<C> {
                 (call, if keeps_replies { reply } else { Reply::NotRun })
             });
         replies
-            .chain(self.sent.abandon())
+            .chain(self.sent.abandon(&self.config))
             .chain(unsent)
             .chain(waiting.map(|call| (call, Reply::NotRun)))
     }

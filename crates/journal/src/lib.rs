@@ -16,6 +16,7 @@
 //! | feed, cursor | the committed changes in order; a position among them |
 //! | notice | a message that is broadcast once its commit is durable |
 //! | chore | a background task that is queued like a request, such as a *sweep* of expired rows |
+//! | slice | the part of the work on a large commit that is done in one call |
 //! | stray | a row that a journal stores although another journal owns its key |
 //!
 //! The glossary in Kvorum's manual, `docs/internals/glossary.md`, has these and further terms, each
@@ -55,5 +56,5 @@ pub use range::report::{Bucket, IncomingMove, RangeReport, Sample, Sizes};
 pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};
 pub use salvage::{Salvage, Salvaged};
-pub use snapshot::{Replaced, Snapshot};
+pub use snapshot::{Prepared, Replaced, Snapshot};
 pub use transaction::{Counts, Miss, Transaction};

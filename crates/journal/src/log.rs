@@ -1,34 +1,64 @@
 //! Reads the log: assembles commits from entries, and keeps the latest commits in memory.
 
+mod decoder;
+pub(crate) mod slice;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use self::slice::{Bulky, Slice};
 use crate::format::{Commit, Entry, Kind, Mark, decode, entry_key};
 use crate::range::successor;
 use crate::{Config, Corrupt, Found, Io, Mutant, Range};
 
+pub(crate) use decoder::Decoder;
+
 /// The estimated memory of a decoded change with its receipt.
 const CHANGE_BYTES: u64 = 256;
-/// The estimated memory of a [`Deletion`], without the bytes of its key.
+/// The estimated memory of a delete in [`Deletions`], without the bytes of its key.
 const DELETION_BYTES: u64 = 48;
 /// Replaying a change takes as long as reading this many bytes of entries.
 const REPLAY_BYTES_PER_CHANGE: u64 = 128;
 
 /// A commit, with the positions of its first and last entry, and its encoded size.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Logged {
     pub(crate) first: u64,
     pub(crate) last: u64,
     pub(crate) bytes: u64,
-    pub(crate) commit: Commit,
+    pub(crate) commit: Bulky<Commit>,
+    pub(crate) deletions: Deletions,
+    /// An upper bound for the rows that the commit adds to a table, with those of the expiry index.
+    pub(crate) most_rows: usize,
+}
+
+/// The keys that one commit deletes. They share a buffer, so that they are freed in constant time.
+#[derive(Debug, Default)]
+pub(crate) struct Deletions {
+    keys: Vec<u8>,
+    /// For each delete, the place of its key in `keys`, and its version.
+    deletes: Vec<(core::ops::Range<usize>, u64)>,
+}
+
+impl Deletions {
+    fn push(&mut self, key: &[u8], version: u64) {
+        let start = self.keys.len();
+        self.keys.extend_from_slice(key);
+        self.deletes.push((start..self.keys.len(), version));
+    }
+
+    fn since(&self, version: u64) -> impl DoubleEndedIterator<Item = (&[u8], u64)> {
+        let later = self.deletes.iter().filter(move |(_, deleted_at)| *deleted_at > version);
+        later.map(|(place, deleted_at)| (&self.keys[place.clone()], *deleted_at))
+    }
+
+    fn memory(&self) -> u64 {
+        DELETION_BYTES * self.deletes.len() as u64 + self.keys.len() as u64
+    }
 }
 
 impl Logged {
-    pub(crate) fn decode(first: u64, last: u64, encoded: Bytes) -> Result<Self, Corrupt> {
-        Ok(Self { first, last, bytes: encoded.len() as u64, commit: decode(encoded)? })
-    }
-
     /// The work of replaying this commit, expressed as a number of bytes to read.
     pub(crate) fn replay_cost(&self) -> u64 {
         self.bytes + REPLAY_BYTES_PER_CHANGE * self.commit.changes.len() as u64
@@ -57,11 +87,22 @@ pub(crate) struct Reader {
     /// The last position to read. Later entries may be uncommitted, or not readable yet.
     pub(crate) last: u64,
     parts: Vec<Bytes>,
+    /// The commits of the last scan that are not decoded yet.
+    undecoded: VecDeque<Decoder>,
+    /// Those that are; `None` if that scan has not found the entry at `next`.
+    commits: Option<Vec<Logged>>,
 }
 
 impl Reader {
     pub(crate) fn new(next: u64, last: u64) -> Self {
-        Self { next, last, previous: None, parts: Vec::new() }
+        Self {
+            next,
+            last,
+            previous: None,
+            parts: Vec::new(),
+            undecoded: VecDeque::new(),
+            commits: None,
+        }
     }
 
     pub(crate) fn scan(&self, config: &Config) -> Io {
@@ -83,8 +124,36 @@ impl Reader {
         found: Found,
         config: &Config,
     ) -> Result<Option<Vec<Logged>>, Corrupt> {
+        self.read_slice(found, config, &mut Slice::unlimited())?;
+        Ok(self.take_commits())
+    }
+
+    /// Like [`Self::read`], in slices. Returns whether the commits are ready for
+    /// [`Self::take_commits`]. If not, the next call continues, and ignores its `found`.
+    pub(crate) fn read_slice(
+        &mut self,
+        found: Found,
+        config: &Config,
+        slice: &mut Slice,
+    ) -> Result<bool, Corrupt> {
+        if self.undecoded.is_empty() {
+            self.assemble(found, config)?;
+        }
+        while let Some(decoder) = self.undecoded.front_mut() {
+            let Some(logged) = decoder.advance(slice, config)? else { return Ok(false) };
+            self.undecoded.pop_front();
+            self.commits.get_or_insert_default().push(logged);
+        }
+        Ok(true)
+    }
+
+    pub(crate) fn take_commits(&mut self) -> Option<Vec<Logged>> {
+        assert!(self.undecoded.is_empty(), "all commits of a scan are decoded first");
+        self.commits.take()
+    }
+
+    fn assemble(&mut self, found: Found, config: &Config) -> Result<(), Corrupt> {
         let start = self.next;
-        let mut commits = Vec::new();
         for (key, value) in found.records {
             let entry: Entry = decode(value.clone())?;
             if entry.position != self.next || self.next > self.last {
@@ -101,13 +170,15 @@ impl Reader {
             }
             self.parts.push(entry.bytes);
             if !entry.has_more {
-                let encoded = core::mem::take(&mut self.parts).concat().into();
-                commits.push(Logged::decode(self.next - entry.part, self.next, encoded)?);
+                let parts = core::mem::take(&mut self.parts);
+                let first = self.next - entry.part;
+                self.undecoded.push_back(Decoder::of_parts(first, self.next, parts));
             }
             self.previous = Some((key, value));
             self.next += 1;
         }
-        Ok((self.next > start).then_some(commits))
+        self.commits = (self.next > start).then(Vec::new);
+        Ok(())
     }
 }
 
@@ -124,17 +195,16 @@ pub(crate) struct Tail {
     pub(crate) released_bytes: u64,
     pub(crate) pinned_bytes: u64,
     /// The deletes of the unflushed commits that were dropped from memory, oldest first.
-    deletions: VecDeque<Deletion>,
+    dropped: VecDeque<Dropped>,
     pub(crate) deletion_bytes: u64,
     flushed: Mark,
 }
 
 #[derive(Debug)]
-struct Deletion {
-    key: Box<[u8]>,
-    version: u64,
-    /// The highest version of the delete's commit. The list is sorted by this and not by `version`,
-    /// which can be out of order if another journal has coordinated the transaction.
+struct Dropped {
+    deletions: Deletions,
+    /// The highest version of the commit. The list is sorted by this and not by the versions of the
+    /// deletes, which can be out of order if another journal has coordinated the transaction.
     commit_version: u64,
 }
 
@@ -156,25 +226,24 @@ impl Tail {
     /// The keys that were deleted at a version above `version`, each with the version of its
     /// delete.
     pub(crate) fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
-        let commits = self.commits.iter().rev().map(|logged| &logged.commit);
-        let commits = commits.take_while(move |commit| commit.state.version > version);
-        let dropped = (self.deletions.iter().rev())
-            .take_while(move |deletion| deletion.commit_version > version)
-            .filter(move |deletion| deletion.version > version);
-        commits
-            .flat_map(move |commit| commit.deleted_since(version))
-            .chain(dropped.map(|deletion| (&*deletion.key, deletion.version)))
+        let kept = (self.commits.iter().rev())
+            .take_while(move |logged| logged.commit.state.version > version)
+            .flat_map(move |logged| logged.deletions.since(version));
+        let dropped = (self.dropped.iter().rev())
+            .take_while(move |dropped| dropped.commit_version > version)
+            .flat_map(move |dropped| dropped.deletions.since(version).rev());
+        kept.chain(dropped)
     }
 
     pub(crate) fn set_flushed(&mut self, flushed: Mark) {
         self.flushed = flushed;
         self.release_while(|logged| logged.last <= flushed.position);
-        while let Some(deletion) =
-            self.deletions.pop_front_if(|deletion| deletion.commit_version <= flushed.state.version)
+        while let Some(dropped) =
+            self.dropped.pop_front_if(|dropped| dropped.commit_version <= flushed.state.version)
         {
-            self.deletion_bytes -= DELETION_BYTES + deletion.key.len() as u64;
+            self.deletion_bytes -= dropped.deletions.memory();
         }
-        self.deletions.shrink_to(2 * self.deletions.len());
+        self.dropped.shrink_to(2 * self.dropped.len());
     }
 
     /// Releases the oldest pinned commits, as long as `may_leave` accepts them.
@@ -200,12 +269,13 @@ impl Tail {
             // Remember the deletes of an unflushed commit. They are the only trace of a key that
             // was created and deleted again, which a client that watches the absent key must
             // notice.
-            if logged.last > self.flushed.position && !config.omits(Mutant::ForgetDeletions) {
+            if logged.last > self.flushed.position
+                && !logged.deletions.deletes.is_empty()
+                && !config.omits(Mutant::ForgetDeletions)
+            {
+                self.deletion_bytes += logged.deletions.memory();
                 let commit_version = logged.commit.state.version;
-                for (key, version) in logged.commit.deleted_since(0) {
-                    self.deletion_bytes += DELETION_BYTES + key.len() as u64;
-                    self.deletions.push_back(Deletion { key: key.into(), version, commit_version });
-                }
+                self.dropped.push_back(Dropped { deletions: logged.deletions, commit_version });
             }
         }
     }

@@ -198,9 +198,16 @@ pub enum Mutant {
     StrayEvents,
     /// A feed goes on although some of its keys have moved.
     FeedSurvivesMove,
+    /// A batch leaves before all changes of its large transaction are recorded.
+    SendUnrecordedBatch,
+    /// A journal that is closed while it applies a commit replies that its requests have not run.
+    DenyUnappliedCommit,
 }
 
 impl Mutant {
+    /// The mutants that show only if commits exceed [a slice](crate::Config::slice_rows).
+    pub const OF_SLICES: &[Self] = &[Self::SendUnrecordedBatch, Self::DenyUnappliedCommit];
+
     /// The mutants of three optimisations: evaluating a batch while the previous one is in flight,
     /// lazy flushes, and splices.
     pub const OF_SHORTCUTS: &[Self] = &[

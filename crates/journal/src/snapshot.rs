@@ -1,18 +1,22 @@
 //! Lets a long transaction read rows on another thread, without a round trip to the journal's
 //! thread for each.
 
+mod prepared;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_commit::TransactionId;
 
-use crate::capacity::Weighed;
+use crate::capacity::{Ledger, Weighed};
 use crate::extent::page_key;
 use crate::format::Kind;
 use crate::table::{Rows, Table};
 use crate::transaction::foreign::{Access, Foreign, Location, Site};
 use crate::transaction::{Need, cached};
-use crate::{Cache, Extent, Miss, Row, Transaction};
+use crate::{Cache, Config, Extent, Miss, Row, Transaction};
+
+pub use prepared::Prepared;
 
 /// The rows as a transaction sees them, without its own writes. The snapshot holds the unflushed
 /// rows, and reads all others from the [detached](Cache::detach) cache.
@@ -29,6 +33,9 @@ pub struct Snapshot {
     unflushed: [Arc<Table>; 2],
     stored: Option<Arc<dyn Cache>>,
     paged_bytes: fn(&Row) -> u64,
+    /// Set if the journal has a size limit.
+    ledger: Option<Ledger>,
+    config: Config,
     across: Option<Box<OwnedAccess>>,
 }
 
@@ -147,6 +154,8 @@ impl Transaction<'_> {
             unflushed: self.unflushed.map(Arc::clone),
             stored: self.stored.and_then(Cache::detach),
             paged_bytes: self.paged_bytes,
+            ledger: self.state.ledger.filter(|ledger| ledger.policy.is_some()),
+            config: *self.config,
             across: self.earlier.access.map(|Access { site, own, foreign }| {
                 Box::new(OwnedAccess { site: site.clone(), own, foreign: Arc::clone(foreign) })
             }),

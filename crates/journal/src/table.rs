@@ -7,6 +7,7 @@ use bytes::Bytes;
 use indexmap::IndexMap;
 
 use crate::format::{Change, Kind, due_item};
+use crate::log::slice::{Discard, Slice};
 use crate::{Corrupt, Range, Row};
 
 /// The bytes that a row counts towards the size of a batch or a scan's page, in addition to its key
@@ -40,9 +41,64 @@ pub(crate) struct Table {
     /// The [cost](crate::log::Logged::replay_cost) for a new leader of replaying this table's
     /// commits.
     pub(crate) replay_cost: u64,
+    /// Set if the table has too many rows to free them on the journal's thread.
+    pub(crate) discard: Option<Discard>,
+}
+
+impl Drop for Table {
+    fn drop(&mut self) {
+        if let Some(discard) = self.discard.take() {
+            discard(Box::new(core::mem::take(self)));
+        }
+    }
 }
 
 impl Table {
+    /// An empty table that takes `rows` rows without growing, and sorts them as they arrive.
+    pub(crate) fn sorted_with_capacity(rows: usize) -> Self {
+        let mut table = Self::default();
+        table.rows.reserve(rows);
+        table.sorted = core::array::from_fn(|_| BTreeSet::new().into());
+        table
+    }
+
+    /// An empty table with the same capacity, that keeps the same kinds of registers sorted.
+    pub(crate) fn empty_like(&self) -> Self {
+        let mut table = Self::default();
+        table.rows.reserve(self.rows.capacity());
+        for (sorted, original) in table.sorted.iter_mut().zip(&self.sorted) {
+            if original.get().is_some() {
+                *sorted = BTreeSet::new().into();
+            }
+        }
+        table
+    }
+
+    /// Whether the table takes `rows` more rows without growing, and no scan has to sort it.
+    pub(crate) fn is_ready_for(&self, rows: usize) -> bool {
+        self.rows.len() + rows <= self.rows.capacity()
+            && self.sorted.iter().all(|sorted| sorted.get().is_some())
+    }
+
+    /// Adds the next rows of `original`, which must not change until this returns true: then this
+    /// table, which was empty at first, equals it.
+    pub(crate) fn copy_from(&mut self, original: &Self, slice: &mut Slice) -> bool {
+        while let Some((register, row)) = original.rows.get_index(self.rows.len()) {
+            if slice.is_over() {
+                return false;
+            }
+            slice.spend_row(0);
+            self.insert(register.clone(), row.clone());
+            if Kind::Due.holds(register) && original.unwritten.contains(register) {
+                self.unwritten.insert(register.clone());
+            }
+        }
+        assert_eq!(self.weight, original.weight, "a table is unchanged while it is copied");
+        self.shared_bytes = original.shared_bytes;
+        self.replay_cost = original.replay_cost;
+        true
+    }
+
     pub(crate) fn rows(&self) -> &Rows {
         &self.rows
     }

@@ -13,10 +13,11 @@ use self::foreign::{Access, Location, Wants};
 use crate::capacity::Sketch;
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
+use crate::log::slice::Bulky;
 use crate::range::report::Calls;
 use crate::table::{Rows, Table, weight};
-use crate::writes::Writes;
-use crate::{Activity, Cache, Cursor, Fill, Page, Range, Replaced, Row};
+use crate::writes::{Changeset, Writes};
+use crate::{Activity, Cache, Config, Cursor, Fill, Page, Range, Replaced, Row};
 
 /// Reading a page of a large value counts only this fraction of its size towards the batch. The
 /// commands of a batch read the same pages again and again, and return little of them.
@@ -128,6 +129,11 @@ pub struct Transaction<'a> {
     pub(crate) earliest_expiry_ms: Option<u64>,
     pub(crate) messages: Vec<Bytes>,
     pub(crate) writes: Writes,
+    /// The writes and messages, if they were [prepared](crate::Prepared) on another thread.
+    pub(crate) prepared: Option<Bulky<Changeset>>,
+    /// Whether the evaluator has given up prepared writes, even if they were rolled back since.
+    pub(crate) has_taken_prepared: bool,
+    pub(crate) config: &'a Config,
     pub(crate) adoption: Option<u64>,
     pub(crate) output: Option<Bytes>,
     pub(crate) read_bytes: usize,
@@ -306,6 +312,7 @@ impl Transaction<'_> {
     /// again, the transaction leaves no receipt, and a retry can still run.
     pub fn roll_back(&mut self) {
         self.writes = Writes::default();
+        self.prepared = None;
         self.adoption = self.state.adoption;
         self.messages.clear();
         self.output = None;

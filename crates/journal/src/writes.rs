@@ -1,5 +1,8 @@
 //! The writes of a transaction, and the changes that they become in a commit.
 
+mod changeset;
+
+use core::convert::Infallible;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +11,11 @@ use bytes::Bytes;
 use crate::capacity::Weighed;
 use crate::extent::{id_of_page, page_key, unowned_key};
 use crate::format::{Change, Kind};
+use crate::snapshot::OldRow;
 use crate::transaction::Need;
 use crate::{Config, Extent, Miss, Mutant, Row, Transaction};
+
+pub(crate) use changeset::{Changeset, Growth};
 
 #[derive(Debug, Default)]
 pub(crate) struct Writes {
@@ -83,10 +89,76 @@ impl Writes {
             }
         }
     }
+
+    /// Converts the writes into changes, each with the version of its step. `version` is that of
+    /// the last step, and `old_row` looks up what a write replaces.
+    pub(crate) fn into_changes<E>(
+        self,
+        version: u64,
+        config: &Config,
+        mut old_row: impl FnMut(&Bytes) -> Result<Option<OldRow>, E>,
+    ) -> Result<Vec<(Impact, Change)>, E> {
+        let Self { last, interim, step } = self;
+        let first_version = version - u64::from(step);
+        let change_of = |key, Write { row, step, .. }| {
+            let version = first_version + u64::from(step);
+            Change { key, row, version, has_more: true, ..Change::default() }
+        };
+        let owned: BTreeSet<_> =
+            last.values().filter_map(|write| Some(write.row.as_deref()?.extent?.id())).collect();
+        let mut changes = Vec::with_capacity(last.len() + interim.len());
+        let mut garbage = Vec::new();
+        for (key, write) in last {
+            let has_interim = write.has_interim;
+            let mut change = change_of(key, write);
+            if Kind::Page.holds(&change.key) {
+                // A page is stored only together with a row that owns it. A transaction that
+                // extends a value and then deletes it would otherwise leak pages.
+                if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
+                    changes.push((Impact::Final { old: None }, change));
+                }
+                continue;
+            }
+            let old = old_row(&change.key)?;
+            let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
+            if let Some(old) = &old {
+                change.old_due_ms = old.due_ms;
+                if let Some(extent) = &old.pages
+                    && (is_moved || !owned.contains(&extent.id()))
+                {
+                    garbage.push(**extent);
+                }
+            }
+            // Deleting an absent row is no change, and is dropped. But if an earlier step has
+            // written the row, feeds show that write, and must show the delete too.
+            if old.is_some() || change.row.is_some() || has_interim {
+                changes.push((Impact::Final { old: old.map(|old| old.weighed) }, change));
+            }
+        }
+        if step > 0 {
+            changes.extend(
+                interim.into_iter().map(|(key, write)| (Impact::Interim, change_of(key, write))),
+            );
+            changes.sort_by(|(_, left), (_, right)| {
+                left.version.cmp(&right.version).then_with(|| left.key.cmp(&right.key))
+            });
+        }
+        if let Some((_, last)) = changes.last_mut() {
+            last.has_more = false;
+        }
+        // Pages that have lost their owner get a hidden row in the same commit. That row is in the
+        // expiry index, so sweeps free the pages even after a failover.
+        if !config.omits(Mutant::LeakPages) {
+            for extent in garbage {
+                changes.push((Impact::Final { old: None }, disown(extent)));
+            }
+        }
+        Ok(changes)
+    }
 }
 
-/// Converts a transaction's writes into changes, each with the version of its step. Returns a miss
-/// if rows that they replace have to be loaded first.
+/// Converts a transaction's writes into changes. Returns a miss if rows that they replace have to
+/// be loaded first.
 pub(crate) fn take_changes(
     transaction: &mut Transaction<'_>,
     config: &Config,
@@ -94,69 +166,17 @@ pub(crate) fn take_changes(
     if transaction.writes.is_empty() {
         return Ok(Vec::new());
     }
-    let Writes { last, interim, step } = core::mem::take(&mut transaction.writes);
-    let first_version = transaction.version - u64::from(step);
-    let change_of = |key, Write { row, step, .. }| {
-        let version = first_version + u64::from(step);
-        Change { key, row, version, has_more: true, ..Change::default() }
-    };
-    let owned: BTreeSet<_> =
-        last.values().filter_map(|write| Some(write.row.as_deref()?.extent?.id())).collect();
-    let mut changes = Vec::with_capacity(last.len() + interim.len());
+    let writes = core::mem::take(&mut transaction.writes);
     let mut missing = Vec::new();
-    let mut garbage = Vec::new();
-    for (key, write) in last {
-        let has_interim = write.has_interim;
-        let mut change = change_of(key, write);
-        if Kind::Page.holds(&change.key) {
-            // A page is stored only together with a row that owns it. A transaction that extends a
-            // value and then deletes it would otherwise leak pages.
-            if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
-                changes.push((Impact::Final { old: None }, change));
-            }
-            continue;
+    // Go on after a miss, so that all missing rows are loaded together.
+    let Ok(changes) = writes.into_changes::<Infallible>(transaction.version, config, |register| {
+        let old = transaction.old_row(register);
+        if old.is_err() {
+            missing.push(register.clone());
         }
-        let Ok(old) = transaction.old_row(&change.key) else {
-            missing.push(change.key);
-            continue;
-        };
-        let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
-        if let Some(old) = &old {
-            change.old_due_ms = old.due_ms;
-            if let Some(extent) = &old.pages
-                && (is_moved || !owned.contains(&extent.id()))
-            {
-                garbage.push(**extent);
-            }
-        }
-        // Deleting an absent row is no change, and is dropped. But if an earlier step has written
-        // the row, feeds show that write, and must show the delete too.
-        if old.is_some() || change.row.is_some() || has_interim {
-            changes.push((Impact::Final { old: old.map(|old| old.weighed) }, change));
-        }
-    }
-    if !missing.is_empty() {
-        return Err(Miss(Need::Rows(missing)));
-    }
-    if step > 0 {
-        changes.extend(
-            interim.into_iter().map(|(key, write)| (Impact::Interim, change_of(key, write))),
-        );
-        changes.sort_by(|(_, left), (_, right)| {
-            left.version.cmp(&right.version).then_with(|| left.key.cmp(&right.key))
-        });
-    }
-    if let Some((_, last)) = changes.last_mut() {
-        last.has_more = false;
-    }
-    // Pages that have lost their owner get a hidden row in the same commit. That row is in the
-    // expiry index, so sweeps free the pages even after a failover.
-    if !config.omits(Mutant::LeakPages) {
-        for extent in garbage {
-            changes.push((Impact::Final { old: None }, disown(extent)));
-        }
-    }
-    Ok(changes)
+        Ok(old.unwrap_or_default())
+    });
+    if missing.is_empty() { Ok(changes) } else { Err(Miss(Need::Rows(missing))) }
 }
 
 pub(crate) fn disown(extent: Extent) -> Change {

@@ -10,6 +10,7 @@ pub mod evaluator;
 pub mod footprint;
 mod inline;
 mod interpreter;
+mod large_effects;
 mod large_string;
 pub mod messages;
 mod pipeline_runner;

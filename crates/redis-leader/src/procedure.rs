@@ -179,7 +179,7 @@ impl CallProcedure {
                 progress.finish(Some(Verdict::LargeString(Box::new(root))));
                 break;
             }
-            let evaluated = match self.evaluate(unit, progress, rows)? {
+            let mut evaluated = match self.evaluate(unit, progress, rows)? {
                 UnitEnd::Evaluated(evaluated) => evaluated,
                 UnitEnd::Stopped(stop) => {
                     progress.finish(Some(verdict_of(stop)));
@@ -208,10 +208,19 @@ impl CallProcedure {
                 progress.finish(None);
                 break;
             }
-            apply(&evaluated, rows);
-            note_call(unit, &evaluated, rows);
-            if self.call.wants_footprint {
-                progress.trail.add(&evaluated);
+            if let Some(large) = evaluated.large.take() {
+                // `progress` keeps no copy of these writes. It needs none: the call ends with this
+                // unit, and any further evaluation has a new read epoch, and so starts again.
+                rows.set_prepared(large.prepared)?;
+                rows.note_call(declared_keys(unit).chain(&large.sampled_keys));
+                progress.trail = large.trail;
+                progress.output.has_messages = large.has_messages;
+            } else {
+                apply(&evaluated, rows);
+                note_call(unit, &evaluated, rows);
+                if self.call.wants_footprint {
+                    progress.trail.add(&evaluated);
+                }
             }
             progress.add(evaluated);
             if unit.len() == remaining || progress.worker.is_some() || rows.is_continued() {
@@ -266,8 +275,7 @@ impl CallProcedure {
                 rows.touch(key);
             }
         }
-        let sender = self.call.sender.clone();
-        let worker = RunningUnit::start(&self.leader, unit, progress.scope, sender, rows);
+        let worker = RunningUnit::start(&self.leader, unit, progress.scope, &self.call, rows);
         progress.worker.insert(worker).poll(rows)
     }
 }

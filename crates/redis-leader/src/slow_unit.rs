@@ -11,8 +11,9 @@ use kvorum_journal::{Miss, Page, Range, Row, Snapshot, Transaction};
 use kvorum_redis::Interruption;
 use kvorum_script::{Limit, Limits};
 
-use crate::call::Sender;
+use crate::call::{GroupCall, Sender};
 use crate::command::Prepared;
+use crate::large_effects::LargeEffects;
 use crate::services::Leader;
 use crate::tier::{SMALLER, Tier, too_large};
 use crate::unit;
@@ -74,6 +75,8 @@ pub struct SlowUnit {
     scope: Scope,
     snapshot: Snapshot,
     sender: Option<Box<Sender>>,
+    /// Whether the shard replaces the unit's write with the root of a large string.
+    has_staged_string: bool,
 }
 
 impl SlowUnit {
@@ -106,12 +109,9 @@ impl SlowUnit {
         let Leader { services, command_bytes, .. } = &*self.leader;
         let mut tier = Tier::worker(*command_bytes, scripts, Arc::clone(kill));
         let mut source = Remote { unit: self, kill, read };
-        let mut result =
-            unit::evaluate(&self.steps, &mut source, self.scope, &mut tier, services.for_units());
-        if let Ok(evaluated) = &mut result {
-            let keys = evaluated.writes.iter().map(|(key, _)| key);
-            evaluated.replaced = Some(self.snapshot.replaced(keys));
-        }
+        let result =
+            unit::evaluate(&self.steps, &mut source, self.scope, &mut tier, services.for_units())
+                .and_then(|evaluated| self.finish(evaluated, &mut source));
         if kill.load(Ordering::Relaxed) {
             return UnitEnd::Stopped(Limit::Killed.error(&scripts).into());
         }
@@ -120,6 +120,19 @@ impl SlowUnit {
             return UnitEnd::Stopped(too_large(*command_bytes, remedy).into());
         }
         result.into()
+    }
+
+    /// Does the part of the commit that needs no access to the journal.
+    fn finish(&self, mut evaluated: Evaluated, source: &mut Remote<'_>) -> Result<Evaluated, Stop> {
+        let keys = evaluated.writes.iter().map(|(key, _)| key);
+        let others = evaluated.pages.len() + evaluated.messages.len();
+        if !self.has_staged_string && self.snapshot.should_prepare(keys.clone(), others) {
+            let large = LargeEffects::take(&mut evaluated, &self.snapshot, source)?;
+            evaluated.large = Some(Box::new(large));
+        } else {
+            evaluated.replaced = Some(self.snapshot.replaced(keys));
+        }
+        Ok(evaluated)
     }
 
     /// Lets the simulator run a worker without a thread. Evaluates the unit from its start with the
@@ -150,7 +163,7 @@ impl RunningUnit {
         leader: &Arc<Leader>,
         steps: &[Prepared],
         scope: Scope,
-        sender: Option<Box<Sender>>,
+        call: &GroupCall,
         rows: &Transaction<'_>,
     ) -> Self {
         let unit = SlowUnit {
@@ -158,7 +171,8 @@ impl RunningUnit {
             steps: steps.to_vec(),
             scope,
             snapshot: rows.snapshot(),
-            sender,
+            sender: call.sender.clone(),
+            has_staged_string: call.staged.is_some(),
         };
         Self { worker: leader.services.start_worker(unit), unanswered: None }
     }

@@ -12,6 +12,7 @@ use kvorum_ring::{Placement, Token};
 
 use crate::command::{Prepared, check_key, keys_and_arguments};
 use crate::evaluator::UNKNOWN_TYPE;
+use crate::large_effects::LargeEffects;
 use crate::messages;
 use crate::services::UnitServices;
 use crate::tier::{Tier, within_limits};
@@ -73,6 +74,9 @@ pub struct Evaluated {
     /// What the journal must know of the rows that `writes` replace, if a worker has looked them
     /// up. The journal then need not load those rows.
     pub replaced: Option<Replaced>,
+    /// Set if a worker has prepared the effects for the journal, because they are many. `writes`,
+    /// `messages`, `pages` and `reads` are then empty.
+    pub(crate) large: Option<Box<LargeEffects>>,
 }
 
 /// Why a unit has no effect.
@@ -154,6 +158,7 @@ pub fn evaluate(
         reads: effects.reads,
         adds_data: effects.adds_data,
         replaced: None,
+        large: None,
         pages: effects.pages.into_iter().map(|(id, number, page)| ((id, number), page)).collect(),
         messages: messages.collect::<Result<_, _>>()?,
         writes,

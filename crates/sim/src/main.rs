@@ -542,6 +542,7 @@ fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
         Mutant::ALL,
         Mutant::OF_HISTORIES,
         Mutant::OF_SHORTCUTS,
+        Mutant::OF_SLICES,
         Mutant::OF_CAPACITY,
         Mutant::OF_RANGES,
         Mutant::OF_MOVES,

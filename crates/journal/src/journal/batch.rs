@@ -27,6 +27,8 @@ pub(super) struct Batch<C> {
     /// Whether `written` omits the rows of the last transaction, to save memory because it is
     /// large. No later job may then run until the batch is committed.
     pub(super) is_opaque: bool,
+    /// Whether `commit` still lacks a part of the last transaction.
+    pub(super) is_recording: bool,
     pub(super) commit: Commit,
     /// The items that the batch appends to the eviction queue.
     pub(super) queued: Vec<Item>,
@@ -47,6 +49,7 @@ impl<C> Batch<C> {
             has_jobs: false,
             written: Table::default(),
             is_opaque: false,
+            is_recording: false,
             commit: Commit::default(),
             queued: Vec::new(),
             bytes: 0,
@@ -68,7 +71,10 @@ impl<C> Journal<C> {
         if self.sent.awaits_slots() {
             self.propose();
         }
-        while !self.batch.is_loading && (self.sent.is_done() || self.may_look_ahead()) {
+        while !self.batch.is_loading
+            && !self.is_between_slices()
+            && (self.sent.is_done() || self.may_look_ahead())
+        {
             if self.stage == Stage::Recovered {
                 // A new leader commits an empty entry before it serves. Otherwise: the old leader
                 // has left an entry on a minority, this leader misses it and answers a read, and

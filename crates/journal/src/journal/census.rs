@@ -5,11 +5,14 @@
 //! of a range can start one too. The census's position is committed, so a new leader continues it.
 //! Meanwhile, a write adjusts the totals only if the census has already passed its key.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 
 use super::{BatchJob, Chore, Journal};
 use crate::capacity::{Item, Ledger, Segment, Sketch, Totals, Weighed};
 use crate::format::{Change, Kind, encode};
+use crate::log::slice::Slice;
 use crate::range::successor;
 use crate::scan::Scan;
 use crate::{Eviction, Fill, Mutant, PageRow, Range, Row};
@@ -148,10 +151,20 @@ impl<C> Journal<C> {
 
     /// Adds the items that the open batch has queued for eviction to its commit, as new segments.
     pub(super) fn append_segments(&mut self) {
-        for items in core::mem::take(&mut self.batch.queued).chunks(SEGMENT_ITEMS) {
+        let mut queued = core::mem::take(&mut self.batch.queued).into();
+        self.append_segments_from(&mut queued, &mut Slice::unlimited());
+    }
+
+    /// Moves the first items of `queued` into new segments, until the slice is over.
+    pub(super) fn append_segments_from(&mut self, queued: &mut VecDeque<Item>, slice: &mut Slice) {
+        while !queued.is_empty() && !slice.is_over() {
+            let items: Vec<_> = queued.drain(..queued.len().min(SEGMENT_ITEMS)).collect();
+            for item in &items {
+                slice.spend_row(item.register.len());
+            }
             let ledger = self.state.ledger.as_mut().expect("only a ledger queues keys");
-            let segment = Segment { tick: ledger.tick, items: items.to_vec() };
-            let key = ledger.append(items.len() as u64);
+            let segment = Segment { tick: ledger.tick, items };
+            let key = ledger.append(segment.items.len() as u64);
             let row = Row { version: self.state.version, ..Row::new(encode(&segment)) };
             self.record(false, Change { key, row: Some(Box::new(row)), ..Change::default() });
         }

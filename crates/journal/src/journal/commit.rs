@@ -2,19 +2,17 @@
 //! confirms that the term is still current. Only then are the batch's replies sent.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use prost::Message;
 
+use super::apply::Applying;
 use super::batch::Batch;
 use super::{Journal, Pending, Stage};
-use crate::format::{Change, Commit, Entry, Kind, encode, entry_key};
-use crate::log::Logged;
-use crate::splice::Splice;
+use crate::format::{Commit, Entry, encode, entry_key};
+use crate::log::Decoder;
+use crate::log::slice::{Bulky, Slice};
 use crate::table::Table;
-use crate::{Corrupt, Cursor, Effect, Io, Mutant, Reply};
+use crate::{Config, Corrupt, Effect, Io, Mutant, Reply};
 
 /// While a batch waits for its quorum, the next one may evaluate jobs for at most this long.
 /// Further jobs stay queued until the quorum responds, so that they can still be withdrawn if it
@@ -26,7 +24,9 @@ const LOOKAHEAD: Duration = Duration::from_millis(50);
 pub(super) struct Sent<C> {
     phase: Phase,
     pub(super) written: Table,
-    pub(super) commit: Commit,
+    pub(super) commit: Bulky<Commit>,
+    /// Whether the batch has a large transaction. Other batches have a bounded size.
+    is_large: bool,
     replies: Vec<(C, Reply)>,
     encoded: Bytes,
     committed_parts: usize,
@@ -40,10 +40,14 @@ enum Phase {
     /// No batch is in flight.
     Done,
     Confirming,
+    /// The commit is being encoded. No replica has any of it.
+    Sealing,
     /// The next entry is not sent yet. Entries cycle through a fixed number of registers, the
     /// *slots*, and a flush may first have to free some.
     AwaitingSlots,
     Writing,
+    /// The last entry is committed, and the changes are being applied to the rows in memory.
+    Applying,
 }
 
 impl<C> Default for Sent<C> {
@@ -51,7 +55,8 @@ impl<C> Default for Sent<C> {
         Self {
             phase: Phase::Done,
             written: Table::default(),
-            commit: Commit::default(),
+            commit: Bulky::default(),
+            is_large: false,
             replies: Vec::new(),
             encoded: Bytes::new(),
             committed_parts: 0,
@@ -62,8 +67,13 @@ impl<C> Default for Sent<C> {
 }
 
 impl<C> Sent<C> {
-    pub(super) fn abandon(self) -> impl Iterator<Item = (C, Reply)> {
-        let is_proposed = self.phase != Phase::Confirming;
+    pub(super) fn abandon(self, config: &Config) -> impl Iterator<Item = (C, Reply)> + use<C> {
+        let is_proposed = match self.phase {
+            Phase::Confirming | Phase::Sealing => false,
+            // The commit is durable although no row shows it yet, and the next leader replays it.
+            Phase::Applying => !config.omits(Mutant::DenyUnappliedCommit),
+            Phase::Done | Phase::AwaitingSlots | Phase::Writing => true,
+        };
         self.replies.into_iter().map(move |(call, reply)| match reply {
             Reply::Done | Reply::Repeated { .. } if is_proposed => (call, Reply::InDoubt),
             _ => (call, Reply::NotRun),
@@ -81,9 +91,19 @@ impl<C> Sent<C> {
     pub(super) fn awaits_slots(&self) -> bool {
         self.phase == Phase::AwaitingSlots
     }
+
+    /// The limit on one call's work for this batch. A yield would only delay an ordinary batch.
+    pub(super) fn slice(&self, config: &Config) -> Slice {
+        if self.is_large { Slice::new(config) } else { Slice::unlimited() }
+    }
 }
 
 impl<C> Journal<C> {
+    /// Whether a transaction is half recorded, or a commit half encoded or half applied.
+    pub(super) fn is_between_slices(&self) -> bool {
+        self.batch.is_recording || matches!(self.sent.phase, Phase::Sealing | Phase::Applying)
+    }
+
     /// The position that the first entry of the open batch will have.
     pub(super) fn batch_position(&self) -> u64 {
         self.position + self.uncommitted_parts() + 1
@@ -98,12 +118,18 @@ impl<C> Journal<C> {
         // The open batch has read the writes of the previous one, so it must not commit without
         // them.
         assert!(self.sent.is_done(), "a batch leaves only once the previous one is committed");
+        assert!(!self.batch.is_recording, "a commit has only whole transactions");
         // No flush may begin while splices are in flight. In a busy journal, this moment between
         // two batches may be the only one without any.
         self.start_flush();
         self.append_segments();
-        let Batch { written, commit, replies, is_opaque, .. } = self.batch.take();
-        self.sent = Sent { written, commit, replies, ..Sent::default() };
+        let Batch { written, commit, replies, is_opaque, loaded, .. } = self.batch.take();
+        if let Some(discard) = self.config.discard_for(loaded.len()).filter(|_| is_opaque) {
+            discard(Box::new(loaded));
+        }
+        let rows = commit.rows();
+        let commit = Bulky::new(commit, rows, &self.config);
+        self.sent = Sent { written, commit, is_large: is_opaque, replies, ..Sent::default() };
         if !is_opaque {
             self.sent.lookahead_until = self.conditions.now.saturating_add(LOOKAHEAD);
         }
@@ -114,8 +140,8 @@ impl<C> Journal<C> {
         // writes. A batch without writes needs no entry, but a quorum must confirm the term.
         // Otherwise a deposed leader would return rows that its successor has already changed.
         if self.stage == Stage::Recovered || self.state.version > self.applied.state.version {
+            self.sent.phase = Phase::Sealing;
             self.seal();
-            self.propose();
         } else if self.sent.replies.is_empty() || self.config.omits(Mutant::NoTermCheck) {
             self.end_batch();
         } else {
@@ -124,64 +150,16 @@ impl<C> Journal<C> {
         }
     }
 
-    fn seal(&mut self) {
-        let commit = &mut self.sent.commit;
-        self.state.unix_ms = self.conditions.unix_ms;
-        self.state.announcements += u64::from(!commit.notices.is_empty());
-        let last_event =
-            commit.changes.iter().rposition(|change| change.is_event() || change.moved.is_some());
-        if last_event.is_some() || self.state.quiet_from.is_none() {
-            let offset = last_event.map_or(0, |index| index as u32 + 1);
-            self.state.quiet_from = Some(Cursor::new(self.position + 1, offset));
-        }
-        commit.state = self.state;
-        commit.census_key = self.census.next_key.clone();
-        if commit.changes.iter().any(|change| Kind::Page.holds(&change.key)) {
-            drop_overwritten_pages(commit);
-            self.splice_pages();
-        }
-        self.sent.encoded = encode(&self.sent.commit);
+    pub(super) fn on_sealed(&mut self, encoded: Bytes) {
+        assert!(self.sent.phase == Phase::Sealing, "a batch is sealed once");
+        self.sent.encoded = encoded;
         self.sent.phase = Phase::AwaitingSlots;
-    }
-
-    fn splice_pages(&mut self) {
-        // Use no splices unless the commit already has enough free slots. No flush begins while
-        // splices are in flight, so a commit that waited for a flush to free slots would wait
-        // forever.
-        let most_parts = self.sent.commit.encoded_len().div_ceil(self.config.write_bytes());
-        if !self.conditions.logs_splices
-            || self.conditions.now < self.images_until
-            || !self.has_slots_for(most_parts as u64)
-        {
-            return;
-        }
-        for change in &mut self.sent.commit.changes {
-            let Some(page) = change.row.as_mut().filter(|_| Kind::Page.holds(&change.key)) else {
-                continue;
-            };
-            // A splice needs its base image in an entry after the start of the last flush, which
-            // means in `dirty`. A replay cannot use the stored page as the base, because an
-            // interrupted flush may already have written a later image there.
-            let mut previous = self.dirty.rows().get(&change.key);
-            if self.config.omits(Mutant::SpliceFlushedPage) {
-                previous = previous.or(self.flushing.rows().get(&change.key));
-            }
-            let Some(Some(previous)) = previous else { continue };
-            // The base image must also be from this leader. An earlier leader may have written a
-            // later head to a minority. A successor that finds that head replays from there, and
-            // would skip an image that the earlier leader has logged.
-            if previous.version > self.recovered_version
-                || self.config.omits(Mutant::SpliceReplayedPage)
-            {
-                change.splice = Splice::diff(previous, &mut page.value).map(Box::new);
-                self.sent.has_splices |= change.splice.is_some();
-            }
-        }
+        self.propose();
     }
 
     /// Whether enough slots are free for a commit of `parts` entries. A commit of several parts
     /// needs one more, for the opening entry of a successor that takes over before the last part.
-    fn has_slots_for(&self, parts: u64) -> bool {
+    pub(super) fn has_slots_for(&self, parts: u64) -> bool {
         // A slot is used again only once a committed head records that its old entry is deleted.
         // Otherwise: this leader deletes the old entry, writes a new one there, and fails. Its
         // successor repeats the deletes that the head does not record, and destroys the new entry.
@@ -232,12 +210,37 @@ impl<C> Journal<C> {
         // Keep a copy that is decoded from the entry, because the original shares buffers with the
         // clients' requests. Drop the original first, so that a large commit is not in memory
         // twice.
-        self.sent.commit = Commit::default();
+        self.sent.commit = Bulky::default();
         self.sent.written = Table::default();
         let first = self.position + 1 - self.sent.committed_parts as u64;
         self.stage = Stage::Open;
-        self.apply(Logged::decode(first, self.position, self.sent.encoded.clone())?)?;
-        self.end_batch();
+        self.sent.phase = Phase::Applying;
+        self.continue_decoding(Decoder::new(first, self.position, self.sent.encoded.clone()))
+    }
+
+    pub(super) fn continue_decoding(&mut self, mut decoder: Decoder) -> Result<(), Corrupt> {
+        let Some(logged) = decoder.advance(&mut self.sent.slice(&self.config), &self.config)?
+        else {
+            self.start(Io::Yield, Pending::Decoding(Box::new(decoder)));
+            return Ok(());
+        };
+        let applying = self.begin_apply(logged);
+        self.continue_applying(applying)
+    }
+
+    pub(super) fn continue_applying(&mut self, applying: Applying) -> Result<(), Corrupt> {
+        assert!(self.sent.phase == Phase::Applying, "only a committed batch is applied");
+        let mut slice = if applying.is_copying() {
+            Slice::new(&self.config)
+        } else {
+            self.sent.slice(&self.config)
+        };
+        // The replies wait for the last row. The batch stays in flight until then, so that the next
+        // one does not leave.
+        match self.apply_slice(applying, &mut slice)? {
+            Some(rest) => self.start(Io::Yield, Pending::Applying(Box::new(rest))),
+            None => self.end_batch(),
+        }
         Ok(())
     }
 
@@ -256,66 +259,5 @@ impl<C> Journal<C> {
     fn send_replies(&mut self) {
         self.effects
             .extend(self.sent.replies.drain(..).map(|(call, reply)| Effect::Reply(call, reply)));
-    }
-
-    /// Applies a commit to the journal's memory, once a quorum has accepted it or a replay has
-    /// found it.
-    pub(super) fn apply(&mut self, logged: Logged) -> Result<(), Corrupt> {
-        let skips = self.stage == Stage::Recovering && self.config.omits(Mutant::NoReplay);
-        if logged.last > self.head.flushed.position && !skips {
-            self.apply_rows(&logged)?;
-        }
-        self.applied.position = logged.last;
-        self.applied.bytes += logged.bytes;
-        self.applied.state = logged.commit.state;
-        self.census.committed_key = Bytes::copy_from_slice(&logged.commit.census_key);
-        self.flush.note_commit(self.applied, &self.config);
-        self.tail.push(logged);
-        Ok(())
-    }
-
-    fn apply_rows(&mut self, logged: &Logged) -> Result<(), Corrupt> {
-        self.flush.has_copied_table |= Arc::strong_count(&self.dirty) > 1;
-        let dirty = Arc::make_mut(&mut self.dirty);
-        dirty.replay_cost += logged.replay_cost();
-        // Rows are copied, because one that shared the buffer of its entry would keep the whole
-        // entry in memory. Only the rows of a commit with several entries share it, since copying
-        // would double a large amount of memory.
-        let is_large = logged.last > logged.first;
-        if is_large {
-            dirty.shared_bytes += logged.bytes;
-        }
-        for change in logged.commit.changes.iter().filter(|change| !change.key.is_empty()) {
-            if self.config.omits(Mutant::SkipEqualRow)
-                && change.row.is_none()
-                && dirty.remove(&change.key)
-            {
-                continue;
-            }
-            if is_large && change.splice.is_none() {
-                dirty.apply(change);
-            } else {
-                dirty.apply_copy(change)?;
-            }
-            if self.stage == Stage::Recovering {
-                // An earlier leader may have begun to flush this commit, so its items of the expiry
-                // index may be in the registers. Removing one later must write a tombstone.
-                dirty.unwritten.clear();
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Keeps only the last write of each page in a commit. The pages are then consistent only at the
-/// end of the commit, so a reply from a feed with pages never ends within one.
-fn drop_overwritten_pages(commit: &mut Commit) {
-    let mut later = BTreeSet::new();
-    // An empty change replaces each dropped one. Cursors are offsets into this list, and some have
-    // been handed out already.
-    for change in commit.changes.iter_mut().rev() {
-        if Kind::Page.holds(&change.key) && !later.insert(change.key.clone()) {
-            *change = Change { has_more: change.has_more, ..Change::default() };
-        }
     }
 }

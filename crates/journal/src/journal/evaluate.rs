@@ -6,16 +6,16 @@ use kvorum_commit::{Claim, Mode};
 
 use super::across::prepare_lock;
 use super::limit::Admission;
+use super::record::Recording;
 use super::{BatchJob, Chore, Journal, Ready};
 use crate::format::peer::Body;
 use crate::format::{Change, Kind, Receipt};
+use crate::log::slice::Bulky;
 use crate::table::{Rows, weight};
 use crate::transaction::across::ForeignWrites;
 use crate::transaction::{Earlier, Layers, Need, cached, lookup};
-use crate::writes::{Impact, Writes, take_changes};
-use crate::{
-    Cache, Changes, Config, Cursor, Miss, Mutant, Notice, Page, PageRow, Reply, Row, Transaction,
-};
+use crate::writes::{Changeset, Writes, take_changes};
+use crate::{Cache, Changes, Config, Cursor, Miss, Mutant, Page, PageRow, Reply, Row, Transaction};
 
 /// Each reply in a batch, and each call of `begin_chore`, adds this many bytes to the batch's size.
 const JOB_BYTES: usize = 64;
@@ -317,6 +317,9 @@ impl<C> Journal<C> {
             read_epoch: self.read_epoch,
             messages: Vec::new(),
             writes: Writes::default(),
+            prepared: None,
+            has_taken_prepared: false,
+            config: &self.config,
             adoption: self.state.adoption,
             output: None,
             read_bytes,
@@ -342,6 +345,7 @@ impl<C> Journal<C> {
         };
         let has_written = !transaction.writes.is_empty()
             || !transaction.messages.is_empty()
+            || transaction.prepared.is_some()
             || transaction.adoption != self.state.adoption;
         // An evaluation that has returned a miss will start again from the beginning. Drop its
         // writes, or they would take effect twice.
@@ -349,10 +353,12 @@ impl<C> Journal<C> {
             Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
             result => (result, divide_writes(&mut transaction, &self.config)),
         };
+        // Prepared writes that a miss has left here are not needed again.
+        transaction.prepared = None;
         let Transaction {
             output,
             read_bytes,
-            messages,
+            has_taken_prepared,
             earlier,
             adoption,
             version,
@@ -369,7 +375,12 @@ impl<C> Journal<C> {
         self.keep_loaded(cached);
         self.sketch = sketch;
         self.activity = activity;
-        let (changes, foreign) = changes?;
+        // The evaluator no longer has its prepared writes. If it is called again and reuses its
+        // other results, it would reply without them. So it has to start from the beginning.
+        if has_taken_prepared {
+            self.invalidate_reads();
+        }
+        let (changeset, foreign) = changes?;
         if has_written && self.needs_exclusive_locks(job) {
             self.invalidate_reads();
             return Err(Miss(Need::Rows(Vec::new())));
@@ -377,13 +388,8 @@ impl<C> Journal<C> {
         if has_written && self.lacks_room() {
             return Err(Miss(Need::Room));
         }
-        let result_bytes = messages
-            .iter()
-            .map(|message| weight(message, None))
-            .chain(output.as_ref().map(Bytes::len))
-            .sum::<usize>();
-        let written_bytes: usize =
-            changes.iter().map(|(_, change)| weight(&change.key, change.row.as_deref())).sum();
+        let result_bytes = changeset.message_bytes + output.as_ref().map_or(0, Bytes::len);
+        let written_bytes = changeset.written_bytes;
         if result_bytes + written_bytes + foreign.bytes > self.limit_bytes(job) {
             return Ok(Reply::TooLarge);
         }
@@ -391,19 +397,13 @@ impl<C> Journal<C> {
             if !self.fits_elsewhere(job, &foreign) {
                 return Ok(Reply::Full);
             }
-            match self.admit_growth(&changes) {
+            match self.admit_growth(&changeset) {
                 Admission::Run => {}
                 Admission::Wait => return Err(Miss(Need::Eviction)),
                 Admission::Refuse => return Ok(Reply::Full),
             }
         }
         self.batch.bytes += read_bytes + result_bytes;
-        // The messages are part of the entry, and are announced only after its commit. So
-        // subscribers hear of every committed change, and of no other.
-        self.batch
-            .commit
-            .notices
-            .extend(messages.into_iter().map(|bytes| Notice { bytes, ..Notice::default() }));
         // A retry with an output leaves a receipt even if it changes nothing. Otherwise: a retried
         // conditional write fails, the client learns that, and the delayed first attempt then
         // arrives and succeeds.
@@ -431,37 +431,21 @@ impl<C> Journal<C> {
             }
         }
 
-        self.batch.commit.changes.reserve(changes.len());
+        let exceeds_slice = changeset.rows() > self.config.slice_rows;
+        let is_large = (exceeds_slice || written_bytes > self.config.write_bytes())
+            && result.is_ok()
+            && !self.config.omits(Mutant::FlushUncommitted);
         // Do not index the rows of a large transaction in `written`, which would hold them twice.
         // Later jobs could not see them there, so none runs until this batch is committed.
-        if result.is_ok()
-            && written_bytes > self.config.write_bytes()
-            && !self.config.omits(Mutant::FlushUncommitted)
-        {
+        if is_large {
             self.batch.is_opaque = true;
             self.batch.is_closed = true;
         }
-        for (impact, mut change) in changes {
-            if let Some(row) = &mut change.row {
-                change.version = 0;
-                row.due_ms = None;
-            }
-            match impact {
-                Impact::Final { old } => {
-                    if Kind::Row.holds(&change.key) {
-                        self.tally(&change.key, old, change.row.as_deref_mut());
-                    } else if let Some(key) = job.home.as_ref()
-                        && Kind::Unowned.holds(&change.key)
-                    {
-                        self.note_upload(key, &change);
-                    }
-                    self.record(old.is_some(), change);
-                }
-                Impact::Interim => {
-                    self.batch.bytes += weight(&change.key, change.row.as_deref());
-                    self.batch.commit.changes.push(change);
-                }
-            }
+        let recording = Recording::new(changeset, version, job.home.clone());
+        if is_large && exceeds_slice {
+            self.record_later(recording);
+        } else {
+            self.record_now(recording);
         }
         result?;
         self.batch.is_closed |= closes_batch;
@@ -540,7 +524,17 @@ impl<C> Journal<C> {
 fn divide_writes(
     transaction: &mut Transaction<'_>,
     config: &Config,
-) -> Result<(Vec<(Impact, Change)>, ForeignWrites), Miss> {
+) -> Result<(Bulky<Changeset>, ForeignWrites), Miss> {
+    if let Some(changeset) = transaction.prepared.take() {
+        assert!(
+            transaction.writes.is_empty() && transaction.messages.is_empty(),
+            "an evaluation with prepared writes has no others"
+        );
+        return Ok((changeset, ForeignWrites::default()));
+    }
     let foreign = transaction.take_foreign_writes()?;
-    Ok((take_changes(transaction, config)?, foreign))
+    let changes = take_changes(transaction, config)?;
+    let changeset = Changeset::new(changes, core::mem::take(&mut transaction.messages));
+    let rows = changeset.rows();
+    Ok((Bulky::new(changeset, rows, config), foreign))
 }

@@ -10,7 +10,7 @@ use crate::feed::Collected;
 use crate::format::Kind;
 use crate::log::{Logged, Reader};
 use crate::table::Table;
-use crate::{Corrupt, Cursor, Found, Mutant, Reply};
+use crate::{Corrupt, Cursor, Mutant, Reply};
 
 /// After a scan or a watch of pages, images are logged for the retention period divided by this.
 const RETENTION_DIVISOR: u32 = 5;
@@ -18,7 +18,7 @@ const RETENTION_DIVISOR: u32 = 5;
 #[derive(Debug)]
 pub(super) struct Images {
     collected: Collected,
-    reader: Reader,
+    pub(super) reader: Reader,
     /// The images of the spliced events' pages, as of the commits that `reader` has read.
     pages: Table,
 }
@@ -58,19 +58,10 @@ impl<C> Journal<C> {
         self.start(io, Pending::Images(call, Box::new(Images { collected, reader, pages })));
     }
 
-    pub(super) fn on_images(
-        &mut self,
-        call: C,
-        mut images: Box<Images>,
-        found: Found,
-    ) -> Result<(), Corrupt> {
-        let commits = match images.reader.read(found, &self.config) {
-            Ok(Some(commits)) => commits,
-            Ok(None) => {
-                self.reply(Some(call), Reply::CursorExpired);
-                return Ok(());
-            }
-            Err(corrupt) => return self.fail(Some(call), corrupt),
+    pub(super) fn on_images(&mut self, call: C, mut images: Box<Images>) -> Result<(), Corrupt> {
+        let Some(commits) = images.reader.take_commits() else {
+            self.reply(Some(call), Reply::CursorExpired);
+            return Ok(());
         };
         for logged in &commits {
             if let Err(corrupt) = images.replay(logged) {

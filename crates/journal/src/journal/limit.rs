@@ -4,8 +4,7 @@ use core::time::Duration;
 
 use super::Journal;
 use crate::capacity::Ledger;
-use crate::format::{Change, Kind};
-use crate::writes::Impact;
+use crate::writes::{Changeset, Growth};
 use crate::{Activity, Fill, Quota};
 
 /// A quota lapses after this time, so that a journal does not go on refusing writes when the sender
@@ -100,44 +99,23 @@ impl<C> Journal<C> {
 
     /// Decides whether a transaction's changes fit within the size limit. A transaction that
     /// neither increases the journal's size nor stages pages always runs.
-    pub(super) fn admit_growth(&mut self, changes: &[(Impact, Change)]) -> Admission {
+    pub(super) fn admit_growth(&mut self, changeset: &Changeset) -> Admission {
         let Some((before, max_bytes)) = self.enforced() else { return Admission::Run };
         if max_bytes == u64::MAX {
             return Admission::Run;
         }
-        let mut after = *before;
-        let mut largest_evictable = 0;
-        let mut staged_bytes = 0;
-        for (impact, change) in changes {
-            let Impact::Final { old } = *impact else { continue };
-            if Kind::Row.holds(&change.key) {
-                if let Some(old) = old {
-                    after.remove(old);
-                }
-                if let Some(row) = &change.row {
-                    let new = self.weigh(&change.key, row);
-                    after.add(new);
-                    if after.is_evictable(new) {
-                        largest_evictable = largest_evictable.max(new.bytes);
-                    }
-                }
-            } else if Kind::Page.holds(&change.key) {
-                staged_bytes += change.row.as_ref().map_or(0, |page| page.value.len() as u64);
-            }
-        }
-        // Pages count towards the size through their root. Pages without a changed row are being
-        // staged, and count here by themselves. Otherwise an upload could fill the disk with a
-        // value that the journal has no room for.
-        if changes.iter().any(|(_, change)| Kind::Row.holds(&change.key)) {
-            staged_bytes = 0;
-        }
-        let growth = after.fill.bytes.saturating_sub(before.fill.bytes);
+        let Growth { added, removed, largest_evictable, staged_bytes } =
+            changeset.growth.unwrap_or_else(|| changeset.weigh(before, self.scale()));
+        let bytes = (before.fill.bytes + added.bytes).saturating_sub(removed.bytes);
+        let evictable_bytes = (before.fill.evictable_bytes + added.evictable_bytes)
+            .saturating_sub(removed.evictable_bytes);
+        let growth = bytes.saturating_sub(before.fill.bytes);
         if growth + staged_bytes == 0 {
             return Admission::Run;
         }
         // Refuse a row that would not fit even if all other evictable rows were gone. Accepting it
         // would evict all of those, and then the row itself.
-        let kept_bytes = after.fill.bytes.saturating_sub(after.fill.evictable_bytes);
+        let kept_bytes = bytes.saturating_sub(evictable_bytes);
         if kept_bytes + largest_evictable + staged_bytes > max_bytes
             || self.quota(max_bytes).is_exhausted
         {

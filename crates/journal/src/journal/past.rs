@@ -6,8 +6,9 @@ use core::time::Duration;
 use super::{BatchJob, Journal, Pending, Stage};
 use crate::feed::Collected;
 use crate::format::Commit;
+use crate::log::slice::Bulky;
 use crate::log::{Logged, Reader};
-use crate::{Attempt, Corrupt, Cursor, Found, Io, Mutant, Reply, Watch};
+use crate::{Attempt, Corrupt, Cursor, Io, Mutant, Reply, Watch};
 
 #[derive(Debug)]
 pub(super) struct Watcher<C> {
@@ -62,8 +63,8 @@ impl<C> Journal<C> {
             let batch = shows_batch.then(|| Logged {
                 first: end,
                 last: end,
-                bytes: 0,
-                commit: self.sent.commit.clone(),
+                commit: Bulky::new(self.sent.commit.clone(), 0, &self.config),
+                ..Logged::default()
             });
             // Watchers see only committed changes. If commits after the cursor are trimmed and no
             // longer in memory, the cursor expires, so a feed never has a gap.
@@ -97,17 +98,8 @@ impl<C> Journal<C> {
         });
     }
 
-    pub(super) fn on_feed(
-        &mut self,
-        watcher: Watcher<C>,
-        mut reader: Reader,
-        found: Found,
-    ) -> Result<(), Corrupt> {
-        let commits = match reader.read(found, &self.config) {
-            Ok(commits) => commits,
-            Err(corrupt) => return self.fail(Some(watcher.call), corrupt),
-        };
-        match commits.zip(watcher.watch.from) {
+    pub(super) fn on_feed(&mut self, watcher: Watcher<C>, mut reader: Reader) {
+        match reader.take_commits().zip(watcher.watch.from) {
             None => self.reply(Some(watcher.call), Reply::CursorExpired),
             Some((commits, _)) if commits.is_empty() => {
                 self.start(self.read_entries(&reader), Pending::Feed(watcher, reader));
@@ -119,7 +111,6 @@ impl<C> Journal<C> {
                 }
             }
         }
-        Ok(())
     }
 
     /// A reader for commits that are no longer in memory. From a flushed position, it stops at the
@@ -220,20 +211,9 @@ impl<C> Journal<C> {
         }
     }
 
-    pub(super) fn on_search(
-        &mut self,
-        job: BatchJob<C>,
-        mut reader: Reader,
-        may_run: bool,
-        found: Found,
-    ) -> Result<(), Corrupt> {
-        let commits = match reader.read(found, &self.config) {
-            Ok(Some(commits)) => commits,
-            Ok(None) => {
-                self.reply(job.call, Reply::Unknown);
-                return Ok(());
-            }
-            Err(corrupt) => return self.fail(job.call, corrupt),
+    pub(super) fn on_search(&mut self, job: BatchJob<C>, mut reader: Reader, may_run: bool) {
+        let Some(commits) = reader.take_commits() else {
+            return self.reply(job.call, Reply::Unknown);
         };
         match (
             commits.iter().find_map(|logged| receipt_in(&logged.commit, job.attempt)),
@@ -245,6 +225,5 @@ impl<C> Journal<C> {
                 self.start(self.read_entries(&reader), Pending::Search(job, reader, may_run));
             }
         }
-        Ok(())
     }
 }

@@ -3,11 +3,25 @@
 //! One entry is in flight at a time, so only the last one that is found can be uncommitted. As in
 //! Paxos, the leader proposes that entry again, and may then write the next position.
 
+use std::collections::VecDeque;
+
+use super::apply::Applying;
 use super::{Journal, Pending, Stage};
 use crate::format::{Head, Kind, Mark, decode, due_item, encode};
-use crate::log::{Reader, Tail};
+use crate::log::slice::Slice;
+use crate::log::{Logged, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::{Corrupt, Found, Io, Mutant};
+
+/// The commits of one scan, while they are applied.
+#[derive(Debug)]
+pub(super) struct Replaying {
+    reader: Reader,
+    /// The commit that the last slice has left unfinished.
+    applying: Option<Applying>,
+    /// The commits after that.
+    commits: VecDeque<Logged>,
+}
 
 impl<C> Journal<C> {
     pub(super) fn on_head(&mut self, mut found: Found) -> Result<(), Corrupt> {
@@ -31,8 +45,8 @@ impl<C> Journal<C> {
         self.start(reader.scan(&self.config), Pending::Replay(reader));
     }
 
-    pub(super) fn on_replay(&mut self, mut reader: Reader, found: Found) -> Result<(), Corrupt> {
-        let Some(commits) = reader.read(found, &self.config)? else {
+    pub(super) fn on_replay(&mut self, mut reader: Reader) -> Result<(), Corrupt> {
+        let Some(commits) = reader.take_commits() else {
             if self.applied.position < self.head.flushed.position {
                 // An entry before the flushed position is missing, perhaps because a later leader
                 // has trimmed it. Those entries were read only for their receipts, so skip the
@@ -45,15 +59,21 @@ impl<C> Journal<C> {
             }
             return Ok(());
         };
-        for logged in commits {
-            if !self.config.omits(Mutant::ForgetReceipts) {
-                logged
-                    .commit
-                    .receipts
-                    .iter()
-                    .for_each(|receipt| self.receipts.insert(receipt, logged.first));
+        self.continue_replay(Box::new(Replaying {
+            reader,
+            commits: commits.into(),
+            applying: None,
+        }))
+    }
+
+    pub(super) fn continue_replay(&mut self, mut replaying: Box<Replaying>) -> Result<(), Corrupt> {
+        let mut slice = Slice::new(&self.config);
+        while let Some(applying) = self.next_to_replay(&mut replaying) {
+            replaying.applying = self.apply_slice(applying, &mut slice)?;
+            if replaying.applying.is_some() {
+                self.start(Io::Yield, Pending::Replaying(replaying));
+                return Ok(());
             }
-            self.apply(logged)?;
             if self.config.omits(Mutant::FlushDuringReplay) {
                 let rows = self
                     .dirty
@@ -63,8 +83,22 @@ impl<C> Journal<C> {
                 self.write_blindly(rows.collect());
             }
         }
+        let reader = replaying.reader;
         self.start(reader.scan(&self.config), Pending::Replay(reader));
         Ok(())
+    }
+
+    fn next_to_replay(&mut self, replaying: &mut Replaying) -> Option<Applying> {
+        if replaying.applying.is_some() {
+            return replaying.applying.take();
+        }
+        let logged = replaying.commits.pop_front()?;
+        if !self.config.omits(Mutant::ForgetReceipts) {
+            for receipt in &logged.commit.receipts {
+                self.receipts.insert(receipt, logged.first);
+            }
+        }
+        Some(self.begin_apply(logged))
     }
 
     pub(super) fn end_replay(&mut self, reader: Reader) {

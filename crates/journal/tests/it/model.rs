@@ -107,17 +107,19 @@ mod acceptance {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn every_broken_rule_is_caught() {
-    // Two concern a node's disks and its idle journals. The third needs thousands of seeds, and
-    // `stored::shortcuts` has the fourth.
+    // Two concern a node's disks and its idle journals. The third needs thousands of seeds,
+    // `stored::shortcuts` has the fourth, and `stored::slices` the fifth.
     let unmodelled = [
         Mutant::NoReserve,
         Mutant::NoElectionUnasked,
         Mutant::KeepTurn,
         Mutant::SpliceReplayedPage,
+        Mutant::DenyUnappliedCommit,
     ];
     let mutants = Mutant::ALL
         .iter()
         .chain(Mutant::OF_SHORTCUTS)
+        .chain(Mutant::OF_SLICES)
         .copied()
         .filter(|mutant| !unmodelled.contains(mutant));
     let mut survivors = vec![

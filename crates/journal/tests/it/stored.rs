@@ -5,6 +5,7 @@ mod eviction;
 mod moves;
 mod salvage;
 mod shortcuts;
+mod slices;
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -24,6 +25,10 @@ enum Call {
     Delete(u32),
     /// Writes this many keys from 0 on, with values of this size.
     Put(u32, usize),
+    /// Does the same with writes that a snapshot has prepared.
+    PutPrepared(u32, usize),
+    /// Announces this many numbers from 0 on.
+    Announce(u32),
     /// Writes this many keys from 0 on, which expire at this time.
     PutExpiring(u32, u64),
     /// Writes the key `paged`, with [`PAGES`] pages.
@@ -199,6 +204,20 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
         Call::Put(count, bytes) => {
             for key in 0..count {
                 rows.put(key.to_be_bytes(), Row::new(vec![1; bytes]));
+            }
+        }
+        Call::PutPrepared(count, bytes) => {
+            let row = Box::new(Row::new(vec![1; bytes]));
+            let keys = (0..count).map(|key| Bytes::copy_from_slice(&key.to_be_bytes()));
+            let writes = keys.map(|key| (key, Some(row.clone()))).collect();
+            let snapshot = rows.snapshot();
+            let get = |key: &Bytes| rows.get(key).map(Option::<&Row>::cloned);
+            let prepared = snapshot.prepare(writes, [], Vec::new(), get)?;
+            rows.set_prepared(prepared)?;
+        }
+        Call::Announce(count) => {
+            for number in 0..count {
+                rows.announce(number.to_string().into());
             }
         }
         Call::PutExpiring(count, at_ms) => {

@@ -9,17 +9,18 @@ mod receiver;
 mod stream;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use kvorum_cluster::View;
 use kvorum_journal::Notice;
 use kvorum_record::{ActorId, KeyspaceId, NodeId, ShardIndex};
+use kvorum_ring::PartitionId;
 use prost::Message;
 
 use crate::broadcast::{Broadcast, BroadcastMutant};
 use crate::shard::context::{Announcement, Context, Local, Origin};
-use crate::{ClientResponse, FailureKind, RequestError};
+use crate::{ClientResponse, FailureKind, Op, RequestError, ShardEffect};
 use format::{Acknowledgement, FRAME_BYTES, Item, Part};
 pub(crate) use receiver::Receiver;
 use stream::{Queued, Stream};
@@ -32,7 +33,40 @@ pub(crate) struct Sender {
     streams: BTreeMap<NodeId, Stream>,
     /// By the numbers of their last items.
     waiting: BTreeMap<u64, Waiter>,
+    /// For each journal, an announcement of several parts that is being sent, and the later ones.
+    unsent: BTreeMap<(KeyspaceId, PartitionId), VecDeque<Unsent>>,
     next_timeout: Option<Duration>,
+}
+
+/// The rest of an [`Announcement`].
+#[derive(Debug)]
+struct Unsent {
+    parent: Op,
+    /// The header of the next part.
+    part: Part,
+    notices: std::vec::IntoIter<Notice>,
+}
+
+impl Unsent {
+    fn next_item(&mut self, cx: &Context) -> Item {
+        let storage_id = KeyspaceId(self.part.storage_id);
+        let mut messages = Vec::new();
+        let mut bytes = 0;
+        while bytes < FRAME_BYTES
+            && let Some(notice) = self.notices.next()
+        {
+            bytes += 32 + notice.bytes.len();
+            if notice.is_expiry || notice.is_eviction {
+                messages.extend(removed(cx, storage_id, &notice).unwrap_or_default());
+            } else {
+                messages.push(notice.bytes);
+            }
+        }
+        self.part.is_last = self.notices.len() == 0;
+        let item = Item { messages, question: None, part: Some(self.part) };
+        self.part.index += 1;
+        item
+    }
 }
 
 #[derive(Debug)]
@@ -69,37 +103,45 @@ impl Sender {
     /// Never refuses, because a journal bounds its unflushed commits.
     pub(crate) fn announce(&mut self, cx: &mut Context, announcement: Announcement) {
         let Announcement { parent, storage_id, partition, number, notices } = announcement;
-        let mut notices = notices.into_iter();
-        let mut part = Part {
+        let part = Part {
             storage_id: storage_id.0,
             partition: partition.0.into(),
             number,
             ..Part::default()
         };
-        while !part.is_last {
-            let mut messages = Vec::new();
-            let mut bytes = 0;
-            while bytes < FRAME_BYTES
-                && let Some(notice) = notices.next()
-            {
-                bytes += 32 + notice.bytes.len();
-                if notice.is_expiry || notice.is_eviction {
-                    messages.extend(removed(cx, storage_id, &notice).unwrap_or_default());
-                } else {
-                    messages.push(notice.bytes);
-                }
-            }
-            part.is_last = notices.len() == 0;
-            self.push(
-                cx,
-                &Item { messages, question: None, part: Some(part) },
-                Some(cx.now().elapsed),
-            );
-            part.index += 1;
+        // Queue by keyspace and not by storage id, so that the order holds across a truncation.
+        let keyspace = cx.view().catalog.by_storage_id(storage_id).map(|keyspace| keyspace.id);
+        let journal = (keyspace.unwrap_or(storage_id), partition);
+        let queue = self.unsent.entry(journal).or_default();
+        queue.push_back(Unsent { parent, part, notices: notices.into_iter() });
+        if queue.len() == 1 {
+            self.send_parts(cx, journal);
         }
-        let origin = Origin::Parent(parent);
-        self.waiting
-            .insert(self.next - 1, Waiter { origin, counts: Vec::new(), answers: Vec::new() });
+    }
+
+    /// Sends the next part of each announcement that has several.
+    pub(crate) fn resume(&mut self, cx: &mut Context) {
+        for journal in self.unsent.keys().copied().collect::<Vec<_>>() {
+            self.send_parts(cx, journal);
+        }
+    }
+
+    /// Sends a journal's announcements in order. After a full part, the rest waits for a turn.
+    fn send_parts(&mut self, cx: &mut Context, journal: (KeyspaceId, PartitionId)) {
+        let mut queue = self.unsent.remove(&journal).unwrap_or_default();
+        while let Some(unsent) = queue.front_mut() {
+            let item = unsent.next_item(cx);
+            self.push(cx, &item, Some(cx.now().elapsed));
+            if !unsent.part.is_last {
+                self.unsent.insert(journal, queue);
+                cx.emit(ShardEffect::Yield);
+                break;
+            }
+            let origin = Origin::Parent(unsent.parent);
+            self.waiting
+                .insert(self.next - 1, Waiter { origin, counts: Vec::new(), answers: Vec::new() });
+            queue.pop_front();
+        }
         self.advance(cx);
     }
 

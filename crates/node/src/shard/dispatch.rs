@@ -115,7 +115,10 @@ impl Shard {
             ShardInput::Durable(seq) => self.durable(seq),
             ShardInput::LogFailed(error) => self.log_failed(&error),
             ShardInput::Timeout => self.on_timeout(),
-            ShardInput::Resume => journals::resume(&mut self.parts.leader()),
+            ShardInput::Resume => {
+                self.sender.resume(cx);
+                journals::resume(&mut self.parts.leader());
+            }
             ShardInput::DiskSpace(space) => self.parts.store.set_space(space),
             ShardInput::Unsent { to, op } => {
                 cx.report_failed(to);

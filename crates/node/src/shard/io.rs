@@ -131,7 +131,8 @@ pub enum ShardInput {
     },
     /// The time of [`Shard::next_timeout`](crate::Shard::next_timeout) has come.
     Timeout,
-    /// A [procedure](crate::strong::Procedure) that was busy can go on.
+    /// A [procedure](crate::strong::Procedure) that was busy can go on, or the work that has asked
+    /// for a [`ShardEffect::Yield`].
     Resume,
     /// The free disk space has changed.
     DiskSpace(DiskSpace),
@@ -265,6 +266,9 @@ pub enum ShardEffect {
     ConversionReport(ConversionReport),
     /// Pass the state of the journals' copies to the control plane.
     HistoryReport(HistoryReport),
+    /// Long work has paused. Poll the sockets and deliver the inputs that are ready, and then
+    /// answer with [`ShardInput::Resume`]. One answer suffices for several of these.
+    Yield,
     /// Store sorted rows without the log, and answer with [`ShardInput::Backfilled`]. Leave out
     /// those whose key is stored, and any others. The shard writes none of the new keys meanwhile.
     /// No crash may keep the rows without the appends that were reported as durable before.
@@ -415,6 +419,9 @@ pub struct ShardConfig {
     /// The size of the data in a row's pages, for keyspaces with a size limit; by default 0. All
     /// nodes must use the same function.
     pub paged_bytes: fn(&kvorum_journal::Row) -> u64,
+    /// Drops a value that has very many allocations, such as a large commit: by default at once.
+    /// A server sends it to another thread.
+    pub discard: fn(Box<dyn Send>),
     /// The memory in which all shards of this node together note the keys that are in use: 1 MiB.
     pub sketch_bytes: u64,
 }
@@ -454,6 +461,7 @@ impl ShardConfig {
             verify_interval: Duration::from_secs(7 * 24 * 3600),
             resume_bytes: 64 << 20,
             paged_bytes: |_| 0,
+            discard: drop,
             sketch_bytes: 1 << 20,
         }
     }

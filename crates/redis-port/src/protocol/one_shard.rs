@@ -158,6 +158,7 @@ impl Node {
                 }
                 Some(ShardInput::ScannedSince { op, result: Ok(page) })
             }
+            ShardEffect::Yield => Some(ShardInput::Resume),
             _ => None,
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kvorum_cluster::View;
 use kvorum_control::Load;
@@ -27,6 +27,8 @@ pub(crate) struct ShardStats {
     served: AtomicU64,
     /// The queueing time of the last probe, in microseconds.
     queue_us: AtomicU64,
+    /// The longest turn of the shard's thread in the last 10 to 20 seconds.
+    longest_turn: Mutex<Duration>,
     /// Latencies of the request phases on this shard.
     phases: Mutex<Phases>,
     journals: Mutex<JournalStats>,
@@ -34,6 +36,10 @@ pub(crate) struct ShardStats {
 }
 
 impl ShardStats {
+    pub(crate) fn longest_turn(&self) -> Duration {
+        *lock(&self.longest_turn)
+    }
+
     pub(crate) fn journals(&self) -> MutexGuard<'_, JournalStats> {
         self.journals.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -51,6 +57,10 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
+    pub(crate) fn set_longest_turn(&self, turn: Duration) {
+        *lock(&self.stats.longest_turn) = turn;
+    }
+
     pub(crate) fn set_caches(&self, caches: BTreeMap<KeyspaceId, strong::CacheStats>) {
         *lock(&self.stats.caches) = caches;
     }
@@ -142,11 +152,11 @@ mod tests {
         let mailboxes = [Arc::new(Mailbox::default()), Arc::new(Mailbox::default())];
         let mut meter =
             LoadMeter::new(disk_space, 1 << 40, [Arc::default(), Arc::default()].into());
-        meter.last.0 -= std::time::Duration::from_secs(1);
+        meter.last.0 -= Duration::from_secs(1);
         let started = Instant::now();
         assert_eq!(meter.measure(&mailboxes).operations, 0);
         assert!(meter.last.0 >= started, "a measurement starts a new interval");
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
         for (mailbox, served) in mailboxes.iter().zip([1000, 500]) {
             for mail in mailbox.take().await {
                 let Mail::Probe(probe) = mail else { panic!("{mail:?}") };

@@ -29,19 +29,23 @@ use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
 use kvorum_engine::{Engine, Submitted, TryGet};
+use longest_turn::LongestTurn;
 use next_batch::NextBatch;
 use peers::Peers;
 use saving::Saving;
 use sessions::Sessions;
 
 mod counting;
+mod discard;
 mod hot_keys;
+mod longest_turn;
 mod next_batch;
 mod peers;
 mod saving;
 mod sessions;
 mod unread;
 
+pub(crate) use discard::discard;
 pub(crate) use sessions::{CallReply, Destination, ReplyObserver, SessionId, Ticket};
 pub(crate) use unread::Unread;
 
@@ -86,6 +90,9 @@ pub(crate) struct ShardLoop {
     /// Wakes the task that sends the shard's batches, after all connections that are ready. An
     /// earlier flush would cost each peer a second system call.
     flush: Arc<Notify>,
+    /// Wakes the task that resumes the shard after a [`ShardEffect::Yield`].
+    resume: Arc<Notify>,
+    longest_turn: LongestTurn,
 }
 
 /// Runs `f` with this thread's loop.
@@ -109,6 +116,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     let peers = Peers::new(me, clock, shared.credentials.clone(), shared.protocols.clone());
     let sessions = Sessions::new(index, shared.usage.recorder(index.0.into()));
     let flush = Arc::new(Notify::new());
+    let resume = Arc::new(Notify::new());
     let this = ShardLoop {
         index,
         shard,
@@ -124,6 +132,8 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
         armed: None,
         rearm: Arc::clone(&rearm),
         flush: Arc::clone(&flush),
+        resume: Arc::clone(&resume),
+        longest_turn: LongestTurn::default(),
     };
     CURRENT.set(Some(this));
     with(|this| {
@@ -140,6 +150,17 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
         loop {
             flush.notified().await;
             with(ShardLoop::flush);
+        }
+    });
+    tokio::spawn(async move {
+        loop {
+            resume.notified().await;
+            // Tokio polls the sockets before it continues a task that has yielded.
+            tokio::task::yield_now().await;
+            with(|this| {
+                this.inputs.push_back(ShardInput::Resume);
+                this.run();
+            });
         }
     });
     tokio::spawn(submit_batches(changed, disk_space));
@@ -250,6 +271,7 @@ impl ShardLoop {
                 Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
                 Mail::Probe(probe) => {
                     probe.set_caches(self.shard.caches());
+                    probe.set_longest_turn(self.longest_turn.recent(now.elapsed));
                     probe.answer(self.shard.served(), self.shard.journals(), self.shard.phases());
                 }
                 Mail::BusyPartitions(reply) => {
@@ -278,6 +300,7 @@ impl ShardLoop {
     /// Delivers queued inputs to the shard until none is left. With many inputs, call this after
     /// each one, so that the next reuses memory that is still in the CPU cache.
     fn work(&mut self, now: Now) {
+        self.longest_turn.begin(now.elapsed);
         while let Some(input) = self.inputs.pop_front() {
             self.shard.step(now, input, &mut self.effects);
             self.perform();
@@ -380,6 +403,7 @@ impl ShardLoop {
                     self.shared.reports.set_verify(self.index.0.into(), report);
                 }
                 ShardEffect::ConversionReport(report) => self.shared.reports.set_conversion(report),
+                ShardEffect::Yield => self.resume.notify_one(),
                 ShardEffect::HistoryReport(report) => {
                     self.shared.reports.set_history(self.index.0.into(), report);
                 }
@@ -399,6 +423,7 @@ impl ShardLoop {
             return;
         }
         let Some((batch, waited)) = self.next_batch.take() else { return };
+        self.longest_turn.begin(self.shared.clock.elapsed());
         self.shard.phases().add(RequestPhase::LogBatch, waited);
         let sizes = batch.changes.iter().map(|(key, record)| {
             key.as_bytes().len() + record.as_ref().map_or(0, |record| record.as_bytes().len())
@@ -415,6 +440,7 @@ impl ShardLoop {
             self.durable(seq);
             self.run();
         }
+        self.longest_turn.end(self.shared.clock.elapsed());
     }
 
     fn durable(&mut self, seq: LogSeq) {
@@ -425,6 +451,7 @@ impl ShardLoop {
     }
 
     fn flush(&mut self) {
+        self.longest_turn.begin(self.shared.clock.elapsed());
         self.shard.flush(&mut self.effects);
         // A journal's next entry leaves before the replies of its last, so that the replicas work
         // while this thread writes to the clients. Its record takes one more round of inputs.
@@ -451,6 +478,7 @@ impl ShardLoop {
         }
         self.flush_counts();
         self.arm();
+        self.longest_turn.end(self.shared.clock.elapsed());
     }
 
     fn arm(&mut self) {

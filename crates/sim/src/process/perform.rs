@@ -199,6 +199,10 @@ impl Process {
                     }
                     self.set_timer(0, env);
                 }
+                ShardEffect::Yield => {
+                    let delay = env.disk_random.micros(5, 200);
+                    env.local(self.host, delay, Local::Shard { shard, input: ShardInput::Resume });
+                }
                 ShardEffect::Report(report) => self.report(report, env),
                 ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),

@@ -82,6 +82,10 @@ impl SimConfig {
         if matches!(strong.scenario, Some(StrongScenario::HungDisk | StrongScenario::WideArea)) {
             return Some(config);
         }
+        // In some runs, nearly every transaction with several writes counts as large.
+        if self.seed % 4 == 1 {
+            config.slice_rows = 2;
+        }
         if matches!(strong.scenario, Some(StrongScenario::SlowLeaderDisk | StrongScenario::Pairs)) {
             config.entry_bytes = 8 << 10;
             return Some(config);

@@ -62,6 +62,39 @@ fn plain_commands_split_by_slot_and_atomic_ones_write_nothing_across_slots() {
 }
 
 #[test]
+fn a_script_with_thousands_of_writes_and_messages_commits_in_slices() {
+    const CHANNEL: &str = "progress-of-a-large-script";
+    let cluster = start(1, &SINGLE);
+    let node = cluster.node("n1");
+    let mut client = connect(node, 0);
+    assert_eq!(client.run("MSET 1 old gone old"), Value::ok());
+    assert_eq!(client.run("SET 2 expired PX 1"), Value::ok());
+    let mut subscriber = subscribe(node, CHANNEL);
+    // The messages take two frames of a broadcast, and the list takes pages.
+    let script = "redis.call('del', 'gone') \
+        for i = 1, 1500 do \
+            redis.call('set', i, i, 'ex', 1000) \
+            redis.call('publish', ARGV[1], i .. ARGV[2]) \
+        end \
+        for i = 1, 50 do redis.call('rpush', 'list', ARGV[2]) end \
+        return 1";
+    let padding = "x".repeat(200);
+    assert_eq!(client.call(&["EVAL", script, "0", CHANNEL, &padding]), Value::Integer(1));
+
+    assert_eq!(client.run("DBSIZE"), Value::Integer(1501));
+    assert_eq!(client.run("MGET 1 2 1500"), array("1 2 1500"));
+    assert_eq!(client.run("EXISTS gone"), Value::Integer(0));
+    assert_eq!(client.run("PERSIST 1500"), Value::Integer(1));
+    assert_eq!(client.run("LINDEX list 49"), Value::bulk(&padding));
+    for number in 1..=1500 {
+        assert_eq!(subscriber.read(), array(&format!("message {CHANNEL} {number}{padding}")));
+    }
+    wait_for("the metrics, which lag, have a turn", || {
+        Some(node.metric("kvorum_longest_turn_seconds")).filter(|seconds| *seconds > 0.0)
+    });
+}
+
+#[test]
 fn every_node_counts_keys_and_announces_the_expiry_of_an_unread_one() {
     let cluster = SHARED.get();
     let mut client = connect(cluster.node("n1"), 4);

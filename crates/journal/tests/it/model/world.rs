@@ -97,6 +97,9 @@ impl World {
         config.entry_bytes = random.pick(&[120, 300, 2000]);
         config.slots = if config.entry_bytes < 300 { 16 } else { random.pick(&[10, 40]) };
         config.bulk_bytes = if seed % 4 == 3 { 2 * config.entry_bytes } else { 0 };
+        if seed % 7 == 3 {
+            config.slice_rows = 1 + (seed % 2) as usize;
+        }
         config.load_keys = random.pick(&[1, 2]);
         config.flush_interval = Duration::from_millis(random.pick(&[5, 40, 200]));
         config.retention = Duration::from_millis(random.pick(&[0, 60, 500]));
@@ -346,6 +349,19 @@ impl World {
 
     fn start(&mut self, term: usize, ticket: Ticket, io: Io) {
         let operation = self.operations.len();
+        if matches!(io, Io::Yield) {
+            // Most turns are far shorter than a round trip.
+            let delay = if self.fault(10) { self.delay() } else { 0 };
+            self.after(delay, Event::Complete { operation, found: Found::default() });
+            self.operations.push(Operation {
+                term,
+                ticket,
+                io,
+                agreed: vec![],
+                is_complete: false,
+            });
+            return;
+        }
         let own = self.leaders[term].place;
         let other = self.other_than(own);
         let mut delay = self.delay();

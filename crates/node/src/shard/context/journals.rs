@@ -11,6 +11,8 @@ const SINGLE_SLOTS: u32 = 1 << 18;
 const TAG_SLOTS: u32 = 1 << 15;
 /// What a large commit, and its flush, send in one round trip.
 const BULK_BYTES: usize = 2 << 20;
+/// The rows of a large commit that one turn handles. That takes up to a millisecond.
+const SLICE_ROWS: usize = 1024;
 
 /// A journal's partition and storage id.
 pub(crate) type Name = (PartitionId, KeyspaceId);
@@ -19,12 +21,14 @@ pub(crate) fn config(cx: &Context, name @ (_, storage_id): Name) -> Config {
     let is_tag = cx.view().catalog.placement_of_storage(storage_id) == Placement::Tag;
     let mut config = Config::default();
     config.bulk_bytes = BULK_BYTES;
+    config.slice_rows = SLICE_ROWS;
     config.slots = if is_tag { TAG_SLOTS } else { SINGLE_SLOTS };
     config = cx.journal_override().unwrap_or(config);
     // A conversion also opens the empty journals in the other partitions of a `single` keyspace.
     // No pull takes their chains, so a floor would pass their links.
     config.adds_link = is_stamped(cx, name);
     config.paged_bytes = cx.config().paged_bytes;
+    config.discard = cx.config().discard;
     config
 }
 

@@ -41,7 +41,7 @@ use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::journal::Action;
 use crate::strong::{CacheStats, JournalStats};
-use crate::{FailureKind, Op, Replicas, RequestError};
+use crate::{FailureKind, Op, Replicas, RequestError, ShardEffect};
 use announce::Announce;
 use call::JournalCall;
 use evaluate::Evaluator;
@@ -66,6 +66,8 @@ pub(super) struct Journals {
     /// The journals whose last evaluation returned a miss, for example because it waits for a
     /// worker thread. [`resume`] advances them.
     unfinished: BTreeSet<Name>,
+    /// The journals that have paused within a large commit. [`resume`] lets each do one more slice.
+    yielded: Vec<(Handle, Ticket)>,
     /// Until this time, committing a slow procedure may stall the shard. Answers to probes announce
     /// that, so that the other replicas do not depose this leader.
     pub(super) busy_until: Duration,
@@ -202,6 +204,9 @@ fn schedule(env: &mut Env<'_>, name: Name) {
 }
 
 pub(crate) fn resume(env: &mut Env<'_>) {
+    for (handle, ticket) in core::mem::take(&mut env.state.journals.yielded) {
+        complete(env, handle, ticket, Found::default(), None);
+    }
     for name in core::mem::take(&mut env.state.journals.unfinished) {
         advance(env, name);
     }
@@ -402,6 +407,11 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
             }
             Effect::Io(ticket, Io::Send { journal, request, .. }) => {
                 env.spawn(AskJournal::new(handle, ticket, PartitionId(journal as u16), request));
+            }
+            // Scheduling the journal again would not do: `Shard::flush` would advance it at once.
+            Effect::Io(ticket, Io::Yield) => {
+                env.state.journals.yielded.push((handle, ticket));
+                env.cx.emit(ShardEffect::Yield);
             }
             Effect::Io(ticket, Io::ScanEntries(range)) => {
                 env.spawn(Quorum::new(handle, ticket, Io::Scan(range), true));

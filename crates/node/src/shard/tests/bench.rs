@@ -196,6 +196,7 @@ impl Bench {
                 ShardEffect::ReadSequence { op } => {
                     inputs.push_back(ShardInput::Sequence { op, sequence: 0 });
                 }
+                ShardEffect::Yield => inputs.push_back(ShardInput::Resume),
                 ShardEffect::VerifyReport(_) => {}
                 other => unreachable!("{other:?} needs a store with sequence numbers"),
             }

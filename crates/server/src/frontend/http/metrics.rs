@@ -372,6 +372,14 @@ impl Sources {
         ]
     }
 
+    fn longest_turn(&self) -> Figure {
+        let longest = self.shards.iter().map(|shard| shard.longest_turn()).max();
+        let help = "Longest uninterrupted turn of a shard thread in the last 10 to 20 s";
+        Figure::gauge("kvorum_longest_turn", help, 0)
+            .with_value(longest.unwrap_or_default().as_secs_f64())
+            .with_unit(FigureUnit::Seconds)
+    }
+
     /// Rejected connections and file descriptor usage.
     fn connections(&self) -> Vec<Figure> {
         let listening =
@@ -416,6 +424,7 @@ impl Collector for Sources {
         info.encode_info(&self.node)?;
         let totals = self.usage.totals();
         let figures = self.figures().into_iter().chain(requests::figures(&totals));
+        let figures = figures.chain([self.longest_turn()]);
         encode_figures(figures, &mut encoder)?;
         requests::encode_families(&totals, &mut encoder)?;
         let disk = self.disk_usage.current().unwrap_or_default();

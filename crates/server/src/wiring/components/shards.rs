@@ -11,7 +11,7 @@ use kvorum_record::{Record, ShardIndex, StoredKey};
 
 use super::Parts;
 use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::runtime::shard_loop::Shared;
+use crate::runtime::shard_loop::{Shared, discard};
 use crate::storage::disk_space::{self};
 use crate::wiring::process::Process;
 use crate::wiring::server::ServerError;
@@ -143,6 +143,7 @@ fn shard_options(
     let mut saved = std::mem::take(&mut store.saved).into_iter();
     let options = |index: ShardIndex| {
         let mut options = process.shard_config(index, config.shards, limits)?;
+        options.discard = discard;
         options.sketch_bytes = config.memory / SKETCH_DIVISOR;
         options.version_cache_bytes = version_bytes / config.shards;
         options.openings.clone_from(&store.openings);

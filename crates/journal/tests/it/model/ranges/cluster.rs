@@ -111,6 +111,9 @@ impl Cluster {
         config.set_mutant(mutant);
         config.entry_bytes = random.pick(&[96, 4096]);
         config.flush_interval = Duration::from_millis(random.pick(&[30, 1000]));
+        if seed % 4 == 1 {
+            config.slice_rows = 2;
+        }
         let start = |range| if range == 0 { Bytes::new() } else { counter(range) };
         let ranges = (0..RANGES).map(|range| (start(range), range % JOURNALS)).collect();
         let mut cluster = Self {

@@ -64,6 +64,7 @@ pub(super) struct Node {
     /// Whether the process is frozen. Its messages wait, and its timers do not fire.
     pub(super) is_paused: bool,
     is_dead: bool,
+    has_yielded: bool,
     /// The error of the wall clock.
     pub(super) skew_ms: i64,
     /// Takes effect with the next view.
@@ -84,6 +85,7 @@ impl Node {
             holds_reads: false,
             is_paused: false,
             is_dead: false,
+            has_yielded: false,
             skew_ms: 0,
             fitness: Fitness::default(),
             filled: None,
@@ -223,6 +225,7 @@ impl Cluster {
                 ShardEffect::Load { .. }
                 | ShardEffect::Scan { .. }
                 | ShardEffect::ScanSince { .. } => node.reads.push_back(effect),
+                ShardEffect::Yield => node.has_yielded = true,
                 ShardEffect::Report(Report::Pull { filled, .. }) => {
                     node.filled = filled.first().map(|(_, row)| *row).or(node.filled);
                 }
@@ -288,6 +291,10 @@ impl Cluster {
             let mut effects = Vec::new();
             self.node(me).shard.flush(&mut effects);
             self.perform(me, effects);
+            return true;
+        }
+        if core::mem::take(&mut self.node(me).has_yielded) {
+            self.handle(me, ShardInput::Resume);
             return true;
         }
         let is_due = self.at(me).shard.next_timeout().is_some_and(|at| at <= self.elapsed);

@@ -1,0 +1,111 @@
+//! Turns the writes of a large transaction into a [`Changeset`] on the thread that has computed
+//! them, so that the journal's thread need not look at each before it accepts the transaction.
+
+use bytes::Bytes;
+use kvorum_commit::Mode;
+
+use super::{OldRow, Snapshot};
+use crate::extent::page_key;
+use crate::log::slice::Bulky;
+use crate::transaction::Need;
+use crate::writes::{Changeset, Writes};
+use crate::{Miss, Row, Transaction};
+
+/// All writes and messages of a transaction, from [`Snapshot::prepare`].
+#[derive(Debug)]
+pub struct Prepared {
+    read_epoch: u64,
+    earliest_expiry_ms: Option<u64>,
+    changeset: Bulky<Changeset>,
+}
+
+impl Snapshot {
+    /// Whether to [`prepare`](Self::prepare) a transaction that writes the rows of `keys`, and has
+    /// `others` pages and messages. That is so if it exceeds a [slice](crate::Config::slice_rows),
+    /// needs no lock and no other journal, and this snapshot can read stored rows.
+    #[must_use]
+    pub fn should_prepare<'a>(
+        &self,
+        keys: impl ExactSizeIterator<Item = &'a Bytes>,
+        others: usize,
+    ) -> bool {
+        keys.len() + others > self.config.slice_rows && self.stored.is_some() && self.is_local(keys)
+    }
+
+    fn is_local<'a>(&self, mut keys: impl Iterator<Item = &'a Bytes>) -> bool {
+        let Some(access) = &self.across else { return true };
+        // The journal does not check the locks of prepared writes. This check stays valid, because
+        // no lock is taken and no range is given away while the read epoch is unchanged.
+        let site = &access.site;
+        access.own.is_none()
+            && keys.all(|key| {
+                site.ranges.owner(key) == site.number
+                    && !site.locks.is_locked(key, Mode::Exclusive, None)
+            })
+    }
+
+    /// Prepares the effects of a transaction for [`Transaction::set_prepared`]: its `rows`, where
+    /// `None` is a delete; its `pages`, by extent and number; and its `messages`.
+    ///
+    /// `get` reads the current row of a key: with [`Self::get`], or if that fails, with
+    /// [`Transaction::get`] on the journal's thread.
+    ///
+    /// # Errors
+    /// The first error of `get`.
+    ///
+    /// # Panics
+    /// If the transaction writes a key of another journal, or a locked one, as
+    /// [`should_prepare`](Self::should_prepare) tells.
+    pub fn prepare<E>(
+        &self,
+        rows: Vec<(Bytes, Option<Box<Row>>)>,
+        pages: impl IntoIterator<Item = ((u128, u32), Bytes)>,
+        messages: Vec<Bytes>,
+        mut get: impl FnMut(&Bytes) -> Result<Option<Row>, E>,
+    ) -> Result<Prepared, E> {
+        assert!(self.is_local(rows.iter().map(|(key, _)| key)), "prepared writes need no lock");
+        let expiries = rows.iter().filter_map(|(_, row)| row.as_ref()?.expires_at_ms);
+        let earliest_expiry_ms = expiries.min();
+        let mut writes = Writes::default();
+        for (key, row) in rows {
+            writes.insert(Row::register(&key), row);
+        }
+        for ((id, number), page) in pages {
+            writes.insert(page_key(id, number), Some(Box::new(Row::new(page))));
+        }
+        // The transaction's version is not known yet. The journal puts it in place of the 0.
+        let changes = writes.into_changes(0, &self.config, |register| {
+            let key = register.slice(1..);
+            Ok(get(&key)?.map(|row| OldRow::of(&key, &row, self.paged_bytes)))
+        })?;
+        let mut changeset = Changeset::new(changes, messages);
+        // The weights stay valid, because a new eviction policy starts a new read epoch.
+        changeset.growth = self.ledger.map(|ledger| changeset.weigh(&ledger, self.paged_bytes));
+        let rows = changeset.rows();
+        Ok(Prepared {
+            read_epoch: self.read_epoch,
+            earliest_expiry_ms,
+            changeset: Bulky::new(changeset, rows, &self.config),
+        })
+    }
+}
+
+impl Transaction<'_> {
+    /// Makes `prepared` the effects of this evaluation, in constant time. The evaluation must have
+    /// no other writes or messages, and its reads do not see the prepared ones.
+    ///
+    /// If the request is evaluated again after this call, the [read epoch](Self::turn) has changed.
+    ///
+    /// # Errors
+    /// The writes were prepared in an earlier read epoch. The evaluator has to start again.
+    pub fn set_prepared(&mut self, prepared: Prepared) -> Result<(), Miss> {
+        self.has_taken_prepared = true;
+        if prepared.read_epoch != self.read_epoch {
+            return Err(Miss(Need::Rows(Vec::new())));
+        }
+        let expiries = self.earliest_expiry_ms.into_iter().chain(prepared.earliest_expiry_ms);
+        self.earliest_expiry_ms = expiries.min();
+        self.prepared = Some(prepared.changeset);
+        Ok(())
+    }
+}
