@@ -90,12 +90,13 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 18] = [
+const STANDALONE: [&str; 19] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
     "kvorum-gossip",
     "kvorum-hints",
+    "kvorum-background",
     "kvorum-history",
     "kvorum-lsm",
     "kvorum-merkle",

@@ -5,12 +5,13 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 23] = [
+const PURE: [&str; 24] = [
     "ring",
     "vclock",
     "quorum",
     "gossip",
     "hints",
+    "background",
     "merkle",
     "stats",
     "paxos",

@@ -133,8 +133,16 @@ pub struct Conditions {
     pub limits: Usage,
     /// The limit on the total size of the journal's rows.
     pub capacity: Capacity,
-    /// The rate at which the journal may copy a range from another journal; 0 pauses the copying.
-    pub move_bytes_per_second: u64,
+    /// The size of one write of a flush, where a row counts as at least 512 bytes. A write is
+    /// larger if the flush would otherwise fall behind the commits.
+    pub flush_bytes: usize,
+    /// Whether a move of a range to this journal may go on.
+    pub may_move: bool,
+    /// The most rows that such a move may copy with its next request. With 0, it only follows the
+    /// changes of the rows that it has. See also [`take_copied_bytes`].
+    ///
+    /// [`take_copied_bytes`]: crate::Journal::take_copied_bytes
+    pub move_rows: u32,
 }
 
 impl Conditions {
@@ -157,7 +165,9 @@ impl Conditions {
             flushes_lazily: false,
             logs_splices: false,
             capacity: Capacity::default(),
-            move_bytes_per_second: u64::MAX,
+            flush_bytes: 32 << 10,
+            may_move: true,
+            move_rows: u32::MAX,
             limits,
         }
     }

@@ -35,6 +35,7 @@ pub(crate) struct Table {
     /// Items of the expiry index that this leader has added since the last flush began, and that
     /// are in no register. Removing one needs no tombstone.
     pub(crate) unwritten: BTreeSet<Bytes>,
+    /// The total [`weight`] of the rows.
     weight: usize,
     /// The size of the encoded commits that stay in memory because rows here share their buffers.
     pub(crate) shared_bytes: u64,
@@ -103,10 +104,6 @@ impl Table {
         &self.rows
     }
 
-    /// The total [`weight`] of the rows.
-    pub(crate) fn weight(&self) -> usize {
-        self.weight
-    }
 
     pub(crate) fn memory_bytes(&self) -> u64 {
         (self.weight + INDEXED_ROW_BYTES * self.rows.len()) as u64 + self.shared_bytes

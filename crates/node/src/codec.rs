@@ -207,7 +207,7 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
                 window: window.map(|page| v1::WindowPage {
                     start: page.start,
                     is_last: page.is_last,
-                    delay_micros: page.delay.as_micros() as u64,
+                    is_source_late: page.is_source_late,
                 }),
                 standing: bytes::Bytes::new(),
             }))
@@ -360,8 +360,8 @@ fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
             digest: required(digest_from_wire(&reply.digest)?, "digest")?,
             sum: reply.sum,
             window: reply.window.map(|page| {
-                let delay = core::time::Duration::from_micros(page.delay_micros);
-                Box::new(WindowPage { start: page.start, is_last: page.is_last, delay })
+                let v1::WindowPage { start, is_last, is_source_late } = page;
+                Box::new(WindowPage { start, is_last, is_source_late })
             }),
         },
         Wire::Forward(request) => {

@@ -29,6 +29,7 @@ use crate::Phases;
 #[cfg(feature = "mutants")]
 use crate::strong::StrongMutant;
 use context::Context;
+use dispatch::bulk::BulkQueue;
 use dispatch::operations::{Operations, Parts};
 use dispatch::peers::Parked;
 #[cfg(feature = "mutants")]
@@ -39,8 +40,8 @@ use kvorum_ring::PartitionId;
 
 pub use context::trace::{TraceEvent, TraceStep};
 pub use io::{
-    ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant, RangeDelete,
-    RepairMutant, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, Situation, Situations,
+    BackgroundStats, ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant, RangeDelete,
+    RepairMutant, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, Situation, Situations, Work,
 };
 
 /// The data plane of a node: a state machine that turns [`ShardInput`]s into [`ShardEffect`]s.
@@ -58,6 +59,7 @@ pub struct Shard {
     receiver: broadcast::Receiver,
     /// Peer requests parked until this node learns of their newer replica set version.
     parked: Vec<Parked>,
+    bulk: BulkQueue,
 }
 
 impl Shard {
@@ -76,6 +78,7 @@ impl Shard {
             sender: broadcast::Sender::default(),
             receiver: broadcast::Receiver::default(),
             parked: Vec::new(),
+            bulk: BulkQueue::default(),
         }
     }
 
@@ -95,17 +98,27 @@ impl Shard {
         self.parts.cx.view()
     }
 
-    /// Number of operations in flight, excluding background operations and writes that have already
-    /// responded.
+    /// Number of operations in flight, excluding background operations, bulk requests, and writes
+    /// that have already responded.
     #[must_use]
     pub fn operations(&self) -> usize {
-        self.ops.in_foreground() - self.settling()
+        // A bulk request holds its slots a moment before its operation starts.
+        (self.ops.in_foreground() - self.settling()).saturating_sub(self.parts.cx.bulk_in_flight())
     }
 
     /// Number of requests received from clients and other coordinators since startup.
     #[must_use]
     pub fn served(&self) -> u64 {
         self.parts.cx.served()
+    }
+
+    /// The state of background work.
+    pub fn background(&mut self) -> BackgroundStats {
+        BackgroundStats {
+            slots: self.parts.cx.slots(Work::Bulk),
+            bulk_waiting: self.bulk.len(),
+            bulk_started: self.bulk.started(),
+        }
     }
 
     /// Latencies of the request phases. The I/O layer adds its own measurements.
@@ -139,7 +152,7 @@ impl Shard {
         let all =
             all.chain(self.parts.leader.state().next_timeout()).chain(self.sender.next_timeout());
         let all = all.chain(self.parts.histories.state().next_timeout(&self.parts.store));
-        let all = all.chain(self.receiver.next_timeout());
+        let all = all.chain(self.receiver.next_timeout()).chain(self.bulk.next_timeout());
         all.chain(self.next_parked_deadline()).chain(self.converter.next_timeout()).min()
     }
 
@@ -196,7 +209,7 @@ impl Shard {
     /// Whether a write that another node has forwarded is unanswered. A stopping node waits for
     /// those, because their outcome would be indeterminate.
     pub fn has_forwarded_writes(&mut self) -> bool {
-        self.ops.has_forwarded_writes()
+        self.ops.has_forwarded_writes() || self.bulk.has_forwarded()
     }
 
     /// Whether [`Self::save`] would omit trees, because they depend on outstanding loads.
@@ -245,6 +258,11 @@ impl Shard {
     /// Switches off the rule for leaving a late node.
     pub fn await_late_nodes(&mut self) {
         self.parts.cx.mutants_mut().awaits_late_nodes = true;
+    }
+
+    /// Gives one kind of background work no slots while requests are late.
+    pub fn starve(&mut self, work: Work) {
+        self.parts.cx.mutants_mut().starved = Some(work);
     }
 
     /// Replaces the settings of all journals.

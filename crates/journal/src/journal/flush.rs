@@ -18,9 +18,13 @@ use crate::{Config, Effect, Mutant, Reply};
 /// trimmed one part at a time.
 const TRIM_STEPS: u64 = 16;
 const MAX_MARKS: usize = 64;
-const ENTRIES_PER_STEP: usize = 3;
+/// A flush writes at least this multiple of what is committed meanwhile, and so ends long before
+/// the next one is needed.
+const MIN_SPEEDUP: u64 = 3;
+/// A smaller row takes as much time as one of this size.
+const MIN_ROW_BYTES: usize = 512;
 /// The most rows in one write of a flush. This bounds the time for which it occupies the thread.
-const MAX_STEP_ROWS: usize = 4096;
+const MAX_STEP_ROWS: usize = 1024;
 
 /// A flush starts at the latest when the [cost](crate::log::Logged::replay_cost) of replaying the
 /// unflushed commits exceeds this, and writes wait at twice this. That bounds the pause of a
@@ -41,7 +45,8 @@ pub(super) struct Flush<C> {
     pub(super) is_ready: bool,
     /// The new head, which this flush writes after its rows.
     head: Head,
-    step_bytes: usize,
+    /// The size of the log when the last write of rows began.
+    log_bytes: u64,
     pub(super) started_at: Duration,
     /// When the current flush interval began.
     interval_start: Duration,
@@ -77,7 +82,7 @@ impl<C> Default for Flush<C> {
             step: None,
             is_ready: false,
             head: Head::default(),
-            step_bytes: 0,
+            log_bytes: 0,
             started_at: Duration::ZERO,
             interval_start: Duration::ZERO,
             interval_start_cost: 0,
@@ -195,7 +200,7 @@ impl<C> Journal<C> {
         // and nothing could then remove its rows from the registers.
         self.flushing = core::mem::take(&mut self.dirty);
         self.progress = self.progress.max(self.flush.head.flushed.progress());
-        self.flush.step_bytes = self.step_bytes();
+        self.flush.log_bytes = self.applied.bytes;
         self.flush.step = Some(Step::Rows(0));
         self.continue_flush();
     }
@@ -315,27 +320,26 @@ impl<C> Journal<C> {
     ///
     /// Every changed row is written, even if its register seems to have that value already. An
     /// earlier leader's write may still be on its way, and only a higher ballot overrides it.
-    fn rows_from(&self, start: usize) -> Records {
-        let mut records = Records::new();
+    fn rows_from(&mut self, start: usize) -> Records {
+        // Commits wait behind this write, so it is only as large as the caller allows, or as is
+        // needed to outpace them.
+        let previous = core::mem::replace(&mut self.flush.log_bytes, self.applied.bytes);
         let is_urgent = self.lacks_room() && !self.config.omits(Mutant::StepsAwaitOwnDisk);
-        let limit_bytes = if is_urgent { self.config.write_bytes() } else { self.flush.step_bytes };
-        let mut bytes = 0;
+        let needed_bytes =
+            if is_urgent { u64::MAX } else { MIN_SPEEDUP * (self.applied.bytes - previous) };
+        let mut records = Records::new();
+        let (mut bytes, mut cost) = (0, 0);
         for (key, row) in self.flushing.rows()[start..].iter().take(MAX_STEP_ROWS) {
             records.push((key.clone(), row.as_deref().map(encode)));
-            bytes += weight(key, row.as_deref());
-            if bytes >= limit_bytes {
+            let row_bytes = weight(key, row.as_deref());
+            bytes += row_bytes;
+            cost += row_bytes.max(MIN_ROW_BYTES);
+            let is_enough = cost >= self.conditions.flush_bytes && bytes as u64 >= needed_bytes;
+            if is_enough || bytes >= self.config.write_bytes() {
                 break;
             }
         }
         records
-    }
-
-    /// The size of one write of rows. Commits wait behind such a write, so it is small: the rows
-    /// that [`ENTRIES_PER_STEP`] entries change on average. That suffices to outpace new commits.
-    fn step_bytes(&self) -> usize {
-        let entries = self.flush.head.flushed.position - self.head.flushed.position;
-        (ENTRIES_PER_STEP * self.flushing.weight() / entries.max(1) as usize)
-            .clamp(self.config.entry_bytes / 32, self.config.write_bytes())
     }
 
     /// Drops the flushed rows from memory. Scans in progress keep a reference to them, because they

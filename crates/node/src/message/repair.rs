@@ -1,7 +1,5 @@
 //! What pulls with cursors add to the messages of repair.
 
-use core::time::Duration;
-
 use bytes::Bytes;
 use kvorum_record::{KeyspaceId, RowVersion, StoreSeq};
 use kvorum_ring::PartitionId;
@@ -59,8 +57,8 @@ pub(crate) struct WindowPage {
     /// The start of the requested range, or the last key that the previous page has examined.
     pub(crate) start: Bytes,
     pub(crate) is_last: bool,
-    /// For how long the source's own requests have been late since the window began.
-    pub(crate) delay: Duration,
+    /// Whether the source's own requests are late, so that the stream has to yield.
+    pub(crate) is_source_late: bool,
 }
 
 /// What a source with sequence numbers adds to its answers in a comparison.

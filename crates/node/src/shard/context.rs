@@ -1,10 +1,10 @@
 //! The lowest layer: the time, this shard's identity, its view of the cluster and its limits, and
 //! the way out for effects. It knows nothing of stored data.
 
+pub(crate) mod background;
 mod batches;
 pub(crate) mod clock;
 mod deadlines;
-mod delays;
 pub(crate) mod errors;
 pub(crate) mod journals;
 mod keyspaces;
@@ -28,12 +28,12 @@ use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
     Body, ClientRef, ClientResponse, Limits, Op, PeerMessage, Phases, PlacementMutant,
-    RepairMutant, RequestError, RequestPhase, ShardConfig, ShardEffect, Situations, TraceEvent,
+    RepairMutant, RequestError, RequestPhase, ShardConfig, ShardEffect, Situations, TraceEvent, Work,
 };
+use background::Background;
 use batches::Batches;
 use clock::Clock;
 use deadlines::Deadlines;
-use delays::Delays;
 use peers::Peers;
 use queue::{Queue, Ticket, Tickets};
 use trace::Traces;
@@ -55,7 +55,7 @@ pub(crate) struct Context {
     newer_set_reported_at: Duration,
     deadlines: Deadlines,
     served: u64,
-    pub(crate) delays: Delays,
+    background: Background,
     phases: Phases,
     traces: Traces,
     mutants: Mutants,
@@ -78,6 +78,8 @@ pub(crate) struct Mutants {
     pub(crate) journal: Option<kvorum_journal::Config>,
     /// No response is ever overdue.
     pub(crate) awaits_late_nodes: bool,
+    /// This work gets no slots while requests are late.
+    pub(crate) starved: Option<Work>,
 }
 
 impl Mutants {
@@ -89,6 +91,7 @@ impl Mutants {
         placement: None,
         journal: None,
         awaits_late_nodes: false,
+        starved: None,
     };
 }
 
@@ -114,6 +117,8 @@ pub(crate) enum Local {
     Announce(Announcement),
     /// The live nodes have those of this operation.
     Announced(Op),
+    /// A bulk request has freed its slots.
+    BulkEnded,
 }
 
 #[derive(Debug)]
@@ -126,7 +131,7 @@ pub(crate) struct Announcement {
 }
 
 /// The recipient of an operation's result.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
     Client(ClientRef),
     /// A node that forwarded its client's request.
@@ -136,7 +141,7 @@ pub(crate) enum Origin {
 }
 
 /// An operation that awaits a response. It may belong to this shard.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Requester {
     pub(crate) shard: PeerShard,
     pub(crate) op: Op,
@@ -168,7 +173,7 @@ impl Context {
             newer_set_reported_at: Duration::ZERO,
             deadlines: Deadlines::default(),
             served: 0,
-            delays: Delays::default(),
+            background: Background::default(),
             phases: Phases::default(),
             traces: Traces::default(),
             mutants: Mutants::NONE,
@@ -250,7 +255,7 @@ impl Context {
         self.openings().is_some()
     }
 
-    /// Whether streams request several pages at once, and are paced apart from other repair.
+    /// Whether streams request several pages at once.
     pub(crate) fn uses_windows(&self) -> bool {
         self.config.window_bytes > 0 && self.uses_cursors()
     }
@@ -377,6 +382,7 @@ impl Context {
 
     pub(crate) fn respond(&mut self, origin: Origin, response: ClientResponse) {
         self.trace(Some(origin), TraceEvent::Done, self.me.node);
+        self.note_response(origin);
         match origin {
             Origin::Client(to) => self.emit(ShardEffect::Reply { to, response }),
             Origin::Peer(Requester { shard, op, .. }) => {

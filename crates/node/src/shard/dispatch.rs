@@ -3,6 +3,7 @@
 // First, because the other modules use its macros.
 #[macro_use]
 pub(crate) mod operations;
+pub(crate) mod bulk;
 mod durability;
 pub(crate) mod peers;
 mod requests;
@@ -134,11 +135,11 @@ impl Shard {
             ShardInput::Repair { run } => self.repair.everything(&mut self.parts.repair(), run),
             ShardInput::RepairRate(rate) => {
                 cx.config_mut().limits.repair_rate = rate;
-                self.repair.on_rate_change(&mut self.parts.repair());
+                self.repair.advance(&mut self.parts.repair());
             }
             ShardInput::TransferRate(rate) => {
                 cx.config_mut().limits.transfer_rate = rate;
-                self.repair.on_rate_change(&mut self.parts.repair());
+                self.repair.advance(&mut self.parts.repair());
             }
             ShardInput::View(view) => self.adopt(&view),
             ShardInput::History(choice) => {
@@ -157,6 +158,9 @@ impl Shard {
         let now = self.parts.cx.now().elapsed;
         self.hints.on_timeout(&mut self.parts.hints());
         self.expire_parked_requests();
+        if self.bulk.next_timeout().is_some_and(|at| at <= now) {
+            self.expire_bulk();
+        }
         if self.repair.next_timeout().is_some_and(|at| at <= now) {
             self.repair.advance(&mut self.parts.repair());
         }
@@ -231,7 +235,7 @@ impl Shard {
         } else if let Some(task) = parts.repair.take_task(ticket) {
             match task {
                 Task::Spawn(operation) => self.spawn(Pending::Repair(operation)),
-                Task::Event(outcome) => self.repair.done(&mut parts.repair(), outcome),
+                Task::Event(event) => self.repair.handle(&mut parts.repair(), event),
             }
         } else if let Some(Task::Spawn(operation)) = parts.histories.take_task(ticket) {
             self.spawn(Pending::Histories(operation));
@@ -262,10 +266,10 @@ impl Shard {
             }
             StoreEvent::Missed(missed) => self.hints.keep(&mut parts.hints(), missed),
             StoreEvent::Differs(node, partition) => {
-                self.repair.done(&mut parts.repair(), repair::Outcome::Wanted(node, partition));
+                self.repair.handle(&mut parts.repair(), repair::Event::Wanted(node, partition));
             }
             StoreEvent::Pull(partition, source) => {
-                self.repair.done(&mut parts.repair(), repair::Outcome::Pull(partition, source));
+                self.repair.handle(&mut parts.repair(), repair::Event::Pull(partition, source));
             }
             StoreEvent::LeaderChanged(partition) => {
                 for op in note_new_leader(&mut parts.leader(), partition) {
@@ -283,6 +287,7 @@ impl Shard {
                 self.spawn(Pending::Leader(read));
             }
             Local::Announce(announcement) => self.sender.announce(&mut self.parts.cx, announcement),
+            Local::BulkEnded => self.start_bulk(),
             Local::Announced(parent) => dispatch!(self, parent, on_announced()),
             Local::Settled { parent, key, found } => {
                 dispatch!(self, parent, on_settled(key, found));
@@ -402,11 +407,14 @@ impl Shard {
         if parts.cx.view().catalog.has_strong() {
             parts.store.load_all_marks(&mut parts.cx);
         }
-        if self.repair.adopt(&mut parts.repair()) {
-            // If there is no step, it has just ended and its outcome is queued.
-            for step in self.ops.select(|pending| matches!(pending, Pending::Repair(_))) {
+        for partition in self.repair.adopt(&mut parts.repair()) {
+            let is_obsolete = |pending: &Pending| {
+                matches!(pending, Pending::Repair(step) if step.partition() == Some(partition))
+            };
+            // If there is no step, it has just failed and its outcome is queued.
+            for step in self.ops.select(is_obsolete) {
                 self.ops.remove(step);
-                self.repair.on_step_aborted();
+                repair::abort_step(&mut parts.repair(), partition);
             }
         }
         self.repair.advance(&mut parts.repair());

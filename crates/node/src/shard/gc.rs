@@ -12,14 +12,16 @@ pub(crate) mod purge;
 
 use core::time::Duration;
 
+use kvorum_background::Wait;
 use kvorum_cluster::{GcMutant, GcReport, GcTimes};
 use kvorum_record::StoredKey;
 
-use crate::ShardEffect;
 use crate::shard::context::Context;
+use crate::shard::context::background::Step;
 use crate::shard::leader::Leader;
 use crate::shard::leader::partitions::run_strong_checkpoints;
 use crate::shard::operation::{Layer, LayerEnv, Part};
+use crate::{ShardEffect, Work};
 use checkpoints::Checkpoints;
 use purge::{Purge, Purged};
 
@@ -29,10 +31,6 @@ const TICK: Duration = Duration::from_secs(1);
 const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// Delay before retrying a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// A scan is free if it finds one piece of garbage in this many entries. Under request load,
-/// further entries cost `SCAN_PAUSE_PER_ENTRY` each, which limits such scans to about 1% of a CPU.
-const ENTRIES_PER_PURGE: u64 = 32;
-const SCAN_PAUSE_PER_ENTRY: Duration = Duration::from_micros(100);
 
 pub(crate) type Env<'a> = LayerEnv<'a, Purging>;
 
@@ -59,12 +57,10 @@ pub(crate) struct Expired(pub(crate) StoredKey);
 pub(crate) struct Collector {
     /// When to look at the partitions next; `None` while collection is off.
     next: Option<Duration>,
-    /// Whether a purge step is running.
-    is_purging: bool,
-    /// No scan starts before this time.
+    /// The purge step in flight.
+    step: Option<Step>,
+    /// After a failed read, no scan starts before this time.
     scan_at: Duration,
-    /// The request count when the last scan step ended.
-    served: u64,
     /// See [`GcReport::cleared_ms`].
     cleared_ms: u64,
     reported: GcReport,
@@ -102,7 +98,7 @@ impl Collector {
             let interval = checkpoints::interval(times);
             run_strong_checkpoints(&mut leader.env(env.cx, env.store), interval);
             self.checkpoints.run(env, times);
-            if !self.is_purging {
+            if self.step.is_none() {
                 for partition in env.cx.held().collect::<Vec<_>>() {
                     env.store.note_if_clean(env.cx, partition, false);
                 }
@@ -114,12 +110,21 @@ impl Collector {
 
     /// Starts the next purge step, if there is one.
     fn purge(&mut self, env: &mut Env<'_>) {
-        if self.is_purging {
+        if self.step.is_some() {
             return;
         }
+        env.cx.set_urgent(Work::Purge, env.store.space().is_low());
+        let slots = match env.cx.room(Work::Purge) {
+            Ok(slots) => slots.min(purge::MAX_SLOTS),
+            Err(Wait::Full) => unreachable!("a purge has one step in flight"),
+            Err(Wait::Until(time)) => {
+                self.next = self.next.map(|next| next.min(time));
+                return;
+            }
+        };
         let may_scan = self.scan_at <= env.cx.now().elapsed;
-        if let Some(purge) = Purge::next(env, may_scan) {
-            self.is_purging = true;
+        if let Some(purge) = Purge::next(env, may_scan, slots) {
+            self.step = Some(env.cx.start_step(Work::Purge, slots));
             env.spawn(purge);
         } else if !may_scan {
             self.next = self.next.map(|next| next.min(self.scan_at));
@@ -128,16 +133,11 @@ impl Collector {
 
     /// Handles the result of a purge step, and starts the next.
     pub(crate) fn on_purged(&mut self, env: &mut Env<'_>, purged: Purged) {
-        self.is_purging = false;
-        let Purged { scanned, found, has_failed } = purged;
-        let now = env.cx.now().elapsed;
-        if has_failed {
-            self.scan_at = now.saturating_add(RETRY_DELAY);
-        } else if scanned > 0 {
-            let is_idle = core::mem::replace(&mut self.served, env.cx.served()) == env.cx.served();
-            let excess = scanned.saturating_sub(found * ENTRIES_PER_PURGE);
-            let pause = SCAN_PAUSE_PER_ENTRY * u32::try_from(excess).unwrap_or(u32::MAX);
-            self.scan_at = now.saturating_add(if is_idle { pause / 20 } else { pause });
+        if let Some(step) = self.step.take() {
+            env.cx.finish_step(step, purged.scanned_bytes);
+        }
+        if purged.has_failed {
+            self.scan_at = env.cx.now().elapsed.saturating_add(RETRY_DELAY);
         }
         if env.store.log().failure().is_none() && env.cx.view().fitness().bar.is_none() {
             self.purge(env);

@@ -21,8 +21,9 @@ mod recovery;
 
 use core::convert::Infallible;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use kvorum_background::Wait;
 use kvorum_cluster::{GcMutant, HintQueue, Report, StoreError};
 use kvorum_hints::{self as hints, Hints, Input as HintInput, Kind, Seq, Taken};
 use kvorum_record::{NodeId, StoredKey};
@@ -30,13 +31,14 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use crate::shard::context::Context;
+use crate::shard::context::background::Step;
 use crate::shard::operation::{Layer, LayerEnv};
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed, Waiter};
 use crate::shard::store::rules::Change;
 use crate::shard::store::write::{Before, TOO_OLD};
 use crate::shard::store::{Newest, StoreEvent};
-use crate::{FailureKind, Page, RequestError};
+use crate::{FailureKind, Page, RequestError, Work};
 use delivery::{Delivery, HintPage};
 use format::{content_key, growth, order_key, order_row, weight};
 
@@ -73,6 +75,13 @@ pub(crate) struct HintStore {
     hints: Hints<NodeId, PartitionId>,
     /// Cached `hints.next_timeout()`, which is needed on every turn and would scan all targets.
     next: Option<Duration>,
+    /// The deliveries that wait for a slot, each with whether it drops its hint. `hints` bounds their
+    /// number.
+    waiting: VecDeque<((NodeId, PartitionId, Seq), bool)>,
+    /// One slot for each delivery in flight.
+    steps: VecDeque<Step>,
+    /// When the rate allows the next delivery.
+    resume_at: Option<Duration>,
     bytes: u64,
     /// Net growth of hints in this process, beyond their initially counted size. Negative if they
     /// have shrunk.
@@ -104,8 +113,12 @@ impl HintStore {
             bytes: config.bytes,
             grown: 0,
             best_effort_bytes: config.bytes / 4 * 3,
-            hints: Hints::new(config),
+            // The scheduler of background work applies the rate.
+            hints: Hints::new(hints::Config { bytes_per_second: u64::MAX, ..config }),
             next: None,
+            waiting: VecDeque::new(),
+            steps: VecDeque::new(),
+            resume_at: None,
             floor_ms: floor.millis(),
             recovering: None,
             untried: usize::MAX,
@@ -118,7 +131,7 @@ impl HintStore {
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Duration> {
-        self.next_report_at().into_iter().chain(self.recover_at).chain(self.next).min()
+        [self.next_report_at(), self.recover_at, self.next, self.resume_at].into_iter().flatten().min()
     }
 
     /// When the next report of the hint queues is due.
@@ -133,6 +146,9 @@ impl HintStore {
     pub(crate) fn on_timeout(&mut self, env: &mut Env<'_>) {
         let now = env.cx.now();
         self.recover_again(env);
+        if self.resume_at.take_if(|at| *at <= now.elapsed).is_some() {
+            self.start_deliveries(env);
+        }
         if self.next.is_some_and(|at| at <= now.elapsed) {
             let mut wanted = Vec::new();
             self.hints.handle_timeout(now.elapsed, env.cx.unix_ms(), &mut wanted);
@@ -183,6 +199,13 @@ impl HintStore {
 
     /// Passes an event to the hint state machine and executes its effects.
     pub(crate) fn handle(&mut self, env: &mut Env<'_>, input: HintInput<NodeId, PartitionId>) {
+        // Each delivery ends with one of these.
+        if let HintInput::Delivered { .. } | HintInput::Changed { .. } | HintInput::Failed { .. } =
+            input
+            && let Some(step) = self.steps.pop_front()
+        {
+            env.cx.finish_step(step, 0);
+        }
         let mut wanted = Vec::new();
         self.hints.handle(env.cx.now().elapsed, env.cx.unix_ms(), input, &mut wanted);
         self.changed();
@@ -217,14 +240,28 @@ impl HintStore {
                     env.spawn(HintPage::new(target, partition, after, limit));
                 }
                 hints::Effect::Send { target, partition, seq } => {
-                    env.spawn(Delivery::new(env.cx, (target, partition, seq), false));
+                    self.waiting.push_back(((target, partition, seq), false));
                 }
                 hints::Effect::Drop { target, partition, seq } => {
-                    env.spawn(Delivery::new(env.cx, (target, partition, seq), true));
+                    self.waiting.push_back(((target, partition, seq), true));
                 }
             }
         }
+        self.start_deliveries(env);
         self.report_dropped(env);
+    }
+
+    /// Starts the waiting deliveries that there are slots for.
+    fn start_deliveries(&mut self, env: &mut Env<'_>) {
+        while let Some(&(hint, drops)) = self.waiting.front() {
+            if let Err(wait) = env.cx.room(Work::Hints) {
+                self.resume_at = if let Wait::Until(time) = wait { Some(time) } else { None };
+                return;
+            }
+            self.waiting.pop_front();
+            self.steps.push_back(env.cx.start_step(Work::Hints, 1));
+            env.spawn(Delivery::new(env.cx, hint, drops));
+        }
     }
 
     /// Stores a hint for a replica that missed a write.

@@ -3,6 +3,7 @@
 mod mutant;
 mod scan;
 mod situations;
+mod work;
 
 use core::num::NonZeroU64;
 use core::ops::Range;
@@ -28,6 +29,7 @@ pub use mutant::{PlacementMutant, RepairMutant};
 pub(crate) use scan::oldest_tombstone;
 pub use scan::{ChangePage, ScanPage, ScanSince};
 pub use situations::{Situation, Situations};
+pub use work::{BackgroundStats, Work};
 
 /// Maximum page size, so that a page fits in a message regardless of the request.
 pub(crate) const PAGE_BYTES: u32 = 256 << 10;
@@ -151,7 +153,7 @@ pub enum ShardInput {
         /// The run's number, which increases with each run.
         run: u64,
     },
-    /// Sets the repair rate limit, in bytes per second. `None` restores the default pacing.
+    /// Sets the repair rate limit, in bytes per second. `None` restores the default.
     RepairRate(Option<u64>),
     /// Sets the rate limit for streaming partitions to this node, in bytes per second. `None` uses
     /// the repair rate.
@@ -316,7 +318,8 @@ pub struct Limits {
     /// Maximum key length in bytes: 1 KiB.
     pub key_bytes: usize,
     /// Maximum number of operations in flight before new ones are rejected as overload: 2,048, at
-    /// most a tenth of a second's work. Requests from other coordinators count too.
+    /// most a tenth of a second's work. Requests from other coordinators count too, and bulk requests
+    /// do not.
     pub operations: usize,
     /// Memory budget for the keys and records that operations in flight hold: 256 MiB.
     pub operation_bytes: usize,
@@ -329,8 +332,7 @@ pub struct Limits {
     pub hints: kvorum_hints::Config,
     /// Default rate limit for anti-entropy and resync, in bytes per second: 64 MiB.
     pub pull_bytes_per_second: u64,
-    /// A fixed repair rate that applies regardless of load. With `None`, repair uses
-    /// `pull_bytes_per_second` and yields to requests.
+    /// Overrides `pull_bytes_per_second`, with one budget for anti-entropy and resync.
     pub repair_rate: Option<u64>,
     /// Overrides `repair_rate` for partitions that are streamed to this node.
     pub transfer_rate: Option<u64>,

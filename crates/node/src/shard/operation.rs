@@ -8,6 +8,7 @@ use core::panic::{RefUnwindSafe, UnwindSafe};
 use bytes::Bytes;
 use kvorum_cluster::StoreError;
 use kvorum_record::{KeyspaceId, NodeId, Record};
+use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use crate::shard::context::queue::{Queue, Ticket};
@@ -89,6 +90,11 @@ pub(crate) trait InFlight<L: Layer>:
     /// Whether it is exempt from the limit on operations, like all hints, repair and purges.
     fn is_background(&self) -> bool {
         false
+    }
+
+    /// The partition of a step of repair, which may have to be aborted.
+    fn partition(&self) -> Option<PartitionId> {
+        None
     }
 
     /// Whether another node waits for it to respond to a client's write.

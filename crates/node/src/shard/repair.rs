@@ -12,8 +12,8 @@
 //! | otherwise | compare the partitions with each peer (`refresh`) |
 //!
 //! A *pull* compares one partition with one peer, and fetches the differences since a cursor. Where
-//! there are no cursors, a *session* does that by reading the whole partition. Repair runs one step
-//! at a time, is rate-limited, and slows down under request load.
+//! there are no cursors, a *session* does that by reading the whole partition. All tasks run in
+//! `steps`, whose size and number the shard's scheduler of background work decides.
 
 mod checkpoint_pulls;
 mod cleanup;
@@ -23,7 +23,6 @@ mod divergence;
 mod exchange;
 mod fetch;
 mod meter;
-mod pace;
 mod pull;
 mod refresh;
 mod replay;
@@ -31,23 +30,26 @@ mod scheduler;
 mod serve;
 mod session;
 mod source_marks;
+mod steps;
 mod streaming;
 mod sweep;
 mod targets;
 mod verify;
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
+use kvorum_background::Wait;
 use kvorum_cluster::RepairProgress;
 use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
-use crate::ScanPage;
 use crate::message::repair::{Targets, TreeNeed};
 use crate::shard::context::Context;
 use crate::shard::operation::LayerEnv;
 use crate::shard::store::Source;
 use crate::shard::store::saved::adopt_trees;
+use crate::{ScanPage, Work};
 use checkpoint_pulls::CheckpointPulls;
 use cleanup::{Cleanup, Cleared};
 use compare::Compared;
@@ -57,11 +59,12 @@ use meter::Meter;
 use pull::Reason;
 use refresh::Refresh;
 use scheduler::Scheduler;
+use steps::{MAX_OVERLAP, Permit, Running, Shape, Subject, Turn};
 use streaming::Streaming;
 use verify::Verification;
 
-pub(crate) use pace::Pace;
 pub(crate) use serve::ReplicaFetch;
+pub(crate) use steps::{Steps, abort_step};
 pub(crate) use targets::ReplicaTargets;
 
 /// Delay before retrying a failed step.
@@ -69,7 +72,21 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A longer pause after another task's step counts as rate limiting of streaming.
 const LONG_PAUSE: Duration = Duration::from_secs(5);
 
-pub(crate) type Env<'a> = LayerEnv<'a, Pace>;
+pub(crate) type Env<'a> = LayerEnv<'a, Steps>;
+
+/// What repair reacts to.
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// The step on this subject has ended.
+    Done(Subject, Outcome),
+    /// A partition may differ from a peer's: the peer has just fetched from this node, or a hint
+    /// for it was dropped.
+    Wanted(NodeId, PartitionId),
+    /// A peer has compared a partition with this node and found it identical.
+    Agreed(NodeId, PartitionId),
+    /// A checkpoint, or a leader that catches up, needs a pull.
+    Pull(PartitionId, Source),
+}
 
 /// The result of a repair step.
 #[derive(Debug)]
@@ -82,18 +99,11 @@ pub(crate) enum Outcome {
     Fetched(Option<Fetched>),
     /// A page was erased; `None` on failure.
     Cleared(Option<Cleared>),
-    /// A partition may differ from a peer's: the peer has just fetched from this node, or a hint
-    /// for it was dropped.
-    Wanted(NodeId, PartitionId),
-    /// A peer has compared a partition with this node and found it identical.
-    Agreed(NodeId, PartitionId),
     /// The checkpoint marks of a partition's sources were taken over. Holds those whose floor of
     /// strong records is below the highest; `None` on failure.
     MarksTaken(Option<Vec<NodeId>>),
     /// Whether the sources' journals agree with this replica's, which now has their chains.
     ChainsTaken(bool),
-    /// A checkpoint, or a leader that catches up, needs a pull.
-    Pull(PartitionId, Source),
     CursorsLoaded,
     /// A source has named its target; `None` on failure.
     Targets(Option<Targets>),
@@ -118,19 +128,11 @@ impl Outcome {
             Self::Cleared(cleared) => cleared.as_ref().map(|_| 0),
             Self::Scrubbed(page) => page.as_ref().map(|page| page.examined_bytes),
             Self::TargetLost => None,
-            Self::CursorsLoaded | Self::Wanted(..) | Self::Agreed(..) | Self::Pull(..) => Some(0),
+            Self::CursorsLoaded => Some(0),
         }
     }
 }
 
-/// The result of polling a task for its next step.
-#[derive(Debug, PartialEq)]
-enum Turn {
-    /// An operation was started.
-    Started,
-    /// There is no work before this time.
-    Wait(Duration),
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct Repair {
@@ -142,37 +144,22 @@ pub(crate) struct Repair {
     scheduler: Scheduler,
     refresh: Refresh,
     verification: Verification,
+    /// Repair stays idle until it adopts its first view.
+    has_view: bool,
     /// Whether the view may have partitions whose cursors are not loaded.
     needs_cursors: bool,
     /// Totals since startup.
     done: RepairProgress,
-    current: Option<Step>,
-    /// The task that ran the last step.
+    /// The task whose step has ended last. It is polled last, so that the others get their turn.
     last: Option<Task>,
-    /// The last one other than a stream with windows, which has every second turn.
-    last_in_turn: Option<Task>,
-    owes_turn: bool,
-    /// When the next step is due. `paused` is the earliest time that the rate limit allows.
+    /// When each task whose step has failed may go on.
+    retry_at: BTreeMap<Task, Duration>,
+    /// When the tasks have to be polled, unless a step ends before.
     next: Duration,
-    paused: Duration,
-    /// The same for streaming.
-    stream_paused: Duration,
-    /// The request count when the last step ended. `last_served` is when it last increased.
-    served: u64,
-    last_served: Option<Duration>,
 }
 
-/// The step in progress.
-#[derive(Clone, Copy, Debug)]
-struct Step {
-    since: Duration,
-    of: Task,
-    /// The shard's total delay of requests at the start.
-    delay_before: Duration,
-}
-
-/// The tasks that share the repair schedule.
-#[derive(Clone, Copy, Debug, PartialEq)]
+/// The tasks of repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Task {
     Cursors,
     Streaming,
@@ -184,14 +171,34 @@ enum Task {
     Replay,
 }
 
+impl Task {
+    /// The tasks that take turns. The cursors are loaded before all of them.
+    const IN_TURN: [Self; 7] = [
+        Self::Streaming,
+        Self::Cleanup,
+        Self::Checkpoints,
+        Self::Scheduler,
+        Self::Refresh,
+        Self::Verification,
+        Self::Replay,
+    ];
+
+    fn max_steps(self) -> usize {
+        match self {
+            Self::Streaming | Self::Checkpoints | Self::Refresh => MAX_OVERLAP,
+            _ => 1,
+        }
+    }
+}
+
 impl Repair {
-    /// Repair stays idle until it adopts its first view.
     pub(crate) fn new() -> Self {
         Self { next: Duration::MAX, ..Self::default() }
     }
 
-    /// Updates all tasks for a new view. Returns whether the step in progress is now obsolete.
-    pub(crate) fn adopt(&mut self, env: &mut Env<'_>) -> bool {
+    /// Updates all tasks for a new view. Returns the partitions whose step is now obsolete.
+    pub(crate) fn adopt(&mut self, env: &mut Env<'_>) -> Vec<PartitionId> {
+        self.has_view = true;
         adopt_trees(env.cx, env.store);
         if env.cx.uses_cursors() {
             self.needs_cursors = true;
@@ -200,16 +207,9 @@ impl Repair {
         }
         self.scheduler.adopt(env);
         self.cleanup.adopt(env.cx);
-        let is_useless = self.streaming.adopt(env.cx);
-        let should_abort =
-            is_useless && self.current.is_some_and(|step| step.of == Task::Streaming);
-        self.wake(env.cx);
-        should_abort
-    }
-
-    /// Records that the step in progress was aborted.
-    pub(crate) fn on_step_aborted(&mut self) {
-        self.current = None;
+        let mut obsolete = self.streaming.adopt(env.cx);
+        obsolete.retain(|partition| env.state.task_of(*partition) == Some(Task::Streaming));
+        obsolete
     }
 
     /// Starts a full repair of all partitions against all their replicas.
@@ -223,7 +223,6 @@ impl Repair {
         } else {
             self.scheduler.want_everything(env);
         }
-        self.wake(env.cx);
         self.advance(env);
     }
 
@@ -232,175 +231,177 @@ impl Repair {
         !env.store.space().is_low() && self.refresh.is_catching_up((partition, node))
     }
 
-    /// Schedules the next step as early as the rate limit allows.
-    fn wake(&mut self, cx: &Context) {
-        self.next = self.next.min(cx.now().elapsed.max(self.paused.min(self.stream_paused)));
-    }
-
-    /// Applies a new rate limit immediately.
-    pub(crate) fn on_rate_change(&mut self, env: &mut Env<'_>) {
-        self.paused = env.cx.now().elapsed;
-        self.stream_paused = self.paused;
-        self.wake(env.cx);
-        self.advance(env);
-    }
-
     pub(crate) fn next_timeout(&self) -> Option<Duration> {
-        let step = self.current.is_none().then_some(self.next);
-        self.scheduler.next_timeout(step).into_iter().chain(self.streaming.next_timeout()).min()
+        let steps = self.scheduler.next_timeout(self.next);
+        steps.into_iter().chain(self.streaming.next_timeout()).min()
     }
 
-    /// Starts the next step if it is due.
+    /// Starts the steps that are due, and reports.
     pub(crate) fn advance(&mut self, env: &mut Env<'_>) {
-        let now = env.cx.now().elapsed;
-        if self.current.is_none() && self.next <= now {
-            // The backfill of an aborted step must not land behind a cleanup or another stream.
-            let is_blocked =
-                env.store.log().failure().is_some() || env.store.backfill_place().is_some();
-            let is_low = env.store.space().is_low();
-            let mut turns = [
-                Task::Cleanup,
-                Task::Checkpoints,
-                Task::Scheduler,
-                Task::Refresh,
-                Task::Verification,
-                Task::Replay,
-            ];
-            let last = turns.iter().position(|task| Some(*task) == self.last_in_turn && !is_low);
-            turns.rotate_left(last.map_or(0, |at| at + 1));
-            self.next = Duration::MAX;
-            if is_blocked || is_low {
-                self.next = now.saturating_add(RETRY_DELAY);
-                self.scheduler.disagree();
-                // A failed or nearly full store gets no savepoint.
-                env.store.trees_mut().cancel_save();
-                if !env.store.trees().deferred().is_empty() {
-                    self.verification.adopt(env);
-                }
-            }
-            // Streaming has priority, and the others take turns. But a tree that verification has
-            // begun collects writes in memory until its next page.
-            let begun = self.verification.is_reading() && self.last == Some(Task::Streaming);
-            let first = [Task::Cursors].into_iter().chain(begun.then_some(Task::Verification));
-            // A stream can take days, during which leaders and checkpoints need their pulls.
-            let (before, after) = turns.split_at(if self.owes_turn { turns.len() } else { 0 });
-            for of in first.chain([before, &[Task::Streaming], after].concat()) {
-                let paused = if of == Task::Streaming { self.stream_paused } else { self.paused };
-                let next = match of {
-                    _ if is_blocked => break,
-                    Task::Cursors => self.load_cursors(env),
-                    _ if now < paused => Turn::Wait(paused),
-                    // These three run even on an almost full disk, because they free space.
-                    Task::Replay => replay::advance(env),
-                    Task::Cleanup => self.cleanup.advance(env),
-                    Task::Checkpoints => self.pulls.advance(env),
-                    _ if is_low => continue,
-                    Task::Streaming => self.streaming.advance(env),
-                    Task::Scheduler => self.scheduler.advance(env),
-                    _ if !env.cx.uses_cursors() || env.cx.view().fitness().bar.is_some() => {
-                        continue;
-                    }
-                    Task::Refresh => self.refresh.advance(env, &mut self.scheduler),
-                    Task::Verification => self.verification.advance(env, &mut self.refresh),
-                };
-                match next {
-                    Turn::Started => {
-                        let delay_before = env.cx.delays.total();
-                        self.current = Some(Step { since: now, of, delay_before });
-                        self.last = Some(of);
-                        if of == Task::Streaming && env.cx.uses_windows() {
-                            self.owes_turn = true;
-                        } else if !(self.owes_turn && begun && of == Task::Verification) {
-                            self.owes_turn = false;
-                            self.last_in_turn = Some(of);
-                        }
-                        break;
-                    }
-                    Turn::Wait(until) => self.next = self.next.min(until),
-                }
-            }
+        if self.has_view {
+            self.next = self.start_steps(env);
         }
         self.streaming.report(env, &self.meter);
         self.scheduler.report(env, self.done, self.refresh.awaited());
-        if env.cx.uses_cursors() && self.current.is_none_or(|step| step.of != Task::Cursors) {
+        if env.cx.uses_cursors() && env.state.count(Task::Cursors) == 0 {
             self.verification.report(env, &self.refresh);
         }
     }
 
-    fn load_cursors(&mut self, env: &mut Env<'_>) -> Turn {
+    /// Returns when to poll the tasks again.
+    fn start_steps(&mut self, env: &mut Env<'_>) -> Duration {
+        // The backfill of an aborted step must not land behind a cleanup or another stream.
+        let is_orphaned = |(_, partition)| env.state.is_free(partition);
+        let is_blocked = env.store.log().failure().is_some()
+            || env.store.backfill_place().is_some_and(is_orphaned);
+        let mut next = Duration::MAX;
+        if is_blocked || env.store.space().is_low() {
+            next = env.cx.now().elapsed.saturating_add(RETRY_DELAY);
+            self.scheduler.disagree();
+            // A failed or nearly full store gets no savepoint.
+            env.store.trees_mut().cancel_save();
+            if !env.store.trees().deferred().is_empty() {
+                self.verification.adopt(env);
+            }
+        }
+        if is_blocked || env.state.is_busy(Subject::Shard) {
+            return next;
+        }
         if core::mem::take(&mut self.needs_cursors)
             && let Some(load) = CursorsLoad::new(env)
         {
-            env.spawn(load);
-            return Turn::Started;
+            // Every other step needs them, so this one waits for no slots.
+            let permit = Permit { task: Task::Cursors, work: Work::Repair, slots: 1 };
+            permit.start(env, Subject::Shard, Shape::Messages, load);
+            return next;
         }
-        Turn::Wait(Duration::MAX)
+        env.cx.set_urgent(Work::Stream, self.streaming.is_urgent(env.cx));
+        let mut tasks = Task::IN_TURN;
+        let last = tasks.iter().position(|task| Some(*task) == self.last);
+        tasks.rotate_left(last.map_or(0, |at| at + 1));
+        for task in tasks {
+            while env.state.count(task) < task.max_steps() && !env.state.is_busy(Subject::Shard) {
+                if let Turn::Wait(until) = self.poll(env, task) {
+                    next = next.min(until);
+                    break;
+                }
+            }
+        }
+        next
+    }
+
+    /// Starts one step of a task, if it has one and there are slots for it.
+    fn poll(&mut self, env: &mut Env<'_>, task: Task) -> Turn {
+        let may_run = match task {
+            Task::Cursors => false,
+            // These three run even on an almost full disk, because they free space.
+            Task::Replay | Task::Cleanup | Task::Checkpoints => true,
+            _ if env.store.space().is_low() => false,
+            Task::Streaming | Task::Scheduler => true,
+            Task::Refresh | Task::Verification => {
+                env.cx.uses_cursors() && env.cx.view().fitness().bar.is_none()
+            }
+        };
+        if !may_run {
+            return Turn::IDLE;
+        }
+        if let Some(at) = self.retry_at.get(&task).filter(|at| **at > env.cx.now().elapsed) {
+            return Turn::Wait(*at);
+        }
+        let work = match task {
+            Task::Streaming => Work::Stream,
+            // An operator who waits for a partition's trees lifts the rate of verification.
+            Task::Verification if !env.store.trees().is_urgent() => Work::Verification,
+            _ => Work::Repair,
+        };
+        let permit = match env.cx.room(work) {
+            Ok(slots) => Permit { task, work, slots },
+            Err(Wait::Full) => return Turn::IDLE,
+            Err(Wait::Until(time)) => return Turn::Wait(time),
+        };
+        match task {
+            Task::Cursors => Turn::IDLE,
+            Task::Replay => replay::advance(env, permit),
+            Task::Cleanup => self.cleanup.advance(env, permit),
+            Task::Checkpoints => self.pulls.advance(env, permit),
+            Task::Streaming => self.streaming.advance(env, permit),
+            Task::Scheduler => self.scheduler.advance(env, permit),
+            Task::Refresh => self.refresh.advance(env, &mut self.scheduler, permit),
+            Task::Verification => self.verification.advance(env, &mut self.refresh, permit),
+        }
+    }
+
+    pub(crate) fn handle(&mut self, env: &mut Env<'_>, event: Event) {
+        match event {
+            Event::Done(subject, outcome) => return self.on_done(env, subject, outcome),
+            Event::Agreed(node, partition) => return self.scheduler.agree(env.cx, node, partition),
+            Event::Wanted(node, partition) => self.scheduler.want_first(node, partition),
+            Event::Pull(partition, pull) => self.pulls.add(partition, pull),
+        }
+        if self.has_view {
+            self.next = self.next.min(env.cx.now().elapsed);
+        }
     }
 
     /// Handles the result of a step.
-    pub(crate) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
-        let bytes = match &outcome {
-            Outcome::Wanted(node, partition) => {
-                self.scheduler.want_first(*node, *partition);
-                return self.wake(env.cx);
-            }
-            Outcome::Agreed(node, partition) => {
-                return self.scheduler.agree(env.cx, *node, *partition);
-            }
-            Outcome::Pull(partition, pull) => {
-                self.pulls.add(*partition, pull.clone());
-                return self.wake(env.cx);
-            }
-            // Verification has its own rate limit.
-            _ if self.current.is_some_and(|step| step.of == Task::Verification)
-                && !env.store.trees().is_urgent() =>
-            {
-                Some(0)
-            }
-            outcome => outcome.bytes(),
-        };
-        self.done.bytes += bytes.unwrap_or(0);
-        let mut peer_delay = Duration::ZERO;
+    fn on_done(&mut self, env: &mut Env<'_>, subject: Subject, outcome: Outcome) {
+        let Running { task, step, .. } =
+            env.state.take(subject).expect("a step is running until its outcome is handled");
+        let bytes = outcome.bytes();
+        if bytes.is_none() {
+            self.retry_at.insert(task, env.cx.now().elapsed.saturating_add(RETRY_DELAY));
+        }
+        let work = step.work();
+        env.cx.finish_step(step, bytes.unwrap_or(0));
+        self.account(env.cx, (task, work), bytes.unwrap_or(0));
         match &outcome {
             Outcome::Compared(Some(_)) => self.done.compared += 1,
             Outcome::Targets(Some(targets)) => {
                 self.done.compared += targets.partitions.len() as u64;
             }
-            Outcome::Fetched(Some(fetched)) => {
-                self.done.rows += fetched.rows;
-                peer_delay = fetched.peer_delay;
-                if self.refresh.is_verifying() {
-                    self.verification.charge(env.cx, fetched.bytes);
-                }
-            }
+            Outcome::Fetched(Some(fetched)) => self.done.rows += fetched.rows,
             _ => {}
         }
-        let pause = self.pause(env, bytes, peer_delay);
-        let now = env.cx.now().elapsed;
-        let is_stream = self.current.is_some_and(|step| step.of == Task::Streaming);
-        // An explicit repair rate is one budget for all tasks.
-        let is_shared = !env.cx.uses_windows() || env.cx.limits().repair_rate.is_some();
-        if is_stream || is_shared && pause > LONG_PAUSE {
-            self.meter.record(now, bytes.unwrap_or(0), pause);
-        }
-        if is_stream || is_shared {
-            self.stream_paused = now.saturating_add(pause);
-        }
-        if !is_stream || is_shared {
-            self.paused = self.paused.max(now.saturating_add(pause));
-        }
-        self.next = self.paused.min(self.stream_paused);
-        match (self.current.take().map(|step| step.of), outcome) {
-            (_, Outcome::Cleared(cleared)) => {
-                cleared.into_iter().for_each(|cleared| self.cleanup.done(cleared));
+        self.last = Some(task);
+        match (task, subject, outcome) {
+            (_, _, Outcome::Cleared(Some(cleared))) => self.cleanup.done(cleared),
+            (Task::Streaming, Subject::Partition(partition), outcome) => {
+                self.streaming.done(env, partition, outcome);
             }
-            (Some(Task::Replay), _) => {}
-            (Some(Task::Streaming), outcome) => self.streaming.done(env, outcome),
-            (Some(Task::Checkpoints), outcome) => self.pulls.done(env, outcome),
-            (Some(Task::Refresh), outcome) => self.refresh.done(env, &mut self.scheduler, outcome),
-            (Some(Task::Verification), outcome) => self.verification.done(env, outcome),
-            (_, outcome) => self.scheduler.done(env.cx, outcome),
+            (Task::Checkpoints, Subject::Partition(partition), outcome) => {
+                self.pulls.done(env, partition, outcome);
+            }
+            (Task::Refresh, _, outcome) => {
+                self.refresh.done(env, &mut self.scheduler, subject, outcome);
+            }
+            (Task::Verification, _, outcome) => self.verification.done(env, outcome),
+            (Task::Scheduler, _, outcome) => self.scheduler.done(env.cx, outcome),
+            _ => {}
         }
         self.advance(env);
+    }
+
+    /// Counts the bytes of a step in the totals, and against the rates that its kind of work shares.
+    fn account(&mut self, cx: &mut Context, (task, work): (Task, Work), bytes: u64) {
+        if work == Work::Verification {
+            return;
+        }
+        self.done.bytes += bytes;
+        if task == Task::Verification {
+            // Reads that could not wait delay the later ones.
+            cx.charge(Work::Verification, bytes);
+        }
+        // An explicit repair rate is one budget for all tasks, unless streams have their own.
+        let is_shared = cx.limits().repair_rate.is_some() && cx.limits().transfer_rate.is_none();
+        let is_stream = work == Work::Stream;
+        if is_shared && is_stream {
+            cx.charge(Work::Repair, bytes);
+        }
+        let owed = if is_shared && !is_stream { bytes } else { 0 };
+        let now = cx.now().elapsed;
+        let pause = cx.charge(Work::Stream, owed).saturating_sub(now);
+        if is_stream || is_shared && pause > LONG_PAUSE {
+            self.meter.record(now, bytes, pause);
+        }
     }
 }

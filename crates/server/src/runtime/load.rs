@@ -12,7 +12,7 @@ use kvorum_frontend::lock;
 use kvorum_journal::Activity;
 use kvorum_monitor::CacheStats;
 use kvorum_node::strong::JournalStats;
-use kvorum_node::{Phases, strong};
+use kvorum_node::{BackgroundStats, Phases, strong};
 use kvorum_record::KeyspaceId;
 
 use crate::host::resident::resident_bytes;
@@ -29,6 +29,7 @@ pub(crate) struct ShardStats {
     queue_us: AtomicU64,
     /// The longest turn of the shard's thread in the last 10 to 20 seconds.
     longest_turn: Mutex<Duration>,
+    background: Mutex<BackgroundStats>,
     /// Latencies of the request phases on this shard.
     phases: Mutex<Phases>,
     journals: Mutex<JournalStats>,
@@ -38,6 +39,10 @@ pub(crate) struct ShardStats {
 impl ShardStats {
     pub(crate) fn longest_turn(&self) -> Duration {
         *lock(&self.longest_turn)
+    }
+
+    pub(crate) fn background(&self) -> BackgroundStats {
+        *lock(&self.background)
     }
 
     pub(crate) fn journals(&self) -> MutexGuard<'_, JournalStats> {
@@ -59,6 +64,10 @@ pub(crate) struct Probe {
 impl Probe {
     pub(crate) fn set_longest_turn(&self, turn: Duration) {
         *lock(&self.stats.longest_turn) = turn;
+    }
+
+    pub(crate) fn set_background(&self, background: BackgroundStats) {
+        *lock(&self.stats.background) = background;
     }
 
     pub(crate) fn set_caches(&self, caches: BTreeMap<KeyspaceId, strong::CacheStats>) {

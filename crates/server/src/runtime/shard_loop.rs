@@ -271,6 +271,7 @@ impl ShardLoop {
                 Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
                 Mail::Probe(probe) => {
                     probe.set_caches(self.shard.caches());
+                    probe.set_background(self.shard.background());
                     probe.set_longest_turn(self.longest_turn.recent(now.elapsed));
                     probe.answer(self.shard.served(), self.shard.journals(), self.shard.phases());
                 }

@@ -22,13 +22,10 @@ use crate::format::peer::{
 };
 use crate::format::{decode, encode};
 use crate::journal::{BatchJob, Chore, Journal};
-use crate::{Changes, Corrupt, Cursor, Extent, IncomingMove, Mutant, Range, RangeMap, Watch};
+use crate::{Changes, Conditions, Corrupt, Cursor, Extent, IncomingMove, Mutant, Range, RangeMap, Watch};
 
 /// The pause after a request has failed, or the handover was refused.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Copying may get ahead of its rate limit by this much time. An idle journal is advanced only at
-/// this interval, and could otherwise not reach the rate.
-const BURST: Duration = Duration::from_millis(100);
 /// The copy is close enough for the handover if it needed at most this many reads of the feed to
 /// reach the position that the source last reported.
 const CLOSE_POLLS: u32 = 2;
@@ -78,9 +75,8 @@ pub(super) struct Incoming {
     polls: u32,
     lock: Option<Lock>,
     retry_at: Duration,
-    /// The time at which the bytes that were read so far are within the rate limit. Reads of the
-    /// feed do not count.
-    paid_at: Duration,
+    /// The bytes that were read since the caller last asked. Reads of the feed do not count.
+    copied_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,7 +121,7 @@ impl Incoming {
             polls: u32::MAX,
             lock: None,
             retry_at: Duration::ZERO,
-            paid_at: Duration::ZERO,
+            copied_bytes: 0,
         }
     }
 
@@ -142,9 +138,12 @@ impl Incoming {
     /// The next request to the source: for changes, pages, rows, or its current position, in that
     /// order of priority. `None` if the copy is close enough for the lock or, under the lock,
     /// exact.
-    fn next_read(&self, target: u32) -> Option<(Question, Body)> {
+    fn next_read(&self, target: u32, max_rows: u32) -> Option<(Question, Body)> {
         let Progress { range, next_key, cursor, unfinished, .. } = &self.progress;
-        let read = |part| Body::Read(Box::new(CopyRequest { moving: range.clone(), part, target }));
+        let read = |part| {
+            let part = Range { limit: (max_rows < u32::MAX).then_some(max_rows), ..part };
+            Body::Read(Box::new(CopyRequest { moving: range.clone(), part, target }))
+        };
         if cursor.is_some_and(|cursor| cursor < self.read_at) && unfinished.len() < MAX_UNFINISHED {
             let watch = Watch {
                 from: *cursor,
@@ -202,6 +201,12 @@ impl<C> Journal<C> {
         self.store_progress();
     }
 
+    /// The bytes that a move to this journal has copied since the last call, for a rate limit.
+    pub fn take_copied_bytes(&mut self) -> u64 {
+        let incoming = self.across.as_mut().and_then(|across| across.incoming.as_mut());
+        incoming.map_or(0, |incoming| core::mem::take(&mut incoming.copied_bytes))
+    }
+
     pub(super) fn restore_incoming(&mut self, record: Bytes) -> Result<(), Corrupt> {
         self.across().incoming = Some(Incoming::new(decode(record)?));
         Ok(())
@@ -223,7 +228,7 @@ impl<C> Journal<C> {
 
     pub(super) fn ask_source(&mut self) {
         let now = self.conditions.now;
-        let is_paused = self.conditions.move_bytes_per_second == 0;
+        let Conditions { may_move, move_rows, .. } = self.conditions;
         let skips_last_changes = self.config.omits(Mutant::SkipLastChanges);
         let across = self.across();
         let has_leftovers = across.is_move_waiting_for_leftovers();
@@ -234,16 +239,13 @@ impl<C> Journal<C> {
         }
         // After locking the range, read the source's feed up to the position of the lock. The copy
         // is then exact, because the lock prevents any later change.
+        let max_rows = if incoming.lock.is_some() { u32::MAX } else { move_rows.max(1) };
         let read = incoming
-            .next_read(across.site.number)
+            .next_read(across.site.number, max_rows)
             .filter(|_| !(skips_last_changes && incoming.lock.is_some()));
         let (question, body) = match (read, incoming.lock) {
-            (Some(_), None) if is_paused => return,
-            (Some((Question::Rows | Question::Pages, _)), None)
-                if incoming.paid_at > now + BURST =>
-            {
-                return;
-            }
+            (Some(_), None) if !may_move => return,
+            (Some((Question::Rows | Question::Pages, _)), None) if move_rows == 0 => return,
             (Some(read), _) => read,
             (None, None) if now < across.holds.until => return,
             (None, None) => self.lock_request(),
@@ -302,12 +304,9 @@ impl<C> Journal<C> {
             }
             return Some(Phase::Due(Task::GiveUp));
         }
-        let now = self.conditions.now;
-        let rate = self.conditions.move_bytes_per_second.max(1);
         let across = self.across();
         let incoming = across.incoming.as_mut().expect("a move ends only in its own chore");
-        incoming.paid_at =
-            incoming.paid_at.max(now) + Duration::from_micros(response_bytes * 1_000_000 / rate);
+        incoming.copied_bytes += response_bytes;
         match question {
             Question::Lock(transaction) => {
                 let locked = locked?;
@@ -392,7 +391,7 @@ impl<C> Journal<C> {
         // Wait with the handover until the source has delivered its notices. The notices of later
         // writes here must not overtake earlier ones about the same keys.
         if let Some(lock) = incoming.lock.filter(|lock| !lock.summary.has_notices || may_overtake)
-            && (incoming.next_read(number).is_none() || skips_last_changes)
+            && (incoming.next_read(number, u32::MAX).is_none() || skips_last_changes)
         {
             self.take_over(lock);
         }

@@ -47,9 +47,6 @@ impl Pair {
     fn new() -> Self {
         let mut sides = [0, 1].map(|number| Stored::of(open(number)));
         sides[0].call(Call::Put(KEYS, 1));
-        for side in &mut sides {
-            side.conditions.move_bytes_per_second = u64::MAX;
-        }
         sides[0].conditions.may_sweep_backlog = false;
         sides[1].conditions.may_sweep_backlog = true;
         Self { sides, replies: Vec::new() }

@@ -12,6 +12,7 @@ mod record;
 mod row;
 
 use core::time::Duration;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
@@ -26,6 +27,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use super::preference::Preference;
 use super::scan::Scan;
 use super::{ChildResult, Coordinator, Env};
+use crate::shard::context::background::{PAGE_SLOTS, Step, slots_for};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
@@ -34,17 +36,15 @@ use crate::strong::journal::{Action, PageRequest, range_after, row_of};
 use crate::strong::{KeyCommand, Outcome};
 use crate::{
     Body, ClientOperation, ClientRequest, ClientResponse, Op, Page, PlacementMutant, RangeRead,
-    Rows, ScanPage, ShardEffect,
+    Rows, ScanPage, ShardEffect, Work,
 };
 use record::RecordCopy;
 use row::RowCopy;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// The records in flight in the whole cluster, because they may all go to one shard.
-const WINDOW: usize = 768;
-/// The same for values with pages, of which each holds a scan's response.
-const PAGED_WINDOW: usize = 24;
+/// The most slots in flight in the whole cluster, because all records may go to one shard.
+const CLUSTER_SLOTS: u32 = 768;
 /// The position is saved after this many bytes.
 const SAVE_BYTES: u64 = 1 << 20;
 
@@ -58,7 +58,8 @@ pub(crate) struct Copier {
     position: Position,
     /// What is left to send of that page.
     rows: Rows,
-    in_flight: usize,
+    /// One for each record in flight.
+    steps: VecDeque<Step>,
     unsaved_bytes: u64,
     retry_at: Option<Duration>,
 }
@@ -110,8 +111,9 @@ fn is_outdated(cx: &Context, conversion: &Conversion) -> bool {
 
 /// Runs a command on the shard of this node that owns its partition. That always responds.
 fn command(cx: &mut Context, op: Op, keyspace: KeyspaceId, command: KeyCommand) {
-    let request =
+    let mut request =
         Box::new(ClientRequest::new(keyspace, TIMEOUT, ClientOperation::Command(command)));
+    request.is_bulk = true;
     cx.ask(cx.me().node, RowVersion::default(), Duration::MAX, Body::Forward { op, request });
 }
 
@@ -132,7 +134,7 @@ impl Copier {
             partitions: cx.held().filter(is_first).collect(),
             position: Position::default(),
             rows: Rows::new(),
-            in_flight: 0,
+            steps: VecDeque::new(),
             unsaved_bytes: 0,
             retry_at: None,
         }
@@ -230,18 +232,26 @@ impl Copier {
     fn send(&mut self, env: &mut Env<'_>) {
         let view = Arc::clone(env.cx.view());
         let Some(layout) = &view.layout else { return };
+        if self.steps.is_empty() && !is_current(env.cx, &self.conversion) {
+            return env.cx.end();
+        }
         let Self { op: parent, conversion, .. } = *self;
         let copiers = match view.catalog.placement(conversion.keyspace) {
             Placement::Single(_) => 1,
             _ => layout.members().len() * env.cx.config().shards,
         };
-        while let Some((old, record)) = self.rows.last() {
+        let own_slots = CLUSTER_SLOTS / u32::try_from(copiers).unwrap_or(u32::MAX);
+        let mut in_flight: u32 = self.steps.iter().map(Step::slots).sum();
+        while let Some((old, record)) = self.rows.last()
+            && in_flight <= own_slots
+            && let Ok(room) = env.cx.room(Work::Conversion)
+        {
             let row = record.is_strong().then(|| record.entry()).flatten().map(row_of);
             let has_pages = row.as_ref().is_some_and(|row| row.extent.is_some());
-            let window = if has_pages { PAGED_WINDOW } else { WINDOW };
-            if self.in_flight > window / copiers {
-                break;
-            }
+            // The copy of a value with pages holds a scan's response.
+            let slots = if has_pages { PAGE_SLOTS } else { slots_for(record.as_bytes().len()) };
+            self.steps.push_back(env.cx.start_step(Work::Conversion, slots.min(room)));
+            in_flight += slots;
             if has_pages {
                 self.unsaved_bytes = SAVE_BYTES;
             }
@@ -255,10 +265,11 @@ impl Copier {
                 env.spawn(RecordCopy::new(env.cx, parent, conversion, key, record.clone()));
             }
             self.rows.pop();
-            self.in_flight += 1;
         }
-        if self.in_flight == 0 {
-            self.read(env);
+        match (self.steps.is_empty(), self.rows.is_empty()) {
+            (true, true) => self.read(env),
+            (true, false) => self.retry(env.cx),
+            (false, _) => {}
         }
     }
 }
@@ -306,9 +317,15 @@ impl InFlight<Coordinator> for Copier {
 
     fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
         match result {
-            _ if !is_current(env.cx, &self.conversion) => return env.cx.end(),
+            _ if !is_current(env.cx, &self.conversion) => {
+                self.steps.drain(..).for_each(|step| env.cx.finish_step(step, 0));
+                return env.cx.end();
+            }
             ChildResult::Page(Some(page)) => self.take(env, page),
-            ChildResult::Copied => self.in_flight -= 1,
+            ChildResult::Copied => {
+                let step = self.steps.pop_front().expect("each copy has a step");
+                env.cx.finish_step(step, 0);
+            }
             _ => return self.retry(env.cx),
         }
         self.send(env);
@@ -316,7 +333,8 @@ impl InFlight<Coordinator> for Copier {
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
         if self.retry_at.take_if(|at| *at <= env.cx.now().elapsed).is_some() {
-            self.read(env);
+            // The position is already behind the rows that are left, so they must be sent first.
+            self.send(env);
         } else if let Some(at) = self.retry_at {
             env.cx.wake_at(at, self.op);
         }

@@ -149,7 +149,11 @@ impl Forward {
         let travel = cx.view().round_trip(node).min(left / 2);
         let request =
             ClientRequest { timeout: shorten_timeout(left - travel), ..self.request.clone() };
-        let patience = cx.patience(self.exchange(), cx.view().round_trip(node));
+        // A bulk request waits for slots there, which says nothing about that node's health.
+        let patience = match self.request.is_bulk {
+            true => Duration::MAX,
+            false => cx.patience(self.exchange(), cx.view().round_trip(node)),
+        };
         self.patience = Some(patience);
         cx.wake_at(self.deadline.min(self.asked_at.saturating_add(patience)), self.op);
         cx.trace(Some(self.origin), TraceEvent::HandedOn, node);
@@ -256,7 +260,7 @@ impl InFlight<Coordinator> for Forward {
             if kind.is_some() && !self.awaited.is_empty() {
                 return; // Another replica may still succeed with this read.
             }
-            if kind.is_none() && self.awaited.is_empty() {
+            if kind.is_none() && self.awaited.is_empty() && !self.request.is_bulk {
                 env.cx.sample(self.exchange(), from, self.asked_at);
             }
             if matches!(kind, Some(FailureKind::Rejected | FailureKind::Overloaded)) {

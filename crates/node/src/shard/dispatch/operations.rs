@@ -13,7 +13,7 @@ use crate::shard::hints::Handoff;
 use crate::shard::histories::Keeper;
 use crate::shard::leader::Leader;
 use crate::shard::operation::{InFlight, LayerEnv, Part};
-use crate::shard::repair::Pace;
+use crate::shard::repair::Steps;
 use crate::shard::replica::Serving;
 use crate::shard::store::Store;
 use crate::shard::store::marks::format::marks_key;
@@ -32,7 +32,7 @@ pub(crate) struct Parts {
     pub(crate) coordinator: Part<Coordinator>,
     pub(crate) leader: Part<Leader>,
     pub(crate) hints: Part<Handoff>,
-    pub(crate) repair: Part<Pace>,
+    pub(crate) repair: Part<Steps>,
     pub(crate) gc: Part<Purging>,
     pub(crate) histories: Part<Keeper>,
 }
@@ -68,7 +68,7 @@ impl Parts {
         self.hints.env(&mut self.cx, &mut self.store)
     }
 
-    pub(crate) fn repair(&mut self) -> LayerEnv<'_, Pace> {
+    pub(crate) fn repair(&mut self) -> LayerEnv<'_, Steps> {
         self.repair.env(&mut self.cx, &mut self.store)
     }
 
@@ -88,7 +88,7 @@ pub(crate) enum Pending {
     Coordinator(Box<dyn InFlight<Coordinator>>),
     Leader(Box<dyn InFlight<Leader>>),
     Hints(Box<dyn InFlight<Handoff>>),
-    Repair(Box<dyn InFlight<Pace>>),
+    Repair(Box<dyn InFlight<Steps>>),
     Gc(Box<dyn InFlight<Purging>>),
     Histories(Box<dyn InFlight<Keeper>>),
     BaseLoad(BaseLoad),
@@ -198,11 +198,7 @@ impl Operations {
     pub(super) fn spawn(&mut self, parts: &mut Parts, pending: Pending) {
         self.held_bytes += pending.held_bytes();
         self.background += usize::from(pending.is_background());
-        let is_request = matches!(pending, Pending::Coordinator(_) | Pending::Leader(_));
         let op = self.slab.insert(pending);
-        if is_request {
-            parts.cx.delays.start(op, parts.cx.now().elapsed);
-        }
         self.run(parts, op, |pending, parts| call!(pending, on_start(op), parts));
     }
 
@@ -234,10 +230,7 @@ impl Operations {
             }
             match parts.cx.take_disposition() {
                 Disposition::Continue => return,
-                Disposition::End => {
-                    parts.cx.delays.end(op, parts.cx.now().elapsed);
-                    return drop(self.remove(op));
-                }
+                Disposition::End => return drop(self.remove(op)),
                 Disposition::Restart => op = self.slab.rename(op),
             }
             before = after;

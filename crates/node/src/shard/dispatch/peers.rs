@@ -80,6 +80,9 @@ impl Shard {
             }
         };
         if let Err(failure) = self.admit_peer(&message) {
+            if failure.kind == FailureKind::Overloaded {
+                self.parts.cx.note_overload();
+            }
             return self.parts.cx.send(coordinator, Body::Refused { op: message.op(), failure });
         }
         if let Some(message) =

@@ -22,7 +22,20 @@ impl Shard {
         let cx = &mut self.parts.cx;
         cx.count_request();
         cx.trace(Some(origin), TraceEvent::Begun, cx.me().node);
+        if request.is_bulk && !waits_by_nature(&request) {
+            return self.queue_bulk(origin, request);
+        }
+        if request.operation.key().is_some() && !waits_by_nature(&request) {
+            cx.time_request(origin);
+        }
+        self.start_or_reject(origin, request);
+    }
+
+    pub(super) fn start_or_reject(&mut self, origin: Origin, request: ClientRequest) {
         if let Err(failure) = self.start(origin, request) {
+            if failure.kind == FailureKind::Overloaded {
+                self.parts.cx.note_overload();
+            }
             self.parts.cx.respond(origin, ClientResponse::Failed(failure));
         }
     }
@@ -128,6 +141,7 @@ impl Shard {
         }
         let is_watch = |sent: &KeyCommand| sent.command.is_watch();
         if self.is_busy()
+            && !request.is_bulk
             && !matches!(&request.operation, ClientOperation::Command(sent) if is_watch(sent))
         {
             let message = format!(
@@ -160,11 +174,12 @@ impl Shard {
             Body::Forward { request, .. } => cx.view().catalog.is_strong(request.keyspace),
             _ => false,
         };
+        let has_own_limit = |request: &ClientRequest| request.is_bulk || is_from_journal(request);
         let (kind, why) = if let Some(error) = store.log().failure() {
             (FailureKind::Rejected, format!(": {error}"))
         } else if let Some(bar) = cx.view().fitness().bar {
             (FailureKind::Rejected, format!(" is not ready: {bar}"))
-        } else if matches!(message, Body::Forward { request, .. } if is_from_journal(request)) {
+        } else if matches!(message, Body::Forward { request, .. } if has_own_limit(request)) {
             return Ok(());
         } else if self.is_busy() && !(is_of_journal() && has_headroom())
             || store.is_full(cx) && !waits_for_disk()
@@ -179,4 +194,14 @@ impl Shard {
 
 fn is_from_journal(request: &ClientRequest) -> bool {
     matches!(&request.operation, ClientOperation::Command(sent) if sent.command.is_from_journal())
+}
+
+/// Whether a request waits for changes, locks or subscribers. Its time says nothing about the load,
+/// and it would hold slots for long.
+fn waits_by_nature(request: &ClientRequest) -> bool {
+    match &request.operation {
+        ClientOperation::Command(sent) => sent.command.is_watch() || sent.command.is_from_journal(),
+        ClientOperation::Broadcast(_) => true,
+        _ => false,
+    }
 }

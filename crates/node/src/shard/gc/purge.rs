@@ -5,12 +5,14 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_background::SLOT_BYTES;
 use kvorum_cluster::{StoreError, millis};
 use kvorum_merkle::Tree;
 use kvorum_record::{KeyRange, KeyspaceId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
 use super::{Env, Expired, Purging};
+use crate::shard::context::background::SLOT_ROWS;
 use crate::shard::context::{Context, Local};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::leader::Leader;
@@ -24,8 +26,8 @@ use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::{Change, Rules};
 use crate::{Op, RequestError, ScanPage, ScanSince, Situation};
 
-/// Maximum number of keys in one step. They share a sync of the log.
-const MAX_KEYS: usize = 1024;
+/// The most slots of one step, for 1,024 keys. They share a sync of the log.
+pub(super) const MAX_SLOTS: u32 = 1024 / SLOT_ROWS;
 /// Maximum number of expired strong keys that are deleted at the same time, and the timeout of
 /// each.
 const MAX_EXPIRING: usize = 64;
@@ -37,6 +39,7 @@ const MAX_EXPIRY_DELAY: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct Purge {
     op: Op,
+    slots: u32,
     keys: Vec<StoredKey>,
     /// The scan that finds the keys, if they were not listed.
     scan: Option<Scan>,
@@ -62,15 +65,15 @@ pub(super) struct Scan {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Purged {
     /// Number of entries that were scanned.
-    pub(super) scanned: u64,
-    /// Number of keys that were due.
-    pub(super) found: u64,
+    scanned: u64,
+    /// The bytes that the scan has read.
+    pub(super) scanned_bytes: u64,
     pub(super) has_failed: bool,
 }
 
 impl Purge {
     /// The next step. Listed keys come first, because they are cheaper.
-    pub(super) fn next(env: &mut Env<'_>, may_scan: bool) -> Option<Self> {
+    pub(super) fn next(env: &mut Env<'_>, may_scan: bool, slots: u32) -> Option<Self> {
         let mut due = Vec::new();
         let complete = env.store.partitions().iter().filter(|(_, state)| state.is_complete());
         for (partition, state) in complete {
@@ -84,10 +87,11 @@ impl Purge {
             }
         }
         let mut keys = Vec::new();
+        let max_keys = (slots * SLOT_ROWS) as usize;
         for partition in &due {
             let due = due_in(env.cx, env.store, *partition);
             let Some((index, _)) = env.store.index_mut(*partition) else { continue };
-            keys.extend(core::iter::from_fn(|| index.pop_due(due)).take(MAX_KEYS - keys.len()));
+            keys.extend(core::iter::from_fn(|| index.pop_due(due)).take(max_keys - keys.len()));
         }
         let scan = if !keys.is_empty() {
             None
@@ -99,6 +103,7 @@ impl Purge {
         env.state.taken = (keys.clone(), scan.clone());
         Some(Self {
             op: Op::UNNAMED,
+            slots,
             keys,
             scan,
             waiting: None,
@@ -112,11 +117,11 @@ impl Purge {
         let Some(Scan { since, keyspace, partition, after }) = &self.scan else { return };
         let after = after.as_ref().map(StoredKey::key);
         let range = KeyRange::of_partition(*keyspace, *partition, &[], after.as_deref());
-        cx.emit(ScanSince::new(range, *since, PAGE_BYTES).effect(self.op, Duration::MAX));
+        let limit_bytes = PAGE_BYTES.min(self.slots * SLOT_BYTES);
+        cx.emit(ScanSince::new(range, *since, limit_bytes).effect(self.op, Duration::MAX));
     }
 
     fn purge_keys(&mut self, env: &mut Env<'_>) {
-        self.result.found = self.keys.len() as u64;
         self.waiting = Some(self.keys.len());
         if self.keys.is_empty() || env.store.log().failure().is_some() {
             return self.end(env);
@@ -258,11 +263,12 @@ impl InFlight<Purging> for Purge {
     }
 
     fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
-        let (Ok(ScanPage { rows, resume_after, .. }), Some(scan)) = (page, &self.scan) else {
+        let (Ok(ScanPage { rows, resume_after, examined_bytes }), Some(scan)) = (page, &self.scan) else {
             self.result.has_failed = true;
             return self.end(env);
         };
         let Scan { since, keyspace, partition, .. } = *scan;
+        self.result.scanned_bytes = examined_bytes;
         let is_wanted =
             env.cx.view().catalog.by_storage_id(keyspace).is_some() && env.cx.holds(partition);
         let mut last = resume_after.filter(|_| is_wanted);
@@ -278,7 +284,7 @@ impl InFlight<Purging> for Purge {
             }
             index.count(keyspace, garbage);
             self.keys.push(key);
-            if self.keys.len() == MAX_KEYS {
+            if self.keys.len() == (self.slots * SLOT_ROWS) as usize {
                 last = self.keys.last().cloned();
                 break;
             }
@@ -310,7 +316,6 @@ impl InFlight<Purging> for Purge {
         self.expiring -= 1;
         if found.is_err() {
             self.expired.clear(); // They are listed for a later attempt.
-            self.result.found = 0; // The scan was in vain, so it is not free.
         }
         self.expire(env);
     }

@@ -16,7 +16,7 @@ use crate::shard::operation::InFlight;
 use crate::shard::store::StoreEvent;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed, Waiter};
-use crate::{Body, FailureKind, Lane, Op, Page, PeerMessage, ShardEffect};
+use crate::{Body, FailureKind, Lane, Op, Page, PeerMessage, ShardEffect, Work};
 
 /// Timeout for delivering one hint.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -173,6 +173,7 @@ impl Delivery {
         if self.others.is_empty() {
             return self.fail(env); // The removed replicas have not been replaced yet.
         }
+        env.cx.charge(Work::Hints, named.bytes.into());
         self.send_to_next(env, named, record);
     }
 

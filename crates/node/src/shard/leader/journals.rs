@@ -19,6 +19,7 @@ mod timeouts;
 mod upkeep;
 
 use core::time::Duration;
+use kvorum_background::SLOT_BYTES;
 use kvorum_cluster::Mode;
 use kvorum_record::{KeyspaceId, Status, StoredKey};
 use prost::Message;
@@ -36,16 +37,17 @@ use super::probe::stall_after;
 use super::round::{JobResult, LeaderJob};
 use super::{ChildResult, Env, Leader};
 use crate::shard::context::Context;
+use crate::shard::context::background::SLOT_ROWS;
 use crate::shard::context::journals::{Name, config, mutant};
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::journal::Action;
 use crate::strong::{CacheStats, JournalStats};
-use crate::{FailureKind, Op, Replicas, RequestError, ShardEffect};
+use crate::{FailureKind, Op, Replicas, RequestError, ShardEffect, Work};
 use announce::Announce;
 use call::JournalCall;
 use evaluate::Evaluator;
-use limits::{account, limits, move_rate, spare_bytes};
+use limits::{account, limits, spare_bytes};
 use link::Chain;
 use peer::AskJournal;
 use quorum::{Fastest, Quorum};
@@ -341,6 +343,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         .store
         .mint(env.cx, partition, Timestamp::MIN, Mode::Strong)
         .map_or(0, |dot| dot.time.to_bits());
+    let flush_slots = env.cx.slots(Work::Flush);
+    let has_ranges = env.cx.view().catalog.ranges(storage_id).is_some();
+    let move_slots = if has_ranges { env.cx.room(Work::Move).unwrap_or(0) } else { 0 };
     let evaluator = Evaluator::new(env.cx, env.store, name);
     let mut conditions = Conditions::new(env.cx.now().elapsed, evaluator.given.unix_ms);
     conditions.expired_ms = evaluator.expired_ms;
@@ -352,7 +357,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
     conditions.capacity = capacity::capacity(env.cx, storage_id);
-    conditions.move_bytes_per_second = if evaluator.has_space { move_rate(env.cx) } else { 0 };
+    conditions.flush_bytes = (flush_slots * SLOT_BYTES) as usize;
+    conditions.may_move = evaluator.has_space;
+    conditions.move_rows = move_slots * SLOT_ROWS;
     let Journals { open, stats, unfinished, sweepers, busy_until, activity, .. } =
         &mut env.state.journals;
     let Some(opened) = open.get_mut(&name) else { return };
@@ -366,6 +373,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
             interpreter.map(|interpreter| Box::new(cache::LocalRows { name, interpreter }) as _);
     }
     let mut effects = Vec::new();
+    let copied_bytes = opened.journal.take_copied_bytes();
     opened.journal.advance(
         conditions,
         |call, transaction| {
@@ -400,6 +408,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     account(&mut stats.usage, usage, opened.usage);
     let is_first = !core::mem::replace(&mut opened.has_started, true);
     let replicas = opened.replicas;
+    if copied_bytes > 0 {
+        env.cx.note_step(Work::Move, move_slots, copied_bytes);
+    }
     for effect in effects {
         match effect {
             Effect::Io(ticket, Io::Announce { number, notices, .. }) => {
@@ -420,7 +431,11 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
                 let stats = &mut env.state.journals.stats;
                 match &io {
                     Io::Write { is_entry: true, .. } => stats.entries += 1,
-                    Io::Write { records, .. } => stats.flushed_records += records.len() as u64,
+                    Io::Write { records, .. } => {
+                        stats.flushed_records += records.len() as u64;
+                        let slots = (records.len() as u32).div_ceil(SLOT_ROWS);
+                        env.cx.note_step(Work::Flush, slots, 0);
+                    }
                     _ => {}
                 }
                 env.spawn(Quorum::new(handle, ticket, io, is_first));

@@ -512,8 +512,9 @@ impl InFlight<Leader> for Route {
                 let journal = env.cx.view().catalog.ranges(storage_id).map(|_| partition);
                 let key = self.request.key.clone();
                 let command = KeyCommand { key, command, attempt, hops: hops + 1, journal };
-                let request =
+                let mut request =
                     ClientRequest::new(keyspace, timeout, ClientOperation::Command(command));
+                request.is_bulk = env.cx.forwards_as_bulk(self.request.origin);
                 let message = Body::Forward { op, request: Box::new(request) };
                 env.cx.trace(Some(origin), TraceEvent::HandedOn, node);
                 let row = env.cx.view().row_version(partition);

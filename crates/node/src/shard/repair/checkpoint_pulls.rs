@@ -3,13 +3,14 @@
 //! difference is rechecked first.
 
 use core::time::Duration;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use kvorum_ring::PartitionId;
 
 use super::exchange::Exchange;
 use super::pull::{Reason, TakeChains};
-use super::{Env, Outcome, RETRY_DELAY, Turn};
+use super::steps::{Permit, Shape, Subject, Turn};
+use super::{Env, Outcome, RETRY_DELAY};
 use crate::shard::store::Source;
 
 /// How often a difference is rechecked before it is fetched, and the delay before each recheck.
@@ -19,8 +20,9 @@ const RECHECK_DELAY: Duration = Duration::from_millis(100);
 /// The pulls in progress. A checkpoint needs at most two for each partition and peer.
 #[derive(Debug, Default)]
 pub(super) struct CheckpointPulls {
-    /// The first one has the step in progress.
     queue: VecDeque<Job>,
+    /// The pulls that have a step in flight.
+    running: BTreeMap<PartitionId, Job>,
 }
 
 /// Starts the session, once this node is ready for it.
@@ -64,41 +66,58 @@ impl CheckpointPulls {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Turn {
         let now = env.cx.now().elapsed;
         self.queue.retain(|job| env.store.needs_pull(job.partition, &job.pull));
-        while let Some(at) = self.queue.iter().position(|job| job.not_before <= now) {
-            self.queue.rotate_left(at);
-            let Job { partition, pull, session, not_before, has_chains, .. } = &mut self.queue[0];
-            *session = session.take().or_else(|| session_for(env, pull, *partition));
-            let Some(session) = session else {
-                *not_before = now.saturating_add(RETRY_DELAY);
-                continue;
-            };
-            if let Source::Strong(from, _) = pull
-                && !*has_chains
-                && let Some(chains) = TakeChains::new(env.cx, *partition, vec![*from])
-            {
-                env.spawn(chains);
-                return Turn::Started;
-            }
-            match session.advance(env) {
-                Some(Turn::Started) => return Turn::Started,
-                Some(Turn::Wait(until)) => *not_before = until,
-                None => {
-                    env.store.on_pulled(env.cx, *partition, pull);
-                    self.queue.pop_front();
+        while let Some(at) = self.next_due(env)
+            && let Some(mut job) = self.queue.remove(at)
+        {
+            match job.advance(env, permit) {
+                Some(Turn::Started) => {
+                    self.running.insert(job.partition, job);
+                    return Turn::Started;
                 }
+                Some(Turn::Wait(until)) => self.queue.push_back(Job { not_before: until, ..job }),
+                None => env.store.on_pulled(env.cx, job.partition, &job.pull),
             }
         }
-        Turn::Wait(self.queue.iter().map(|job| job.not_before).min().unwrap_or(Duration::MAX))
+        let times = self.queue.iter().map(|job| job.not_before);
+        Turn::Wait(times.filter(|at| *at > now).min().unwrap_or(Duration::MAX))
     }
 
-    /// Handles the result of a step.
-    pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
-        let Some(Job { session: Some(session), not_before, rechecks, has_chains, .. }) =
-            self.queue.front_mut()
-        else {
+    fn next_due(&self, env: &Env<'_>) -> Option<usize> {
+        let now = env.cx.now().elapsed;
+        self.queue.iter().position(|job| job.not_before <= now && env.state.is_free(job.partition))
+    }
+
+    /// Handles the result of a step. Its pull keeps its turn.
+    pub(super) fn done(&mut self, env: &mut Env<'_>, partition: PartitionId, outcome: Outcome) {
+        if let Some(mut job) = self.running.remove(&partition) {
+            job.done(env, outcome);
+            self.queue.push_front(job);
+        }
+    }
+}
+
+impl Job {
+    /// Starts the next step; `None` once the pull is finished.
+    fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Option<Turn> {
+        let Self { partition, pull, session, has_chains, .. } = self;
+        *session = session.take().or_else(|| session_for(env, pull, *partition));
+        let Some(session) = session else {
+            return Some(Turn::Wait(env.cx.now().elapsed.saturating_add(RETRY_DELAY)));
+        };
+        if let Source::Strong(from, _) = pull
+            && !*has_chains
+            && let Some(chains) = TakeChains::new(env.cx, *partition, vec![*from])
+        {
+            return Some(permit.start(env, Subject::Partition(*partition), Shape::Messages, chains));
+        }
+        session.advance(env, permit)
+    }
+
+    fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
+        let Self { session: Some(session), not_before, rechecks, has_chains, .. } = self else {
             return;
         };
         let now = env.cx.now().elapsed;

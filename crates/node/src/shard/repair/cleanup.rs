@@ -11,7 +11,8 @@ use kvorum_cluster::{Replica, StoreError};
 use kvorum_record::{KeyRange, KeyspaceId, RowVersion};
 use kvorum_ring::PartitionId;
 
-use super::{Env, Outcome, Pace, Turn};
+use super::steps::{Permit, Shape, Subject, Turn, finish};
+use super::{Env, Outcome, Steps};
 use crate::shard::context::Context;
 use crate::shard::operation::InFlight;
 use crate::shard::store::histories::stamps;
@@ -87,7 +88,11 @@ impl Cleanup {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Turn {
+        // A step on a partition that has moved away may still store records, which would be missed.
+        if env.state.has_exclusive() || !self.partitions.keys().all(|id| env.state.is_free(*id)) {
+            return Turn::IDLE;
+        }
         let is_new = self.round.is_none();
         if is_new {
             // A foreign copy of a journal is set aside first.
@@ -118,12 +123,11 @@ impl Cleanup {
             let rows: Vec<_> = remaining.map(|id| (*id, env.cx.view().row_version(*id))).collect();
             if let Some(&(first, _)) = rows.first() {
                 let clear = Clear { op: Op::UNNAMED, keyspace, first, rows, is_first: is_new };
-                env.spawn(clear);
-                return Turn::Started;
+                return permit.start(env, Subject::Shard, Shape::Local, clear);
             }
             (_, round.next) = (round.keyspaces.pop(), START);
         }
-        let Some(round) = self.round.take() else { return Turn::Wait(Duration::MAX) };
+        let Some(round) = self.round.take() else { return Turn::IDLE };
         self.partitions.retain(|partition, _| !round.partitions.contains(partition));
         stamps::forget(env.cx, env.store, |_, name| round.partitions.contains(&name.0));
         Turn::Wait(env.cx.now().elapsed.saturating_add(POLL_INTERVAL))
@@ -187,12 +191,11 @@ impl Clear {
     }
 
     fn end(&self, env: &mut Env<'_>, cleared: Option<Cleared>) {
-        env.raise(Outcome::Cleared(cleared));
-        env.cx.end();
+        finish(env, Subject::Shard, Outcome::Cleared(cleared));
     }
 }
 
-impl InFlight<Pace> for Clear {
+impl InFlight<Steps> for Clear {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         if !self.is_first || env.store.all_is_durable(op) {

@@ -8,7 +8,8 @@ use kvorum_merkle::{Answer, Comparison, Direction, Mine, Part, Question, Step};
 use kvorum_record::{KeyspaceId, NodeId};
 use kvorum_ring::PartitionId;
 
-use super::{Env, Outcome, Pace};
+use super::steps::{Subject, finish};
+use super::{Env, Event, Outcome, Steps};
 use crate::message::repair::Details;
 use crate::message::{answer_weight, question_weight};
 use crate::shard::context::{Context, NoResponse, Requester};
@@ -99,12 +100,15 @@ impl Compare {
     }
 
     fn end(&self, env: &mut Env<'_>, compared: Option<Compared>) {
-        env.raise(Outcome::Compared(compared));
-        env.cx.end();
+        finish(env, Subject::Partition(self.partition), Outcome::Compared(compared));
     }
 }
 
-impl InFlight<Pace> for Compare {
+impl InFlight<Steps> for Compare {
+    fn partition(&self) -> Option<PartitionId> {
+        Some(self.partition)
+    }
+
     /// Sends the next request, or finishes.
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
@@ -158,8 +162,7 @@ impl InFlight<Pace> for Compare {
         let partition = self.partition;
         if let Some(Exact { opening, roots, asked }) = &mut self.exact {
             if opening.is_some() && *opening != details.as_ref().map(|details| details.opening) {
-                env.raise(Outcome::TargetLost);
-                return env.cx.end();
+                return finish(env, Subject::Partition(partition), Outcome::TargetLost);
             }
             self.found.is_settling |= is_purging(env, partition)
                 || details.as_ref().is_some_and(|details| details.is_settling);
@@ -211,7 +214,7 @@ pub(crate) fn answer_comparison(
         && questions.iter().all(is_whole)
         && questions.len() == env.cx.view().catalog.keyspaces().len()
     {
-        env.raise(Outcome::Agreed(requester.shard.node, partition));
+        env.raise(Event::Agreed(requester.shard.node, partition));
     }
     let details = env.cx.openings().map(|openings| {
         let differing =

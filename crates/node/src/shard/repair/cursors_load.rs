@@ -6,7 +6,8 @@ use kvorum_cluster::StoreError;
 use kvorum_record::Record;
 use kvorum_ring::PartitionId;
 
-use super::{Env, Outcome, Pace};
+use super::steps::{Subject, finish};
+use super::{Env, Outcome, Steps};
 use crate::shard::operation::InFlight;
 use crate::shard::store::cursors;
 use crate::{Op, ShardEffect};
@@ -26,12 +27,11 @@ impl CursorsLoad {
     }
 }
 
-impl InFlight<Pace> for CursorsLoad {
+impl InFlight<Steps> for CursorsLoad {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         let Some(key) = self.left.last().copied().map(cursors::key) else {
-            env.raise(Outcome::CursorsLoaded);
-            return env.cx.end();
+            return finish(env, Subject::Shard, Outcome::CursorsLoaded);
         };
         env.cx.emit(ShardEffect::Load { op, key, until: Duration::MAX });
     }

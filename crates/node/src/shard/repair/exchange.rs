@@ -5,7 +5,8 @@ use kvorum_ring::PartitionId;
 
 use super::pull::{Pull, Reason};
 use super::session::Session;
-use super::{Env, Outcome, Turn};
+use super::steps::{Permit, Turn};
+use super::{Env, Outcome};
 
 #[derive(Debug)]
 pub(super) enum Exchange {
@@ -31,10 +32,10 @@ impl Exchange {
     }
 
     /// Starts the next step; `None` once all is fetched.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Option<Turn> {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Option<Turn> {
         match self {
-            Self::Session(session) => session.start(env).then_some(Turn::Started),
-            Self::Pull(pull) => pull.advance(env),
+            Self::Session(session) => session.start(env, permit).then_some(Turn::Started),
+            Self::Pull(pull) => pull.advance(env, permit),
         }
     }
 

@@ -17,7 +17,8 @@ use kvorum_ring::PartitionId;
 
 use super::divergence::FloorCheck;
 use super::session::Purpose;
-use super::{Env, Outcome, Pace};
+use super::steps::{Subject, finish};
+use super::{Env, Outcome, Steps};
 use crate::message::repair::Since;
 use crate::shard::context::journals::is_stamped;
 use crate::shard::context::{Context, NoResponse};
@@ -107,8 +108,8 @@ pub(crate) struct Fetched {
     pub(super) divergence: Option<Divergence>,
     /// Whether the range was left out, because the peer has another history of that journal.
     pub(super) is_skipped: bool,
-    /// For how long the peer's own requests were late meanwhile.
-    pub(super) peer_delay: Duration,
+    /// The size of the entries received.
+    pub(super) received_bytes: u64,
 }
 
 impl Fetch {
@@ -181,11 +182,12 @@ impl Fetch {
         self.fetched.bytes = read;
         let op = self.op;
         let range = self.range.clone();
-        let limit_bytes = match self.window {
-            Some(_) => env.state.window_page_bytes,
-            None if is_last => PAGE_BYTES,
-            None => env.state.page_bytes(),
-        };
+        let step_bytes = env.state.bytes(self.partition);
+        let mut limit_bytes = if is_last { PAGE_BYTES } else { step_bytes };
+        if let Some(since) = self.since.as_mut().filter(|_| self.window.is_some()) {
+            since.window_bytes = since.window_bytes.min(step_bytes);
+            limit_bytes = PAGE_BYTES.min(since.window_bytes / 2);
+        }
         let message = match &self.wanted {
             Selection::Everything => {
                 Body::Scan { op, range, limit_bytes, is_streaming: true, order: None }
@@ -200,19 +202,19 @@ impl Fetch {
     }
 
     fn end(&self, env: &mut Env<'_>, fetched: Option<Fetched>) {
-        env.raise(Outcome::Fetched(fetched));
-        env.cx.end();
+        finish(env, Subject::Partition(self.partition), Outcome::Fetched(fetched));
     }
 
     /// Reads the next page of local entries.
-    fn read(&self, cx: &mut Context, after: Option<&StoredKey>) {
+    fn read(&self, env: &mut Env<'_>, after: Option<&StoredKey>) {
         let (op, mut range, until) = (self.op, self.range.clone(), self.deadline);
         if let Some(after) = after {
             (range.start, range.after_start) = (after.as_bytes().clone(), true);
         }
-        let limit_bytes =
+        let largest =
             if self.is_dense && self.window.is_none() { READ_IF_DENSE } else { PAGE_BYTES };
-        cx.emit(ScanSince::new(range, self.listed_since, limit_bytes).effect(op, until));
+        let limit_bytes = largest.min(env.state.bytes(self.partition));
+        env.cx.emit(ScanSince::new(range, self.listed_since, limit_bytes).effect(op, until));
     }
 
     /// Whether the peer's records may enter, because they belong to no other history.
@@ -253,7 +255,6 @@ impl Fetch {
         let Stage::Asking { up_to } = &mut self.stage else { return };
         let next = next.or_else(|| up_to.take());
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
-        env.state.row_bytes = came / rows.len().max(1) as u64;
         let rules = env.store.rules(env.cx, self.partition);
         let divergence =
             self.floor_check.take().and_then(|check| check.finish(env.cx, &rules, &rows));
@@ -274,6 +275,7 @@ impl Fetch {
             });
         }
         self.fetched.bytes += came;
+        self.fetched.received_bytes += came;
         self.fetched.rows += rows.len() as u64;
         self.fetched.next = next;
         for (key, record) in rows {
@@ -343,7 +345,11 @@ impl Fetch {
     }
 }
 
-impl InFlight<Pace> for Fetch {
+impl InFlight<Steps> for Fetch {
+    fn partition(&self) -> Option<PartitionId> {
+        Some(self.partition)
+    }
+
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         // The keyspace was truncated or dropped during the pull. Its rows cannot be stored, so the
         // pull would ask for them for as long as the peer has any.
@@ -361,7 +367,7 @@ impl InFlight<Pace> for Fetch {
                 let held =
                     if self.since.is_some() { Listing::wide(salt) } else { Listing::new(salt) };
                 self.stage = Stage::Reading { held, read: 0 };
-                self.read(env.cx, None);
+                self.read(env, None);
             }
         }
     }
@@ -401,7 +407,7 @@ impl InFlight<Pace> for Fetch {
         let is_late = env.cx.now().elapsed.saturating_add(FETCH_TIMEOUT / 2) >= self.deadline;
         let is_enough = self.is_dense || is_late || *read >= max_read || keys >= MAX_LISTED_KEYS;
         if up_to.is_some() && !is_enough {
-            return self.read(env.cx, up_to.as_ref());
+            return self.read(env, up_to.as_ref());
         }
         let (held, read) = (core::mem::replace(held, Listing::new(0)).sorted(), *read);
         if let Some(last) = &up_to {
@@ -447,7 +453,8 @@ impl InFlight<Pace> for Fetch {
                         Ordering::Less => return, // It has come twice.
                         // The keys of a missing page would count as fetched, and as purged.
                         Ordering::Greater => return self.cut_short(env),
-                        Ordering::Equal => self.fetched.peer_delay = page.delay,
+                        Ordering::Equal if page.is_source_late => env.cx.note_overload(),
+                        Ordering::Equal => {}
                     }
                 }
                 self.sum = sum;
@@ -462,8 +469,7 @@ impl InFlight<Pace> for Fetch {
         if self.since.is_some()
             && matches!(why, NoResponse::Rejected(error) if error.kind == FailureKind::Invalid)
         {
-            env.raise(Outcome::TargetLost);
-            return env.cx.end();
+            return finish(env, Subject::Partition(self.partition), Outcome::TargetLost);
         }
         self.cut_short(env);
     }

@@ -20,15 +20,16 @@ use kvorum_ring::PartitionId;
 use super::compare::{Compare, Compared};
 use super::fetch::{Fetch, Fetched, Selection};
 use super::session::Purpose;
+use super::steps::{Permit, Shape, Subject, Turn};
 use super::targets::AskTargets;
-use super::{Env, Outcome, Turn};
-use crate::RepairMutant;
+use super::{Env, Outcome};
 use crate::message::history::Lack;
 use crate::message::repair::{Since, Summary, Targets, TreeNeed};
 use crate::shard::context::Context;
 use crate::shard::context::journals::is_stamped;
 use crate::shard::store::cursors::Stream;
 use crate::strong::StrongMutant;
+use crate::{RepairMutant, Work};
 use audit::Audit;
 
 pub(super) use chains::TakeChains;
@@ -168,15 +169,22 @@ impl Pull {
     }
 
     /// Starts the next step; `None` once the pull is finished. A step that has failed is repeated.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Option<Turn> {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Option<Turn> {
         if env.cx.now().elapsed < self.not_before {
             return Some(Turn::Wait(self.not_before));
         }
         self.end_fetch(env);
         let Self { node, partition, .. } = *self;
-        match (&self.stage, self.gaps.first_key_value()) {
+        let subject = Subject::Partition(partition);
+        Some(match (&self.stage, self.gaps.first_key_value()) {
             _ if self.is_finished() => return None,
             (Stage::Fetch | Stage::Confirm, Some((keyspace, gap))) => {
+                let uses_window = self.reason.is_stream()
+                    && env.cx.uses_windows()
+                    && !env.cx.is_complete(partition, env.cx.me().node);
+                if uses_window && env.state.has_exclusive() {
+                    return Some(Turn::IDLE);
+                }
                 let source = (node, self.reason.purpose());
                 let wanted = Selection::Parts(gap.parts.clone());
                 let after = gap.after.as_ref();
@@ -188,14 +196,15 @@ impl Pull {
                     after,
                     gap.is_dense,
                 );
-                let is_new =
-                    self.reason.is_stream() && !env.cx.is_complete(partition, env.cx.me().node);
-                let window_bytes = if is_new { env.state.window_bytes } else { 0 };
+                let window_bytes = if uses_window { env.cx.config().window_bytes } else { 0 };
                 let since = Since { sequence: gap.since, window_bytes, ..self.since };
-                env.spawn(fetch.bounded(env, since, self.listed_since));
+                let fetch = fetch.bounded(env, since, self.listed_since);
+                let shape = if uses_window { Shape::Window } else { Shape::Fetch };
+                permit.start(env, subject, shape, fetch)
             }
             (Stage::Target | Stage::Fetch, _) => {
-                env.spawn(AskTargets::new(env.cx, node, vec![partition], self.need));
+                let ask = AskTargets::new(env.cx, subject, node, vec![partition], self.need);
+                permit.start(env, subject, Shape::Messages, ask)
             }
             _ => {
                 let target = self
@@ -203,10 +212,10 @@ impl Pull {
                     .target
                     .filter(|_| !env.cx.omits_repair(RepairMutant::TargetNotChecked));
                 let opening = target.map(|target| target.opening);
-                env.spawn(Compare::exact(env.cx, node, partition, &self.parts, opening));
+                let compare = Compare::exact(env.cx, node, partition, &self.parts, opening);
+                permit.start(env, subject, Shape::Messages, compare)
             }
-        }
-        Some(Turn::Started)
+        })
     }
 
     /// Handles the result of a step.
@@ -377,7 +386,7 @@ impl Pull {
             let lack = Lack { peer: self.node.0, register: divergence.first.key() };
             env.store.histories.add_lack(name, lack);
         }
-        gap.received_bytes += fetched.rows * env.state.row_bytes;
+        gap.received_bytes += fetched.received_bytes;
         if gap.received_bytes >= FAR_BEHIND_BYTES
             && let Some(state) = env.store.cursors_mut().get_mut(self.partition)
         {
@@ -394,7 +403,7 @@ impl Pull {
             self.found.divergence.get_or_insert(Divergence { keys: 0, ..more }).keys += keys;
         }
         if self.reason == Reason::Verify {
-            self.not_before = super::verify::paced(env.cx, fetched.bytes);
+            self.not_before = env.cx.charge(Work::Verification, fetched.bytes);
         }
         self.unsaved_bytes += fetched.bytes;
         let Some((keyspace, gap)) = self.gaps.pop_first() else { return };
@@ -419,7 +428,7 @@ impl Pull {
         if self.reason.is_stream() {
             self.parts.clear();
             self.save_stream(env, Stream::Finished);
-        } else if self.reason != Reason::Refresh
+        } else if !matches!(self.reason, Reason::Refresh | Reason::Wanted)
             && self.since.sequence > 0
             && !self.parts.is_empty()
         {

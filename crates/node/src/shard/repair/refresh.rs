@@ -10,8 +10,9 @@ use kvorum_ring::PartitionId;
 
 use super::pull::{Findings, Pull, Reason};
 use super::scheduler::Scheduler;
+use super::steps::{Permit, Shape, Subject, Turn};
 use super::targets::{AskTargets, max_partitions};
-use super::{Env, Outcome, RETRY_DELAY, Turn};
+use super::{Env, Outcome, RETRY_DELAY};
 use crate::message::repair::{Targets, TreeNeed};
 use crate::shard::context::Context;
 
@@ -30,11 +31,12 @@ type PairId = (PartitionId, NodeId);
 pub(super) struct Refresh {
     rounds: BTreeMap<NodeId, Round>,
     pairs: BTreeMap<PairId, Pair>,
-    /// The pulls, by when they continue. Each slot of a pair has at most one.
-    queue: BTreeMap<(Duration, PairId, Slot), Pull>,
+    /// The pulls without a step in flight. Each slot of a pair has at most one pull.
+    queue: BTreeMap<(Due, PairId, Slot), Pull>,
     /// The pulls that have not reached their target.
     catching_up: BTreeSet<(PairId, Slot)>,
-    current: Option<Step>,
+    /// The pulls that have a step in flight.
+    running: BTreeMap<PartitionId, (PairId, Slot, Pull)>,
     /// Whether pulls have the next turn, so that rounds cannot starve them at a low rate.
     prefers_pulls: bool,
 }
@@ -46,10 +48,12 @@ enum Slot {
     Thorough,
 }
 
-#[derive(Debug)]
-enum Step {
-    Round(NodeId),
-    Pull(PairId, Slot, Box<Pull>),
+/// When a pull continues. Those that have begun come first, so that a difference is fetched without
+/// waiting for the comparisons of all other partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Due {
+    At(Duration),
+    Unbegun,
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +88,7 @@ impl Refresh {
         self.pairs.retain(|id, _| shared.contains(id));
         self.queue.retain(|(_, id, _), _| shared.contains(id));
         self.catching_up.retain(|(id, _)| shared.contains(id));
-        self.current.take_if(|step| matches!(step, Step::Pull(id, ..) if !shared.contains(id)));
+        self.running.retain(|_, (id, ..)| shared.contains(id));
         self.rounds.retain(|node, _| env.cx.view().members.contains_key(node));
         for id in shared {
             self.pairs.entry(id).or_default();
@@ -103,24 +107,19 @@ impl Refresh {
         let Some(pair) = self.pairs.get_mut(&id) else { return };
         if pair.thorough.is_none() {
             pair.thorough = Some(reason);
-            self.enqueue(
-                env.cx.now().elapsed,
-                id,
-                Slot::Thorough,
-                Pull::new(env, id.1, id.0, reason),
-            );
+            self.enqueue(Due::Unbegun, id, Slot::Thorough, Pull::new(env, id.1, id.0, reason));
         } else if pair.requested != Some(Reason::Audit) {
             pair.requested = Some(reason);
         }
     }
 
-    fn enqueue(&mut self, at: Duration, id: PairId, slot: Slot, pull: Pull) {
+    fn enqueue(&mut self, due: Due, id: PairId, slot: Slot, pull: Pull) {
         if pull.is_catching_up() {
             self.catching_up.insert((id, slot));
         } else {
             self.catching_up.remove(&(id, slot));
         }
-        self.queue.insert((at, id, slot), pull);
+        self.queue.insert((due, id, slot), pull);
     }
 
     pub(super) fn is_catching_up(&self, id: PairId) -> bool {
@@ -133,10 +132,6 @@ impl Refresh {
         pairs.all(|(_, pair)| pair.thorough.is_none() && pair.divergence.is_none())
     }
 
-    /// Whether the step in progress belongs to a verification.
-    pub(super) fn is_verifying(&self) -> bool {
-        matches!(&self.current, Some(Step::Pull(.., pull)) if pull.reason == Reason::Verify)
-    }
 
     pub(super) fn divergences(&self) -> impl Iterator<Item = &Divergence> {
         self.pairs.values().filter_map(|pair| pair.divergence.as_ref())
@@ -151,7 +146,7 @@ impl Refresh {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>, scheduler: &mut Scheduler) -> Turn {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, scheduler: &mut Scheduler, permit: Permit) -> Turn {
         let now = env.cx.now().elapsed;
         for id in scheduler.take_wanted() {
             if let Some((pair, round)) = self.pairs.get_mut(&id).zip(self.rounds.get_mut(&id.1)) {
@@ -160,23 +155,27 @@ impl Refresh {
                 round.next = round.next.min(round.started.map_or(now, |at| at + RETRY_DELAY));
             }
         }
-        let has_started = self.prefers_pulls && self.start_pull(env, scheduler)
-            || self.start_round(env, scheduler)
-            || self.start_pull(env, scheduler);
-        if has_started {
-            self.prefers_pulls = matches!(self.current, Some(Step::Round(_)));
+        if self.prefers_pulls && self.start_pull(env, scheduler, permit)
+            || self.start_round(env, scheduler, permit)
+            || self.start_pull(env, scheduler, permit)
+        {
             return Turn::Started;
         }
         let rounds = self.rounds.values().map(|round| round.next).filter(|at| *at > now);
-        let pull = self.queue.keys().next().map(|(at, ..)| *at);
+        let pull = self.queue.keys().find_map(|(due, ..)| match due {
+            Due::At(at) if *at > now => Some(*at),
+            _ => None,
+        });
         Turn::Wait(rounds.chain(pull).fold(now.saturating_add(RETRY_DELAY), Duration::min))
     }
 
-    fn start_round(&mut self, env: &mut Env<'_>, scheduler: &Scheduler) -> bool {
+    fn start_round(&mut self, env: &mut Env<'_>, scheduler: &Scheduler, permit: Permit) -> bool {
         let now = env.cx.now().elapsed;
         loop {
             let due = self.rounds.iter_mut().filter(|(node, round)| {
-                (round.next <= now || !round.left.is_empty()) && scheduler.can_ask(now, **node)
+                (round.next <= now || !round.left.is_empty())
+                    && scheduler.can_ask(now, **node)
+                    && !env.state.is_busy(Subject::Round(**node))
             });
             let Some((node, round)) = due.min_by_key(|(_, round)| round.next) else { return false };
             if round.left.is_empty() {
@@ -193,60 +192,76 @@ impl Refresh {
             let asked: Vec<_> = round.left.iter().copied().take(max_partitions(env.cx)).collect();
             // The first one decides the peer's shard, so no later request would get its answer.
             if round.left.pop_first().is_some() {
-                env.spawn(AskTargets::new(env.cx, *node, asked, TreeNeed::No));
-                self.current = Some(Step::Round(*node));
+                let subject = Subject::Round(*node);
+                let ask = AskTargets::new(env.cx, subject, *node, asked, TreeNeed::No);
+                permit.start(env, subject, Shape::Messages, ask);
+                self.prefers_pulls = true;
                 return true;
             }
         }
     }
 
-    fn start_pull(&mut self, env: &mut Env<'_>, scheduler: &mut Scheduler) -> bool {
+    fn start_pull(&mut self, env: &mut Env<'_>, scheduler: &mut Scheduler, permit: Permit) -> bool {
         let now = env.cx.now().elapsed;
-        while let Some(entry) = self.queue.first_entry().filter(|entry| entry.key().0 <= now) {
-            let ((_, id, slot), mut pull) = entry.remove_entry();
+        while let Some(((_, id, slot), mut pull)) = self.take_due(env) {
             if !pull.is_current(env.cx) {
                 pull = Pull::new(env, id.1, id.0, pull.reason);
             }
             let turn = if scheduler.can_ask(now, id.1) && !scheduler.is_resyncing(id) {
-                pull.advance(env)
+                pull.advance(env, permit)
             } else {
                 Some(Turn::Wait(now.saturating_add(RETRY_DELAY)))
             };
             match turn {
                 Some(Turn::Started) => {
-                    self.current = Some(Step::Pull(id, slot, Box::new(pull)));
+                    self.running.insert(id.0, (id, slot, pull));
+                    self.prefers_pulls = false;
                     return true;
                 }
-                Some(Turn::Wait(until)) => self.enqueue(until, id, slot, pull),
+                Some(Turn::Wait(until)) => self.enqueue(Due::At(until), id, slot, pull),
                 None => self.finish(env, scheduler, (id, slot), pull.found),
             }
         }
         false
     }
 
+    /// Takes the first pull that is due, and whose partition has no step in flight.
+    fn take_due(&mut self, env: &Env<'_>) -> Option<((Due, PairId, Slot), Pull)> {
+        let now = env.cx.now().elapsed;
+        let key = *self.queue.keys().find(|(due, (partition, _), _)| {
+            !matches!(due, Due::At(at) if *at > now) && env.state.is_free(*partition)
+        })?;
+        self.queue.remove_entry(&key)
+    }
+
     /// Handles the result of a step.
-    pub(super) fn done(&mut self, env: &mut Env<'_>, scheduler: &mut Scheduler, outcome: Outcome) {
-        let Some(step) = self.current.take() else { return };
-        let (Step::Round(node) | Step::Pull((_, node), ..)) = step;
+    pub(super) fn done(
+        &mut self,
+        env: &mut Env<'_>,
+        scheduler: &mut Scheduler,
+        subject: Subject,
+        outcome: Outcome,
+    ) {
         let now = env.cx.now().elapsed;
         let has_failed = outcome.bytes().is_none();
-        scheduler.set_failed(now, node, has_failed);
-        match (step, outcome) {
-            (Step::Round(_), Outcome::Targets(Some(targets))) => {
+        if let Subject::Round(node) = subject {
+            scheduler.set_failed(now, node, has_failed);
+            if let Outcome::Targets(Some(targets)) = outcome {
                 self.on_targets(env, scheduler, node, &targets);
-            }
-            (Step::Round(_), _) => {
+            } else {
                 self.rounds.insert(node, Round { next: now, ..Round::default() });
             }
-            (Step::Pull(id, slot, mut pull), outcome) => {
-                if matches!(&outcome, Outcome::Fetched(Some(fetched)) if fetched.rows > 0) {
-                    scheduler.set_in_sync(env.cx, id, false);
-                }
-                pull.done(env, outcome);
-                // A pull keeps its turn, so that the next source has less to send.
-                let at = if has_failed { now + 5 * RETRY_DELAY } else { Duration::ZERO };
-                self.enqueue(at, id, slot, *pull);
+        } else if let Subject::Partition(partition) = subject
+            && let Some((id, slot, mut pull)) = self.running.remove(&partition)
+        {
+            scheduler.set_failed(now, id.1, has_failed);
+            if matches!(&outcome, Outcome::Fetched(Some(fetched)) if fetched.rows > 0) {
+                scheduler.set_in_sync(env.cx, id, false);
             }
+            pull.done(env, outcome);
+            // A pull keeps its turn, so that the next source has less to send.
+            let at = if has_failed { now + 5 * RETRY_DELAY } else { Duration::ZERO };
+            self.enqueue(Due::At(at), id, slot, pull);
         }
     }
 
@@ -269,7 +284,8 @@ impl Refresh {
                 continue;
             }
             pair.has_routine_pull = true;
-            let mut pull = Pull::new(env, node, id.0, Reason::Refresh);
+            let reason = if pair.is_wanted { Reason::Wanted } else { Reason::Refresh };
+            let mut pull = Pull::new(env, node, id.0, reason);
             pull.begin(env, targets, summary);
             if pull.is_finished() {
                 self.finish(env, scheduler, (id, Slot::Routine), pull.found);
@@ -278,7 +294,7 @@ impl Refresh {
             if !can_move {
                 pair.rests_until = env.cx.now().elapsed.saturating_add(period(env.cx));
             }
-            self.enqueue(env.cx.now().elapsed, id, Slot::Routine, pull);
+            self.enqueue(Due::Unbegun, id, Slot::Routine, pull);
         }
     }
 

@@ -15,8 +15,9 @@ use kvorum_record::{ActorId, NodeId};
 use kvorum_ring::PartitionId;
 
 use super::session::{Finding, Purpose, Session};
+use super::steps::{Permit, Turn};
 use super::sweep::Sweep;
-use super::{Env, Outcome, RETRY_DELAY, Turn};
+use super::{Env, Outcome, RETRY_DELAY};
 use crate::shard::context::Context;
 
 /// Delay before rechecking a difference.
@@ -171,6 +172,10 @@ impl Scheduler {
 
     /// Backs off from a node after a failed step, or ends that.
     pub(super) fn set_failed(&mut self, now: Duration, node: NodeId, has_failed: bool) {
+        // Steps that overlap fail together, which counts as one failure.
+        if has_failed && self.avoided.get(&node).is_some_and(|(until, _)| *until > now) {
+            return;
+        }
         let before = self.avoided.remove(&node);
         if has_failed {
             let pause = before.map_or(MIN_BACKOFF, |(_, pause)| MAX_BACKOFF.min(pause * 2));
@@ -186,25 +191,24 @@ impl Scheduler {
         }
     }
 
-    /// The next wake-up. `step` is when the next step may start, unless one is in progress.
-    pub(super) fn next_timeout(&self, step: Option<Duration>) -> Option<Duration> {
+    /// The next wake-up. `step` is when the next step may start.
+    pub(super) fn next_timeout(&self, step: Duration) -> Option<Duration> {
         let report_at = self.report_pending.then(|| self.reported.0.saturating_add(RETRY_DELAY));
-        step.filter(|step| *step < Duration::MAX).into_iter().chain(report_at).min()
+        (step < Duration::MAX).then_some(step).into_iter().chain(report_at).min()
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
-        let Some(every) = env.cx.limits().repair_every else { return Turn::Wait(Duration::MAX) };
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Turn {
+        let Some(every) = env.cx.limits().repair_every else { return Turn::IDLE };
         let now = env.cx.now().elapsed;
         if !env.store.trees().are_kept() || env.cx.view().fitness().bar.is_some() {
             return Turn::Wait(now.saturating_add(RETRY_DELAY));
         }
         if let Some(tree) = env.store.trees_mut().next_unread(now, None) {
-            env.spawn(Sweep::new(tree));
-            return Turn::Started;
+            return Sweep::new(tree).start(env, permit);
         }
         if env.cx.uses_cursors() {
-            return Turn::Wait(Duration::MAX);
+            return Turn::IDLE;
         }
         loop {
             // Either node may have stopped being a replica, in which case the session can never
@@ -214,7 +218,10 @@ impl Scheduler {
                 !env.cx.holds(session.partition) || !replicas.any(|peer| peer.id == session.node)
             });
             if let Some((session, _)) = &mut self.session {
-                if env.cx.view().is_up(session.node) && session.start(env) {
+                if !env.state.is_free(session.partition) {
+                    return Turn::IDLE;
+                }
+                if env.cx.view().is_up(session.node) && session.start(env, permit) {
                     return Turn::Started;
                 }
                 self.end_session(env);

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_background::SLOT_BYTES;
 use kvorum_cluster::StoreError;
 use kvorum_merkle::{Held, Listing, Part};
 use kvorum_record::{Digest, HINTS_KEYSPACE, KeyRange, Record, StoredKey};
@@ -16,7 +17,7 @@ use crate::shard::operation::InFlight;
 use crate::shard::replica::{Env, NO_REPLICA, Serving};
 use crate::shard::store::StoreEvent;
 use crate::shard::store::histories::stamps::send_page;
-use crate::{Body, FailureKind, Op, RepairMutant, Rows, ScanPage, ScanSince, row_weight};
+use crate::{Body, FailureKind, Op, RepairMutant, Rows, ScanPage, ScanSince, Work, row_weight};
 
 /// A quarter of what the queue to a peer takes.
 const MAX_WINDOW_BYTES: u32 = 4 << 20;
@@ -41,8 +42,6 @@ pub(crate) struct ReplicaFetch {
     /// Where the current page begins, and the size of the earlier ones.
     page_start: Bytes,
     sent_bytes: u64,
-    /// The shard's total delay when the request arrived.
-    delay_before: Duration,
     /// Number of keys that the peer has too. `is_behind` is set if one of them is newer there.
     shared: usize,
     is_behind: bool,
@@ -62,7 +61,6 @@ impl ReplicaFetch {
             requester,
             page_start: range.start.clone(),
             sent_bytes: 0,
-            delay_before: Duration::ZERO,
             range,
             parts,
             held,
@@ -81,7 +79,11 @@ impl ReplicaFetch {
     fn read(&self, cx: &mut Context) {
         // If the peer is missing many keys, the first page fills the response.
         let is_dense = self.read == 0 || self.since.window_bytes > 0;
-        let limit_bytes = if is_dense { self.limit_bytes as u32 } else { PAGE_BYTES };
+        let limit_bytes = match is_dense {
+            true => self.limit_bytes as u32,
+            false => PAGE_BYTES.min(cx.slots(Work::Source) * SLOT_BYTES),
+        };
+        cx.note_step(Work::Source, limit_bytes.max(self.since.window_bytes) / SLOT_BYTES, 0);
         let since = if cx.uses_cursors() { self.since.sequence } else { 0 };
         cx.emit(ScanSince::new(self.range.clone(), since, limit_bytes).effect(self.op, self.until));
     }
@@ -94,9 +96,9 @@ impl ReplicaFetch {
         let sum = tree.and_then(|tree| tree.sum(Part::WHOLE));
         let mut window = None;
         if self.since.window_bytes > 0 {
-            env.cx.delays.on_stream(env.cx.now().elapsed);
-            let delay = env.cx.delays.total() - self.delay_before;
-            window = Some(Box::new(WindowPage { start: self.page_start.clone(), is_last, delay }));
+            let start = self.page_start.clone();
+            let is_source_late = env.cx.are_requests_late();
+            window = Some(Box::new(WindowPage { start, is_last, is_source_late }));
         }
         let page = Body::FetchReply { op: self.requester.op, rows, up_to, digest, sum, window };
         send_page(env.cx, env.store, self.requester, self.range.place(), page);
@@ -118,7 +120,6 @@ impl ReplicaFetch {
 impl InFlight<Serving> for ReplicaFetch {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        self.delay_before = env.cx.delays.total();
         let now = env.cx.now().elapsed;
         self.half_time = now.saturating_add(self.until.saturating_sub(now) / 2);
         let place = self.range.place().filter(|(keyspace, _)| *keyspace != HINTS_KEYSPACE);

@@ -11,6 +11,7 @@ use kvorum_ring::PartitionId;
 use super::Env;
 use super::compare::{Compare, Compared};
 use super::fetch::{Fetch, Fetched, Selection};
+use super::steps::{Permit, Shape, Subject};
 
 /// Maximum number of comparison rounds, each on different hash bits. Any remaining difference is
 /// due to ongoing writes.
@@ -138,20 +139,21 @@ impl Session {
     }
 
     /// Starts the next step, and returns false if there is none.
-    pub(super) fn start(&mut self, env: &mut Env<'_>) -> bool {
+    pub(super) fn start(&mut self, env: &mut Env<'_>, permit: Permit) -> bool {
+        let subject = Subject::Partition(self.partition);
         if let Some(gap) = self.gaps.front() {
             let place = (gap.keyspace, self.partition);
             let (wanted, after) = (&gap.wanted, gap.after.as_ref());
             let fetch =
                 Fetch::new(env.cx, (self.node, self.purpose), place, wanted, after, gap.is_dense);
-            env.spawn(fetch);
+            permit.start(env, subject, Shape::Fetch, fetch);
             return true;
         }
         if self.compare.is_empty() {
             return false;
         }
         let compare = Compare::new(env.cx, self.node, self.partition, &self.compare);
-        env.spawn(compare);
+        permit.start(env, subject, Shape::Messages, compare);
         true
     }
 

@@ -9,7 +9,8 @@ use kvorum_record::{NodeId, Record, RowVersion};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 
-use super::{Env, Outcome, Pace};
+use super::steps::{Subject, finish};
+use super::{Env, Outcome, Steps};
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::operation::InFlight;
 use crate::shard::store::marks::format::{StoredMarks, marks_key, parse_marks};
@@ -86,12 +87,16 @@ impl SourceMarks {
         let highest = self.found.unwrap_or_default().strong.floor;
         let behind = self.floors.iter().filter(|(_, floor)| *floor < highest);
         let behind = behind.map(|(node, _)| *node).collect();
-        env.raise(Outcome::MarksTaken(if is_taken { Some(behind) } else { None }));
-        env.cx.end();
+        let outcome = Outcome::MarksTaken(if is_taken { Some(behind) } else { None });
+        finish(env, Subject::Partition(self.partition), outcome);
     }
 }
 
-impl InFlight<Pace> for SourceMarks {
+impl InFlight<Steps> for SourceMarks {
+    fn partition(&self) -> Option<PartitionId> {
+        Some(self.partition)
+    }
+
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         if env.store.needs_marks(env.cx, self.partition) {

@@ -23,8 +23,9 @@ use super::exchange::Exchange;
 use super::meter::Meter;
 use super::pull::{Reason, TakeChains};
 use super::source_marks::SourceMarks;
+use super::steps::{MAX_OVERLAP, Permit, Shape, Subject, Turn};
 use super::sweep::Sweep;
-use super::{Env, Outcome, RETRY_DELAY, Turn};
+use super::{Env, Outcome, RETRY_DELAY};
 use crate::LogSeq;
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
@@ -39,8 +40,6 @@ pub(super) struct Streaming {
     /// Partitions that are synced, but that the cluster has not recorded as such yet.
     filled: Vec<Filled>,
     of: usize,
-    /// Number of consecutive postponed partitions. Streaming pauses once all have been postponed.
-    postponed: usize,
     reported_at: Option<Duration>,
     /// Number of synced partitions in the last report.
     reported_filled: usize,
@@ -51,6 +50,8 @@ pub(super) struct Streaming {
 struct PartitionSync {
     partition: PartitionId,
     row: RowVersion,
+    /// When to look at the sources again, after they could not be used.
+    postponed_until: Duration,
     /// When to ask for the chains of the sources' journals; `None` once they are taken.
     chains_at: Option<Duration>,
     /// Once the sources' checkpoint marks have been taken over: those with a lower floor.
@@ -68,19 +69,21 @@ struct Filled {
 }
 
 impl Streaming {
-    /// Updates the partitions to resync. Returns whether the step in progress is now obsolete.
-    pub(super) fn adopt(&mut self, cx: &Context) -> bool {
+    /// Updates the partitions to resync. Returns those whose streaming so far is obsolete.
+    pub(super) fn adopt(&mut self, cx: &Context) -> Vec<PartitionId> {
         let pending = cx.view().layout.iter().flat_map(|layout| layout.to_fill(cx.me().node));
         let mut pending: BTreeMap<PartitionId, RowVersion> =
             pending.filter(|(partition, _)| cx.owns(*partition)).collect();
+        let is_current = |sync: &PartitionSync| pending.get(&sync.partition) == Some(&sync.row);
+        let obsolete = self.queue.iter().filter(|sync| !is_current(sync));
+        let obsolete = obsolete.map(|sync| sync.partition).collect();
         if pending.is_empty() {
-            let was_busy = !self.queue.is_empty();
             *self = Self::default();
-            return was_busy;
+            return obsolete;
         }
-        let first = self.queue.front().map(|sync| (sync.partition, sync.row));
         self.filled.retain(|it| pending.get(&it.partition) == Some(&it.row));
-        self.queue.retain(|it| pending.get(&it.partition) == Some(&it.row));
+        self.queue.retain(is_current);
+        self.queue.iter_mut().for_each(|sync| sync.postponed_until = Duration::ZERO);
         let known = self.filled.iter().map(|it| it.partition);
         for partition in known.chain(self.queue.iter().map(|it| it.partition)) {
             pending.remove(&partition);
@@ -88,6 +91,7 @@ impl Streaming {
         let sync = |(partition, row)| PartitionSync {
             partition,
             row,
+            postponed_until: Duration::ZERO,
             chains_at: Some(Duration::ZERO),
             behind: None,
             sessions: None,
@@ -95,7 +99,7 @@ impl Streaming {
         self.queue.extend(pending.into_iter().map(sync));
         self.reported_filled = self.reported_filled.min(self.filled.len());
         self.of = self.of.max(self.queue.len() + self.filled.len());
-        first.is_some() && first != self.queue.front().map(|sync| (sync.partition, sync.row))
+        obsolete
     }
 
     /// When the next report is due.
@@ -108,84 +112,44 @@ impl Streaming {
         })
     }
 
-    /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
-        while let Some(sync) = self.queue.pop_front() {
-            if let Some(next) = self.session(env, sync) {
-                return next;
-            }
-        }
-        Turn::Wait(Duration::MAX)
-    }
-
-    /// Advances or postpones a partition. Returns `None` to move on to the next one.
-    fn session(&mut self, env: &mut Env<'_>, mut sync: PartitionSync) -> Option<Turn> {
-        let (partition, row) = (sync.partition, sync.row);
-        let unread = env.store.trees_mut().next_unread(env.cx.now().elapsed, Some(partition));
-        let resumable = env.store.cursors().resumable(partition);
-        // With the tree that the first source has outgrown, any difference would be everywhere.
-        let next = sync.sessions.as_ref().and_then(VecDeque::front);
-        let is_between = matches!(next, Some(Exchange::Pull(pull)) if pull.awaits_target());
-        let outgrown = env.store.trees().outdated().find(|name| is_between && name.1 == partition);
-        if let Some(tree) = unread.or(outgrown)
-            && env.store.trees().are_kept()
-            && resumable.is_none()
+    /// Starts the next step. The first partitions in the queue are streamed side by side.
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Turn {
+        let now = env.cx.now().elapsed;
+        let mut next = Duration::MAX;
+        let (mut index, mut begun) = (0, 0);
+        while begun < MAX_OVERLAP
+            && let Some(sync) = self.queue.get_mut(index)
         {
-            env.spawn(Sweep::new(tree));
-            self.queue.push_front(sync);
-            return Some(Turn::Started);
-        }
-        if env.store.keeps_marks(env.cx) && sync.behind.is_none() {
-            let Some(marks) = SourceMarks::new(env.cx, partition) else {
-                return self.postpone(env.cx, sync);
+            let progress = if sync.postponed_until > now {
+                Progress::Postponed
+            } else if env.state.is_free(sync.partition) {
+                sync.advance(env, permit)
+            } else {
+                Progress::Turn(Turn::IDLE)
             };
-            if sync.chains_at > Some(env.cx.now().elapsed) {
-                return self.postpone(env.cx, sync);
+            match progress {
+                Progress::Turn(Turn::Started) => return Turn::Started,
+                Progress::Turn(Turn::Wait(until)) => {
+                    next = next.min(until);
+                    begun += 1;
+                    index += 1;
+                }
+                Progress::Postponed => {
+                    next = next.min(sync.postponed_until);
+                    index += 1;
+                }
+                Progress::Filled => {
+                    let PartitionSync { partition, row, .. } = *sync;
+                    let settles_at = env.store.log().appended();
+                    self.filled.push(Filled { partition, row, settles_at });
+                    self.queue.remove(index);
+                }
             }
-            match sync.chains_at.and(TakeChains::new(env.cx, partition, marks.sources())) {
-                Some(chains) => env.spawn(chains),
-                None => env.spawn(marks),
-            }
-            self.queue.push_front(sync);
-            return Some(Turn::Started);
         }
-        let behind = sync.behind.as_deref().unwrap_or_default();
-        let sessions = sync.sessions.get_or_insert_with(|| sessions(env, partition, behind));
-        if sessions.is_empty() {
-            self.postponed = 0;
-            self.filled.push(Filled { partition, row, settles_at: env.store.log().appended() });
-            return None;
-        }
-        // All sources are needed anyway, and another one would start from the first key.
-        let begun = sessions
-            .front()
-            .filter(|first| matches!(first, Exchange::Pull(pull) if pull.is_catching_up()));
-        let pinned = resumable.or(begun.map(Exchange::node));
-        let is_usable = |node| env.cx.view().is_up(node) && pinned.is_none_or(|id| id == node);
-        if let Some(up) = sessions.iter().position(|session| is_usable(session.node())) {
-            sessions.swap(0, up);
-            let turn = sessions[0].advance(env);
-            if turn.is_none() {
-                sessions.pop_front(); // This source has nothing more to fetch.
-            }
-            self.queue.push_front(sync);
-            return turn;
-        }
-        self.postpone(env.cx, sync)
+        Turn::Wait(next)
     }
 
-    /// Moves a partition whose sources are down to the end of the queue.
-    fn postpone(&mut self, cx: &Context, sync: PartitionSync) -> Option<Turn> {
-        self.queue.push_back(sync);
-        self.postponed += 1;
-        if self.postponed < self.queue.len() {
-            return None;
-        }
-        self.postponed = 0;
-        Some(Turn::Wait(cx.now().elapsed.saturating_add(RETRY_DELAY)))
-    }
-
-    /// Whether the current partition is under-replicated until streaming finishes.
+    /// Whether the first partition is under-replicated until streaming finishes.
     pub(super) fn is_urgent(&self, cx: &Context) -> bool {
         self.queue.front().is_some_and(|sync| {
             let is_lost = |replica: &Replica| replica.removed || replica.silent;
@@ -194,8 +158,11 @@ impl Streaming {
     }
 
     /// Handles the result of a step.
-    pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
-        let Some(sync) = self.queue.front_mut() else { return };
+    pub(super) fn done(&mut self, env: &mut Env<'_>, partition: PartitionId, outcome: Outcome) {
+        let Some(index) = self.queue.iter().position(|sync| sync.partition == partition) else {
+            return;
+        };
+        let sync = &mut self.queue[index];
         let has_failed = outcome.bytes().is_none();
         match outcome {
             Outcome::MarksTaken(behind) => sync.behind = behind,
@@ -205,16 +172,15 @@ impl Streaming {
             }
             Outcome::Swept(_) => {}
             outcome => {
-                if !has_failed {
-                    self.postponed = 0;
-                }
                 if let Some(session) = sync.sessions.as_mut().and_then(VecDeque::front_mut) {
                     session.done(env, outcome);
                 }
             }
         }
         // Other partitions may be able to make progress.
-        self.queue.rotate_left(has_failed.into());
+        if has_failed && let Some(sync) = self.queue.remove(index) {
+            self.queue.push_back(sync);
+        }
     }
 
     /// Reports progress periodically, because reports may be lost.
@@ -232,6 +198,75 @@ impl Streaming {
         let pulled = count(self.of - self.queue.len().min(self.of));
         let progress = PullProgress { pulled, of: count(self.of), bytes: meter.bytes(now) };
         env.cx.report(Report::Pull { shard: env.cx.me().shard, progress, filled });
+    }
+}
+
+/// The result of polling one partition.
+enum Progress {
+    Turn(Turn),
+    /// Its sources cannot be used now.
+    Postponed,
+    Filled,
+}
+
+impl PartitionSync {
+    /// Starts the partition's next step.
+    fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Progress {
+        let partition = self.partition;
+        let unread = env.store.trees_mut().next_unread(env.cx.now().elapsed, Some(partition));
+        let resumable = env.store.cursors().resumable(partition);
+        // With the tree that the first source has outgrown, any difference would be everywhere.
+        let next = self.sessions.as_ref().and_then(VecDeque::front);
+        let is_between = matches!(next, Some(Exchange::Pull(pull)) if pull.awaits_target());
+        let outgrown = env.store.trees().outdated().find(|name| is_between && name.1 == partition);
+        if let Some(tree) = unread.or(outgrown)
+            && env.store.trees().are_kept()
+            && resumable.is_none()
+        {
+            return Progress::Turn(Sweep::new(tree).start(env, permit));
+        }
+        if env.store.keeps_marks(env.cx) && self.behind.is_none() {
+            return self.take_marks(env, permit);
+        }
+        let behind = self.behind.as_deref().unwrap_or_default();
+        let sessions = self.sessions.get_or_insert_with(|| sessions(env, partition, behind));
+        if sessions.is_empty() {
+            return Progress::Filled;
+        }
+        // All sources are needed anyway, and another one would start from the first key.
+        let begun = sessions
+            .front()
+            .filter(|first| matches!(first, Exchange::Pull(pull) if pull.is_catching_up()));
+        let pinned = resumable.or(begun.map(Exchange::node));
+        let is_usable = |node| env.cx.view().is_up(node) && pinned.is_none_or(|id| id == node);
+        let Some(up) = sessions.iter().position(|session| is_usable(session.node())) else {
+            return self.postpone(env.cx);
+        };
+        sessions.swap(0, up);
+        if let Some(turn) = sessions[0].advance(env, permit) {
+            return Progress::Turn(turn);
+        }
+        sessions.pop_front(); // This source has nothing more to fetch.
+        self.advance(env, permit)
+    }
+
+    /// Takes over the chains of the sources' journals, and then their checkpoint marks.
+    fn take_marks(&mut self, env: &mut Env<'_>, permit: Permit) -> Progress {
+        let marks = SourceMarks::new(env.cx, self.partition);
+        let Some(marks) = marks.filter(|_| self.chains_at <= Some(env.cx.now().elapsed)) else {
+            return self.postpone(env.cx);
+        };
+        let subject = Subject::Partition(self.partition);
+        let chains = self.chains_at.and(TakeChains::new(env.cx, self.partition, marks.sources()));
+        Progress::Turn(match chains {
+            Some(chains) => permit.start(env, subject, Shape::Messages, chains),
+            None => permit.start(env, subject, Shape::Messages, marks),
+        })
+    }
+
+    fn postpone(&mut self, cx: &Context) -> Progress {
+        self.postponed_until = cx.now().elapsed.saturating_add(RETRY_DELAY);
+        Progress::Postponed
     }
 }
 

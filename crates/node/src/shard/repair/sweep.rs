@@ -4,9 +4,10 @@ use core::time::Duration;
 
 use kvorum_cluster::StoreError;
 use kvorum_record::KeyRange;
+use kvorum_ring::PartitionId;
 
-use super::{Env, Outcome, Pace};
-use crate::shard::io::PAGE_BYTES;
+use super::steps::{Permit, Shape, Subject, Turn, finish};
+use super::{Env, Outcome, Steps};
 use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::trees::TreeName;
@@ -40,6 +41,15 @@ impl Sweep {
         Self { verifies: true, ..Self::new(tree) }
     }
 
+    /// Starts the sweep, unless it has to wait for another step.
+    pub(super) fn start(self, env: &mut Env<'_>, permit: Permit) -> Turn {
+        let (_, partition) = self.tree;
+        if !env.state.allows_exclusive(partition) {
+            return Turn::IDLE;
+        }
+        permit.start(env, Subject::Partition(partition), Shape::Local, self)
+    }
+
     /// Waits for earlier appends to become durable before reading, because the tree tracks only
     /// appends from now on.
     fn read_when_durable(&self, env: &mut Env<'_>) {
@@ -55,7 +65,8 @@ impl Sweep {
             (KeyRange::from_partition(keyspace, partition), 1)
         } else {
             let after = env.store.trees_mut().read_after(self.tree).map(|key| key.key());
-            (KeyRange::of_partition(keyspace, partition, &[], after.as_deref()), PAGE_BYTES)
+            let range = KeyRange::of_partition(keyspace, partition, &[], after.as_deref());
+            (range, env.state.bytes(partition))
         };
         let verify = self.verifies && self.stage == Stage::Reading;
         env.cx.emit(
@@ -74,12 +85,15 @@ impl Sweep {
     }
 
     fn end(&self, env: &mut Env<'_>, bytes: Option<u64>) {
-        env.raise(Outcome::Swept(bytes));
-        env.cx.end();
+        finish(env, Subject::Partition(self.tree.1), Outcome::Swept(bytes));
     }
 }
 
-impl InFlight<Pace> for Sweep {
+impl InFlight<Steps> for Sweep {
+    fn partition(&self) -> Option<PartitionId> {
+        Some(self.tree.1)
+    }
+
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         if env.store.trees_mut().search(self.tree) {

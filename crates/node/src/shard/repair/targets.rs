@@ -7,7 +7,8 @@ use kvorum_merkle::Tree;
 use kvorum_record::{KeyspaceId, NodeId, StoreSeq};
 use kvorum_ring::PartitionId;
 
-use super::{Env, Outcome, Pace};
+use super::steps::{Subject, finish};
+use super::{Env, Outcome, Steps};
 use crate::message::repair::{Summary, Targets, TreeNeed};
 use crate::shard::context::{Context, NoResponse, Requester};
 use crate::shard::operation::InFlight;
@@ -33,6 +34,7 @@ pub(super) fn cap(cx: &Context, StoreSeq { opening, sequence }: StoreSeq) -> u64
 #[derive(Debug)]
 pub(super) struct AskTargets {
     op: Op,
+    subject: Subject,
     node: NodeId,
     /// At least one.
     partitions: Vec<PartitionId>,
@@ -44,21 +46,25 @@ pub(super) struct AskTargets {
 impl AskTargets {
     pub(super) fn new(
         cx: &Context,
+        subject: Subject,
         node: NodeId,
         partitions: Vec<PartitionId>,
         need: TreeNeed,
     ) -> Self {
         let deadline = cx.now().elapsed.saturating_add(TIMEOUT);
-        Self { op: Op::UNNAMED, node, partitions, need, deadline, has_new_layout: false }
+        Self { op: Op::UNNAMED, subject, node, partitions, need, deadline, has_new_layout: false }
+    }
+
+    fn end(&self, env: &mut Env<'_>, targets: Option<Targets>) {
+        finish(env, self.subject, Outcome::Targets(targets));
     }
 }
 
-fn end(env: &mut Env<'_>, targets: Option<Targets>) {
-    env.raise(Outcome::Targets(targets));
-    env.cx.end();
-}
+impl InFlight<Steps> for AskTargets {
+    fn partition(&self) -> Option<PartitionId> {
+        if let Subject::Partition(partition) = self.subject { Some(partition) } else { None }
+    }
 
-impl InFlight<Pace> for AskTargets {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         self.has_new_layout = false;
@@ -83,13 +89,13 @@ impl InFlight<Pace> for AskTargets {
             _ if from != self.node => {}
             // The cursors in the request may no longer hold.
             _ if self.has_new_layout => env.cx.restart(),
-            Body::TargetsReply { targets, .. } => end(env, Some(targets)),
-            _ => end(env, None),
+            Body::TargetsReply { targets, .. } => self.end(env, Some(targets)),
+            _ => self.end(env, None),
         }
     }
 
     fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, _: NoResponse) {
-        end(env, None);
+        self.end(env, None);
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
@@ -97,7 +103,7 @@ impl InFlight<Pace> for AskTargets {
             return env.cx.wake_at(self.deadline, self.op);
         }
         env.cx.report_failed(self.node);
-        end(env, None);
+        self.end(env, None);
     }
 }
 

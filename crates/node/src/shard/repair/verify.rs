@@ -13,10 +13,9 @@ use kvorum_ring::PartitionId;
 
 use super::pull::Reason;
 use super::refresh::Refresh;
+use super::steps::{Permit, Shape, Subject, Turn, finish};
 use super::sweep::Sweep;
-use super::{Env, Outcome, Pace, RETRY_DELAY, Turn};
-use crate::shard::context::Context;
-use crate::shard::io::PAGE_BYTES;
+use super::{Env, Outcome, Steps, RETRY_DELAY};
 use crate::shard::operation::InFlight;
 use crate::{Op, RepairMutant, ScanPage, ScanSince, ShardEffect};
 
@@ -27,6 +26,7 @@ const MAX_DIVERGENCES: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct Verification {
     pass: Option<Pass>,
+    /// When to look for a partition that is due, after none was.
     not_before: Duration,
     /// The partitions that are being streamed, and so are not verified.
     streamed: BTreeSet<PartitionId>,
@@ -53,11 +53,6 @@ struct Pass {
     after: Option<StoredKey>,
 }
 
-/// When verification may go on after it has read `bytes`.
-pub(super) fn paced(cx: &Context, bytes: u64) -> Duration {
-    let micros = bytes.saturating_mul(1_000_000) / cx.config().verify_rate.max(1);
-    cx.now().elapsed.saturating_add(Duration::from_micros(micros))
-}
 
 fn is_shared(env: &Env<'_>, partition: PartitionId) -> bool {
     env.store.trees().partitions().binary_search(&partition).is_ok()
@@ -138,10 +133,10 @@ impl Verification {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>, refresh: &mut Refresh) -> Turn {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>, refresh: &mut Refresh, permit: Permit) -> Turn {
         let now = env.cx.now().elapsed;
         if env.cx.config().verify_rate == 0 || env.cx.omits_repair(RepairMutant::NeverRebuild) {
-            return Turn::Wait(Duration::MAX);
+            return Turn::IDLE;
         }
         self.end_if_released(env);
         while self.not_before <= now || env.store.trees().is_urgent() {
@@ -157,15 +152,14 @@ impl Verification {
                 refresh.request(env, partition, Reason::Verify);
                 continue;
             };
+            if !env.state.allows_exclusive(partition) {
+                return Turn::IDLE;
+            }
             if keyspace == HINTS_KEYSPACE || !pass.is_shared {
                 let after = pass.after.as_ref().map(StoredKey::key);
-                env.spawn(Scrub(KeyRange::of_partition(
-                    keyspace,
-                    partition,
-                    &[],
-                    after.as_deref(),
-                )));
-                return Turn::Started;
+                let range = KeyRange::of_partition(keyspace, partition, &[], after.as_deref());
+                let scrub = Scrub { partition, range };
+                return permit.start(env, Subject::Partition(partition), Shape::Local, scrub);
             }
             let name = (keyspace, partition);
             let trees = env.store.trees_mut();
@@ -181,28 +175,18 @@ impl Verification {
                 if !core::mem::replace(&mut pass.has_begun, true) {
                     trees.reread(name);
                 }
-                env.spawn(Sweep::verifying(name));
-                return Turn::Started;
+                return Sweep::verifying(name).start(env, permit);
             }
         }
-        Turn::Wait(self.not_before.min(now.saturating_add(RETRY_DELAY)))
+        Turn::Wait(self.not_before)
     }
 
-    pub(super) fn is_reading(&self) -> bool {
-        self.pass.is_some()
-    }
 
-    /// Counts reads against the rate. Those that could not wait delay the later ones.
-    pub(super) fn charge(&mut self, cx: &Context, bytes: u64) {
-        let debt = self.not_before.saturating_sub(cx.now().elapsed);
-        self.not_before = paced(cx, bytes).saturating_add(debt);
-    }
 
     /// Handles the result of a step.
     pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         let Some(bytes) = outcome.bytes() else { return self.end_pass(env, false) };
         self.bytes += bytes;
-        self.charge(env.cx, bytes);
         if let (Outcome::Scrubbed(Some(page)), Some(pass)) = (outcome, &mut self.pass) {
             pass.after = page.resume_after;
             if pass.after.is_none() {
@@ -246,16 +230,19 @@ impl Verification {
 
 /// Reads a page of a range that has no tree. The store reports any corruption itself.
 #[derive(Debug)]
-struct Scrub(KeyRange);
+struct Scrub {
+    partition: PartitionId,
+    range: KeyRange,
+}
 
-impl InFlight<Pace> for Scrub {
+impl InFlight<Steps> for Scrub {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
-        let scan = ScanSince { verify: true, ..ScanSince::new(self.0.clone(), 0, PAGE_BYTES) };
+        let limit_bytes = env.state.bytes(self.partition);
+        let scan = ScanSince { verify: true, ..ScanSince::new(self.range.clone(), 0, limit_bytes) };
         env.cx.emit(scan.effect(op, Duration::MAX));
     }
 
     fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
-        env.raise(Outcome::Scrubbed(page.ok()));
-        env.cx.end();
+        finish(env, Subject::Partition(self.partition), Outcome::Scrubbed(page.ok()));
     }
 }

@@ -372,12 +372,34 @@ impl Sources {
         ]
     }
 
-    fn longest_turn(&self) -> Figure {
+    /// Background work, and how long it holds up requests.
+    fn background(&self) -> Vec<Figure> {
         let longest = self.shards.iter().map(|shard| shard.longest_turn()).max();
-        let help = "Longest uninterrupted turn of a shard thread in the last 10 to 20 s";
-        Figure::gauge("kvorum_longest_turn", help, 0)
+        let all: Vec<_> = self.shards.iter().map(|shard| shard.background()).collect();
+        vec![
+            Figure::gauge(
+                "kvorum_longest_turn",
+                "Longest uninterrupted turn of a shard thread in the last 10 to 20 s",
+                0,
+            )
             .with_value(longest.unwrap_or_default().as_secs_f64())
-            .with_unit(FigureUnit::Seconds)
+            .with_unit(FigureUnit::Seconds),
+            Figure::gauge(
+                "kvorum_background_slots",
+                "Slots for each kind of background work, on the shard that has the fewest",
+                all.iter().map(|shard| shard.slots.into()).min().unwrap_or(0),
+            ),
+            Figure::gauge(
+                "kvorum_bulk_requests_waiting",
+                "Bulk requests that wait for slots",
+                all.iter().map(|shard| shard.bulk_waiting as u64).sum(),
+            ),
+            Figure::counter(
+                "kvorum_bulk_requests",
+                "Bulk requests that have started, including forwarded ones",
+                all.iter().map(|shard| shard.bulk_started).sum(),
+            ),
+        ]
     }
 
     /// Rejected connections and file descriptor usage.
@@ -424,7 +446,7 @@ impl Collector for Sources {
         info.encode_info(&self.node)?;
         let totals = self.usage.totals();
         let figures = self.figures().into_iter().chain(requests::figures(&totals));
-        let figures = figures.chain([self.longest_turn()]);
+        let figures = figures.chain(self.background());
         encode_figures(figures, &mut encoder)?;
         requests::encode_families(&totals, &mut encoder)?;
         let disk = self.disk_usage.current().unwrap_or_default();

@@ -468,7 +468,7 @@ impl Site {
         // The leaders' clocks differ.
         conditions.min_version = (step + 500 * u64::from(number)) << 8;
         conditions.announces_expiry = true;
-        conditions.move_bytes_per_second = [u64::MAX, 100_000, 2000][number as usize];
+        conditions.move_rows = [u32::MAX, 3, u32::from(step % 16 < 4)][number as usize];
         // The sizes are counted, and have to move with their ranges.
         conditions.capacity.max_bytes = Some(u64::MAX);
         let evaluate = |call: &mut Call, rows: &mut Transaction<'_>| {

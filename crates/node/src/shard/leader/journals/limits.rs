@@ -60,8 +60,3 @@ pub(super) fn spare_bytes(cx: &Context, partition: PartitionId) -> u64 {
     announced.min().flatten().map_or(0, u64::from)
 }
 
-/// The bytes per second at which a journal copies a range from another: the rate of rebalancing.
-pub(super) fn move_rate(cx: &Context) -> u64 {
-    let limits = cx.limits();
-    limits.transfer_rate.or(limits.repair_rate).unwrap_or(limits.pull_bytes_per_second).max(1)
-}

@@ -8,7 +8,8 @@ use kvorum_ring::PartitionId;
 use crate::shard::context::journals::stamped_in;
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::operation::InFlight;
-use crate::shard::repair::{Env, Outcome, Pace};
+use crate::shard::repair::steps::{Subject, finish};
+use crate::shard::repair::{Env, Outcome, Steps};
 use crate::shard::replica::standings::Poll;
 use crate::shard::store::histories::stamps::{self, Takes};
 use crate::{Body, Op};
@@ -28,8 +29,7 @@ impl TakeChains {
     fn end_if_over(&self, env: &mut Env<'_>) {
         if self.0.is_over(env.cx) {
             let are_taken = self.0.has_all() && self.0.is_current(env.cx) && self.take(env);
-            env.raise(Outcome::ChainsTaken(are_taken));
-            env.cx.end();
+            finish(env, Subject::Partition(self.0.partition), Outcome::ChainsTaken(are_taken));
         }
     }
 
@@ -51,7 +51,11 @@ impl TakeChains {
     }
 }
 
-impl InFlight<Pace> for TakeChains {
+impl InFlight<Steps> for TakeChains {
+    fn partition(&self) -> Option<PartitionId> {
+        Some(self.0.partition)
+    }
+
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.0.start(env.cx, op, false);
         self.end_if_over(env);

@@ -7,6 +7,8 @@ use crate::shard::repair::session::Purpose;
 pub(crate) enum Reason {
     /// Anti-entropy.
     Refresh,
+    /// The same where writes are likely to be missing, as after a peer has come back.
+    Wanted,
     /// An operator has asked for a repair, or a difference does not go away.
     Audit,
     /// The trees have been rebuilt from the disk. Whatever still differs is fetched from zero.
@@ -24,7 +26,7 @@ impl Reason {
     /// How the fetched records are merged.
     pub(crate) fn purpose(self) -> Purpose {
         match self {
-            Self::Refresh | Self::Audit | Self::Verify => Purpose::Routine,
+            Self::Refresh | Self::Wanted | Self::Audit | Self::Verify => Purpose::Routine,
             Self::Checkpoint => Purpose::Checkpoint,
             Self::StrongCheckpoint | Self::CatchUp => Purpose::Strong,
             Self::Stream => Purpose::Streaming,
@@ -42,7 +44,7 @@ impl Reason {
         match self {
             Self::Stream | Self::Mirror => TreeNeed::No,
             _ if !has_cursor => TreeNeed::Now,
-            Self::Refresh | Self::CatchUp => TreeNeed::No,
+            Self::Refresh | Self::Wanted | Self::CatchUp => TreeNeed::No,
             Self::Verify | Self::Checkpoint | Self::StrongCheckpoint => TreeNeed::Soon,
             Self::Audit => TreeNeed::Now,
         }
@@ -53,6 +55,7 @@ impl Reason {
     pub(super) fn rechecks_ms(self, keys: u64) -> &'static [u64] {
         match self {
             Self::Refresh => &[100, 900, 2000],
+            Self::Wanted => &[100],
             Self::Stream | Self::Mirror if keys < 1 << 14 => &[],
             _ => &[100, 200, 300],
         }
