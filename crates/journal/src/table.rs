@@ -104,7 +104,6 @@ impl Table {
         &self.rows
     }
 
-
     pub(crate) fn memory_bytes(&self) -> u64 {
         (self.weight + INDEXED_ROW_BYTES * self.rows.len()) as u64 + self.shared_bytes
     }

@@ -34,7 +34,7 @@ pub use request::{
     FailureKind, Holding, KeptHint, RangeRead, Replicas, RequestError,
 };
 pub use shard::{
-    BackgroundStats, ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant, RangeDelete,
-    RepairMutant, ScanPage, ScanSince, Shard, ShardConfig, ShardEffect, ShardInput, Situation,
-    Situations, TraceEvent, TraceStep, Work,
+    BackgroundStats, ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant,
+    RangeDelete, RepairMutant, ScanPage, ScanSince, Shard, ShardConfig, ShardEffect, ShardInput,
+    Situation, Situations, TraceEvent, TraceStep, Work,
 };

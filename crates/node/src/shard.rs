@@ -40,8 +40,9 @@ use kvorum_ring::PartitionId;
 
 pub use context::trace::{TraceEvent, TraceStep};
 pub use io::{
-    BackgroundStats, ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant, RangeDelete,
-    RepairMutant, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, Situation, Situations, Work,
+    BackgroundStats, ChangePage, ClientRef, DiskSpace, Limits, LogSeq, Page, PlacementMutant,
+    RangeDelete, RepairMutant, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput,
+    Situation, Situations, Work,
 };
 
 /// The data plane of a node: a state machine that turns [`ShardInput`]s into [`ShardEffect`]s.

@@ -8,6 +8,7 @@ mod deadlines;
 pub(crate) mod errors;
 pub(crate) mod journals;
 mod keyspaces;
+mod overload;
 pub(crate) mod peers;
 pub(crate) mod queue;
 pub(crate) mod trace;
@@ -28,7 +29,8 @@ use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
     Body, ClientRef, ClientResponse, Limits, Op, PeerMessage, Phases, PlacementMutant,
-    RepairMutant, RequestError, RequestPhase, ShardConfig, ShardEffect, Situations, TraceEvent, Work,
+    RepairMutant, RequestError, RequestPhase, ShardConfig, ShardEffect, Situations, TraceEvent,
+    Work,
 };
 use background::Background;
 use batches::Batches;

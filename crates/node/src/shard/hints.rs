@@ -131,7 +131,10 @@ impl HintStore {
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Duration> {
-        [self.next_report_at(), self.recover_at, self.next, self.resume_at].into_iter().flatten().min()
+        [self.next_report_at(), self.recover_at, self.next, self.resume_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// When the next report of the hint queues is due.

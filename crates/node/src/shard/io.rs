@@ -318,8 +318,8 @@ pub struct Limits {
     /// Maximum key length in bytes: 1 KiB.
     pub key_bytes: usize,
     /// Maximum number of operations in flight before new ones are rejected as overload: 2,048, at
-    /// most a tenth of a second's work. Requests from other coordinators count too, and bulk requests
-    /// do not.
+    /// most a tenth of a second's work. Requests from other coordinators count too, but are
+    /// served up to twice this. Bulk requests do not count.
     pub operations: usize,
     /// Memory budget for the keys and records that operations in flight hold: 256 MiB.
     pub operation_bytes: usize,

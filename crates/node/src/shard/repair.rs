@@ -133,7 +133,6 @@ impl Outcome {
     }
 }
 
-
 #[derive(Debug, Default)]
 pub(crate) struct Repair {
     streaming: Streaming,

@@ -22,7 +22,9 @@ use crate::format::peer::{
 };
 use crate::format::{decode, encode};
 use crate::journal::{BatchJob, Chore, Journal};
-use crate::{Changes, Conditions, Corrupt, Cursor, Extent, IncomingMove, Mutant, Range, RangeMap, Watch};
+use crate::{
+    Changes, Conditions, Corrupt, Cursor, Extent, IncomingMove, Mutant, Range, RangeMap, Watch,
+};
 
 /// The pause after a request has failed, or the handover was refused.
 const RETRY_AFTER: Duration = Duration::from_millis(100);

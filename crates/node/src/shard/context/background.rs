@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use kvorum_background::{SLOT_BYTES, Scheduler, Wait};
 
+use super::overload::{Overload, Sample};
 use super::{Context, Local, Origin};
 use crate::Work;
 use crate::shard::io::PAGE_BYTES;
@@ -27,8 +28,9 @@ const PURGE_SCAN_RATE: u64 = 16 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Background {
     scheduler: Scheduler<Work>,
-    /// The request that is being timed, and its start.
-    timed: Option<(Origin, Duration)>,
+    /// The request that is being timed.
+    timed: Option<(Origin, Sample)>,
+    overload: Overload,
     /// The bulk requests that have started, and have had no response.
     bulk: BTreeMap<Origin, Step>,
     /// How many of those are [`Work::ForwardedBulk`].
@@ -113,13 +115,19 @@ impl Context {
     }
 
     /// Starts to time an ordinary request, unless another one is being timed.
-    pub(crate) fn time_request(&mut self, origin: Origin) {
+    pub(crate) fn time_request(&mut self, origin: Origin, timeout: Duration, operations: usize) {
         let now = self.now.elapsed;
         let Background { scheduler, timed, .. } = &mut self.background;
-        if timed.take_if(|(_, since)| now.saturating_sub(*since) > LONGEST_TIMED).is_some() {
+        let age = |sample: &Sample| now.saturating_sub(sample.started_at);
+        if timed.take_if(|(_, sample)| age(sample) > LONGEST_TIMED).is_some() {
             scheduler.record_request(now, LONGEST_TIMED);
         }
-        timed.get_or_insert((origin, now));
+        timed.get_or_insert((origin, Sample { started_at: now, timeout, operations }));
+    }
+
+    /// Whether an ordinary request is likely to end in time behind this many operations.
+    pub(crate) fn can_finish(&self, timeout: Duration, operations: usize) -> bool {
+        self.background.overload.admits(self.now.elapsed, timeout, operations)
     }
 
     /// Has a bulk request hold its slots until its response.
@@ -156,9 +164,10 @@ impl Context {
 
     pub(super) fn note_response(&mut self, origin: Origin) {
         let now = self.now.elapsed;
-        if let Some((_, since)) = self.background.timed.take_if(|(timed, _)| *timed == origin) {
-            let took = now.saturating_sub(since).min(LONGEST_TIMED);
+        if let Some((_, sample)) = self.background.timed.take_if(|(timed, _)| *timed == origin) {
+            let took = now.saturating_sub(sample.started_at).min(LONGEST_TIMED);
             self.background.scheduler.record_request(now, took);
+            self.background.overload.record(now, sample);
         } else if let Some(step) = self.background.bulk.remove(&origin) {
             self.finish_bulk(step);
         }

@@ -13,7 +13,9 @@ use crate::{
     TraceEvent,
 };
 
-/// What journals' leaders may start here beyond the limit on operations.
+/// Requests from other coordinators are served up to this multiple of the limit on operations.
+const REPLICA_FACTOR: usize = 2;
+/// What journals' leaders may start here beyond that.
 const JOURNAL_OPERATIONS: usize = 16;
 
 impl Shard {
@@ -24,9 +26,6 @@ impl Shard {
         cx.trace(Some(origin), TraceEvent::Begun, cx.me().node);
         if request.is_bulk && !waits_by_nature(&request) {
             return self.queue_bulk(origin, request);
-        }
-        if request.operation.key().is_some() && !waits_by_nature(&request) {
-            cx.time_request(origin);
         }
         self.start_or_reject(origin, request);
     }
@@ -49,6 +48,15 @@ impl Shard {
             return self.sender.start(&mut self.parts.cx, origin, broadcast);
         }
         self.admit(&request)?;
+        if !request.is_bulk && request.operation.key().is_some() && !waits_by_nature(&request) {
+            let operations = self.operations();
+            if !self.parts.cx.can_finish(request.timeout, operations) {
+                let why = "this node has more requests in flight than it can finish within this \
+                           one's timeout; slow down and retry";
+                return Err(RequestError::new(FailureKind::Overloaded, why));
+            }
+            self.parts.cx.time_request(origin, request.timeout, operations);
+        }
         let cx = &self.parts.cx;
         let deadline = cx.now().elapsed.saturating_add(request.timeout.min(cx.limits().timeout));
         let partition = request.partition(cx.view()).expect("admission requires a partition");
@@ -80,12 +88,15 @@ impl Shard {
         Ok(())
     }
 
-    /// Whether the operation limit is reached. Besides operations in flight, this counts replica
-    /// writes and responses that are waiting for the disk.
-    fn is_busy(&self) -> bool {
+    /// The operations in flight, and the replica writes and responses that wait for the disk.
+    fn load(&self) -> usize {
         let (waiting_writes, _) = self.parts.store.overlay().waiting();
-        let others = waiting_writes + self.parts.store.log().answers();
-        self.operations() + others >= self.parts.cx.limits().operations
+        self.operations() + waiting_writes + self.parts.store.log().answers()
+    }
+
+    /// Whether the operation limit is reached.
+    fn is_busy(&self) -> bool {
+        self.load() >= self.parts.cx.limits().operations
     }
 
     /// Admission control for client requests.
@@ -163,9 +174,13 @@ impl Shard {
     /// Admission control for requests from other coordinators.
     pub(super) fn admit_peer(&self, message: &Body) -> Result<(), RequestError> {
         let Parts { cx, store, .. } = &self.parts;
+        // Another node has begun a request that asks this one as a replica. Rejecting it would
+        // waste that work and cause a hint, so new requests are rejected first.
+        let is_new = matches!(message, Body::Forward { .. });
+        let limit = cx.limits().operations * if is_new { 1 } else { REPLICA_FACTOR };
         // The requests that keep this shard busy may all wait for it. But its repeats pile up on a
         // stalled disk.
-        let has_headroom = || self.operations() < cx.limits().operations + JOURNAL_OPERATIONS;
+        let has_headroom = || self.operations() < limit + JOURNAL_OPERATIONS;
         let is_of_journal = || match message {
             Body::StrongKey { key, .. } => cx.view().catalog.has_journals(key.keyspace()),
             _ => false,
@@ -181,7 +196,7 @@ impl Shard {
             (FailureKind::Rejected, format!(" is not ready: {bar}"))
         } else if matches!(message, Body::Forward { request, .. } if has_own_limit(request)) {
             return Ok(());
-        } else if self.is_busy() && !(is_of_journal() && has_headroom())
+        } else if self.load() >= limit && !(is_of_journal() && has_headroom())
             || store.is_full(cx) && !waits_for_disk()
         {
             (FailureKind::Overloaded, " is overloaded".to_owned())

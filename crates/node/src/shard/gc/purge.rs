@@ -263,7 +263,8 @@ impl InFlight<Purging> for Purge {
     }
 
     fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
-        let (Ok(ScanPage { rows, resume_after, examined_bytes }), Some(scan)) = (page, &self.scan) else {
+        let (Ok(ScanPage { rows, resume_after, examined_bytes }), Some(scan)) = (page, &self.scan)
+        else {
             self.result.has_failed = true;
             return self.end(env);
         };

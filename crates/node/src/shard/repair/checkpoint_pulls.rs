@@ -111,7 +111,12 @@ impl Job {
             && !*has_chains
             && let Some(chains) = TakeChains::new(env.cx, *partition, vec![*from])
         {
-            return Some(permit.start(env, Subject::Partition(*partition), Shape::Messages, chains));
+            return Some(permit.start(
+                env,
+                Subject::Partition(*partition),
+                Shape::Messages,
+                chains,
+            ));
         }
         session.advance(env, permit)
     }

@@ -132,7 +132,6 @@ impl Refresh {
         pairs.all(|(_, pair)| pair.thorough.is_none() && pair.divergence.is_none())
     }
 
-
     pub(super) fn divergences(&self) -> impl Iterator<Item = &Divergence> {
         self.pairs.values().filter_map(|pair| pair.divergence.as_ref())
     }
@@ -146,7 +145,12 @@ impl Refresh {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>, scheduler: &mut Scheduler, permit: Permit) -> Turn {
+    pub(super) fn advance(
+        &mut self,
+        env: &mut Env<'_>,
+        scheduler: &mut Scheduler,
+        permit: Permit,
+    ) -> Turn {
         let now = env.cx.now().elapsed;
         for id in scheduler.take_wanted() {
             if let Some((pair, round)) = self.pairs.get_mut(&id).zip(self.rounds.get_mut(&id.1)) {

@@ -15,7 +15,7 @@ use super::pull::Reason;
 use super::refresh::Refresh;
 use super::steps::{Permit, Shape, Subject, Turn, finish};
 use super::sweep::Sweep;
-use super::{Env, Outcome, Steps, RETRY_DELAY};
+use super::{Env, Outcome, RETRY_DELAY, Steps};
 use crate::shard::operation::InFlight;
 use crate::{Op, RepairMutant, ScanPage, ScanSince, ShardEffect};
 
@@ -52,7 +52,6 @@ struct Pass {
     /// The last key read, in a keyspace that has no tree.
     after: Option<StoredKey>,
 }
-
 
 fn is_shared(env: &Env<'_>, partition: PartitionId) -> bool {
     env.store.trees().partitions().binary_search(&partition).is_ok()
@@ -133,7 +132,12 @@ impl Verification {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, env: &mut Env<'_>, refresh: &mut Refresh, permit: Permit) -> Turn {
+    pub(super) fn advance(
+        &mut self,
+        env: &mut Env<'_>,
+        refresh: &mut Refresh,
+        permit: Permit,
+    ) -> Turn {
         let now = env.cx.now().elapsed;
         if env.cx.config().verify_rate == 0 || env.cx.omits_repair(RepairMutant::NeverRebuild) {
             return Turn::IDLE;
@@ -180,8 +184,6 @@ impl Verification {
         }
         Turn::Wait(self.not_before)
     }
-
-
 
     /// Handles the result of a step.
     pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {

@@ -59,4 +59,3 @@ pub(super) fn spare_bytes(cx: &Context, partition: PartitionId) -> u64 {
         .map(|replica| view.label(replica.id, MEMORY_LABEL)?.parse::<u32>().ok());
     announced.min().flatten().map_or(0, u64::from)
 }
-
