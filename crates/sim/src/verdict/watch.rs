@@ -128,7 +128,8 @@ impl Watch {
 
     /// Checks a shard's limits after a turn.
     pub(crate) fn bounds(&mut self, now: Duration, place: Place, shard: &Shard, limits: &Limits) {
-        let operations = (1 + self.auxiliary_operations) * limits.operations as u64;
+        // Requests from other coordinators are served up to twice the limit.
+        let operations = (1 + self.auxiliary_operations) * 2 * limits.operations as u64;
         let undurable = limits.undurable_bytes as u64 + self.slack;
         let mut observe = |what, value: usize, limit| {
             self.meter.observe(moment(now), &place, what, value as u64, limit);

@@ -63,11 +63,17 @@ fn operations_in_flight_are_bounded() {
         bench.ask(operation);
         assert_eq!(refused(&mut bench), Some(FailureKind::Overloaded));
     }
-    bench.peer(2, Body::Read { op: their_op(1), key: key("k"), known: None, fallback_for: None });
+    // Requests that other nodes have begun are served up to twice the limit.
+    for number in 0..4 {
+        bench.peer(2, their_write(number, key(&format!("k{number}")), record(0, "v")));
+    }
+    assert_eq!(bench.sent(), []);
+    bench.peer(2, Body::Read { op: their_op(4), key: key("k"), known: None, fallback_for: None });
     assert!(matches!(
         &bench.sent()[..],
         [(2, Body::Refused { failure, .. })] if failure.kind == FailureKind::Overloaded
     ));
+    bench.sync();
     bench.wait(ms(1010));
     bench.replies();
     bench.ask(get("k", Level::One));
@@ -114,7 +120,7 @@ fn operations_in_flight_are_bounded_by_their_actual_size() {
 
 #[test]
 fn waiting_peer_requests_are_bounded() {
-    let limits = Limits { operations: 10, ..Limits::default() };
+    let limits = Limits { operations: 5, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, ..Setup::default() });
     bench.hold_reads = true;
     let write = |slot| their_write(slot, key("k"), record(0, "v"));
@@ -123,7 +129,7 @@ fn waiting_peer_requests_are_bounded() {
     let rejections = |bench: &mut Bench| {
         bench.sent().iter().filter(|(_, message)| matches!(message, Body::Refused { .. })).count()
     };
-    // Behind a load: the load itself is one of the ten.
+    // Behind a load: the load itself is one of the ten, which is twice the limit.
     (0..100).for_each(|slot| bench.peer(2, write(slot)));
     assert_eq!(rejections(&mut bench), 91);
     // Behind the log.
