@@ -174,6 +174,7 @@ const TABLE: &[(&str, &[&str])] = &[
     (
         "kvorum-sim",
         &[
+            "kvorum-background",
             "kvorum-redis",
             "kvorum-redis-leader",
             "kvorum-script",

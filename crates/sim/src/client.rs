@@ -480,7 +480,8 @@ impl Clients {
             env.stats.lost_clients += 1;
             return env.after(delay, Event::Disconnected { to });
         }
-        let request = ClientRequest::new(self.keyspace, timeout, operation);
+        let mut request = ClientRequest::new(self.keyspace, timeout, operation);
+        request.is_bulk = env.marks_as_bulk();
         let delay = delay + env.gray.request_delay(host, env.now);
         env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor: None });
         env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });

@@ -14,7 +14,7 @@ use core::time::Duration;
 
 use kvorum_cluster::{Consistency, DEFAULT_KEYSPACE, Mode};
 use kvorum_lsm::{Compression, Options};
-use kvorum_node::Limits;
+use kvorum_node::{Limits, Work};
 use kvorum_quorum::Level;
 use kvorum_record::KeyspaceId;
 use kvorum_ring::Replication;
@@ -130,6 +130,12 @@ pub struct SimConfig {
     /// Whether stores have sequence numbers. Without them, as with engines `sled` and `memory`,
     /// repair compares Merkle trees and has no cursors.
     pub has_sequence_numbers: bool,
+    /// Whether a flood of reads overloads every shard. Set it with
+    /// [`SimConfig::with_saturation`], which also lowers the limits.
+    pub saturates: bool,
+    /// A sabotage: the kind of background work that gets no slots while requests are late.
+    #[doc(hidden)]
+    pub starved: Option<Work>,
 }
 
 /// The consistency levels that clients use.
@@ -281,6 +287,8 @@ impl SimConfig {
             placement_sabotage: None,
             placement: None,
             has_sequence_numbers: true,
+            saturates: false,
+            starved: None,
         };
         if config.limits != Limits::default() {
             // Enough clients to exceed the limits.

@@ -157,6 +157,12 @@ pub struct Coverage {
     pub reverse_pages_resumed: u64,
     /// Live records that a conversion put below the floor of their new replica.
     pub copies_below_floor: u64,
+    /// In a saturated run, how often a shard got a wave of the flood.
+    pub waves: u64,
+    /// How often it then rejected a read as overload, and had its background work at the minimum.
+    pub saturating_waves: u64,
+    /// Bulk writes that reached another node, which had to queue them again.
+    pub forwarded_bulk_writes: u64,
     /// What only the shards themselves can tell.
     #[doc(hidden)]
     pub situations: Situations,
@@ -299,7 +305,7 @@ pub(crate) fn moves_in_several_centres(layout: &Layout) -> bool {
     })
 }
 
-fn is_replica(view: &View, partition: PartitionId) -> bool {
+pub(crate) fn is_replica(view: &View, partition: PartitionId) -> bool {
     view.layout.is_some() && view.replicas(partition).any(|replica| replica.id == view.me)
 }
 

@@ -12,18 +12,20 @@ use std::collections::VecDeque;
 
 use kvorum_cluster::Address;
 use kvorum_control::{ControlBody, ControlMessage};
-use kvorum_node::{ClientRef, ClientResponse, Lane, PlacementMutant};
+use kvorum_node::{ClientRef, ClientResponse, Lane, PlacementMutant, Work};
 use kvorum_record::{ActorId, NodeId, PeerShard};
 
 use crate::config::SimConfig;
 use crate::config::repair::RepairConfig;
 use crate::config::sabotage::Sabotage;
+use crate::config::scenario::Scenario;
 use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
 use crate::environment::event::{Event, Generation, HostIndex, Local, Queue, Route, Sent};
 use crate::environment::network::{Fate, HostSet, Network};
 use crate::environment::packet::{Content, Packet};
 use crate::environment::trace::{Trace, TraceSink};
+use crate::flood::Flood;
 use crate::gc::GcConfig;
 use crate::gray::GraySchedule;
 use crate::random::{Purpose, Random};
@@ -54,6 +56,11 @@ pub(crate) struct Environment {
     pub(crate) uses_redis: bool,
     pub(crate) journal: Option<kvorum_journal::Config>,
     pub(crate) placement_sabotage: Option<PlacementMutant>,
+    pub(crate) flood: Flood,
+    pub(crate) starved: Option<Work>,
+    bulk_random: Random,
+    /// The share of the clients' requests that are marked as bulk work during the faults.
+    bulk_permille: u16,
     /// How much later each shard gets a view than the shard before it.
     pub(crate) view_stagger: Duration,
     pub(crate) gray: GraySchedule,
@@ -88,6 +95,7 @@ impl Environment {
         let mut identities = Random::stream(config.seed, Purpose::Identity);
         let mut shape = Random::stream(config.seed.rotate_left(32), Purpose::Shape);
         let mut repair_random = Random::stream(config.seed, Purpose::Repair);
+        let mut bulk_random = Random::stream(config.seed, Purpose::Bulk);
         let skew = config.clocks.max_skew_ms;
         let entry = |host| Entry {
             id: NodeId(identities.next()),
@@ -131,6 +139,10 @@ impl Environment {
             uses_redis: config.uses_redis(),
             journal: config.journal_config(),
             placement_sabotage: config.placement_sabotage,
+            flood: Flood::default(),
+            starved: config.starved,
+            bulk_permille: draw_bulk_permille(config, &mut bulk_random),
+            bulk_random,
             view_stagger: Duration::from_millis(if config.may_convert() { 2 } else { 0 }),
             gray: GraySchedule::default(),
             version_cache_bytes: 256 << shape.below(7),
@@ -263,6 +275,11 @@ impl Environment {
         let fails = self.disk_random.permille(self.failed_loads);
         self.stats.failed_loads += u64::from(fails);
         fails
+    }
+
+    /// Decides whether a client marks its request as bulk work.
+    pub(crate) fn marks_as_bulk(&mut self) -> bool {
+        !self.faults_ended && self.bulk_random.permille(self.bulk_permille)
     }
 
     /// Records a violation of a range read or a conversion.
@@ -410,6 +427,15 @@ impl Environment {
             self.after(delay, Event::Response { to, response });
         }
     }
+}
+
+/// A quarter of the seeds have bulk requests, and so have all saturated runs. Scripts and the
+/// bounds on response times need requests that start at once.
+fn draw_bulk_permille(config: &SimConfig, random: &mut Random) -> u16 {
+    let share = [100, 500, 900][random.index(3)];
+    let is_chosen = random.permille(250) || config.saturates;
+    let may_wait = config.allows_saturation() && config.scenario != Some(Scenario::SickNode);
+    if is_chosen && may_wait { share } else { 0 }
 }
 
 /// Round-trips gossip messages through their wire encoding, as between real nodes.

@@ -19,6 +19,7 @@
 //! | strong keyspaces | [`SimConfig::with_strong`], [`StrongScenario`], [`StrongViolation`] |
 //! | transactions, feeds and backups | [`SimConfig::with_journal`] |
 //! | ranges and conversions | [`PlacementScenario`] |
+//! | background work under overload | [`SimConfig::with_saturation`] |
 //! | minimising a failing run | [`Outcome::shrink`] |
 //!
 #![doc = include_str!("../README.md")]
@@ -30,6 +31,7 @@ mod coverage;
 mod disk;
 mod environment;
 mod faults;
+mod flood;
 mod gc;
 mod gray;
 mod process;

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use clap::Parser;
 use kvorum_cluster::{Consistency, GcMutant, Mode};
-use kvorum_node::PlacementMutant;
 use kvorum_node::broadcast::BroadcastMutant::{
     self, GapIgnored, NoDedupe, NoResend, RangesOvertake, StaleFilterIgnored, SubscribeAtOnce,
 };
 use kvorum_node::strong::StrongMutant;
+use kvorum_node::{PlacementMutant, Work};
 use kvorum_redis_leader::Mutant::{
     KeepProgress, KeepStoppedWrites, SkipStoppedCommand, SkipWatchCheck,
 };
@@ -39,6 +39,7 @@ use kvorum_sim::{
   kvorum-sim --seeds 0..100 --gc-scenario mixed
   kvorum-sim --seeds 0..100 --strong-scenario any
   kvorum-sim --seeds 0..100 --placement-scenario conversions
+  kvorum-sim --seeds 0..100 --saturate
   kvorum-sim --seeds 0..100 --protocol 15 --upgrade
 
 Exit codes: 0 no violations, 1 a violation or a panic, 2 usage error."
@@ -229,6 +230,17 @@ struct Options {
         value_parser = |text: &str| parse_mutant(text, PLACEMENT_MUTANTS)
     )]
     placement_sabotage: Option<PlacementMutant>,
+    /// Overload every shard with reads, and check that all background work finishes meanwhile
+    #[arg(long)]
+    saturate: bool,
+    /// Give one kind of background work, such as hints, no slots while requests are late
+    #[arg(
+        long,
+        value_name = "WORK",
+        value_parser = |text: &str| parse_mutant(text, STARVABLE),
+        requires = "saturate"
+    )]
+    starve: Option<Work>,
     /// The maximum number of runs spent on shrinking each failure
     #[arg(long, value_name = "RUNS", default_value_t = 200)]
     shrink_runs: u32,
@@ -252,6 +264,19 @@ const PLACEMENT_MUTANTS: &[PlacementMutant] = &[
     PlacementMutant::RangeIgnoresReach,
     PlacementMutant::ProposalsNotSettled,
     PlacementMutant::NoHandover,
+];
+
+/// The kinds of background work that wait for slots.
+const STARVABLE: &[Work] = &[
+    Work::Repair,
+    Work::Stream,
+    Work::Verification,
+    Work::Hints,
+    Work::Purge,
+    Work::Move,
+    Work::Conversion,
+    Work::Bulk,
+    Work::ForwardedBulk,
 ];
 
 /// Fault ids.
@@ -357,6 +382,10 @@ impl Options {
             simulation = simulation.with_placement_scenario(scenario);
         }
         simulation.placement_sabotage = self.placement_sabotage;
+        if self.saturate && simulation.allows_saturation() {
+            simulation = simulation.with_saturation();
+        }
+        simulation.starved = self.starve;
         simulation.ticks = self.ticks.unwrap_or(simulation.ticks);
         simulation
     }
@@ -403,6 +432,14 @@ fn main() -> ExitCode {
         eprintln!("kvorum-sim: {nodes} nodes cannot hold {replication} replicas; increase --nodes");
         return ExitCode::from(2);
     }
+    // No seed chooses a script, so one seed speaks for all.
+    if options.saturate && !options.simulation(0).allows_saturation() {
+        eprintln!(
+            "kvorum-sim: scripts and rollbacks need their requests to succeed; use another \
+             scenario with --saturate"
+        );
+        return ExitCode::from(2);
+    }
     let clean = match (options.seed, &options.seeds) {
         (Some(seed), _) => replay(options.simulation(seed), &options),
         (None, Some(seeds)) => search(seeds.clone(), &options),
@@ -429,6 +466,7 @@ fn replay(simulation: SimConfig, options: &Options) -> bool {
         print_garbage(&outcome.coverage);
     }
     print_ranges(&outcome.coverage);
+    print_flood(&outcome.coverage);
     print_outage(outcome.coverage.outage_ms);
     if report.trace_lines > 0 {
         print_line(format_args!(
@@ -533,6 +571,13 @@ fn print_ranges(coverage: &Coverage) {
             coverage.range_moves,
             coverage.cuts
         ));
+    }
+}
+
+fn print_flood(coverage: &Coverage) {
+    let Coverage { waves, saturating_waves, .. } = coverage;
+    if *waves > 0 {
+        print_line(format_args!("flood     {saturating_waves} of {waves} waves saturated a shard"));
     }
 }
 

@@ -6,6 +6,7 @@
 mod broadcast;
 mod centres;
 mod engine;
+mod flood;
 mod gc;
 mod perform;
 mod repair;
@@ -116,6 +117,8 @@ pub(crate) struct Process {
     heard: mpsc::Receiver<Heard>,
     topics: Arc<Topics>,
     saved_at: Duration,
+    /// For each shard, the time in milliseconds since which it has verified all its partitions.
+    verified_ms: Vec<u64>,
     /// The current turn's newest report, and its range delete. They leave when the turn ends.
     gc_report: Option<GcReport>,
     range_delete: Option<RangeDelete>,
@@ -249,6 +252,7 @@ impl Process {
             published: view,
             timers: vec![None; 1 + shards.len()],
             batching_since: vec![None; shards.len()],
+            verified_ms: vec![0; shards.len()],
             shards,
             hop: env.disk_random.micros(5, 200),
             observer: Observer::new(disk.ceiling),
@@ -267,6 +271,9 @@ impl Process {
                 Duration::ZERO,
                 Local::Shard { shard, input: ShardInput::Started },
             );
+        }
+        if env.flood.is_on {
+            env.local(settings.host, Duration::ZERO, Local::Flood);
         }
         process.perform_control(effects, disk, env);
         process.set_timer(0, env);
@@ -304,6 +311,11 @@ impl Process {
     /// The intents in the journals that it leads.
     pub(crate) fn intents(&self) -> u64 {
         self.shards.iter().map(|shard| shard.journals().intents).sum()
+    }
+
+    /// The changes in the journals that it leads which are not flushed yet.
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        self.shards.iter().map(|shard| shard.journals().usage.unflushed_bytes).sum()
     }
 
     /// Whether the process needs a restart to continue.
@@ -433,6 +445,8 @@ impl Process {
         }
         if let Some(request) = message.forwarded_mut() {
             request.timeout += packet.timeout_fraction;
+            env.coverage.forwarded_bulk_writes +=
+                u64::from(request.is_bulk && request.operation.is_write());
             env.coverage.reads_of_failed_writes += u64::from(reads_failed(request, view, disk));
         }
         for part in &packet.parts {
@@ -504,6 +518,7 @@ impl Process {
             }
             Local::RangeDelete { shard, delete } => self.delete_ranges(shard, &delete, disk, env),
             Local::Backfill { shard, rows } => self.backfill(shard, &rows, disk, env),
+            Local::Flood => self.flood(disk, env),
             Local::LogFlushed => self.log_flushed(disk, env),
             Local::EngineWorks => self.engine_works(disk, env),
             Local::FileWritten => {
@@ -719,6 +734,9 @@ fn new_shard(
     }
     if let Some(mutant) = env.placement_sabotage {
         shard.mutate_placement(mutant);
+    }
+    if let Some(work) = env.starved {
+        shard.starve(work);
     }
     shard
 }

@@ -68,6 +68,8 @@ pub(crate) enum Purpose {
     RangeScenario,
     /// Its boundaries and journals.
     RangeShape,
+    /// Which requests are marked as bulk work.
+    Bulk,
 }
 
 impl Random {

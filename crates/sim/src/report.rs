@@ -359,6 +359,9 @@ impl SimConfig {
         if let Some(sabotage) = self.sabotage {
             command.push_str(&format!(" --sabotage {}", sabotage.name()));
         }
+        if self.saturates {
+            expressed = expressed.with_saturation();
+        }
         command.push_str(flags);
         command.push_str(" --trace");
         let own = self.clone();
@@ -376,6 +379,7 @@ impl SimConfig {
             ignores_lost_log_tails: own.ignores_lost_log_tails,
             placement_sabotage: own.placement_sabotage,
             has_sequence_numbers: own.has_sequence_numbers,
+            starved: own.starved,
             ..expressed
         };
         if format!("{expressed:?}") != format!("{self:?}") {

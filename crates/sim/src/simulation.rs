@@ -214,9 +214,12 @@ impl SimConfig {
             (self.truncations == Some(true), " --truncations true"),
             (self.truncations == Some(false), " --truncations false"),
             (self.ignores_lost_log_tails, " --ignore-lost-log-tails"),
+            (self.saturates, " --saturate"),
         ];
         let flags = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag));
-        flags.collect()
+        let mut flags: String = flags.collect();
+        flags.extend(self.starved.map(|work| format!(" --starve {work:?}")));
+        flags
     }
 
     fn replay_strong(&self, strong: StrongConfig) -> String {

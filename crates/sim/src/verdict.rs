@@ -22,6 +22,7 @@ use kvorum_history::quorum::{StaleRead, stale_reads};
 use kvorum_history::repetition::Repetition;
 use kvorum_history::tenure::Broken;
 use kvorum_history::{History, Moment, OpId, Operation, Outcome};
+use kvorum_node::Work;
 use kvorum_record::{ActorId, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
@@ -162,6 +163,15 @@ pub enum Violation {
         /// The write.
         write: Operation<Arc<str>>,
     },
+    /// A kind of background work did not finish in time while the shards were overloaded.
+    Starved(Work),
+    /// The flood did not keep the shards overloaded, so the run shows nothing about starvation.
+    Unsaturated {
+        /// The waves of the flood that shards got after the faults.
+        waves: u64,
+        /// Those that found their shard saturated.
+        saturating: u64,
+    },
     /// A consensus violation, with its description.
     Agreement(String),
     /// A client did not finish its operation after the faults ended.
@@ -203,6 +213,8 @@ impl Violation {
             Self::StillMoving { .. } | Self::Thinned { .. } | Self::Leftover { .. } => "growth",
             Self::NotHandedOver { .. } => "handoff",
             Self::Agreement(_) => "agreement",
+            Self::Starved(_) => "starvation",
+            Self::Unsaturated { .. } => "saturation",
         }
     }
 
@@ -312,6 +324,12 @@ impl fmt::Display for Violation {
                      {write}"
                 )
             }
+            Self::Starved(work) => {
+                write!(f, "the background work {work:?} did not finish under overload")
+            }
+            Self::Unsaturated { waves, saturating } => {
+                write!(f, "only {saturating} of {waves} waves of the flood saturated their shard")
+            }
             Self::Agreement(what) => f.write_str(what),
             Self::Restless => {
                 f.write_str("a client is still waiting, long after the faults had ended")
@@ -341,7 +359,7 @@ pub(crate) fn check_run(
     // intersect, a coordinator cannot know the acknowledged versions, and clocks order blind
     // writes.
     let history = clients.history();
-    if config.scenario == Some(Scenario::SickNode) {
+    if config.scenario == Some(Scenario::SickNode) && !config.saturates {
         violations.extend(slow_reads(history, calm).map(Violation::SlowRead));
     }
     let strict = config.is_strict();

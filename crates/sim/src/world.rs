@@ -357,8 +357,11 @@ impl World {
         if self.env.gc.is_some() {
             self.env.queue.push(self.env.now, Event::Audit);
         }
-        // A restart would be a second fault.
-        if !self.config.upgrades {
+        if self.config.saturates {
+            self.start_flood();
+        }
+        // A restart or an overload would be a second fault.
+        if !self.config.upgrades && !self.config.saturates {
             self.expect_progress();
         }
         self.run_to(until);

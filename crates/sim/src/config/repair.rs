@@ -42,8 +42,10 @@ impl RepairConfig {
         let verifies = config.repairs && config.sabotage != Some(Sabotage::SnapshotsFaked);
         let seed = config.seed;
         let interval = random.millis(5_000, 40_000);
+        let rate: u64 = [0, 4 << 10, 4 << 10, 8 << 10, 32 << 10, 4 << 20][random.index(6)];
         Self {
-            verify_rate: [0, 4 << 10, 4 << 10, 8 << 10, 32 << 10, 4 << 20][random.index(6)],
+            // A saturated run waits for the verification of all partitions.
+            verify_rate: if config.saturates { rate.max(32 << 10) } else { rate },
             verify_interval: if verifies { interval } else { Self::DIRECTED.verify_interval },
             resume_bytes: [1, 8 << 10][random.index(2)],
             page_bytes: [1 << 10, 8 << 10, u32::MAX][random.index(3)],

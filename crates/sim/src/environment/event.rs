@@ -135,6 +135,8 @@ pub(crate) enum Local {
     RangeDelete { shard: usize, delete: RangeDelete },
     /// A backfill executes.
     Backfill { shard: usize, rows: std::sync::Arc<kvorum_node::Rows> },
+    /// A wave of the flood arrives.
+    Flood,
     /// A WAL group commit completes.
     LogFlushed,
     /// The engine runs a step of background work.

@@ -13,6 +13,7 @@ use kvorum_wire::v1;
 
 use super::broadcast::{PUBLISHER, SUBSCRIBER};
 use super::centres::{vouch, without_versions};
+use super::flood::{BULK_READER, FLOOD};
 use super::repair::{scan_changes, scan_since};
 use super::{Process, Trigger};
 use crate::config::sabotage::Sabotage;
@@ -46,6 +47,11 @@ impl Process {
                 }
                 ShardEffect::Reply { to, .. } if to.session == SUBSCRIBER => {
                     env.messages.subscriptions.confirm(to.request, env.now);
+                }
+                ShardEffect::Reply { to, response, .. }
+                    if matches!(to.session, FLOOD | BULK_READER) =>
+                {
+                    self.on_flood_response(to, &response, env);
                 }
                 ShardEffect::Reply { to, response, .. } => env.reply(to, response),
                 ShardEffect::Send { to, row, until, message, .. }
@@ -124,6 +130,13 @@ impl Process {
                 {
                     inputs.push_back(ShardInput::LoadingSnapshot { op });
                     let delay = env.disk_random.millis(5, 20);
+                    env.local(self.host, delay, Local::Load { shard, op, key, until });
+                }
+                // These reads are slow, so that most of them last until the next wave. The others
+                // leave room for some of the clients' requests.
+                ShardEffect::Load { op, key, until, .. } if env.flood.has_key(&key) => {
+                    inputs.push_back(ShardInput::Loading { op });
+                    let delay = env.disk_random.millis(40, 200);
                     env.local(self.host, delay, Local::Load { shard, op, key, until });
                 }
                 ShardEffect::Load { op, key, until, .. } => match self.disk_delay(env) {

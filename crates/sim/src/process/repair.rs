@@ -92,8 +92,15 @@ impl Process {
         self.schedule_engine_work(disk, env);
     }
 
+    /// Whether all its partitions have been verified since this time on its clock.
+    pub(crate) fn has_verified_all_since(&self, since_ms: u64) -> bool {
+        self.verified_ms.iter().all(|verified_ms| *verified_ms >= since_ms)
+    }
+
     /// Passes a report on, and checks that a fault explains any divergence in it.
     pub(super) fn verify_reported(&mut self, report: VerifyReport, env: &mut Environment) {
+        self.verified_ms[usize::from(report.shard.0)] =
+            report.oldest.map_or(u64::MAX, |(_, verified_ms)| verified_ms);
         // A restore may go unnoticed, and a pruned context lets a replaced sibling return.
         let may_diverge = env.stats.restored_disks > 0 || env.stats.pruned > 0;
         for divergence in self.control.handle_verify_report(report) {

@@ -559,7 +559,8 @@ impl StrongClients {
             env.stats.lost_clients += 1;
             env.after(delay, Event::Disconnected { to });
         } else {
-            let request = ClientRequest::new(self.keyspace, timeout, operation);
+            let mut request = ClientRequest::new(self.keyspace, timeout, operation);
+            request.is_bulk = env.marks_as_bulk();
             let mut delay = delay + env.gray.request_delay(host, env.now);
             if is_in_doubt && self.habits.is_patient && self.random.permille(SLOW_RECONNECTS) {
                 delay += self.random.millis(1000, 4000);

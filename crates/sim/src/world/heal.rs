@@ -3,6 +3,8 @@
 //! writable, the replicas must converge, and no operation may be left unfinished. This module
 //! issues the requests; `settle` waits for the nodes' background work.
 
+mod background;
+
 use core::time::Duration;
 
 use kvorum_cluster::{Consistency, Mode};
@@ -77,6 +79,9 @@ impl World {
         };
         if !self.run_until(idle_timeout, are_idle) {
             self.violations.push(Violation::Restless);
+        }
+        if self.config.saturates {
+            self.await_background_work();
         }
         self.await_recovery();
         if self.grows() {

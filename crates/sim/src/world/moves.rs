@@ -56,42 +56,51 @@ impl World {
 
     /// Waits until all moves have ended, and all nodes know the result.
     pub(super) fn finish_moves(&mut self) {
-        let mut targets = self.config.partitions.min(TARGETS);
         if self.has_splits() {
             self.expect_splits_done();
-            targets = self.config.partitions;
         }
-        let partitions: Vec<_> = self.partitions().collect();
         for _ in 0..PATIENCE {
-            let Some((storage_id, ranges)) = self.newest_ranges() else { return };
-            let clients = &mut self.strong.as_mut().expect("the keyspace is strong").clients;
-            clients.reports.clear();
-            let mut asked = ranges.journals();
-            asked.extend(0..targets);
-            for partition in partitions.iter().filter(|id| asked.contains(&id.0.into())) {
-                let request = PeerRequest::report(false);
-                clients.ask_journal(0, (storage_id, *partition), request, TIMEOUT, &mut self.env);
-            }
-            self.run_to(self.env.now + TIMEOUT);
-            let known = self.with_reports(storage_id, &ranges);
-            let is_known = self
-                .processes()
-                .all(|process| process.view().catalog.ranges(storage_id) == Some(&known));
-            let clients = &mut self.strong_run().clients;
-            let settled = clients
-                .reports
-                .values()
-                .filter(|report| report.incoming.is_none() && !report.has_leftovers);
-            if is_known && settled.count() == asked.len() {
-                clients.ranges = Some(known);
-                clients.shares.fills.clear();
+            if self.poll_moves() {
                 return;
             }
-            self.submit_anywhere(KeyspaceChange::RecordMoves { storage_id, ranges: known });
         }
         let clients = &mut self.strong_run().clients;
         let account = format!("moves do not end in an idle cluster: {:?}", clients.reports);
         clients.history.report(StrongViolationKind::LockStays, 0, account);
+    }
+
+    /// Asks all journals for their state, and records their moves in the catalog. Returns whether
+    /// all moves had ended, and all nodes knew the result.
+    pub(super) fn poll_moves(&mut self) -> bool {
+        let Some((storage_id, ranges)) = self.newest_ranges() else { return true };
+        let all = self.config.partitions;
+        let targets = if self.has_splits() { all } else { all.min(TARGETS) };
+        let partitions = self.partitions();
+        let clients = &mut self.strong.as_mut().expect("the keyspace is strong").clients;
+        clients.reports.clear();
+        let mut asked = ranges.journals();
+        asked.extend(0..targets);
+        for partition in partitions.filter(|id| asked.contains(&id.0.into())) {
+            let request = PeerRequest::report(false);
+            clients.ask_journal(0, (storage_id, partition), request, TIMEOUT, &mut self.env);
+        }
+        self.run_to(self.env.now + TIMEOUT);
+        let known = self.with_reports(storage_id, &ranges);
+        let is_known = self
+            .processes()
+            .all(|process| process.view().catalog.ranges(storage_id) == Some(&known));
+        let clients = &mut self.strong_run().clients;
+        let settled = clients
+            .reports
+            .values()
+            .filter(|report| report.incoming.is_none() && !report.has_leftovers);
+        if is_known && settled.count() == asked.len() {
+            clients.ranges = Some(known);
+            clients.shares.fills.clear();
+            return true;
+        }
+        self.submit_anywhere(KeyspaceChange::RecordMoves { storage_id, ranges: known });
+        false
     }
 
     fn newest_ranges(&mut self) -> Option<(KeyspaceId, Arc<RangeMap>)> {

@@ -224,14 +224,17 @@ impl World {
         }
     }
 
+    /// Whether a conversion runs, or a node has not heard of its end.
+    pub(super) fn is_converting(&self) -> bool {
+        self.placement.running.is_some()
+            || self.processes().any(|process| process.view().catalog.conversion().is_some())
+    }
+
     /// Waits until all nodes know that no conversion runs. Returns whether they do.
     pub(super) fn await_conversion(&mut self) -> bool {
         // An operator's request may be in flight.
         self.run_to(self.env.now + QUIET);
-        let has_ended = self.run_until(CONVERSION_TIMEOUT, |world| {
-            world.placement.running.is_none()
-                && world.processes().all(|process| process.view().catalog.conversion().is_none())
-        });
+        let has_ended = self.run_until(CONVERSION_TIMEOUT, |world| !world.is_converting());
         if !has_ended {
             let nodes: Vec<String> = self.processes().map(Process::describe_conversion).collect();
             self.env.report_placement(format!("the conversion is stuck\n  {}", nodes.join("\n  ")));

@@ -20,11 +20,18 @@ use crate::strong::StrongConfig;
 const AUDIT_INTERVAL: Duration = Duration::from_secs(4);
 /// The time allowed for purging: the longest TTL, the largest clock error, the grace period, and
 /// the backoff of a failed pull.
-const PURGE_TIMEOUT: Duration = Duration::from_secs(180);
+pub(super) const PURGE_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long records keep the ids of retryable writes.
 const RETRY_IDS_KEPT: Duration = Duration::from_secs(600);
 
 type Rows = BTreeMap<StoredKey, Record>;
+
+/// Records with garbage that is due, each with its host.
+pub(super) struct DueGarbage {
+    /// Those that may stay, because they have recent retry ids.
+    exempt: Vec<(HostIndex, StoredKey, Record)>,
+    pub(super) left: Vec<(HostIndex, StoredKey, Record)>,
+}
 
 impl World {
     /// Compares the replicas below their floors, and schedules the next comparison.
@@ -109,21 +116,10 @@ impl World {
         if self.config.retries.is_some() && self.config.seed.is_multiple_of(one_in) {
             self.run_to(self.env.now + RETRY_IDS_KEPT);
         }
-        let (since_ms, until) = (exact_unix_ms(self.env.now), self.env.now + PURGE_TIMEOUT);
-        let may_be_ahead = self.env.strong.is_some_and(StrongConfig::raises_floors)
-            || self.env.gray.has_wrong_clock();
-        let until_ms = exact_unix_ms(until);
-        let is_due = |record: &Record| {
-            let expires = record.versions().all(|version| version.expires_at_ms <= Some(until_ms));
-            expires && (!may_be_ahead || record.time().millis() <= until_ms)
-        };
+        let since = self.env.now;
         loop {
-            let (exempt, left): (Vec<_>, Vec<_>) = self
-                .garbage()
-                .into_iter()
-                .filter(|(.., record)| is_due(record))
-                .partition(|(.., record)| record.retry_ids_until_ms() > Some(since_ms));
-            if left.is_empty() || self.env.now >= until {
+            let DueGarbage { exempt, left } = self.due_garbage(since);
+            if left.is_empty() || self.env.now >= since + PURGE_TIMEOUT {
                 self.env.coverage.garbage_kept_for_retries += exempt.len() as u64;
                 for (node, key, record) in left {
                     let (kind, at) = (GcViolationKind::NotPurged, self.env.now);
@@ -137,6 +133,24 @@ impl World {
         for partition in self.partitions() {
             self.audit_floor(partition);
         }
+    }
+
+    /// The garbage that must go within the time allowed, if that begins at `since`.
+    pub(super) fn due_garbage(&mut self, since: Duration) -> DueGarbage {
+        let may_be_ahead = self.env.strong.is_some_and(StrongConfig::raises_floors)
+            || self.env.gray.has_wrong_clock();
+        let since_ms = exact_unix_ms(since);
+        let until_ms = exact_unix_ms(since + PURGE_TIMEOUT);
+        let is_due = |record: &Record| {
+            let expires = record.versions().all(|version| version.expires_at_ms <= Some(until_ms));
+            expires && (!may_be_ahead || record.time().millis() <= until_ms)
+        };
+        let (exempt, left) = self
+            .garbage()
+            .into_iter()
+            .filter(|(.., record)| is_due(record))
+            .partition(|(.., record)| record.retry_ids_until_ms() > Some(since_ms));
+        DueGarbage { exempt, left }
     }
 
     /// The records on replicas that contain a tombstone or a value with a TTL.

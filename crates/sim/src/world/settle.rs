@@ -144,7 +144,7 @@ impl World {
 
     /// Whether any context was pruned. A record then no longer shows all writes that it supersedes,
     /// and a stale replica may resurrect one.
-    fn has_pruned(&self) -> bool {
+    pub(super) fn has_pruned(&self) -> bool {
         self.env.stats.pruned > 0
     }
 

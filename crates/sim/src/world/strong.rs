@@ -334,7 +334,7 @@ impl World {
         self.violations.extend(left.into_iter().map(Violation::Divergence));
     }
 
-    fn unequal_records(&mut self) -> Vec<Divergence<Arc<str>, HostIndex>> {
+    pub(super) fn unequal_records(&mut self) -> Vec<Divergence<Arc<str>, HostIndex>> {
         let copies = self.copies().into_iter();
         divergences(copies.map(|(key, host, it)| (key, host, it.filter(|it| it.is_live(0)))))
     }

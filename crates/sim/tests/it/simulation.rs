@@ -1,6 +1,8 @@
 //! Whole runs: correct clusters pass, each sabotage is detected, and seeds are deterministic. Unit
 //! tests are next to their modules.
 
+mod background;
+
 use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeSet;

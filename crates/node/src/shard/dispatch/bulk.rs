@@ -9,7 +9,8 @@ use crate::shard::context::Origin;
 use crate::shard::context::background::{PAGE_SLOTS, slots_for};
 use crate::strong::Update;
 use crate::{
-    ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError, Shard, Work,
+    ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError, Shard, Situation,
+    Work,
 };
 
 /// The most bulk requests that wait. They may take one part in this many of the memory for
@@ -134,6 +135,9 @@ impl Shard {
                 let stays = waiting.gives_up_at() > now;
                 if !stays {
                     *bytes -= weight(&waiting.request);
+                    if waiting.request.operation.is_write() {
+                        cx.situations.insert(Situation::BulkWriteGaveUp);
+                    }
                     let why = "this node had no spare capacity for the bulk request in time; retry";
                     let failure = RequestError::new(FailureKind::Overloaded, why);
                     cx.respond(waiting.origin, ClientResponse::Failed(failure));

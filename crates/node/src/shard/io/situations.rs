@@ -24,6 +24,8 @@ pub enum Situation {
     ReceiptInFrozenJournal,
     /// A rival has outbid a replica whose operations wait for its campaign.
     CandidateOutbid,
+    /// A bulk write has waited for slots until it was rejected.
+    BulkWriteGaveUp,
 }
 
 /// A set of situations.
