@@ -42,12 +42,23 @@ fn a_stopping_master_replies_before_clients_are_sent_elsewhere() {
     assert_eq!(writer.run("INCR warm"), Value::Integer(1));
     let mut sentinel = Raw::connect(cluster.nodes[(first + 1) % 3].sentinel());
     sentinel.run("SUBSCRIBE +switch-master");
-    let script = "for i = 1, 2e7 do end return redis.call('incr', KEYS[1])";
-    writer.send(&["EVAL", script, "1", "counter"]);
-    let idle = cluster.nodes[first].process().cpu_time();
+    // A stop waits only five seconds for a script. So its length follows the machine's speed.
+    let cpu_time = || cluster.nodes[first].process().cpu_time();
+    let script = "for i = 1, tonumber(ARGV[1]) do end return redis.call('incr', KEYS[1])";
+    let mut loops = 100_000_u64;
+    let script_time = loop {
+        let (started, idle) = (std::time::Instant::now(), cpu_time());
+        writer.send(&["EVAL", script, "1", "warm", &loops.to_string()]);
+        writer.read().integer();
+        if started.elapsed().as_millis() >= 200 {
+            break cpu_time() - idle;
+        }
+        loops *= 2;
+    };
+    let idle = cpu_time();
+    writer.send(&["EVAL", script, "1", "counter", &loops.to_string()]);
     wait_for("the script runs", || {
-        let busy = cluster.nodes[first].process().cpu_time() - idle;
-        (busy.as_millis() >= 100 || writer.has_input()).then_some(())
+        (cpu_time() - idle >= script_time / 4 || writer.has_input()).then_some(())
     });
     cluster.nodes[first].process().signal(rustix::process::Signal::TERM);
     sentinel.read();

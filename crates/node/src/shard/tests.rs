@@ -2,6 +2,7 @@
 //! they test. `bench` is a harness for one shard, `random` runs several connected shards, and
 //! `lost_log` injects log failures.
 
+mod background;
 mod batches;
 mod bench;
 mod coordinator;

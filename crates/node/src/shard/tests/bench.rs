@@ -291,7 +291,7 @@ impl Bench {
         self.request(ClientRequest { keyspace, ..request(operation, Duration::from_secs(1)) })
     }
 
-    fn request(&mut self, request: ClientRequest) -> u64 {
+    pub(super) fn request(&mut self, request: ClientRequest) -> u64 {
         self.requests += 1;
         let from = ClientRef { session: 7, request: self.requests };
         self.handle(ShardInput::Client { from, request });

@@ -254,7 +254,7 @@ fn streaming_respects_the_rate_limit() {
 }
 
 #[test]
-fn steps_stay_small_until_requests_stop() {
+fn steps_shrink_under_overload_and_then_grow_again() {
     let mut bench = recovering_node(with_default(3));
     let step = |bench: &mut Bench| {
         let asked = bench.sent().into_iter().find_map(|(node, message)| match message {
@@ -264,18 +264,18 @@ fn steps_stay_small_until_requests_stop() {
         asked.expect("the next page is requested")
     };
     let (mut node, mut op, large) = step(&mut bench);
-    bench.ask(put("k", "v", Level::One));
+    crate::shard::tests::background::overload(&mut bench);
     let mut sizes = Vec::new();
-    for (name, pause) in [("a", 1), ("b", 1), ("c", 300)] {
-        bench.wait(ms(pause));
-        bench.peer(node, page_of(op, vec![(key(name), record(0, "v"))], true));
+    for number in 10..20 {
+        bench.peer(node, page_of(op, vec![(key(&number.to_string()), record(0, "v"))], true));
         bench.sync();
-        bench.wait(ms(10));
+        bench.wait(ms(100));
         let size;
         (node, op, size) = step(&mut bench);
-        sizes.push(size < large);
+        sizes.push(size);
     }
-    assert_eq!(sizes, [true, true, false]);
+    // A replica is missing, so the stream has four times the minimum.
+    assert_eq!((sizes[0], sizes[9], large), (128 << 10, large, 256 << 10));
 }
 
 #[test]
