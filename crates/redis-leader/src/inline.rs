@@ -20,6 +20,9 @@ pub(crate) const MAX_MISSES: usize = 16;
 /// A unit that reads more pages than this is searching a large value, and has to run on a worker.
 /// On the shard thread, it would start again whenever the journal has to load a page.
 const MAX_PAGES: usize = 1024;
+/// So does a script that uses more keys than this. Its budget counts steps, and would allow tens of
+/// thousands of lookups in the storage engine.
+const MAX_SCRIPT_ROWS: usize = 1024;
 /// This many steps of a unit's work budget count as one byte towards the size of a journal's batch.
 pub(crate) const STEPS_PER_BYTE: u64 = 8;
 /// A command's memory must hold this many copies of a string, which limits the size of strings.
@@ -59,8 +62,19 @@ pub(crate) fn evaluate(
     leader: &Leader,
 ) -> Result<UnitEnd, Miss> {
     let is_use = !call.is_no_use && unit.iter().any(|step| !step.command.has(Attribute::NoUse));
-    let mut source =
-        Inline { rows, input, is_first, is_use, found: 0, absent: 0, pages: 0, miss: None };
+    let has_script = unit.iter().any(|step| step.script.is_some());
+    let rows_left = if has_script { MAX_SCRIPT_ROWS } else { usize::MAX };
+    let mut source = Inline {
+        rows,
+        input,
+        is_first,
+        is_use,
+        found: 0,
+        absent: 0,
+        rows_left,
+        pages: 0,
+        miss: None,
+    };
     let mut tier = Tier::shard();
     tier.budget = *budget;
     let result = unit::evaluate(unit, &mut source, scope, &mut tier, leader.services.for_units());
@@ -117,6 +131,7 @@ struct Inline<'a, 'b> {
     /// The numbers of lookups that have found their key, and that have not, for the statistics.
     found: u64,
     absent: u64,
+    rows_left: usize,
     pages: usize,
     miss: Option<Miss>,
 }
@@ -130,6 +145,7 @@ impl Inline<'_, '_> {
 
 impl Source for Inline<'_, '_> {
     fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
+        self.rows_left = self.rows_left.checked_sub(1).ok_or(Interruption::Unavailable)?;
         let row =
             self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.on_miss(miss))?;
         if row.is_none() {
