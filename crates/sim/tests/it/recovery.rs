@@ -49,7 +49,7 @@ fn the_cluster_resumes_automatically_after_a_blackout() {
 
 #[test]
 fn writes_after_a_blackout_are_checked() {
-    assert_detected(20, &["durability"], |config| {
+    assert_detected(100, &["durability"], |config| {
         inject(Sabotage::ForgottenRecords)(config.with_scenario(Scenario::Blackout))
     });
 }
