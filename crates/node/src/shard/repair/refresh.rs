@@ -288,7 +288,10 @@ impl Refresh {
                 continue;
             }
             pair.has_routine_pull = true;
-            let reason = if pair.is_wanted { Reason::Wanted } else { Reason::Refresh };
+            // An incomplete replica gets here while a source of its stream is down. If that is back
+            // within the usual rechecks, a mirror would fetch the same records a second time.
+            let is_urgent = pair.is_wanted && env.cx.is_complete(id.0, env.cx.me().node);
+            let reason = if is_urgent { Reason::Wanted } else { Reason::Refresh };
             let mut pull = Pull::new(env, node, id.0, reason);
             pull.begin(env, targets, summary);
             if pull.is_finished() {
