@@ -78,7 +78,7 @@ impl Process {
         env: &mut Environment,
     ) {
         env.flood.reads += 1;
-        let number = env.flood.reads << 16 | u64::from(partition.0);
+        let number = (env.flood.reads << 16) | u64::from(partition.0);
         let from = ClientRef { session: BULK_READER, request: number };
         let mut request = read(partition, Level::Quorum, env);
         request.is_bulk = true;

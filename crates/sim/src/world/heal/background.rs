@@ -18,6 +18,8 @@ use crate::world::{Host, World};
 const TIMEOUT: Duration = PURGE_TIMEOUT;
 /// The time between two checks, and between two attempts of a bulk read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The time in which the scheduler of a node that has just become ready notices the flood.
+const WARM_UP: Duration = Duration::from_secs(1);
 /// The share of the waves that must find their shard saturated.
 const SATURATED_PERCENT: u64 = 90;
 
@@ -34,6 +36,7 @@ impl World {
 
     /// Waits until no background work is left, and then ends the flood.
     pub(super) fn await_background_work(&mut self) {
+        self.run_to(self.env.now + WARM_UP);
         let since = self.env.now;
         let before = self.env.coverage;
         let clocks_ms: Vec<u64> =

@@ -99,6 +99,13 @@ fn journals_are_flushed_under_overload() {
 }
 
 #[test]
+fn saturated_seeds_0_to_10_have_no_violations() {
+    for seed in 0..10 {
+        clean_outcome(SimConfig::from_seed(seed).standard().with_saturation());
+    }
+}
+
+#[test]
 fn a_flood_that_overloads_no_shard_is_detected() {
     let mut config = run_with(Work::Bulk, 0);
     // The nodes then have the default limits, far above those that the flood fills.
