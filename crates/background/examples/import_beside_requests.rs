@@ -35,5 +35,5 @@ fn main() {
 fn the_import_slows_down_only_while_there_are_users() {
     let rows = simulate();
     assert_eq!((rows[1], rows[11]), (25_600, 25_600));
-    assert!((2000..8000).contains(&rows[6]), "{rows:?}");
+    assert!((1500..4000).contains(&rows[6]), "{rows:?}");
 }

@@ -6,9 +6,8 @@ use crate::{MAX_SLOTS, MIN_SLOTS};
 
 /// The time between two decisions.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
-/// Requests are late beyond this multiple of their usual time, plus the margin.
-const LATE_FACTOR: u32 = 2;
-const LATE_MARGIN: Duration = Duration::from_millis(1);
+/// Requests are late beyond one and a half times their usual time, plus this.
+const LATE_MARGIN: Duration = Duration::from_micros(500);
 /// The load may have fallen, so the usual time is measured again after this many intervals.
 const MAX_AGE: u32 = 300;
 
@@ -101,7 +100,7 @@ impl Controller {
 
     fn adjust(&mut self, seen: &Observations) {
         let response_time = seen.response_time();
-        let limit = self.usual.map(|usual| usual * LATE_FACTOR + LATE_MARGIN);
+        let limit = self.usual.map(|usual| usual + usual / 2 + LATE_MARGIN);
         let is_slow = response_time.zip(limit).is_some_and(|(took, limit)| took > limit);
         self.was_late = is_slow || seen.is_overloaded;
         let grown = self.slots + if seen.has_finished_step { self.slots / 4 } else { 0 };
@@ -125,7 +124,10 @@ impl Controller {
             self.age += 1;
             return self.usual.is_some() && self.age < MAX_AGE;
         }
-        self.age = 0;
+        // The steps from before the drop to the minimum were still in flight.
+        if core::mem::take(&mut self.age) > 0 && used > MIN_SLOTS {
+            return false;
+        }
         // A step down undoes a step up, so the estimate rests at the median.
         let step = |usual: Duration| took.clamp(usual - usual / 5, usual + usual / 4);
         let moved = self.usual.map(step);

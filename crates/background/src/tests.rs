@@ -51,9 +51,9 @@ fn requests_that_are_not_delayed_cost_the_work_nothing() {
 
 #[test]
 fn the_delay_that_the_work_causes_never_becomes_usual() {
-    // With 100 slots, requests take twice as long as with none, plus the margin.
+    // With 60 slots, requests take half as long again as with the fewest, plus the margin.
     let (_, most) = Server::default().run(600, |slots| Some(MS + MS * slots / 50));
-    assert!((100..150).contains(&most), "{most} slots");
+    assert!((60..80).contains(&most), "{most} slots");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn the_usual_time_follows_the_load_up_and_down() {
     let (fewest, _) = server.run(20, under_load(20));
     assert!(fewest > 200, "a load that is slow by itself leaves only {fewest} slots");
     let (_, most) = server.run(40, under_load(1));
-    assert!(most < 150, "the time under the earlier load still allows {most} slots");
+    assert!(most < 80, "the time under the earlier load still allows {most} slots");
 }
 
 #[test]

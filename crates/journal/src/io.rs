@@ -133,8 +133,8 @@ pub struct Conditions {
     pub limits: Usage,
     /// The limit on the total size of the journal's rows.
     pub capacity: Capacity,
-    /// The size of one write of a flush, where a row counts as at least 512 bytes. A write is
-    /// larger if the flush would otherwise fall behind the commits.
+    /// The size of one write of a flush, where a row counts as at least 4 KiB. A write is
+    /// larger if the flush would otherwise end too late.
     pub flush_bytes: usize,
     /// Whether a move of a range to this journal may go on.
     pub may_move: bool,
@@ -165,7 +165,7 @@ impl Conditions {
             flushes_lazily: false,
             logs_splices: false,
             capacity: Capacity::default(),
-            flush_bytes: 32 << 10,
+            flush_bytes: 1 << 20,
             may_move: true,
             move_rows: u32::MAX,
             limits,

@@ -43,7 +43,7 @@ fn a_stopping_master_replies_before_clients_are_sent_elsewhere() {
     let mut sentinel = Raw::connect(cluster.nodes[(first + 1) % 3].sentinel());
     sentinel.run("SUBSCRIBE +switch-master");
     // A stop waits only five seconds for a script. So its length follows the machine's speed.
-    let cpu_time = || cluster.nodes[first].process().cpu_time();
+    let mut cpu_time = || cluster.nodes[first].process().cpu_time();
     let script = "for i = 1, tonumber(ARGV[1]) do end return redis.call('incr', KEYS[1])";
     let mut loops = 100_000_u64;
     let script_time = loop {

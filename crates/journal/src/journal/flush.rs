@@ -18,11 +18,11 @@ use crate::{Config, Effect, Mutant, Reply};
 /// trimmed one part at a time.
 const TRIM_STEPS: u64 = 16;
 const MAX_MARKS: usize = 64;
-/// A flush writes at least this multiple of what is committed meanwhile, and so ends long before
-/// the next one is needed.
+/// A flush that is needed writes at least this multiple of what is committed meanwhile, and so ends
+/// before writes have to wait for it.
 const MIN_SPEEDUP: u64 = 3;
-/// A smaller row takes as much time as one of this size.
-const MIN_ROW_BYTES: usize = 512;
+/// A smaller row takes about as much time as one of this size.
+const MIN_ROW_BYTES: usize = 4 << 10;
 /// The most rows in one write of a flush. This bounds the time for which it occupies the thread.
 const MAX_STEP_ROWS: usize = 1024;
 
@@ -325,8 +325,16 @@ impl<C> Journal<C> {
         // needed to outpace them.
         let previous = core::mem::replace(&mut self.flush.log_bytes, self.applied.bytes);
         let is_urgent = self.lacks_room() && !self.config.omits(Mutant::StepsAwaitOwnDisk);
-        let needed_bytes =
-            if is_urgent { u64::MAX } else { MIN_SPEEDUP * (self.applied.bytes - previous) };
+        // The log is not trimmed until the flush ends.
+        let overdue_at = self.flush.started_at + 3 * MAX_INTERVALS * self.config.flush_interval;
+        let replay_cost = self.dirty.replay_cost + self.flushing.replay_cost;
+        let needed_bytes = if is_urgent || self.conditions.now >= overdue_at {
+            u64::MAX
+        } else if self.needs_flush() || replay_cost > MAX_REPLAY_COST {
+            MIN_SPEEDUP * (self.applied.bytes - previous)
+        } else {
+            0
+        };
         let mut records = Records::new();
         let (mut bytes, mut cost) = (0, 0);
         for (key, row) in self.flushing.rows()[start..].iter().take(MAX_STEP_ROWS) {

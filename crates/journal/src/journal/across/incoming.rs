@@ -204,9 +204,10 @@ impl<C> Journal<C> {
     }
 
     /// The bytes that a move to this journal has copied since the last call, for a rate limit.
-    pub fn take_copied_bytes(&mut self) -> u64 {
-        let incoming = self.across.as_mut().and_then(|across| across.incoming.as_mut());
-        incoming.map_or(0, |incoming| core::mem::take(&mut incoming.copied_bytes))
+    /// `None` if there is no such move.
+    pub fn take_copied_bytes(&mut self) -> Option<u64> {
+        let incoming = self.across.as_mut()?.incoming.as_mut()?;
+        Some(core::mem::take(&mut incoming.copied_bytes))
     }
 
     pub(super) fn restore_incoming(&mut self, record: Bytes) -> Result<(), Corrupt> {

@@ -16,7 +16,7 @@ pub(crate) type Step = kvorum_background::Step<Work>;
 
 /// The slots of a full page.
 pub(crate) const PAGE_SLOTS: u32 = PAGE_BYTES / SLOT_BYTES;
-/// The small rows that count as one slot, where a step stores many at once.
+/// The keys of a purge or of a move that count as one slot.
 pub(crate) const SLOT_ROWS: u32 = 8;
 
 /// A request counts with at most this time. It then waits for something else than capacity, such as
@@ -71,10 +71,10 @@ impl Context {
         self.background.scheduler.finish(self.now.elapsed, step, bytes);
     }
 
-    /// Accounts for a step of work that has only one in flight anyway.
-    pub(crate) fn note_step(&mut self, work: Work, slots: u32, bytes: u64) {
-        let step = self.start_step(work, slots);
-        self.finish_step(step, bytes);
+    /// Accounts for a read that another node's repair has asked for, and has sized.
+    pub(crate) fn note_read_for_peer(&mut self, slots: u32) {
+        let step = self.start_step(Work::Source, slots);
+        self.finish_step(step, 0);
     }
 
     /// Counts bytes against the rate of `work`, and returns when that allows the next step.

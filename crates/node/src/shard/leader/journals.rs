@@ -7,6 +7,7 @@
 //! all stored in Paxos registers.
 
 mod announce;
+mod background;
 mod cache;
 mod call;
 mod capacity;
@@ -19,7 +20,6 @@ mod timeouts;
 mod upkeep;
 
 use core::time::Duration;
-use kvorum_background::SLOT_BYTES;
 use kvorum_cluster::Mode;
 use kvorum_record::{KeyspaceId, Status, StoredKey};
 use prost::Message;
@@ -37,14 +37,14 @@ use super::probe::stall_after;
 use super::round::{JobResult, LeaderJob};
 use super::{ChildResult, Env, Leader};
 use crate::shard::context::Context;
-use crate::shard::context::background::SLOT_ROWS;
 use crate::shard::context::journals::{Name, config, mutant};
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::journal::Action;
 use crate::strong::{CacheStats, JournalStats};
-use crate::{FailureKind, Op, Replicas, RequestError, ShardEffect, Work};
+use crate::{FailureKind, Op, Replicas, RequestError, ShardEffect};
 use announce::Announce;
+use background::Steps;
 use call::JournalCall;
 use evaluate::Evaluator;
 use limits::{account, limits, spare_bytes};
@@ -113,6 +113,7 @@ struct OpenJournal {
     /// only these replicas at first.
     fastest: Option<Fastest>,
     spare_bytes: u64,
+    steps: Steps,
 }
 
 /// Identifies one incarnation of a journal, from its opening to its closing. A journal can be
@@ -256,6 +257,7 @@ fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut OpenJournal
             replicas: Replicas::default(),
             fastest: None,
             spare_bytes: spare_bytes(env.cx, name.0),
+            steps: Steps::default(),
         })
     })
 }
@@ -276,6 +278,7 @@ fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
         "only open journals count towards the shard's usage"
     );
     let successor = successor_after_truncation(env, &opened);
+    opened.steps.close(env.cx);
     for (call, reply) in opened.journal.close() {
         if let Some(successor) = successor
             && (reply == Reply::InDoubt || call.is_truncated)
@@ -343,11 +346,12 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         .store
         .mint(env.cx, partition, Timestamp::MIN, Mode::Strong)
         .map_or(0, |dot| dot.time.to_bits());
-    let flush_slots = env.cx.slots(Work::Flush);
-    let has_ranges = env.cx.view().catalog.ranges(storage_id).is_some();
-    let move_slots = if has_ranges { env.cx.room(Work::Move).unwrap_or(0) } else { 0 };
+    let mut conditions = Conditions::new(env.cx.now().elapsed, 0);
+    if let Some(opened) = env.state.journals.open.get_mut(&name) {
+        opened.steps.prepare(env.cx, &mut opened.journal, &mut conditions);
+    }
     let evaluator = Evaluator::new(env.cx, env.store, name);
-    let mut conditions = Conditions::new(env.cx.now().elapsed, evaluator.given.unix_ms);
+    conditions.unix_ms = evaluator.given.unix_ms;
     conditions.expired_ms = evaluator.expired_ms;
     conditions.min_version =
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
@@ -357,9 +361,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
     conditions.capacity = capacity::capacity(env.cx, storage_id);
-    conditions.flush_bytes = (flush_slots * SLOT_BYTES) as usize;
     conditions.may_move = evaluator.has_space;
-    conditions.move_rows = move_slots * SLOT_ROWS;
     let Journals { open, stats, unfinished, sweepers, busy_until, activity, .. } =
         &mut env.state.journals;
     let Some(opened) = open.get_mut(&name) else { return };
@@ -373,7 +375,6 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
             interpreter.map(|interpreter| Box::new(cache::LocalRows { name, interpreter }) as _);
     }
     let mut effects = Vec::new();
-    let copied_bytes = opened.journal.take_copied_bytes();
     opened.journal.advance(
         conditions,
         |call, transaction| {
@@ -408,8 +409,14 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     account(&mut stats.usage, usage, opened.usage);
     let is_first = !core::mem::replace(&mut opened.has_started, true);
     let replicas = opened.replicas;
-    if copied_bytes > 0 {
-        env.cx.note_step(Work::Move, move_slots, copied_bytes);
+    let flush_write = effects.iter().find_map(|effect| match effect {
+        Effect::Io(_, Io::Write { is_entry: false, records, .. }) => Some(records.len()),
+        _ => None,
+    });
+    match flush_write {
+        Some(rows) => opened.steps.on_flush_write(env.cx, rows),
+        None if opened.journal.flushing_since().is_none() => opened.steps.end_flush(env.cx),
+        None => {}
     }
     for effect in effects {
         match effect {
@@ -431,11 +438,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
                 let stats = &mut env.state.journals.stats;
                 match &io {
                     Io::Write { is_entry: true, .. } => stats.entries += 1,
-                    Io::Write { records, .. } => {
-                        stats.flushed_records += records.len() as u64;
-                        let slots = (records.len() as u32).div_ceil(SLOT_ROWS);
-                        env.cx.note_step(Work::Flush, slots, 0);
-                    }
+                    Io::Write { records, .. } => stats.flushed_records += records.len() as u64,
                     _ => {}
                 }
                 env.spawn(Quorum::new(handle, ticket, io, is_first));

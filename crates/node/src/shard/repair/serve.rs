@@ -83,7 +83,7 @@ impl ReplicaFetch {
             true => self.limit_bytes as u32,
             false => PAGE_BYTES.min(cx.slots(Work::Source) * SLOT_BYTES),
         };
-        cx.note_step(Work::Source, limit_bytes.max(self.since.window_bytes) / SLOT_BYTES, 0);
+        cx.note_read_for_peer(limit_bytes.max(self.since.window_bytes) / SLOT_BYTES);
         let since = if cx.uses_cursors() { self.since.sequence } else { 0 };
         cx.emit(ScanSince::new(self.range.clone(), since, limit_bytes).effect(self.op, self.until));
     }

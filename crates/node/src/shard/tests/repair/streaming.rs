@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use kvorum_cluster::{
     Catalog, DEFAULT_KEYSPACE, KeyspaceChange, KeyspaceOptions, PullProgress, Report, StoreError,
 };
-use kvorum_quorum::Level;
 use kvorum_record::{Digest, KeyRange, KeyspaceId, NodeId, Record, StoredKey};
 use kvorum_ring::PartitionId;
 
