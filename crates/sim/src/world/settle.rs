@@ -96,7 +96,10 @@ impl World {
     /// Waits for the replicas to converge through anti-entropy.
     pub(super) fn repair(&mut self) {
         let until = self.env.now + REPAIR_TIMEOUT;
-        while self.env.now < until && !self.divergences().is_empty() {
+        // Replicas that differ only in an expired value count as equal, but it must arrive too.
+        while self.env.now < until
+            && !(self.divergences().is_empty() && self.missing_writes().is_empty())
+        {
             self.run_to(self.env.now + REPORT_DELAY);
         }
     }
@@ -106,6 +109,18 @@ impl World {
     pub(super) fn expect_handed_off(&mut self) {
         if self.has_pruned() {
             return; // The final reads detect lost writes instead.
+        }
+        let missing = self.missing_writes();
+        self.violations.extend(missing);
+        let divergences = self.divergences();
+        self.violations.extend(divergences.into_iter().map(Violation::Divergence));
+    }
+
+    /// The acknowledged writes that a replica neither has nor supersedes, as far as records tell.
+    fn missing_writes(&mut self) -> Vec<Violation> {
+        let mut missing = Vec::new();
+        if self.has_pruned() {
+            return missing;
         }
         let version = |write: &Operation<Arc<str>>| match write.outcome {
             Outcome::Written { version } => version,
@@ -124,13 +139,11 @@ impl World {
                 let purged =
                     self.stored_key(&write.key).and_then(|it| self.env.watch.purges.purged(&it));
                 if !held.iter().chain(purged).any(|record| knows(record, version)) {
-                    self.violations
-                        .push(Violation::NotHandedOver { node: *node, write: write.clone() });
+                    missing.push(Violation::NotHandedOver { node: *node, write: write.clone() });
                 }
             }
         }
-        let divergences = self.divergences();
-        self.violations.extend(divergences.into_iter().map(Violation::Divergence));
+        missing
     }
 
     /// Checks that the final writes to all replicas made them equal.
