@@ -140,7 +140,10 @@ impl<W: Copy + Eq> Scheduler<W> {
         let slots = self.slots(now, work);
         let account = self.account(work);
         match account.paid_at {
-            Some(paid_at) if paid_at > now => Err(Wait::Until(paid_at)),
+            // No timer could wait for less than a millisecond.
+            Some(paid_at) if paid_at.saturating_sub(now).as_millis() > 0 => {
+                Err(Wait::Until(paid_at))
+            }
             _ if account.in_flight >= slots => Err(Wait::Full),
             _ => Ok(slots),
         }

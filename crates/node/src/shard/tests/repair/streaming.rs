@@ -56,11 +56,17 @@ fn page_of(op: Op, rows: Vec<(StoredKey, Record)>, more: bool) -> Body {
 pub(in crate::shard::tests) fn answer_all(bench: &mut Bench) -> BTreeSet<(u64, u16)> {
     let mut asked = BTreeSet::new();
     loop {
-        let sent = bench.sent();
-        let Some((node, Body::Scan { op, range, .. })) = sent.first() else { return asked };
-        assert_eq!(sent.len(), 1, "one page at a time");
-        asked.insert((*node, range.place().unwrap().1.0));
-        bench.peer(*node, page_of(*op, vec![], false));
+        let mut in_flight = BTreeSet::new();
+        for (node, message) in bench.sent() {
+            let Body::Scan { op, range, .. } = message else { return asked };
+            let (_, partition) = range.place().unwrap();
+            assert!(in_flight.insert(partition), "one page of a partition at a time");
+            asked.insert((node, partition.0));
+            bench.peer(node, page_of(op, vec![], false));
+        }
+        if in_flight.is_empty() {
+            return asked;
+        }
     }
 }
 

@@ -33,6 +33,12 @@ fn a_down_source_is_postponed_while_other_partitions_stream() {
 }
 
 #[test]
+fn partitions_are_streamed_side_by_side() {
+    let mut bench = recovering_node(Setup { layout: Some(four_partitions()), ..with_default(0) });
+    assert_eq!(bench.sent().len(), 3, "one page of each, before any response");
+}
+
+#[test]
 fn two_shards_share_the_partitions() {
     for (shard, expected) in
         [(0, [(2, 0), (3, 0), (2, 2), (3, 2)].to_vec()), (1, [(4, 1), (5, 1)].to_vec())]

@@ -19,7 +19,7 @@ fn node(me: u64) -> Bench {
     options.openings = Some(Openings::new(None, me, 0));
     options.window_bytes = 1 << 20;
     if me != 1 {
-        bench.store.extend((0..KEYS).map(|number| (name(number), record(0, &"v".repeat(2000)))));
+        bench.store.extend((0..KEYS).map(|number| (name(number), record(0, &"v".repeat(9000)))));
         bench.store.insert(name(0), Record::lww(dot(0), None, None));
     }
     bench.handle(ShardInput::Started);
