@@ -207,7 +207,8 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
                 window: window.map(|page| v1::WindowPage {
                     start: page.start,
                     is_last: page.is_last,
-                    is_source_late: page.is_source_late,
+                    // Lateness is judged for 100 ms at a time.
+                    delay_micros: if page.is_source_late { 100_000 } else { 0 },
                 }),
                 standing: bytes::Bytes::new(),
             }))
@@ -360,8 +361,8 @@ fn decode(mut frame: v1::Frame) -> Result<Body, BadFrame> {
             digest: required(digest_from_wire(&reply.digest)?, "digest")?,
             sum: reply.sum,
             window: reply.window.map(|page| {
-                let v1::WindowPage { start, is_last, is_source_late } = page;
-                Box::new(WindowPage { start, is_last, is_source_late })
+                let v1::WindowPage { start, is_last, delay_micros } = page;
+                Box::new(WindowPage { start, is_last, is_source_late: delay_micros > 0 })
             }),
         },
         Wire::Forward(request) => {
