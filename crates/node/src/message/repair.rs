@@ -57,7 +57,7 @@ pub(crate) struct WindowPage {
     /// The start of the requested range, or the last key that the previous page has examined.
     pub(crate) start: Bytes,
     pub(crate) is_last: bool,
-    /// Whether the source's own requests are late, so that the stream has to yield.
+    /// Whether the source's own requests are late, so that the fetching node has to yield.
     pub(crate) is_source_late: bool,
 }
 

@@ -95,9 +95,10 @@ impl ReplicaFetch {
         let tree = self.range.place().and_then(|place| env.store.trees().tree(place));
         let sum = tree.and_then(|tree| tree.sum(Part::WHOLE));
         let mut window = None;
-        if self.since.window_bytes > 0 {
+        // To say that this node's requests are late, a single page is sent as a window of one.
+        let is_source_late = env.cx.are_requests_late();
+        if self.since.window_bytes > 0 || is_source_late {
             let start = self.page_start.clone();
-            let is_source_late = env.cx.are_requests_late();
             window = Some(Box::new(WindowPage { start, is_last, is_source_late }));
         }
         let page = Body::FetchReply { op: self.requester.op, rows, up_to, digest, sum, window };
