@@ -408,7 +408,10 @@ impl Shard {
             parts.store.load_all_marks(&mut parts.cx);
         }
         for partition in self.repair.adopt(&mut parts.repair()) {
-            let is_obsolete = |pending: &Pending| matches!(pending, Pending::Repair(step) if step.partition() == Some(partition));
+            let is_obsolete = |pending: &Pending| match pending {
+                Pending::Repair(step) => step.partition() == Some(partition),
+                _ => false,
+            };
             // If there is no step, it has just failed and its outcome is queued.
             for step in self.ops.select(is_obsolete) {
                 self.ops.remove(step);

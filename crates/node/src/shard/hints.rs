@@ -75,8 +75,8 @@ pub(crate) struct HintStore {
     hints: Hints<NodeId, PartitionId>,
     /// Cached `hints.next_timeout()`, which is needed on every turn and would scan all targets.
     next: Option<Duration>,
-    /// The deliveries that wait for a slot, each with whether it drops its hint. `hints` bounds their
-    /// number.
+    /// The deliveries that wait for a slot, each with whether it drops its hint. `hints` bounds
+    /// their number.
     waiting: VecDeque<((NodeId, PartitionId, Seq), bool)>,
     /// One slot for each delivery in flight.
     steps: VecDeque<Step>,

@@ -380,7 +380,8 @@ impl Repair {
         self.advance(env);
     }
 
-    /// Counts the bytes of a step in the totals, and against the rates that its kind of work shares.
+    /// Counts the bytes of a step in the totals, and against the rates that its kind of work
+    /// shares.
     fn account(&mut self, cx: &mut Context, (task, work): (Task, Work), bytes: u64) {
         if work == Work::Verification {
             return;

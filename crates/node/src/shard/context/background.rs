@@ -108,8 +108,8 @@ impl Context {
         self.background.scheduler.are_requests_late(self.now.elapsed)
     }
 
-    /// Notes that this shard has rejected an ordinary request as overload, or that a node from which
-    /// it fetches has late requests.
+    /// Notes that this shard has rejected an ordinary request as overload, or that a node from
+    /// which it fetches has late requests.
     pub(crate) fn note_overload(&mut self) {
         self.background.scheduler.record_overload(self.now.elapsed);
     }
