@@ -148,7 +148,11 @@ fn outcomes_of_closing(mutant: Option<Mutant>) -> Vec<(Reply, u64)> {
         }
         assert!(matches!(stored.keys, 0 | 40), "a read has seen {} keys", stored.keys);
         let keys = successor(&stored).count_keys();
-        let (_, reply) = stored.journal.close().find(|(call, _)| *call == put).unwrap();
+        let (_, reply) = stored
+            .journal
+            .close()
+            .find(|(call, _)| *call == put)
+            .expect("the put has had no reply");
         outcomes.push((reply, keys));
     }
     outcomes.dedup();

@@ -168,7 +168,9 @@ impl Context {
             let took = now.saturating_sub(sample.started_at).min(LONGEST_TIMED);
             self.background.scheduler.record_request(now, took);
             self.background.overload.record(now, sample);
-        } else if let Some(step) = self.background.bulk.remove(&origin) {
+        }
+        // A bulk request can be the timed one too, since it loses its mark if it is routed afresh.
+        if let Some(step) = self.background.bulk.remove(&origin) {
             self.finish_bulk(step);
         }
     }
