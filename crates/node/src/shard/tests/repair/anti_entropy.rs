@@ -187,7 +187,10 @@ fn a_new_repair_rate_applies_immediately() {
     let handle = |trio: &mut Trio, rate| {
         trio.nodes.iter_mut().for_each(|node| node.handle(ShardInput::RepairRate(rate)));
     };
+    trio.wait(2);
+    trio.repairs = 0;
     handle(&mut trio, Some(16));
+    trio.nodes.iter_mut().for_each(|node| node.handle(ShardInput::Repair { run: 1 }));
     trio.wait(2);
     let before = trio.repairs;
     assert!(before < 12, "each node has read and sent more than 16 bytes: {before}");
