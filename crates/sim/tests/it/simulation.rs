@@ -325,9 +325,13 @@ fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
         for write in report.history.operations().iter().filter(meanwhile) {
             let (is_done, beyond) =
                 (matches!(write.outcome, Outcome::Written { .. }), report.asked[write.id.0] == 1);
+            // A bulk write may wait in its queue until the clock is corrected.
+            let has_outlasted = write
+                .completed
+                .is_some_and(|at| Duration::from_nanos(at.0) >= leap.at + leap.lasts);
             // In a larger cluster, the node forwards writes of keys that it does not replicate.
             assert!(
-                !(is_done && beyond) || report.config.nodes > 3,
+                !(is_done && beyond) || has_outlasted || report.config.nodes > 3,
                 "{write}: {}",
                 crate::common::replay(&report)
             );
