@@ -10,8 +10,8 @@ use core::time::Duration;
 const MIN_LIMIT: usize = 64;
 /// Requests with longer timeouts are subject only to the usual limit.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The lower limit ends this long after the last missed deadlines. So it cannot throttle requests
-/// for good that are slow for another reason, such as a distant replica.
+/// The lower limit ends this long after the last missed deadlines. Otherwise it would permanently
+/// throttle requests that are slow for another reason, such as a distant replica.
 const LASTS: Duration = Duration::from_secs(10);
 
 /// A request that has been timed.
