@@ -1,7 +1,10 @@
 //! Status, readiness, health and metrics for operators. This module is read-only.
 
 mod addresses;
+mod behind;
+mod clocks;
 mod contact;
+mod corruption;
 pub(super) mod figures;
 pub(super) mod forecast;
 mod gc;
@@ -414,6 +417,9 @@ impl Inspector<'_> {
                 self.topo.own().name
             ));
         }
+        warnings.extend(self.clock_warnings());
+        warnings.extend(self.corruptions().into_iter().map(|problem| problem.message));
+        warnings.extend(self.members_behind().into_iter().map(|problem| problem.message));
         warnings.extend(self.divergences().into_iter().map(|problem| problem.message));
         warnings.extend(self.blocked_journals().into_iter().map(|problem| problem.message));
         warnings.extend(self.abandoned_copies());

@@ -84,6 +84,10 @@ pub enum ProblemKind {
     JournalBlocked,
     /// Partitions have lost every copy, and reject requests. It comes before all other problems.
     DataLost,
+    /// A member has corrupt data that it cannot replace from other replicas.
+    Corrupt,
+    /// A member has missed writes, and is fetching them.
+    Behind,
 }
 
 impl ProblemKind {
@@ -109,6 +113,8 @@ impl ProblemKind {
             Self::Diverged => "diverged",
             Self::JournalBlocked => "journal_blocked",
             Self::DataLost => "data_lost",
+            Self::Corrupt => "corrupt",
+            Self::Behind => "behind",
         }
     }
 }
@@ -150,11 +156,16 @@ impl Inspector<'_> {
             let message = format!("{name} serves no data: {why}");
             problems.push(Problem::new(ProblemKind::NotReady, Some(name), message));
         }
+        problems.extend(self.corruptions());
+        problems.extend(self.members_behind());
         problems.extend(self.divergences());
         problems.extend(self.blocked_journals());
+        let mut warnings = self.abandoned_copies();
+        warnings.extend(self.imbalance_warning());
+        warnings.extend(self.clock_warnings());
         Health {
             problems,
-            warnings: self.abandoned_copies().into_iter().chain(self.imbalance_warning()).collect(),
+            warnings,
             hotspots: self.hotspots(),
             nodes_up: self
                 .topo
@@ -178,19 +189,6 @@ impl Inspector<'_> {
              its volume and the kernel log, and stop {name} if the disk does not recover"
         );
         Some(Problem::new(ProblemKind::DiskStalled, Some(&name), message))
-    }
-
-    pub(super) fn clock_disagreement(&self) -> Option<Problem> {
-        let members = self.topo.members;
-        let (peer, ahead_ms) = self.clock.disagreement(members, self.cx.now())?;
-        let ids = if ahead_ms > 0 { [peer, self.topo.me] } else { [self.topo.me, peer] };
-        let [ahead, behind] = ids.map(|id| members.name_of(id));
-        let message = format!(
-            "{ahead}'s clock is {} s ahead of {behind}'s, and no third node is in contact to tell \
-             which is wrong: check the time (NTP) on both",
-            (ahead_ms.unsigned_abs() + 500) / 1000
-        );
-        Some(Problem::new(ProblemKind::ClocksDisagree, None, message))
     }
 
     fn waiting_nodes(&self) -> impl Iterator<Item = Problem> {

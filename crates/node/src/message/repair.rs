@@ -32,6 +32,9 @@ pub(crate) struct Summary {
     pub(crate) is_complete: bool,
     /// Whether a tree is still to be built.
     pub(crate) awaits_trees: bool,
+    /// Whether the source is about to fetch missed writes from another data centre. Its neighbours
+    /// then take those from the source, so that they cross the link once.
+    pub(crate) awaits_remote: bool,
     /// The sum over all trees, unless one is missing.
     pub(crate) sum: Option<u64>,
     /// The part of the requester's cursor that still holds.

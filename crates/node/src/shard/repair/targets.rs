@@ -154,6 +154,7 @@ impl ReplicaTargets {
             row: env.cx.view().row_version(partition),
             is_complete: env.cx.is_complete(partition, env.cx.me().node),
             awaits_trees: sum.is_none() && !env.store.has_trees(env.cx, partition),
+            awaits_remote: false,
             sum,
             since,
             changed,
