@@ -16,7 +16,8 @@ use super::cell::{Cell, EXPIRES, TOMBSTONE};
 use super::{BadRecord, CAUSAL, Pruned, Record, Version};
 use crate::ActorId;
 
-/// Maximum number of siblings that a write may leave. Merging replicas can exceed it.
+/// Maximum number of siblings that a write may leave, not counting those whose expired value has
+/// been removed. Merging replicas can exceed it.
 pub const MAX_SIBLINGS: usize = 100;
 /// Maximum number of context entries for replaced versions in a record. A record's context has at
 /// most this many entries, plus one for each sibling.
@@ -59,6 +60,16 @@ fn parse_cell(bytes: &[u8]) -> Result<Cell<'_>, BadRecord> {
 
 fn cell(bytes: &[u8]) -> Cell<'_> {
     parse_cell(bytes).expect("validated when the record was created")
+}
+
+/// Whether the cell is that of an expired value which has been removed.
+fn is_stripped(cell: &[u8]) -> bool {
+    cell[0] == TOMBSTONE | EXPIRES
+}
+
+/// The number of siblings that count towards [`MAX_SIBLINGS`].
+fn counted(siblings: &Siblings<u64, &[u8]>) -> usize {
+    siblings.values().filter(|(_, cell)| !is_stripped(cell)).count()
 }
 
 fn encode_cell(cell: Cell<'_>) -> Vec<u8> {
@@ -118,15 +129,10 @@ pub(super) fn merge(a: &Record, b: &Record) -> (Record, Pruned) {
     merged.merge(&theirs);
     // One replica may already have dropped an expired value. The tombstone wins, as in `lww`
     // records, so that the result does not depend on the merge order.
-    let stripped: Vec<(Dot<u64>, &[u8])> = theirs
-        .values()
-        .filter(|(_, bytes)| bytes[0] == TOMBSTONE | EXPIRES)
-        .map(|(dot, bytes)| (dot, *bytes))
-        .collect();
-    if !stripped.is_empty() {
+    if theirs.values().any(|(_, bytes)| is_stripped(bytes)) {
         let choose = |dot: Dot<u64>, mine: &&[u8]| {
-            let found = stripped.iter().find(|(stripped, _)| *stripped == dot);
-            Ok::<_, Infallible>(found.map_or(*mine, |(_, bytes)| (*bytes).max(mine)).to_vec())
+            let found = theirs.get(&dot).filter(|bytes| is_stripped(bytes));
+            Ok::<_, Infallible>(found.map_or(*mine, |bytes| (*bytes).max(mine)).to_vec())
         };
         let Ok(mut chosen) = merged.try_map(choose);
         let pruned = prune(&mut chosen);
@@ -166,17 +172,33 @@ impl Record {
     ) -> Result<(Self, Pruned), Unwritable> {
         let mut after =
             stored.filter(|stored| stored.is_causal()).map_or_else(Siblings::new, siblings);
-        let (count, bytes) = (after.len(), stored.map_or(0, |stored| stored.0.len()));
+        let (count, bytes) = (counted(&after), stored.map_or(0, |stored| stored.0.len()));
         let cell = encode_cell(Cell { value, expires_at_ms });
         let dot = Dot { time: dot.time, actor: dot.actor.0 };
         after.put(context, dot, &cell[..])?;
         let pruned = prune(&mut after);
         let record = encode(&after, bytes + cell.len() + 32);
-        let exceeds_limits = after.len() > MAX_SIBLINGS || record.0.len() > max_bytes;
-        if exceeds_limits && after.len() > count {
+        let count_after = counted(&after);
+        let exceeds_limits = count_after > MAX_SIBLINGS || record.0.len() > max_bytes;
+        if exceeds_limits && count_after > count {
             return Err(Unwritable::TooManySiblings { count, bytes });
         }
         Ok((record, pruned))
+    }
+
+    /// The largest context of this record's versions that covers no value which is live at
+    /// `unix_ms`. An entry covers all earlier versions of its actor, so each ends before the
+    /// actor's first live value.
+    #[must_use]
+    pub fn hidden_context(&self, unix_ms: u64) -> Context<u64> {
+        let mut versions: Vec<Version> = self.versions().collect();
+        versions.sort_unstable_by_key(|version| (version.dot.actor, version.dot.time));
+        let mut context = Context::new();
+        for of_actor in versions.chunk_by(|one, next| one.dot.actor == next.dot.actor) {
+            let hidden = of_actor.iter().take_while(|version| !version.is_live(unix_ms));
+            context.extend(hidden.map(|version| (version.dot.actor.0, version.dot.time)));
+        }
+        context
     }
 
     /// Puts back those `pruned` entries of the write `dot` that replace a version of `stored`. The

@@ -1,6 +1,7 @@
 //! Garbage in a record: tombstones and values with an expiry time, and when they can be purged.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use kvorum_vclock::Dot;
 
@@ -83,10 +84,10 @@ impl Record {
             return None;
         }
         let mut siblings = causal::siblings(self);
-        let is_dropped = |dot: Dot<u64>| {
-            dropped.iter().any(|it| (it.dot.time, it.dot.actor.0) == (dot.time, dot.actor))
-        };
-        siblings.retain(|dot, _| !is_dropped(dot));
+        let dropped: BTreeSet<Dot<ActorId>> = dropped.iter().map(|version| version.dot).collect();
+        siblings.retain(|Dot { time, actor }, _| {
+            !dropped.contains(&Dot { time, actor: ActorId(actor) })
+        });
         Some(causal::encode(&siblings, self.0.len()).remembering(self.attempts()))
     }
 
