@@ -55,6 +55,10 @@ pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 /// The header that makes `Admin.Topology` wait for a layout epoch above the given one.
 pub const AFTER_EPOCH_HEADER: &str = "kvorum-after-epoch";
 
+/// The response header of `Admin.Topology` with the name of the responding node. It tells a client
+/// which member is behind an endpoint that the topology does not list, such as a load balancer.
+pub const NODE_NAME_HEADER: &str = "kvorum-node-name";
+
 /// The header that carries a cluster id in hexadecimal, on the client port.
 ///
 /// In a request it is the id that the caller expects, or a prefix of it: a node of another cluster

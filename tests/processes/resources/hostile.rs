@@ -505,7 +505,7 @@ fn an_oversized_message_is_rejected() {
             ..Default::default()
         };
         let request = introduced(
-            tokio_stream::iter([v1::Frames { frames: vec![frame] }]),
+            tokio_stream::iter([v1::Frames { frames: vec![frame], ..Default::default() }]),
             &[("kvorum-cluster", &cluster_id(&victim)), ("kvorum-node", &other)],
         );
         // The stream opens before the message arrives.
@@ -765,7 +765,7 @@ fn invalid_batches() -> v1::Frames {
     let frames = messages.iter().flat_map(|message| {
         [0, 1 << 62].map(|op| Frame { op, message: Some(message.clone()), ..Frame::default() })
     });
-    Frames { frames: frames.collect() }
+    Frames { frames: frames.collect(), ..Default::default() }
 }
 
 #[cfg(feature = "slow")]
@@ -781,7 +781,7 @@ fn invalid_frames_from_a_member_are_harmless() {
             for shard in ["0", "1", "65535"] {
                 let messages: Vec<v1::Frames> = invalid_frames()
                     .chunks(3)
-                    .map(|frames| v1::Frames { frames: frames.to_vec() })
+                    .map(|frames| v1::Frames { frames: frames.to_vec(), ..Default::default() })
                     .collect();
                 let introduction = [
                     ("kvorum-cluster", &*cluster),

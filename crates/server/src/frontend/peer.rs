@@ -7,7 +7,7 @@ mod monitor;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use futures_core::Stream;
@@ -36,6 +36,7 @@ use crate::net::meter::Meter;
 use crate::net::outbox::ResponseStream;
 use crate::net::transit::Transit;
 use crate::net::wrong_port::WrongPort;
+use crate::peer::compression::{self, Turn};
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::lane::{MAX_DATA_MESSAGE, MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
 use crate::peer::protocols::Protocols;
@@ -186,14 +187,14 @@ impl v1::peer_server::Peer for GrpcPeer {
             service.open_lane(remote, &metadata, Arrivals::grpc(incoming, backlog))
         });
         let opened = opened.await.map_err(|_| Status::unavailable("this node is stopping"))?;
-        let mut lane = opened?.into_inner();
+        let (metadata, mut lane, extensions) = opened?.into_parts();
         let (end, ended) = mpsc::channel(1);
         shard.spawn(async move {
             if let Some(failure) = lane.next().await {
                 let _ = end.send(failure).await;
             }
         });
-        Ok(Response::new(Box::pin(ReceiverStream::new(ended))))
+        Ok(Response::from_parts(metadata, Box::pin(ReceiverStream::new(ended)), extensions))
     }
 }
 
@@ -284,10 +285,11 @@ impl PeerService {
         let mut transit = shard_loop::with(|shard_loop| {
             Transit::accepted(shard_loop.clock().elapsed(), incoming.is_delayed())
         });
-        let deliver = move |(message, arrived): (v1::Frames, Instant)| {
+        let deliver = move |(message, arrived): (v1::Frames, Instant), turn: &mut Turn| {
+            let frames = compression::frames(message, turn)?;
             shard_loop::with(|shard_loop| {
-                shard_loop.prefetch(message.frames.iter().flat_map(codec::data::keys_to_load));
-                let frames = message.frames.into_iter().map(codec::data::receive);
+                shard_loop.prefetch(frames.iter().flat_map(codec::data::keys_to_load));
+                let frames = frames.into_iter().map(codec::data::receive);
                 shard_loop.peer_frames(from, &mut transit, frames, arrived);
                 if transit.is_always_late() {
                     return Err(Status::unavailable(
@@ -297,29 +299,34 @@ impl PeerService {
                 Ok(())
             })
         };
-        Ok(Response::new(Box::pin(Inbound { incoming, deliver, _watcher: watcher })))
+        let inbound = Inbound { incoming, deliver, turn: Turn::default(), _watcher: watcher };
+        let mut response: Response<ResponseStream<v1::Nothing>> = Response::new(Box::pin(inbound));
+        compression::offer(response.metadata_mut());
+        Ok(response)
     }
 }
 
 struct Inbound<S, D> {
     incoming: S,
     deliver: D,
+    turn: Turn,
     _watcher: Option<Task<()>>,
 }
 
 impl<M, S, D> Stream for Inbound<S, D>
 where
     S: Stream<Item = Result<M, Status>> + Unpin,
-    D: FnMut(M) -> Result<(), Status> + Unpin,
+    D: FnMut(M, &mut Turn) -> Result<(), Status> + Unpin,
 {
     type Item = Result<v1::Nothing, Status>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
         loop {
+            ready!(this.turn.poll_continue(cx));
             match Pin::new(&mut this.incoming).poll_next(cx) {
                 Poll::Ready(Some(Ok(message))) => {
-                    if let Err(status) = (this.deliver)(message) {
+                    if let Err(status) = (this.deliver)(message, &mut this.turn) {
                         return Poll::Ready(Some(Err(status)));
                     }
                 }

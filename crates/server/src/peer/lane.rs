@@ -22,6 +22,8 @@ use crate::codec;
 use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
 use crate::peer::call::{self, Deferred, Opened};
+use crate::peer::centres::RemoteCentre;
+use crate::peer::compression::{self, Compressing};
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::dial::{self, DialError, Link};
 use crate::peer::task::Task;
@@ -136,6 +138,7 @@ pub(crate) struct PeerConnections {
     address: Address,
     /// The peer's process, while it is considered up.
     process: Option<ActorId>,
+    centre: RemoteCentre,
     requests: Connection,
     bulk: Connection,
 }
@@ -156,6 +159,7 @@ impl PeerConnections {
         clock: Clock,
         on_lost: OnLost,
     ) -> Self {
+        let centre = RemoteCentre::default();
         let start = |lane, limit| {
             // Responses wait for a connection, since the requester is evidently up. Requests are
             // better sent to another replica.
@@ -165,6 +169,7 @@ impl PeerConnections {
                 introduction: introduction.clone(),
                 credentials: credentials.clone(),
                 outbox: Arc::clone(&outbox),
+                centre: centre.clone(),
                 clock,
             };
             let returned = Arc::new(Notify::new());
@@ -173,7 +178,7 @@ impl PeerConnections {
         };
         let (requests, bulk) =
             (start(Lane::Requests, REQUESTS_LIMIT), start(Lane::Bulk, BULK_LIMIT));
-        Self { address, process: None, requests, bulk }
+        Self { address, process: None, centre, requests, bulk }
     }
 
     /// Takes note of the peer's process, which is `None` while it is down. Once the peer is shown
@@ -191,6 +196,10 @@ impl PeerConnections {
 
     pub(crate) fn address(&self) -> &Address {
         &self.address
+    }
+
+    pub(crate) fn centre(&self) -> &RemoteCentre {
+        &self.centre
     }
 
     pub(crate) fn outbox(&self, lane: Lane) -> &Arc<Outbox<Outgoing>> {
@@ -256,6 +265,7 @@ struct Dialer {
     introduction: Introduction,
     credentials: PeerCredentials,
     outbox: Arc<Outbox<Outgoing>>,
+    centre: RemoteCentre,
     clock: Clock,
 }
 
@@ -284,9 +294,11 @@ impl Dialer {
         let Some(call) = call.await.map_err(|status| link.explain(status))? else {
             return Ok(None);
         };
+        let centre = self.centre.clone();
+        let is_offered = compression::is_offered(call.metadata());
         let mut call = call.into_inner();
         Ok(Some(Opened::new(link, async move {
-            let mut frames = messages(&outbox, clock, asked);
+            let mut frames = Compressing::new(messages(&outbox, clock, asked), centre, is_offered);
             outbox.accept();
             while call.answer(&mut frames).await?.is_some() {}
             Ok(())
@@ -302,10 +314,13 @@ impl Dialer {
         let response = client.lane(request).await.map_err(|status| link.explain(status))?;
         tracing::info!(peer = %self.address,
             "the peer does not support raw TCP streams; falling back to gRPC");
+        let centre = self.centre.clone();
+        let is_offered = compression::is_offered(response.metadata());
         Ok(Opened::new(link, async move {
             let _client = client;
+            let frames = Compressing::new(messages(&outbox, clock, asked), centre, is_offered);
             // Sending fails only if the call has ended, and then the response says why.
-            let _ = supply.send(messages(&outbox, clock, asked));
+            let _ = supply.send(frames);
             outbox.accept();
             call::ended(response.into_inner()).await
         }))
@@ -323,7 +338,7 @@ fn messages(
         let mut frames = Vec::with_capacity(1 + waiting.len());
         frames.push(codec::data::leaving(now - asked));
         frames.extend(waiting.filter_map(|it| it.into_frame(now)));
-        v1::Frames { frames }
+        v1::Frames { frames, ..Default::default() }
     })
 }
 

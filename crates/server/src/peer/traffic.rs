@@ -1,4 +1,4 @@
-//! Counts control connection traffic, and logs rate-limited warnings about rejected messages.
+//! Counts the traffic between nodes, and logs rate-limited warnings about rejected messages.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -7,16 +7,18 @@ use std::time::{Duration, Instant};
 use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
 
+use crate::peer::centres::CentreTraffic;
 use crate::peer::rejection::Rejection;
 
 /// The minimum interval between warnings for one reason.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Counters for all control connections.
+/// Counters for all connections between nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     pub(crate) sent: Gossip,
     pub(crate) received: Gossip,
+    pub(crate) centres: CentreTraffic,
     rejected: [AtomicU64; Rejection::ALL.len()],
     logged: Mutex<[Option<Instant>; Rejection::ALL.len()]>,
 }

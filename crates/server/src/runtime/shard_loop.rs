@@ -23,6 +23,7 @@ use tokio::sync::Notify;
 use super::big_keys::BigKeys;
 use crate::host::clock::Clock;
 use crate::peer::credentials::PeerCredentials;
+use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::ReportSlots;
 use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -66,6 +67,7 @@ pub(crate) struct Shared {
     pub(crate) reports: Arc<ReportSlots>,
     pub(crate) credentials: PeerCredentials,
     pub(crate) protocols: RangeInclusive<u32>,
+    pub(crate) traffic: Arc<Traffic>,
     pub(crate) usage: Arc<Usage>,
     pub(crate) big_keys: Arc<BigKeys>,
 }
@@ -113,7 +115,9 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     let mailbox = Arc::clone(&shared.mailboxes[usize::from(index.0)]);
     let clock = shared.clock;
     let me = PeerShard { node: shared.me, shard: index };
-    let peers = Peers::new(me, clock, shared.credentials.clone(), shared.protocols.clone());
+    let traffic = Arc::clone(&shared.traffic);
+    let peers =
+        Peers::new(me, clock, shared.credentials.clone(), shared.protocols.clone(), traffic);
     let sessions = Sessions::new(index, shared.usage.recorder(index.0.into()));
     let flush = Arc::new(Notify::new());
     let resume = Arc::new(Notify::new());

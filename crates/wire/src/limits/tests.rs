@@ -34,7 +34,7 @@ fn nested_and_packed_elements_are_summed_over_the_message() {
                 ..Default::default()
             }
         });
-        v1::Frames { frames: frames.into() }
+        v1::Frames { frames: frames.into(), ..Default::default() }
     };
     assert!(decode(&frames([1 << 19, 1 << 19])).is_ok());
     assert_rejected(decode(&frames([1 << 19, (1 << 19) + 1])), "Fetch.parts");

@@ -69,7 +69,7 @@ mod tests {
             let message =
                 v1::frame::Message::Fetch(Box::new(v1::Fetch { parts, ..Default::default() }));
             let frame = v1::Frame { op, message: Some(message), ..Default::default() };
-            v1::Frames { frames: vec![frame; 2] }.encode_to_vec()
+            v1::Frames { frames: vec![frame; 2], ..Default::default() }.encode_to_vec()
         });
         prop_oneof![lane, vec(any::<u8>(), 0..40), Just(b"name:value\nother:a:b\n".to_vec())]
     }

@@ -129,7 +129,8 @@ impl Pair {
                 ShardEffect::Send { to, row, until, message, .. } => {
                     let mut framed = message.clone().into_frame(to, row);
                     framed.timeout_ms = message.is_request().then_some(10_000);
-                    let frames = kvorum_wire::v1::Frames { frames: vec![framed] };
+                    let frames =
+                        kvorum_wire::v1::Frames { frames: vec![framed], ..Default::default() };
                     self.sent += frames.encoded_len();
                     let from = PeerShard { node: id(at), shard: ShardIndex(0) };
                     let input = ShardInput::Peer { from, row, until, message };

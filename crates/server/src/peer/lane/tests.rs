@@ -71,7 +71,8 @@ fn dialer(address: &str, credentials: PeerCredentials) -> Dialer {
     let (node, shard) = (NodeId(1), ShardIndex(0));
     let introduction = Introduction { protocols: PEER_PROTOCOLS, cluster: None, node, shard };
     let (outbox, clock) = (Outbox::new(usize::MAX), Clock::start());
-    Dialer { address: address.into(), introduction, credentials, outbox, clock }
+    let centre = RemoteCentre::default();
+    Dialer { address: address.into(), introduction, credentials, outbox, centre, clock }
 }
 
 fn push(dialer: &Dialer, op: u64) {
@@ -96,6 +97,49 @@ async fn a_grpc_only_peer_receives_the_queued_frames_with_or_without_tls() {
     for dialer in [dialer(&plaintext, none), dialer(&encrypted, with_keys(&[1]))] {
         push(&dialer, 7);
         assert_eq!(run(&dialer).await.unwrap_err().message(), "7");
+    }
+}
+
+/// A gRPC-only peer that ends each stream with an error that says how its first message came.
+struct ReportsCompression {
+    offers: bool,
+}
+
+#[tonic::async_trait]
+impl v1::peer_server::Peer for ReportsCompression {
+    type ControlStream = ResponseStream<v1::Nothing>;
+    type LaneStream = ResponseStream<v1::Nothing>;
+
+    async fn control(&self, _: Request<Streaming<v1::ControlFrames>>) -> Responses {
+        Err(Status::unimplemented("only data connections are supported"))
+    }
+
+    async fn lane(&self, request: Request<Streaming<v1::Frames>>) -> Responses {
+        let report = |message: Result<v1::Frames, _>| {
+            Err(Status::aborted(if message?.compressed.is_empty() { "raw" } else { "compressed" }))
+        };
+        let mut response: Response<Self::LaneStream> =
+            Response::new(Box::pin(request.into_inner().map(report)));
+        if self.offers {
+            compression::offer(response.metadata_mut());
+        }
+        Ok(response)
+    }
+}
+
+#[tokio::test]
+async fn the_grpc_fallback_compresses_only_if_the_peer_offers_it() {
+    for (offers, expected) in [(true, "compressed"), (false, "raw")] {
+        let (listener, address) = listen().await;
+        let peer = v1::peer_server::PeerServer::new(ReportsCompression { offers });
+        let server = tonic::transport::Server::builder().add_service(peer);
+        tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
+        let dialer = dialer(&address, PeerCredentials::default());
+        dialer.centre.set(Some(Arc::default()));
+        for _ in 0..100 {
+            push(&dialer, 7);
+        }
+        assert_eq!(run(&dialer).await.unwrap_err().message(), expected);
     }
 }
 

@@ -16,6 +16,7 @@ use crate::host::clock::Clock;
 use crate::net::transit::Transit;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::lane::{Introduction, Outgoing, PeerConnections};
+use crate::peer::traffic::Traffic;
 
 const MAX_PREFETCHED_KEYS: usize = 256;
 
@@ -24,6 +25,7 @@ pub(super) struct Peers {
     clock: Clock,
     credentials: PeerCredentials,
     protocols: RangeInclusive<u32>,
+    traffic: Arc<Traffic>,
     members: BTreeMap<NodeId, PeerConnections>,
 }
 
@@ -33,8 +35,9 @@ impl Peers {
         clock: Clock,
         credentials: PeerCredentials,
         protocols: RangeInclusive<u32>,
+        traffic: Arc<Traffic>,
     ) -> Self {
-        Self { me, clock, credentials, protocols, members: BTreeMap::new() }
+        Self { me, clock, credentials, protocols, traffic, members: BTreeMap::new() }
     }
 
     /// Connects to the members of a new view at their current addresses.
@@ -63,6 +66,7 @@ impl Peers {
             }
             if let Some(connections) = self.members.get_mut(id) {
                 connections.follow(member.is_usable().then_some(member.actor));
+                connections.centre().set(self.traffic.centres.towards(view, *id));
             }
         }
     }

@@ -51,6 +51,7 @@ pub(crate) fn start(
         reports: parts.to_control.reports.clone(),
         credentials: parts.credentials(),
         protocols: parts.settings.peer_protocols.clone(),
+        traffic: Arc::clone(&parts.traffic),
     };
     let uses_journals = parts.lasting.protocols.iter().any(|protocol| protocol.uses_journals());
     let limits = limits(config, &parts.store, uses_journals);
