@@ -168,8 +168,10 @@ impl Config {
         self
     }
 
-    /// Sets the client's data centre. With [`Route::Replicas`], replicas in it are preferred,
-    /// except for writes to a `strong` keyspace, which go to the partition's leader.
+    /// Sets the client's data centre. The default is that of its endpoints, or all of theirs.
+    ///
+    /// With [`Route::Replicas`], a request goes to another data centre only if the key's replicas
+    /// in this one cannot serve it, or if it needs the leader of a `strong` keyspace.
     #[must_use]
     pub fn dc(mut self, dc: impl Into<String>) -> Config {
         self.dc = Some(dc.into());

@@ -1,11 +1,11 @@
-//! Two data centres of three nodes each. One keeps serving while the other is down, and later
-//! delivers all missed writes.
+//! Two data centres. Clients stay in theirs, and the traffic between them is compressed. One keeps
+//! serving while the other is down, and later delivers all missed writes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kvorum_client::{GetOptions, Level, PutOptions};
+use kvorum_client::{Client, Config, GetOptions, Level, PutOptions};
 use tokio::task::JoinSet;
 
 use crate::harness::{
@@ -30,6 +30,63 @@ fn assert_unavailable(cluster: &Cluster, request: &[&str], missing: &[&str]) {
     assert_eq!(output.status.code(), Some(3), "{request:?}: {message}");
     let account = missing.iter().all(|name| message.contains(name));
     assert!(account && message.trim_end().lines().count() == 1, "{request:?}: {message}");
+}
+
+/// The bytes that `node` has sent to the data centre `dc`, before and after compression.
+fn sent_bytes(cluster: &Cluster, node: &str, dc: &str) -> Option<(f64, f64)> {
+    let label = format!(r#"dc="{dc}""#);
+    let node = cluster.node(node);
+    let before = node.metric_with("kvorum_centre_sent_uncompressed_bytes_total", &label)?;
+    Some((before, node.metric_with("kvorum_centre_sent_bytes_total", &label)?))
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn clients_stay_in_their_data_centre_and_writes_leave_it_compressed() {
+    const KEYS: u32 = 32;
+    let mut cluster = Cluster::of(
+        &[&["--dc", "paris"], &["--dc", "rome"]],
+        &["--replication", "paris=1,rome=1", "--partitions", "16"],
+        None,
+    );
+    cluster.wait_until_healthy();
+    let items = (0..200).map(|item| serde_json::json!({ "item": item, "state": "shipped" }));
+    let value = serde_json::Value::from_iter(items).to_string();
+    let connect = async |endpoint: &str| {
+        Client::connect(Config::new([endpoint]).timeout(Duration::from_secs(40))).await.unwrap()
+    };
+
+    // The second endpoint is not the address that the node advertises.
+    let advertised = cluster.node("n2").client.clone();
+    let (host, port) = advertised.rsplit_once(':').unwrap();
+    let alias = format!("{host}:0{port}");
+    block_on(async {
+        let everywhere = PutOptions::new().level(Level::All);
+        for endpoint in [&advertised, &alias] {
+            let client = connect(endpoint).await;
+            for key in 0..KEYS {
+                client.put_with(key.to_string(), value.clone(), &everywhere).await.unwrap();
+            }
+        }
+    });
+    let puts = |node: &str| {
+        cluster.node(node).metric_with("kvorum_requests_total", r#"operation="put",outcome="ok""#)
+    };
+    wait_for("n2 has counted all puts", || (puts("n2")? >= f64::from(2 * KEYS)).then_some(()));
+    assert!(puts("n1").is_none_or(|puts| puts < 1.0), "{:?}", puts("n1"));
+
+    let (before, after) = sent_bytes(&cluster, "n2", "paris").unwrap();
+    assert!(before >= f64::from(2 * KEYS) * value.len() as f64, "{before}");
+    assert!(after < 0.6 * before, "{after} of {before}");
+    assert_eq!(sent_bytes(&cluster, "n2", "rome"), None);
+
+    // The client leaves a data centre that is down, and finds its writes intact in the other.
+    block_on(async {
+        let client = connect(&advertised).await;
+        cluster.node_mut("n2").kill();
+        let got = client.get_with("0", &GetOptions::new().level(Level::One)).await.unwrap();
+        assert_eq!(got.value().map(|value| &value[..]), Some(value.as_bytes()));
+    });
 }
 
 mod acceptance {

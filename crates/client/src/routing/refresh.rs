@@ -4,13 +4,16 @@
 use core::time::Duration;
 use std::sync::{Arc, Weak};
 
-use kvorum_wire::v1::TopologyResponse;
+use kvorum_wire::NODE_NAME_HEADER;
+use kvorum_wire::v1::admin_client::AdminClient;
+use kvorum_wire::v1::{TopologyRequest, TopologyResponse};
 use tokio::time::sleep;
 
 use crate::Error;
-use crate::admin::calls;
+use crate::admin::calls::{self, MAX_RESPONSE_BYTES};
 use crate::client::Core;
 use crate::routing::table::Table;
+use crate::transport::channel::Channel;
 use crate::transport::dialer::host;
 
 /// Interval between periodic refreshes.
@@ -24,11 +27,24 @@ const LONG_POLL_NODES: usize = 2;
 
 /// Fetches the topology once and installs it.
 pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
-    install(core, calls::topology(&core.routes, core.config.timeout).await?);
+    let open = |channel| AdminClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
+    let call = async |mut node: AdminClient<Channel>| {
+        let response = node.topology(TopologyRequest {}).await?;
+        let name = response.metadata().get(NODE_NAME_HEADER);
+        let name = name.and_then(|name| str::from_utf8(name.as_bytes()).ok()).map(String::from);
+        Ok(response.map(|topology| (topology, name)))
+    };
+    let (address, (topology, name)) =
+        calls::ask_on(&core.routes, core.config.timeout, open, call).await?;
+    if let Some(name) = name {
+        core.routes.home().learn(&address, &name, &topology.nodes);
+    }
+    install(core, topology);
     Ok(())
 }
 
 fn install(core: &Core, mut topology: TopologyResponse) {
+    let home = core.routes.home().centres(&topology.nodes);
     for member in &mut topology.nodes {
         // A member that must not get the token counts as one without an address. Other nodes
         // forward the requests for its keys.
@@ -37,7 +53,7 @@ fn install(core: &Core, mut topology: TopologyResponse) {
         }
     }
     let node = |address: &str| core.routes.node(address).ok();
-    if let Some(table) = Table::new(topology, core.config.dc.as_deref(), node) {
+    if let Some(table) = Table::new(topology, &home, node) {
         core.routes.install(table);
     }
 }

@@ -3,14 +3,15 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use kvorum_wire::v1::RangeRequest;
 use tokio::sync::Notify;
 
+use crate::routing::home::Home;
 use crate::routing::node::Node;
 use crate::routing::standing::{SharedLatency, Tolerance};
-use crate::routing::table::{Order, Table};
+use crate::routing::table::{Listed, Order, Table};
 use crate::transport::dialer::Dialer;
 use crate::transport::identity::ClusterPin;
 use crate::{Config, Error, Route};
@@ -24,6 +25,7 @@ pub(crate) struct Routes {
     endpoints: Vec<Arc<Node>>,
     /// `None` until there is a topology, and always if only the endpoints are used.
     table: RwLock<Option<Arc<Table>>>,
+    home: Mutex<Home>,
     turn: AtomicUsize,
     route: Route,
     /// Notified whenever a session with any node ends, or the topology may have changed.
@@ -81,6 +83,7 @@ impl Routes {
         Ok(Routes {
             endpoints,
             table: RwLock::default(),
+            home: Mutex::new(Home::new(config.dc.clone(), &config.endpoints)),
             turn: AtomicUsize::new(0),
             route: config.route,
             ended,
@@ -144,6 +147,10 @@ impl Routes {
 
     pub(crate) fn endpoints(&self) -> &[Arc<Node>] {
         &self.endpoints
+    }
+
+    pub(crate) fn home(&self) -> MutexGuard<'_, Home> {
+        self.home.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Has the topology fetched again in the background.
@@ -218,14 +225,17 @@ impl Candidates<'_> {
         }
     }
 
-    /// The nodes among which lateness chooses, in their usual order. They are all in the same data
-    /// centre, because `local_quorum` would mean other replicas elsewhere.
+    /// The nodes among which lateness chooses, in their usual order. Unless the request is for a
+    /// leader, they are all in the same data centre, because `local_quorum` would mean other
+    /// replicas elsewhere.
     fn alternatives(&self) -> impl Iterator<Item = &Arc<Node>> {
         let routed = self.table.as_deref().zip(self.partition);
         let replicas = routed.into_iter().flat_map(|(table, partition)| {
             let mut up = table.replicas(partition, self.order).filter(|it| it.up).peekable();
-            let is_local = up.peek().is_some_and(|first| first.local);
-            up.filter(move |it| it.local == is_local).map(|it| &it.node)
+            let centre = up.peek().map(|first| first.centre);
+            let is_for_leader = self.order == Order::Leader;
+            up.filter(move |replica| is_for_leader || Some(replica.centre) == centre)
+                .map(|replica| &replica.node)
         });
         replicas.chain(self.endpoints_in_turn().take_while(move |_| routed.is_none()))
     }
@@ -241,7 +251,8 @@ impl Candidates<'_> {
     }
 
     /// Lists every candidate once: prompt alternatives, other live replicas, some other nodes, the
-    /// endpoints, then replicas that are down. Nodes that serve nothing come last.
+    /// endpoints, then replicas that are down. Within each group, the client's data centres come
+    /// first. Nodes that serve nothing come last.
     fn all(&self) -> Vec<Arc<Node>> {
         let in_turn = self.endpoints_in_turn();
         let prompt = self.alternatives().filter(|node| !node.is_later_than(self.tolerance()));
@@ -251,14 +262,14 @@ impl Candidates<'_> {
                 table.replicas(partition, self.order).partition(|it| it.up);
             let start = partition as usize % table.nodes.len().max(1);
             let others = table.nodes[start..].iter().chain(&table.nodes[..start]);
-            let others = others
+            let others = local_first(others)
                 .filter(|it| it.up && !up.iter().any(|held| Arc::ptr_eq(&held.node, &it.node)));
             nodes.extend(up.iter().copied().chain(others.take(MAX_EXTRA_NODES)).map(|it| &it.node));
             nodes.extend(in_turn);
             nodes.extend(down.iter().map(|it| &it.node));
         } else {
             nodes.extend(in_turn);
-            let listed = self.table.iter().flat_map(|table| &table.nodes);
+            let listed = local_first(self.table.iter().flat_map(|table| &table.nodes));
             let up = listed.clone().filter(|member| member.up);
             nodes.extend(up.take(MAX_EXTRA_NODES).map(|member| &member.node));
             if self.routes.route != Route::Replicas {
@@ -274,6 +285,13 @@ impl Candidates<'_> {
         once.sort_by_cached_key(|node| node.is_avoided());
         once
     }
+}
+
+fn local_first<'a>(
+    members: impl Iterator<Item = &'a Listed> + Clone,
+) -> impl Iterator<Item = &'a Listed> + Clone {
+    let local = members.clone().filter(|member| member.local);
+    local.chain(members.filter(|member| !member.local))
 }
 
 #[cfg(test)]
@@ -310,8 +328,53 @@ mod tests {
             rows: vec![TopologyRow { nodes: vec![1, 2, 3] }],
             ..Default::default()
         };
+        install_topology(routes, topology);
+    }
+
+    fn install_topology(routes: &Routes, topology: TopologyResponse) {
+        let home = routes.home().centres(&topology.nodes);
         let find = |address: &str| routes.node(address).ok();
-        routes.install(Table::new(topology, None, find).unwrap());
+        routes.install(Table::new(topology, &home, find).unwrap());
+    }
+
+    /// The data centres `p` and `r`; one partition, held by two of the three nodes in each.
+    fn install_two_centres(routes: &Routes, down: &[&str]) {
+        let node = |name: &str| TopologyNode {
+            client: format!("{name}:1"),
+            dc: name[..1].to_owned(),
+            up: !down.contains(&name),
+            ..Default::default()
+        };
+        let topology = TopologyResponse {
+            epoch: 1,
+            partitions: 1,
+            nodes: ["p1", "p2", "p3", "r1", "r2", "r3"].map(node).into(),
+            rows: vec![TopologyRow { nodes: vec![0, 3, 1, 4] }],
+            ..Default::default()
+        };
+        install_topology(routes, topology);
+    }
+
+    #[tokio::test]
+    async fn requests_stay_in_the_centre_of_the_endpoints_while_it_has_a_replica() {
+        let routes = routes(&["r3:1"]);
+        install_two_centres(&routes, &[]);
+        let order = candidates(&routes, Target::Key(b"k"));
+        assert_eq!(order, ["r1:1", "r2:1", "p1:1", "p2:1", "r3:1", "p3:1"]);
+        assert_eq!(candidates(&routes, Target::Anything), ["r3:1", "r1:1", "r2:1"]);
+        assert_eq!(candidates(&routes, Target::Leader(b"k"))[0], "p1:1");
+
+        install_two_centres(&routes, &["r1"]);
+        assert_eq!(candidates(&routes, Target::Key(b"k"))[0], "r2:1");
+        install_two_centres(&routes, &["r1", "r2"]);
+        assert_eq!(candidates(&routes, Target::Key(b"k"))[0], "p1:1");
+    }
+
+    #[tokio::test]
+    async fn with_endpoints_in_two_centres_a_key_stays_in_one() {
+        let routes = routes(&["r3:1", "p3:1"]);
+        install_two_centres(&routes, &[]);
+        assert_eq!(candidates(&routes, Target::Key(b"k"))[..4], ["p1:1", "p2:1", "r1:1", "r2:1"]);
     }
 
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! The routing table: the replicas of each partition. `refresh.rs` fetches the topology, and
 //! `route.rs` uses the table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_ring::{Partitions, Placement};
@@ -30,8 +30,10 @@ pub(crate) struct Table {
 pub(crate) struct Listed {
     pub(crate) node: Arc<Node>,
     pub(crate) up: bool,
-    /// Whether it is in the client's data centre, or the client names none.
+    /// Whether it is in one of the data centres that the client stays in.
     pub(crate) local: bool,
+    /// A number that it shares with exactly the nodes of its data centre.
+    pub(crate) centre: usize,
 }
 
 /// Which of the live replicas comes first.
@@ -44,11 +46,11 @@ pub(crate) enum Order {
 }
 
 impl Table {
-    /// Builds the table; `node` finds or creates the node for an address. Returns `None` if the
-    /// cluster has no layout yet, or the topology is invalid.
+    /// Builds the table, which prefers the data centres in `home`; `node` finds or creates the node
+    /// for an address. Returns `None` if the cluster has no layout yet, or the topology is invalid.
     pub(crate) fn new(
         topology: TopologyResponse,
-        dc: Option<&str>,
+        home: &BTreeSet<String>,
         mut node: impl FnMut(&str) -> Option<Arc<Node>>,
     ) -> Option<Table> {
         let partitions = Partitions::new(topology.partitions).ok()?;
@@ -59,12 +61,15 @@ impl Table {
         // Maps topology indexes to indexes in `nodes`. A member has no address if the reporting
         // node has not heard from it since starting.
         let mut indexes: Vec<Option<u32>> = Vec::new();
+        let mut centres: BTreeMap<&str, usize> = BTreeMap::new();
         for listed in &topology.nodes {
             let has_address = !listed.client.is_empty();
             indexes.push(has_address.then_some(nodes.len() as u32));
             if has_address {
-                let local = dc.is_none_or(|dc| dc == listed.dc);
-                nodes.push(Listed { node: node(&listed.client)?, up: listed.up, local });
+                let local = home.contains(&listed.dc);
+                let unused = centres.len();
+                let centre = *centres.entry(&listed.dc).or_insert(unused);
+                nodes.push(Listed { node: node(&listed.client)?, up: listed.up, local, centre });
             }
         }
         let row = |row: &TopologyRow, prefers_local: bool| {
@@ -188,7 +193,8 @@ mod tests {
     }
 
     fn table(topology: TopologyResponse, dc: Option<&str>) -> Option<Table> {
-        Table::new(topology, dc, |address| {
+        let home = dc.map(String::from).into_iter().collect();
+        Table::new(topology, &home, |address| {
             Node::new(address, 1, Arc::new(Notify::new()), Dialer::default()).ok().map(Arc::new)
         })
     }
