@@ -198,14 +198,7 @@ fn lose_and_add_again(command: &str) -> (Cluster, String) {
     });
     operate(&cluster, survivor, "cluster recover --force");
     for name in &lost {
-        wait_for("the lost node is removed", || {
-            let removal = cluster.kvctl(survivor, &["node", "remove", "--lost", name, "--force"]);
-            // For ten seconds after their last heartbeat, the lost nodes can become voters again.
-            if !removal.status.success() {
-                cluster.kvctl(survivor, &["cluster", "recover", "--force"]);
-            }
-            removal.status.success().then_some(())
-        });
+        operate(&cluster, survivor, &format!("node remove --lost {name} --force"));
     }
     operate(&cluster, survivor, "layout show --watch");
     redis(&cluster, survivor, command);

@@ -123,14 +123,18 @@ impl Maintenance {
     }
 }
 
-/// The members that are eligible to vote. One that has just gone down is given time to return.
+/// The members that are eligible to vote. A voter that has just gone down is given time to return.
 fn electable(topo: Topology<'_>, current: &Cluster) -> Vec<Candidate> {
     let now = topo.now;
     let is_known =
         |voter: &&Voter| topo.members.meta_of(&voter.node).is_some_and(MemberMeta::is_complete);
     let is_starting = now.saturating_sub(topo.members.started()) < VOTER_DOWN_TIMEOUT;
     let members = topo.members.iter().filter(|(member, meta)| {
-        let is_there = member.state().is_live() || member.heartbeat_age(now) < VOTER_DOWN_TIMEOUT;
+        // Only a voter gets that time. Electing a node that is down can cost the majority, as after
+        // a recovery, when the lost voters were heard from only seconds ago.
+        let is_voter = current.voters.iter().any(|voter| voter.node == *member.id());
+        let may_return = is_voter && member.heartbeat_age(now) < VOTER_DOWN_TIMEOUT;
+        let is_there = member.state().is_live() || may_return;
         // A node that is being decommissioned also loses its vote.
         let mut weighted =
             current.members().iter().filter(|layout_member| layout_member.weight > 0);
