@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use kvorum_client::{HotKey, Hotspot, Problem, Status};
+use kvorum_client::{HotKey, Hotspot, Layout, Problem, Status};
 
 use crate::departures::Departures;
-use crate::policy::{History, dead_nodes, is_serving};
+use crate::plan::Plan;
+use crate::policy::{History, dead_nodes, is_serving, next_to_leave};
 use crate::{Decision, Policy};
 
 /// Makes scaling decisions from successive statuses of one cluster. Every `now` is the time since a
@@ -55,9 +56,32 @@ impl Autoscaler {
         }
     }
 
+    /// The node whose decommission the cluster should plan now, for [`Autoscaler::observe_plan`].
+    /// Call it before each [`Autoscaler::decide`], because no node leaves without a plan.
+    #[must_use]
+    pub fn wanted_plan<'a>(&self, status: &'a Status) -> Option<&'a str> {
+        let serving = status.members.iter().filter(|member| is_serving(member)).count();
+        let may_shrink = self.policy.operations.is_some() && serving > self.policy.min;
+        let plan = self.history.plan.as_ref();
+        let has_plan = plan.is_some_and(|plan| is_current(plan, status) && plan.replicas.is_ok());
+        if !may_shrink || has_plan || is_rebalancing(status) {
+            return None;
+        }
+        Some(&next_to_leave(&status.members)?.name)
+    }
+
+    /// Takes the layout that the cluster of `status` plans without the node `name`, or the reason
+    /// why it plans none.
+    pub fn observe_plan(&mut self, status: &Status, name: &str, planned: Result<Layout, String>) {
+        let replicas = planned
+            .map(|layout| layout.nodes.into_iter().map(|node| (node.name, node.wanted)).collect());
+        self.history.plan = Some(Plan { leaver: name.to_owned(), epoch: status.epoch, replicas });
+    }
+
     /// Decides the next step. `problems` come from a health check and only add to the reason; they
     /// matter only while the cluster [`is_rebalancing`].
     pub fn decide(&mut self, now: Duration, status: &Status, problems: &[Problem]) -> Decision {
+        self.history.plan.take_if(|plan| !is_current(plan, status));
         let stalls = problems.iter().filter(|problem| problem.blocks_rebalancing());
         let stalls =
             stalls.map(|it| it.message.clone()).reduce(|all, next| format!("{all}; {next}"));
@@ -103,6 +127,12 @@ impl Autoscaler {
 #[must_use]
 pub fn is_rebalancing(status: &Status) -> bool {
     status.phase == "moving" || status.members.iter().any(|member| member.state == "leaving")
+}
+
+/// Whether a plan starts from the layout of `status`, and takes out the node that is next.
+fn is_current(plan: &Plan, status: &Status) -> bool {
+    plan.epoch == status.epoch
+        && next_to_leave(&status.members).is_some_and(|next| next.name == plan.leaver)
 }
 
 fn serving_id<'a>(status: &'a Status, name: &str) -> Option<&'a str> {

@@ -3,6 +3,7 @@
 
 mod autoscaler;
 mod departures;
+mod plan;
 mod policy;
 
 pub use autoscaler::{Autoscaler, UnusableStatus, is_rebalancing};

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use kvorum_client::{Hotspot, Member};
 
+use crate::plan::{Forecast, Plan};
+
 /// How long a newly started node may take to appear before another one is started.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
 /// With this share of its requests in one partition, a node's queue would stay.
@@ -62,6 +64,8 @@ pub(crate) struct History {
     /// While a started node has not appeared: the number of nodes running before it.
     awaited_after: Option<usize>,
     pub(crate) hotspots: Vec<Hotspot>,
+    /// The plan for the decommission of the node that is [`next_to_leave`].
+    pub(crate) plan: Option<Plan>,
 }
 
 /// A limit that a node has reached.
@@ -92,9 +96,23 @@ impl History {
         let excess = excesses.min_by_key(|excess| excess.hotspot.is_some());
         let hotspot = excess.as_ref().and_then(|excess| excess.hotspot);
         let why_busy = excess.map(|excess| excess.why);
-        let why_needed = nodes.iter().find_map(|node| policy.why_needed(node, nodes.len()));
+        let leaver = next_to_leave(members);
+        let plan = self.plan.as_ref().map(|plan| &plan.replicas);
+        let planned = plan.and_then(|replicas| replicas.as_ref().ok());
+        let why_unplanned = match plan {
+            Some(replicas) => replicas.as_ref().err().cloned(),
+            None => Some("the layout without it has not been planned".to_owned()),
+        };
+        let why_needed = match leaver {
+            Some(_) if nodes.len() == 1 => Some("there is only one node".to_owned()),
+            Some(leaver) => nodes
+                .iter()
+                .find_map(|node| policy.why_needed(node, Forecast::new(node, leaver, planned))),
+            None => None,
+        };
+        let leaver = leaver.map(|leaver| leaver.name.clone()).unwrap_or_default();
         set(&mut self.busy_since, why_busy.is_some() && hotspot.is_none(), now);
-        set(&mut self.idle_since, nodes.len() > 1 && why_needed.is_none(), now);
+        set(&mut self.idle_since, why_unplanned.is_none() && why_needed.is_none(), now);
         let is_short = nodes.len() < policy.min;
         let short = format!("{} nodes are up, fewer than --min", nodes.len());
         set(&mut self.short_since, is_short, now);
@@ -165,16 +183,16 @@ impl History {
             None if policy.operations.is_none() => {
                 Decision::Wait("nodes seem idle, but scaling down needs --operations".to_owned())
             }
+            None if let Some(why) = why_unplanned => {
+                Decision::Wait(format!("nodes seem idle, but {leaver} cannot leave: {why}"))
+            }
             None if !lasts(self.idle_since) => {
                 Decision::Wait("nodes are idle, but for less than --for".to_owned())
             }
             None => {
-                // Last in, first out.
-                let last = nodes.iter().max_by_key(|node| rank(node));
-                let name = last.map(|node| node.name.clone()).unwrap_or_default();
                 let why =
                     format!("{} nodes can handle the load of {}", nodes.len() - 1, nodes.len());
-                Decision::Decommission { name, reason: why }
+                Decision::Decommission { name: leaver, reason: why }
             }
         };
         if !matches!(decision, Decision::Wait(_)) {
@@ -201,6 +219,11 @@ impl History {
 /// Whether a member is up and holds data, or is about to.
 pub(crate) fn is_serving(member: &Member) -> bool {
     member.state == "joining" || member.state == "up" && member.partitions > 0
+}
+
+/// The node that a decommission would take out: last in, first out.
+pub(crate) fn next_to_leave(members: &[Member]) -> Option<&Member> {
+    members.iter().filter(|member| is_serving(member)).max_by_key(|member| rank(member))
 }
 
 /// The node with the highest rank is decommissioned first: n10 before n9.
@@ -277,18 +300,18 @@ impl Policy {
 
     /// Returns why the cluster cannot shrink, or `None` if this node would stay well below all
     /// limits with one node fewer.
-    fn why_needed(&self, node: &Member, nodes: usize) -> Option<String> {
+    fn why_needed(&self, node: &Member, forecast: Forecast<'_>) -> Option<String> {
         let load = node.load;
-        // The remaining nodes share the removed node's load, and must keep 20% headroom.
-        let fits = |now: u64, limit: u64| now * nodes as u64 * 5 <= limit * (nodes as u64 - 1) * 4;
+        // The remaining nodes must keep 20% headroom.
+        let fits =
+            |predicted: u64, limit: u64| predicted.saturating_mul(5) <= limit.saturating_mul(4);
         let disk = u64::from(load.disk_permille);
         let store = store_permille(node);
         let capacity = u64::from(10 * self.disk_percent).saturating_sub(disk - store);
         let bound = match () {
-            () if nodes == 1 => return Some("there is only one node".to_owned()),
             () if Duration::from_micros(load.queue_us) * 4 > self.queue => "--queue",
-            () if !fits(store, capacity) => "--disk",
-            () if self.operations.is_some_and(|limit| !fits(load.operations, limit)) => {
+            () if !fits(forecast.scale(store), capacity) => "--disk",
+            () if self.operations.is_some_and(|limit| !fits(forecast.operations(), limit)) => {
                 "--operations"
             }
             () => return None,

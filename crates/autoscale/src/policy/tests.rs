@@ -14,10 +14,18 @@ const POLICY: Policy = Policy {
 
 fn nodes(count: usize, operations: u64) -> Vec<Member> {
     let load = Load { operations, queue_us: 100, disk_permille: 100, ..Load::default() };
-    (1..=count).map(|number| Member { load, ..member(&format!("n{number}"), "up", 1) }).collect()
+    let node = |number| Member { load, partitions: 60, ..member(&format!("n{number}"), "up", 1) };
+    (1..=count).map(node).collect()
 }
 
+/// Decides with a plan in which the other nodes share the last node's replicas evenly.
 fn at(history: &mut History, seconds: u64, members: &[Member]) -> Decision {
+    let leaver = next_to_leave(members).unwrap();
+    let staying = members.iter().filter(|node| is_serving(node) && node.name != leaver.name);
+    let gained = leaver.partitions / u32::try_from(staying.clone().count().max(1)).unwrap();
+    let replicas = staying.map(|node| (node.name.clone(), node.partitions + gained));
+    let replicas = replicas.chain([(leaver.name.clone(), 0)]).collect();
+    history.plan = Some(Plan { leaver: leaver.name.clone(), epoch: 1, replicas: Ok(replicas) });
     history.decide(&POLICY, Duration::from_secs(seconds), members, false)
 }
 
@@ -175,4 +183,42 @@ fn a_node_is_added_only_for_load_that_can_be_divided() {
     members[0].load.disk_permille = 900;
     waits(&judged(&members, true, 990), "would not help");
     assert!(matches!(judged(&members, false, 990), Decision::Add(_)));
+}
+
+/// The decision after a minute in which the cluster plans these replicas for n1 to n6.
+fn with_plan(members: &[Member], replicas: Option<Result<[u32; 6], &str>>) -> Decision {
+    let by_name = |counts| members.iter().map(|node| node.name.clone()).zip(counts).collect();
+    let plan = replicas.map(|replicas| Plan {
+        leaver: "n6".to_owned(),
+        epoch: 1,
+        replicas: replicas.map(by_name).map_err(str::to_owned),
+    });
+    let mut history = History { plan, ..History::default() };
+    history.decide(&POLICY, Duration::ZERO, members, false);
+    history.decide(&POLICY, Duration::from_secs(60), members, false)
+}
+
+#[test]
+fn load_and_disk_are_predicted_from_the_planned_layout() {
+    let one_rack = Some(Ok([72, 72, 72, 72, 72, 0]));
+    let three_racks = Some(Ok([60, 60, 120, 60, 60, 0]));
+    let mut members = nodes(6, 600);
+    assert!(matches!(with_plan(&members, one_rack), Decision::Decommission { .. }));
+    waits(&with_plan(&members, three_racks), "n3 would approach --operations");
+
+    members = nodes(6, 100);
+    assert!(matches!(with_plan(&members, three_racks), Decision::Decommission { .. }));
+    members[5].load.operations = 900;
+    waits(&with_plan(&members, three_racks), "n3 would approach --operations");
+
+    members = nodes(6, 100);
+    members[2].load.disk_permille = 500;
+    assert!(matches!(with_plan(&members, one_rack), Decision::Decommission { .. }));
+    waits(&with_plan(&members, three_racks), "n3 would approach --disk");
+}
+
+#[test]
+fn no_node_leaves_without_a_plan() {
+    waits(&with_plan(&nodes(6, 1), None), "n6 cannot leave: the layout without it has not been");
+    waits(&with_plan(&nodes(6, 1), Some(Err("too few racks"))), "n6 cannot leave: too few racks");
 }
