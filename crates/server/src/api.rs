@@ -11,6 +11,7 @@ mod fixtures;
 mod gate;
 mod host;
 mod identity;
+pub(crate) mod keyspaces;
 mod observer;
 mod principal;
 pub(crate) mod quotas;

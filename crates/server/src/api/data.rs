@@ -8,7 +8,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use kvorum_cluster::{Keyspace, Now, View};
+use kvorum_cluster::{Now, View};
 use kvorum_frontend::coverage::Coverage;
 use kvorum_frontend::{
     ApiRequest, Operation, Outcome, Part, Refusal, ReplySink, RequestKind, Right,
@@ -26,6 +26,7 @@ use crate::net::meter::Meter;
 use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
 use crate::runtime::usage::{Client, Port, Started};
 
+pub(super) use super::keyspaces::keyspace;
 pub(crate) use crate::runtime::shard_loop::{CallReply, Ticket, Unread};
 
 /// Opening a session needs no particular right, because each of its requests is authorised.
@@ -385,22 +386,6 @@ fn pair_bytes(shard: &ShardLoop, principal: &Principal, keyspace: &str) -> usize
     let keyspace = catalog.by_name(keyspace).filter(|it| principal.may_see(&it.name));
     let own = keyspace.and_then(|keyspace| catalog.pair_bytes(keyspace.id));
     own.map_or_else(|| shard.pair_bytes(), |bytes| bytes as usize)
-}
-
-/// Looks up a keyspace by name.
-pub(super) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, RequestError> {
-    view.catalog.by_name(name).ok_or_else(|| {
-        let is_behind = view.members.values().any(|member| member.catalog > view.catalog.version());
-        if is_behind {
-            let message = format!(
-                "this node does not know the keyspace `{name}`, but its keyspace list is out of \
-                 date; retry"
-            );
-            return RequestError::new(FailureKind::Rejected, message);
-        }
-        let message = format!("there is no keyspace `{name}`; see `kvctl keyspace list`");
-        RequestError::new(FailureKind::Invalid, message)
-    })
 }
 
 /// Brings a client's rights up to date, and returns the time.
