@@ -36,6 +36,24 @@ groups:
           summary: "{{ $value }} partitions of {{ $labels.job }} have no quorum."
           runbook_url: docs/alerts.md#kvorumquorumlost
 
+      - alert: KvorumDataLost
+        expr: max by (cluster, namespace, job) (kvorum_health_problems{kind="data_lost"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions of {{ $labels.job }} have lost every copy."
+          runbook_url: docs/alerts.md#kvorumdatalost
+
+      - alert: KvorumJournalBlocked
+        expr: max by (cluster, namespace, job) (kvorum_health_problems{kind="journal_blocked"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A keyspace of {{ $labels.job }} has several histories, and rejects requests."
+          runbook_url: docs/alerts.md#kvorumjournalblocked
+
       - alert: KvorumTargetUnreachable
         expr: |
           up{job=~".*kvorum.*"} == 0
@@ -69,6 +87,15 @@ groups:
         annotations:
           summary: "A member of {{ $labels.job }} is down."
           runbook_url: docs/alerts.md#kvorumnodedown
+
+      - alert: KvorumLinkCut
+        expr: max by (cluster, namespace, job) (kvorum_health_problems{kind="link_cut"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Two running members of {{ $labels.job }} cannot reach each other."
+          runbook_url: docs/alerts.md#kvorumlinkcut
 
       - alert: KvorumNodeIsolated
         expr: kvorum_isolated == 1
@@ -266,6 +293,15 @@ groups:
           summary: "{{ $labels.instance }} has found corrupt files."
           runbook_url: docs/alerts.md#kvorumcorruption
 
+      - alert: KvorumCorruptionUnrepairable
+        expr: max by (cluster, namespace, job) (kvorum_health_problems{kind="corrupt"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A member of {{ $labels.job }} has corrupt data that no replica can replace."
+          runbook_url: docs/alerts.md#kvorumcorruptionunrepairable
+
       - alert: KvorumReplicasDiverged
         expr: kvorum_verify_diverged_keys > 0
         labels:
@@ -355,6 +391,15 @@ groups:
         annotations:
           summary: "{{ $value }} partitions on {{ $labels.instance }} are out of sync."
           runbook_url: docs/alerts.md#kvorumreplicasoutofsync
+
+      - alert: KvorumMemberBehind
+        expr: max by (cluster, namespace, job) (kvorum_health_problems{kind="behind"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A member of {{ $labels.job }} is still fetching missed writes."
+          runbook_url: docs/alerts.md#kvorummemberbehind
 
       - alert: KvorumHintsOwed
         expr: sum by (cluster, namespace, job) (kvorum_hints_owed) > 0

@@ -49,6 +49,7 @@ pub use layout::{
     LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, Row, TransferRate,
 };
 pub use now::Now;
+pub use quorums::LostQuorums;
 pub use report::{
     Agreement, ConversionReport, CopyState, DISK_LOW, Divergence, HighestVersion, HintQueue,
     HistoryReport, JournalCopy, Progress, PullProgress, RepairProgress, Report, StoreError,

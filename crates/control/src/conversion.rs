@@ -57,7 +57,7 @@ impl ConversionStatus {
             });
             status.waiting_for.extend(owing.map(|(_, meta)| meta.name.to_string()));
         }
-        status.waiting_for.sort_unstable();
+        status.waiting_for.sort_by(|a, b| crate::compare_names(a, b));
         Some(status)
     }
 

@@ -92,7 +92,7 @@ pub use status::health::{Health, Problem, ProblemKind};
 pub use status::verify::VerifyStatus;
 pub use status::voters::{ClusterMember, ClusterStatus};
 pub use status::workload::{Hotspot, NodeWorkload};
-pub use status::{MemberState, MemberStatus, Status};
+pub use status::{MemberState, MemberStatus, Status, compare_names};
 
 /// The control plane of a node: membership, consensus and identity, as a state machine without I/O.
 #[derive(Debug)]

@@ -4,6 +4,7 @@
 pub(super) mod client_tls;
 pub(super) mod clock;
 mod conversion;
+mod cut_links;
 pub(super) mod delay;
 pub(super) mod disk;
 pub(super) mod events;
@@ -70,6 +71,8 @@ pub(super) struct Membership {
     /// The last address of each other member; saved across restarts.
     known: BTreeMap<NodeId, Address>,
     links: BTreeMap<NodeId, links::Link>,
+    /// The live peers that have yet to answer their latest probes.
+    unanswered: BTreeMap<NodeId, cut_links::Unanswered>,
     events: EventLog,
     /// Whether this node's settings have been compared with its entry in the layout.
     has_compared_settings: bool,
@@ -99,6 +102,7 @@ impl Membership {
             metas: BTreeMap::new(),
             known,
             links: BTreeMap::new(),
+            unanswered: BTreeMap::new(),
             events: EventLog::default(),
             has_compared_settings: false,
             consent,

@@ -25,6 +25,16 @@ pub enum Note {
         /// The new state.
         to: State,
     },
+    /// A live member answers none of this node's probes.
+    LinkCut {
+        /// The member's name.
+        name: String,
+    },
+    /// That member answers again.
+    LinkRestored {
+        /// The member's name.
+        name: String,
+    },
     /// This node's settings differ from its entry in the layout, which takes precedence.
     StandsOtherwise {
         /// Each in the form `setting: layout value, not configured value`.

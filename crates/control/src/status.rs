@@ -11,6 +11,7 @@ mod gc;
 pub(super) mod health;
 mod histories;
 mod impact;
+mod outages;
 mod skew;
 mod stalls;
 mod upgrade;
@@ -18,10 +19,11 @@ pub(super) mod verify;
 pub(super) mod voters;
 pub(super) mod workload;
 
+use core::cmp::Ordering;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvorum_cluster::{Address, Bar, DISK_LOW, Fitness, Layout, StoreError, View};
+use kvorum_cluster::{Address, Bar, DISK_LOW, ExclusionReason, Fitness, Layout, StoreError, View};
 use kvorum_gossip as gossip;
 use kvorum_record::{ClusterId, NodeId, Phase};
 use kvorum_ring::{PartitionId, Placement};
@@ -43,6 +45,12 @@ use super::{ConversionStatus, Load, MemberMeta, UsageUnit};
 
 /// How long a member may take to adopt a new cluster state before it is reported as lagging.
 const ADOPTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The order in which nodes are listed: numbers count by their value, so n2 comes before n10.
+#[must_use]
+pub fn compare_names(a: &str, b: &str) -> Ordering {
+    alphanumeric_sort::compare_str(a, b)
+}
 
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, PartialEq)]
@@ -112,6 +120,8 @@ pub enum MemberState {
     Joining,
     /// Up, and handing off its data to be decommissioned.
     Leaving,
+    /// Removed as permanently lost.
+    Removed,
     /// The state according to the failure detector.
     Detected(gossip::State),
 }
@@ -121,6 +131,7 @@ impl core::fmt::Display for MemberState {
         match self {
             Self::Joining => f.write_str("joining"),
             Self::Leaving => f.write_str("leaving"),
+            Self::Removed => f.write_str("removed"),
             Self::Detected(state) => state.fmt(f),
         }
     }
@@ -175,7 +186,12 @@ impl Inspector<'_> {
                 });
             }
         }
-        members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+        for member in &mut members {
+            if layout.is_some_and(|layout| is_removed_as_lost(layout, member)) {
+                member.state = MemberState::Removed;
+            }
+        }
+        members.sort_by(|a, b| compare_names(&a.name, &b.name).then(a.id.cmp(&b.id)));
         Status {
             cluster: self.cx.cluster(),
             epoch: self.epoch(),
@@ -355,6 +371,8 @@ impl Inspector<'_> {
 
     fn warnings(&self, members: &[MemberStatus]) -> Vec<String> {
         let mut warnings = Vec::new();
+        warnings.extend(outages::outages(members).iter().map(|outage| outage.problem().message));
+        warnings.extend(self.cut_links().map(|problem| problem.message));
         if let Some(error) = self.reports.store_failure() {
             warnings.push(format!("{} serves no data: {error}", self.topo.own().name));
         }
@@ -502,4 +520,13 @@ impl Inspector<'_> {
     fn fitness(&self) -> Fitness {
         self.identity.fitness(self.topo, self.clock)
     }
+}
+
+/// Whether a member was removed as lost. After its replicas are rebuilt, the layout remembers only
+/// its exclusion. If it runs again then, it is a live node that waits to be added.
+fn is_removed_as_lost(layout: &Layout, member: &MemberStatus) -> bool {
+    let is_silent = matches!(member.state, MemberState::Detected(state) if !state.is_live());
+    let exclusion = layout.exclusion(member.id, &member.name);
+    let was_lost = exclusion.is_some_and(|exclusion| exclusion.reason == ExclusionReason::Lost);
+    layout.is_removed(member.id) || is_silent && was_lost
 }

@@ -20,7 +20,7 @@ pub enum MemberState {
     Leaving,
     /// It holds no data, and can be stopped.
     Left,
-    /// It has been removed from the cluster. Only a node of a layout has this state.
+    /// It has been removed from the cluster as permanently lost.
     Removed,
     /// A state that is newer than this client, with its name.
     #[non_exhaustive]

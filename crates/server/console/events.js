@@ -47,7 +47,8 @@ export function eventList(shown) {
 function view() {
   const { node } = state.cluster;
   const all = latestEvents();
-  const names = [...new Set([chosen, ...all.map(nodeOf)])].filter(Boolean).sort();
+  const names = [...new Set([chosen, ...all.map(nodeOf)])].filter(Boolean)
+    .sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
   const onchange = ({ target }) => {
     chosen = target.value;
     update();

@@ -65,7 +65,8 @@ function banner() {
 function otherConsoles() {
   const { members = [], node } = state.cluster ?? {};
   return members
-    .filter((it) => it.name !== node && it.state !== "left" && /^https?:\/\//.test(it.console))
+    .filter((it) => !["left", "removed"].includes(it.state))
+    .filter((it) => it.name !== node && /^https?:\/\//.test(it.console))
     .sort((a, b) => (b.state === "up") - (a.state === "up") || byName(a, b))
     .slice(0, 8)
     .map((it) => h("a", { key: it.id, href: `${it.console}#/${state.page.path}` }, it.name));

@@ -8,6 +8,7 @@ const MEMBER_TONES = new Map([
   ["unreachable", "bad"],
   ["down", "bad"],
   ["left", "idle"],
+  ["removed", "idle"],
 ]);
 
 /** Everything that belongs to one login. */

@@ -18,6 +18,13 @@ const RANGES = [[120, "2 min"], [600, "10 min"], [1800, "30 min"], [3600, "1 h"]
 /** For each kind of problem: what to do, and the command that helps. */
 const REMEDIES = new Map(Object.entries({
   no_quorum: () => ["Bring back the nodes that it names, then check:", kvctl("health")],
+  no_metadata_quorum: () => ["Bring back the voters that it names:", kvctl("cluster show")],
+  centre_down: () => ["Check its power and its network, and follow it:", kvctl("status --watch")],
+  rack_down: () => ["Check its power and its network, and follow it:", kvctl("status --watch")],
+  link_cut: () => ["Repair the network between them, then check:", kvctl("health")],
+  journal_blocked: () => ["Start the nodes that are down, or compare:", kvctl("history list")],
+  corrupt: () => ["Check its log and its disk, then look for corruption:", kvctl("verify")],
+  behind: () => ["It fetches the writes that it has missed. Follow it:", kvctl("status")],
   node_down: nodeDownRemedy,
   store_failed: () => ["Check its log and its disk, then look for corruption:", kvctl("verify")],
   recovering: () => ["It resyncs from the other replicas. Follow it:", kvctl("status --watch")],
@@ -59,7 +66,7 @@ function view() {
 
 function verdict(cluster) {
   const { healthy, problems, moves, nodes_up: nodesUp } = cluster.health;
-  const members = cluster.members.filter((member) => member.state !== "left");
+  const members = cluster.members.filter((member) => !["left", "removed"].includes(member.state));
   const word = healthy ? "Healthy" : "Unhealthy";
   const known = healthy ? "good" : "bad";
   const tone = state.failure ? "unknown" : known;
@@ -94,14 +101,16 @@ function redisNotes({ node, redis_notes: notes = [] }) {
   return notes.map((note) => `Redis port of ${node}: ${note}`);
 }
 
-/** The warnings of `kvctl status` that do not repeat a problem. */
+/** The warnings of `kvctl status` and `kvctl health` that do not repeat a problem. */
 function otherWarnings({ warnings, health }) {
-  return warnings.filter((it) => !health.problems.some(({ message }) => it.startsWith(message)));
+  const repeats = (warning) => health.problems.some(({ message }) =>
+    warning.startsWith(message) || message.startsWith(warning));
+  return [...new Set([...warnings, ...health.warnings])].filter((warning) => !repeats(warning));
 }
 
 function problem({ kind, node, message }) {
   const remedy = REMEDIES.get(kind)?.([node ?? "NODE"]) ?? ["See the details:", kvctl("status")];
-  return h("li", { key: `${kind} ${node}` },
+  return h("li", { key: `${kind} ${node ?? message}` },
     icon("bad"),
     h("p", null, h("strong", null, withCode(message)), h("span.muted", null, remedy[0])),
     command(null, remedy[1]));

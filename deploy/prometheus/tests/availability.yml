@@ -289,3 +289,60 @@ tests:
             exp_annotations:
               summary: "The clocks of n1 and its only live peer disagree."
               runbook_url: docs/alerts.md#kvorumclocksdisagree
+
+  - name: health reports data_lost, in a second cluster only briefly
+    interval: 1m
+    input_series:
+      - series: kvorum_health_problems{job="kvorum", instance="n1", kind="data_lost"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum", instance="n2", kind="data_lost"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum-b", instance="b1", kind="data_lost"}
+        values: 1 0x19
+    alert_rule_test:
+      - {eval_time: 0m, alertname: KvorumDataLost, exp_alerts: []}
+      - eval_time: 1m
+        alertname: KvorumDataLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum}
+            exp_annotations:
+              summary: "Partitions of kvorum have lost every copy."
+              runbook_url: docs/alerts.md#kvorumdatalost
+
+  - name: health reports journal_blocked, in a second cluster only briefly
+    interval: 1m
+    input_series:
+      - series: kvorum_health_problems{job="kvorum", instance="n1", kind="journal_blocked"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum", instance="n2", kind="journal_blocked"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum-b", instance="b1", kind="journal_blocked"}
+        values: 1 0x19
+    alert_rule_test:
+      - {eval_time: 1m, alertname: KvorumJournalBlocked, exp_alerts: []}
+      - eval_time: 2m
+        alertname: KvorumJournalBlocked
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum}
+            exp_annotations:
+              summary: "A keyspace of kvorum has several histories, and rejects requests."
+              runbook_url: docs/alerts.md#kvorumjournalblocked
+
+  - name: health reports link_cut, in a second cluster only briefly
+    interval: 1m
+    input_series:
+      - series: kvorum_health_problems{job="kvorum", instance="n1", kind="link_cut"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum", instance="n2", kind="link_cut"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum-b", instance="b1", kind="link_cut"}
+        values: 1 0x19
+    alert_rule_test:
+      - {eval_time: 9m, alertname: KvorumLinkCut, exp_alerts: []}
+      - eval_time: 10m
+        alertname: KvorumLinkCut
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum}
+            exp_annotations:
+              summary: "Two running members of kvorum cannot reach each other."
+              runbook_url: docs/alerts.md#kvorumlinkcut

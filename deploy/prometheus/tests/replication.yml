@@ -117,3 +117,22 @@ tests:
             exp_annotations:
               summary: "A node of kvorum is misconfigured: duplicate_name."
               runbook_url: docs/alerts.md#kvorumnodemisconfigured
+
+  - name: health reports behind, in a second cluster only briefly
+    interval: 1m
+    input_series:
+      - series: kvorum_health_problems{job="kvorum", instance="n1", kind="behind"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum", instance="n2", kind="behind"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum-b", instance="b1", kind="behind"}
+        values: 1 0x19
+    alert_rule_test:
+      - {eval_time: 9m, alertname: KvorumMemberBehind, exp_alerts: []}
+      - eval_time: 10m
+        alertname: KvorumMemberBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum}
+            exp_annotations:
+              summary: "A member of kvorum is still fetching missed writes."
+              runbook_url: docs/alerts.md#kvorummemberbehind

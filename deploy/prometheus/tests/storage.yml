@@ -223,3 +223,22 @@ tests:
             exp_annotations:
               summary: "A partition of n1 has not been verified for two intervals."
               runbook_url: docs/alerts.md#kvorumverificationoverdue
+
+  - name: health reports corrupt, in a second cluster only briefly
+    interval: 1m
+    input_series:
+      - series: kvorum_health_problems{job="kvorum", instance="n1", kind="corrupt"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum", instance="n2", kind="corrupt"}
+        values: 1x20
+      - series: kvorum_health_problems{job="kvorum-b", instance="b1", kind="corrupt"}
+        values: 1 0x19
+    alert_rule_test:
+      - {eval_time: 1m, alertname: KvorumCorruptionUnrepairable, exp_alerts: []}
+      - eval_time: 2m
+        alertname: KvorumCorruptionUnrepairable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum}
+            exp_annotations:
+              summary: "A member of kvorum has corrupt data that no replica can replace."
+              runbook_url: docs/alerts.md#kvorumcorruptionunrepairable

@@ -112,6 +112,24 @@ fn a_configured_data_centre_without_nodes_is_a_problem() {
     assert!(problem["message"].as_str().unwrap().contains("0 of 2 replicas in rome"), "{problem}");
 }
 
+/// Gossip reaches both ends through n1, so no node is down.
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_cut_link_is_named_in_health_in_status_and_in_the_log() {
+    let network = crate::harness::Network::new();
+    let cluster = Cluster::behind(&network, 3, &["--partitions", "2"]);
+    cluster.wait_until_healthy();
+    network.cut(&["n2"], &["n3"]);
+    let named = "the link between n2 and n3 is cut";
+    let problem = problem(&cluster, "link_cut");
+    assert!(problem["message"].as_str().unwrap().starts_with(named), "{problem}");
+    wait_for("status names the link", || cluster.run("n1", &["status"]).find(named));
+    wait_for("the log names the link", || cluster.node("n2").log().find("link to a member is cut"));
+    network.heal();
+    cluster.wait_until_healthy();
+}
+
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
 #[cfg(feature = "slow")]
 mod acceptance {

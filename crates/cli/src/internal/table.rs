@@ -119,7 +119,7 @@ pub fn supports_colour() -> bool {
 pub fn state_colour(state: &str) -> Colour {
     match state {
         "up" => Colour::Green,
-        "unreachable" | "down" | "left" => Colour::Red,
+        "unreachable" | "down" | "left" | "removed" => Colour::Red,
         _ => Colour::Yellow,
     }
 }

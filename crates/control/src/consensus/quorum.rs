@@ -4,6 +4,7 @@ use kvorum_cluster::Cluster;
 use kvorum_gossip::State;
 use kvorum_paxos::majority;
 
+use crate::compare_names;
 use crate::topology::Topology;
 
 /// Why no change can be decided now, and the remedy; `None` if a quorum appears to be available.
@@ -71,7 +72,7 @@ fn absent_voters(topo: Topology<'_>, current: &Cluster) -> (Vec<String>, Vec<Str
             lost_votes.push(topo.member_name(voter.node));
         }
     }
-    down.sort();
-    lost_votes.sort();
+    down.sort_by(|a, b| compare_names(a, b));
+    lost_votes.sort_by(|a, b| compare_names(a, b));
     (down, lost_votes)
 }

@@ -110,13 +110,16 @@ impl Membership {
             }
         }
         let actor = ActorId(!self.own.actor.0 ^ millis(now));
+        let mut probed = Vec::new();
         for (mut queue, limit) in [(urgent, URGENT_PROBES), (steady, STEADY_PROBES)] {
             queue.sort_unstable();
             for (_, id, address) in queue.into_iter().take(limit) {
                 self.links.entry(id).or_default().probed_at = Some(now);
                 cx.send(Address::clone(address), ControlBody::Recall { actor });
+                probed.push(id);
             }
         }
+        self.await_responses(&probed, cx);
     }
 
     /// Takes the measurements from a message that has just arrived.
@@ -139,6 +142,9 @@ impl Membership {
             }
             _ => None,
         };
+        if asked_at.is_some() {
+            self.record_response(from, cx);
+        }
         let link = self.links.entry(from).or_default();
         let before = (link.round_trip, link.clock_at_zero_ms);
         link.record_clock(clock_ms, asked_at, now);

@@ -51,7 +51,7 @@ fn shared<'a>(
         names.entry(address).or_default().push(name);
     }
     names.into_iter().filter_map(|(address, mut names)| {
-        names.sort_unstable();
+        names.sort_by(|a, b| crate::compare_names(a, b));
         names.dedup();
         (names.len() > 1).then(|| (address, names.join(" and ")))
     })

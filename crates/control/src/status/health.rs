@@ -76,7 +76,7 @@ pub enum ProblemKind {
     DiskStalled,
     /// Two members' clocks disagree, and no third is in contact to tell which is wrong.
     ClocksDisagree,
-    /// Partitions lack a majority of working replicas. It comes before its causes.
+    /// Requests at the levels of their keyspace have no quorum. It comes before its causes.
     NoQuorum,
     /// Verification has found values that differ between replicas, and are too old to repair.
     Diverged,
@@ -88,6 +88,14 @@ pub enum ProblemKind {
     Corrupt,
     /// A member has missed writes, and is fetching them.
     Behind,
+    /// All members of a data centre are down. Each of them is also reported by itself.
+    CentreDown,
+    /// All members of a rack are down. Each of them is also reported by itself.
+    RackDown,
+    /// No majority of voters is available, so the cluster state cannot change.
+    NoMetadataQuorum,
+    /// Two live members cannot exchange messages, although gossip reaches both.
+    LinkCut,
 }
 
 impl ProblemKind {
@@ -115,6 +123,10 @@ impl ProblemKind {
             Self::DataLost => "data_lost",
             Self::Corrupt => "corrupt",
             Self::Behind => "behind",
+            Self::CentreDown => "centre_down",
+            Self::RackDown => "rack_down",
+            Self::NoMetadataQuorum => "no_metadata_quorum",
+            Self::LinkCut => "link_cut",
         }
     }
 }
@@ -136,6 +148,7 @@ impl Inspector<'_> {
             problems.extend(status.members.iter().filter_map(|it| member_problem(layout, it)));
             let relied_on = layout.members().iter().filter(|member| !layout.is_removed(member.id));
             problems.extend(relied_on.filter_map(|member| self.hung_disk(member.id)));
+            problems.extend(self.cut_links());
             problems.extend(self.clock_disagreement());
             problems.extend(self.stalls(layout));
             problems.extend(lost_replicas(layout));

@@ -1,5 +1,7 @@
 //! Which conditions are health problems, and why rebalancing is reported as stuck.
 
+mod outages;
+
 use kvorum_cluster::PullProgress;
 
 use super::super::*;
@@ -231,7 +233,11 @@ fn lost_quorums_come_before_their_causes() {
     let mut bench = bootstrapped();
     bench.kill(3);
     assert_eq!(first_problem(&mut bench), "n3 is down");
-    let impact = |of| format!("8 of 8 partitions have no quorum for {of}, because of n2, n3");
+    let impact = |of| {
+        format!(
+            "8 of 8 partitions have no quorum for {of} in keyspace `default`, because of n2, n3"
+        )
+    };
     bench.input(2, ControlInput::DiskLow(true));
     assert_eq!(first_problem(&mut bench), impact("writes"));
     bench.kill(2);

@@ -132,11 +132,10 @@ const COLUMNS: [Column; 11] = [
     ("PEER", Align::Left, |member| Cell::from(&member.peer)),
     ("ID", Align::Left, |member| Cell::from(&member.id)),
 ];
+/// Columns that only `--wide` shows, so that their presence does not depend on the length of names.
+const WIDE_ONLY_COLUMNS: [&str; 3] = ["ID", "PEER", "WEIGHT"];
 /// Columns to drop if the table is too wide, least useful first.
-const OPTIONAL_COLUMNS: [&str; 7] = ["ID", "PEER", "WEIGHT", "RACK", "HEARTBEAT", "DC", "CLIENT"];
-/// Number of those columns that only `--wide` shows, so that their presence does not depend on the
-/// length of node names.
-const WIDE_ONLY_COLUMNS: usize = 4;
+const OPTIONAL_COLUMNS: [&str; 4] = ["HEARTBEAT", "DC", "CLIENT", "RACK"];
 
 /// Renders a cluster summary, the member table, and notes and warnings. The output fits in `width`
 /// unless names are too long.
@@ -175,21 +174,26 @@ pub fn text(status: &Status, width: usize, in_colour: bool) -> String {
 }
 
 fn members(status: &Status, width: usize) -> Table {
-    let mut dropped = if width == usize::MAX { 0 } else { WIDE_ONLY_COLUMNS };
+    let mut hidden = Vec::new();
+    if width != usize::MAX {
+        hidden.extend(WIDE_ONLY_COLUMNS);
+        if status.members.windows(2).all(|pair| pair[0].rack == pair[1].rack) {
+            hidden.push("RACK");
+        }
+    }
+    let mut optional = OPTIONAL_COLUMNS.into_iter();
     loop {
-        let columns =
-            || COLUMNS.iter().filter(|(name, ..)| !OPTIONAL_COLUMNS[..dropped].contains(name));
+        let columns = || COLUMNS.iter().filter(|(name, ..)| !hidden.contains(name));
         let mut table =
             Table::new(columns().map(|(name, align, _)| (*name, *align)).collect::<Vec<_>>());
         for member in &status.members {
             table.row(columns().map(|(.., cell)| cell(member)).collect::<Vec<_>>());
         }
-        if dropped == OPTIONAL_COLUMNS.len()
-            || table.render(false).lines().all(|line| line.chars().count() <= width)
-        {
-            return table;
+        let fits = table.render(false).lines().all(|line| line.chars().count() <= width);
+        match optional.next() {
+            Some(column) if !fits => hidden.push(column),
+            _ => return table,
         }
-        dropped += 1;
     }
 }
 
@@ -287,6 +291,14 @@ mod tests {
         for word in ["RACK", "WEIGHT", "HEARTBEAT", "PEER", "ID", ", version 0.1.0"] {
             assert!(wide.contains(word), "{word}: {wide}");
         }
+    }
+
+    #[test]
+    fn racks_are_shown_if_there_are_several() {
+        let mut status = status();
+        status.members[1].rack = "rack2".into();
+        let text = text(&status, WIDTH, false);
+        assert!(text.contains("  RACK  ") && text.contains("  rack2  "), "{text}");
     }
 
     #[test]

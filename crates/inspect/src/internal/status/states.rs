@@ -12,6 +12,7 @@ pub fn meaning(state: &str) -> Option<&'static str> {
         "joining" => "it is up, and waiting for its first partitions",
         "leaving" => "it is being decommissioned, and is handing off its data",
         "left" => "it holds no data, and can be stopped",
+        "removed" => "it was removed as lost, and the cluster does not wait for it",
         _ => return None,
     })
 }

@@ -111,15 +111,16 @@ fn verdict(health: Option<&Health>, limit: usize) -> (Colour, Vec<String>) {
         let line = health::summary(health.nodes_up as usize, health.partitions, health.moves > 0);
         return (Colour::Green, vec![line.trim_end().to_owned()]);
     }
-    let label = match health.problems.len() {
+    let messages = health::messages(&health.problems);
+    let label = match messages.len() {
         count if count > limit => format!("not healthy ({count} problems)"),
         _ => "not healthy".to_owned(),
     };
-    let line = |(index, problem): (usize, &kvorum_client::Problem)| match index {
-        0 => format!("{label}: {}", problem.message),
-        _ => format!("  {}", problem.message),
+    let line = |(index, message): (usize, &String)| match index {
+        0 => format!("{label}: {message}"),
+        _ => format!("  {message}"),
     };
-    (Colour::Red, health.problems.iter().take(limit).enumerate().map(line).collect())
+    (Colour::Red, messages.iter().take(limit).enumerate().map(line).collect())
 }
 
 /// Names the members that the figures leave out.

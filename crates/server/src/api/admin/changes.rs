@@ -193,7 +193,7 @@ impl NodeHandle {
         let lagging =
             view.members.values().filter(|it| it.state != State::Left && it.catalog < version);
         let mut names: Vec<String> = lagging.map(|member| member.name.to_string()).collect();
-        names.sort_unstable();
+        names.sort_by(|a, b| kvorum_control::compare_names(a, b));
         names
     }
 

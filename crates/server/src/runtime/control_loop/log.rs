@@ -71,6 +71,14 @@ pub(super) fn log(note: &Note) {
             State::Unreachable | State::Down => tracing::warn!(member = name, "member is {to}"),
             State::Left => tracing::info!(member = name, "member has left"),
         },
+        Note::LinkCut { name } => tracing::warn!(
+            member = name,
+            "the link to a member is cut: it is up, but does not respond to this node; check the \
+             network and the firewalls of both peer ports"
+        ),
+        Note::LinkRestored { name } => {
+            tracing::info!(member = name, "the link to a member works again");
+        }
         Note::StandsOtherwise { differences } => tracing::warn!(
             "this node's settings differ from the cluster's record of it, which takes precedence \
              ({}): fix the settings, or see `kvctl node set`, which can change all but the name",

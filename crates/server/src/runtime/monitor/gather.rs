@@ -280,7 +280,7 @@ impl Gatherer {
 }
 
 fn is_down(member: &MemberStatus) -> bool {
-    matches!(member.state, MemberState::Detected(State::Down | State::Left))
+    matches!(member.state, MemberState::Removed | MemberState::Detected(State::Down | State::Left))
 }
 
 fn wrong_topic() -> NoReport {

@@ -55,7 +55,7 @@ impl Admin {
         let failing = problems.iter().filter_map(|problem| problem.node.as_deref());
         let absent: BTreeSet<&str> = names.iter().map(String::as_str).chain(failing).collect();
         let absent = known.iter().filter(|(_, name)| absent.contains(name)).map(|(id, _)| *id);
-        let affected = view.keyspaces_without_quorum(&absent.collect());
+        let affected = view.lost_quorums(&absent.collect()).keyspaces;
         let without_quorum = affected.into_iter().map(|(name, count)| (name.to_owned(), count));
         Ok(StopCheck { without_quorum: without_quorum.collect(), problems })
     }

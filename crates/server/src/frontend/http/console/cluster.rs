@@ -143,6 +143,7 @@ fn verdict(health: &Health) -> Value {
         "healthy": health.problems.is_empty(),
         "nodes_up": health.nodes_up,
         "moves": health.moves,
+        "warnings": health.warnings,
         "problems": problems.collect::<Value>(),
     })
 }

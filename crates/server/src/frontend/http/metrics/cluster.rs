@@ -1,6 +1,6 @@
 //! The metrics of the cluster's health, of rebalancing and of backups, as this node sees them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::runtime::control_loop::Snapshot;
 use kvorum_cluster::{Layout, View};
@@ -8,7 +8,7 @@ use kvorum_control::ProblemKind;
 use kvorum_engine::{Figure, Unit};
 
 /// These have a series even while there is no such problem.
-const PROBLEMS: [ProblemKind; 17] = [
+const PROBLEMS: [ProblemKind; 24] = [
     ProblemKind::NodeDown,
     ProblemKind::StoreFailed,
     ProblemKind::Recovering,
@@ -26,6 +26,13 @@ const PROBLEMS: [ProblemKind; 17] = [
     ProblemKind::NoQuorum,
     ProblemKind::Diverged,
     ProblemKind::JournalBlocked,
+    ProblemKind::DataLost,
+    ProblemKind::Corrupt,
+    ProblemKind::Behind,
+    ProblemKind::CentreDown,
+    ProblemKind::RackDown,
+    ProblemKind::NoMetadataQuorum,
+    ProblemKind::LinkCut,
 ];
 
 pub(super) fn ready(is_ready: bool) -> Figure {
@@ -66,8 +73,8 @@ pub(super) fn figures(
         ),
         Figure::gauge(
             "kvorum_partitions_without_quorum",
-            "Number of partitions of which this node cannot reach a majority of the replicas",
-            without_quorum(view) as u64,
+            "Number of partitions in which requests at their keyspace's levels have no quorum",
+            view.lost_quorums(&BTreeSet::new()).partitions() as u64,
         ),
         Figure::gauge(
             "kvorum_rebalance_moves",
@@ -82,9 +89,4 @@ pub(super) fn backup_age(view: &View, now_ms: u64) -> Option<Figure> {
     let age = view.catalog.last_backup()?.age_ms(now_ms) / 1000;
     let help = "Time since the end of the cluster's last successful backup";
     Some(Figure::gauge("kvorum_backup_age", help, age).with_unit(Unit::Seconds))
-}
-
-fn without_quorum(view: &View) -> usize {
-    let partitions = view.layout.iter().flat_map(|layout| layout.partitions().iter());
-    partitions.filter(|partition| !view.has_quorum(*partition, |replica| replica.up)).count()
 }
