@@ -3,7 +3,8 @@
 //! recovers, and so on.
 
 use core::fmt;
-use core::ops::RangeBounds;
+use core::ops::{RangeBounds, RangeInclusive};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -117,11 +118,25 @@ impl Builder {
     /// which the engine never reads or empties. After a crash, the operation has either completed
     /// or can be repeated.
     ///
-    /// There is no way to know which entries were lost. A key whose newest version is lost may
-    /// revert to an older value, or reappear after a delete. Use this only if you have another copy
-    /// of the data, and resync from it before trusting any key.
+    /// A key whose newest version is lost may revert to an older value, or reappear after a delete.
+    /// [`on_lost_keys`](Self::on_lost_keys) bounds those keys: resync them from another copy of the
+    /// data before trusting them.
     pub fn set_aside(mut self, tables: impl IntoIterator<Item = PathBuf>) -> Self {
         self.opening.quarantine.extend(tables);
+        self
+    }
+
+    /// Sets a callback for the key ranges in which [`set_aside`](Self::set_aside) drops entries:
+    /// those of the unreadable blocks, and the whole range of a missing table. All other keys keep
+    /// their values. It is called at most once, and only if entries are lost.
+    ///
+    /// Record the ranges durably before returning, because they may not be reported again. If the
+    /// callback fails, opening fails, and the tables stay in place.
+    pub fn on_lost_keys(
+        mut self,
+        callback: impl Fn(&[RangeInclusive<Vec<u8>>]) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        self.opening.on_lost_keys = Some(Box::new(callback));
         self
     }
 
@@ -208,6 +223,7 @@ impl Db {
                 on_failure: None,
                 on_group: None,
                 on_lost_writes: None,
+                on_lost_keys: None,
             },
         }
     }

@@ -45,6 +45,7 @@ mod partition;
 mod prefetch;
 mod properties;
 mod reader;
+mod salvage;
 mod separators;
 mod slot;
 #[cfg(test)]
@@ -62,6 +63,7 @@ pub(crate) use hash::hash;
 pub(crate) use partition::Partition;
 pub(crate) use prefetch::prefetch;
 pub(crate) use reader::{Lookup, Reach, Table};
+pub(crate) use salvage::CorruptTable;
 pub(crate) use separators::head;
 pub(crate) use value::Value;
 

@@ -18,7 +18,7 @@ use super::engine::{Engine, OnGroup};
 use super::health::{Health, OnFailure};
 use super::read::snapshots::Snapshots;
 use super::read::views::{Sealed, View, Views};
-use super::repair::quarantine;
+use super::repair::quarantine::{self, OnLostKeys};
 use super::watermark::{Watermark, WatermarkFile};
 use crate::batch::BatchView;
 use crate::cache::{BlockCache, LruCache, QuickCache};
@@ -47,6 +47,7 @@ pub(crate) struct Opening {
     pub(crate) on_failure: Option<OnFailure>,
     pub(crate) on_group: Option<OnGroup>,
     pub(crate) on_lost_writes: Option<OnLostWrites>,
+    pub(crate) on_lost_keys: Option<OnLostKeys>,
 }
 
 /// The state found in the directory.
@@ -75,7 +76,8 @@ impl Engine {
         let mut loss = Loss::new(opening.on_lost_writes);
         let found = find(&env, &quarantine, &mut loss)?;
         let first_new = found.next_file;
-        let renewed = renew(&env, &options, found, &quarantine, &mut loss);
+        let on_lost_keys = opening.on_lost_keys.as_ref();
+        let renewed = renew(&env, &options, found, &quarantine, on_lost_keys, &mut loss);
         let Renewed { version, next_file, memtable, sealed, writer, manifest, logs, last, torn } =
             renewed.inspect_err(|_| remove_created(&env, first_new))?;
         let watermark = Watermark {
@@ -148,10 +150,12 @@ fn renew(
     options: &Options,
     Found { version, mut next_file, names, watermark }: Found,
     quarantine: &BTreeSet<u64>,
+    on_lost_keys: Option<&OnLostKeys>,
     loss: &mut Loss,
 ) -> Result<Renewed> {
     let (disk, dir) = (&*env.disk, &*env.dir);
-    let version = quarantine::set_aside(env, options, version, quarantine, &mut next_file)?;
+    let version =
+        quarantine::set_aside(env, options, version, quarantine, on_lost_keys, &mut next_file)?;
     let recovered =
         Recovery::new(env, options, &version, watermark, loss, &mut next_file).run(&names)?;
     if loss.is_accepted() {

@@ -171,14 +171,55 @@ fn decompress_zstd(stored: &[u8], raw: &mut [u8]) -> Option<usize> {
     })
 }
 
+/// Finds the end of a frame whose length is unknown: the first trailer with a valid checksum.
+pub(super) struct EndFinder {
+    file: u64,
+    offset: u64,
+    /// The checksum of the `searched` bytes at which no trailer starts.
+    hasher: crc32fast::Hasher,
+    searched: usize,
+}
+
+impl EndFinder {
+    pub(super) fn new(file: u64, offset: u64) -> Self {
+        Self { file, offset, hasher: crc32fast::Hasher::new(), searched: 0 }
+    }
+
+    /// Searches the next bytes. They must start with the last `TRAILER - 1` of the previous call.
+    pub(super) fn search(&mut self, bytes: &[u8]) -> Option<Handle> {
+        for trailer in bytes.windows(TRAILER) {
+            let (covered, stored_checksum) = trailer.split_last_chunk::<4>()?;
+            let is_possible = match covered[4] {
+                NONE => claimed_len(trailer) == Some(self.searched),
+                codec => matches!(codec, LZ4 | ZSTD),
+            };
+            if is_possible {
+                let mut hasher = self.hasher.clone();
+                hasher.update(covered);
+                if salted(hasher, self.file, self.offset) == u32::from_le_bytes(*stored_checksum) {
+                    let len = u32::try_from(self.searched).ok()?;
+                    return Some(Handle { offset: self.offset, len });
+                }
+            }
+            self.hasher.update(&trailer[..1]);
+            self.searched += 1;
+        }
+        None
+    }
+}
+
 /// Computes a checksum salted with the file number and offset, so that the same bytes are invalid
 /// anywhere else.
 pub(super) fn checksum(covered: &[u8], file: u64, offset: u64) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(covered);
+    salted(hasher, file, offset)
+}
+
+fn salted(mut hasher: crc32fast::Hasher, file: u64, offset: u64) -> u32 {
     let mut salt = [0; 16];
     salt[..8].copy_from_slice(&file.to_le_bytes());
     salt[8..].copy_from_slice(&offset.to_le_bytes());
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(covered);
     hasher.update(&salt);
     hasher.finalize()
 }

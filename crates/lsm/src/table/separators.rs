@@ -101,6 +101,11 @@ impl Separators {
         }
     }
 
+    /// Returns the user key of a separator.
+    pub(super) fn user_key(&self, index: usize) -> Vec<u8> {
+        [&*self.common, self.rest(index)].concat()
+    }
+
     fn rest(&self, index: usize) -> &[u8] {
         &self.rests[self.start(index)..self.ends[index] as usize]
     }

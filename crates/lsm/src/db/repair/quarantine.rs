@@ -2,21 +2,26 @@
 //! table in the same level; other tables are not touched. The change takes effect atomically with
 //! the new manifest that every open writes.
 
+use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::salvage::{Union, UntilCorruption, after_corruption};
 use crate::compaction::outputs::{Outputs, SplitLimits};
-use crate::cursor::Cursor;
 use crate::db::tables::table_options;
 use crate::error::{Error, Result};
-use crate::key;
 use crate::names::{self, FileName};
 use crate::options::Options;
-use crate::table::{Table, TableBuilder};
+use crate::table::{CorruptTable, Table, TableBuilder};
 use crate::version::{File, FileMeta, TableEnv, Version};
+
+/// Ranges of user keys.
+type KeyRanges = Vec<RangeInclusive<Vec<u8>>>;
+
+/// See [`Builder::on_lost_keys`](crate::Builder::on_lost_keys).
+pub(crate) type OnLostKeys =
+    Box<dyn Fn(&[RangeInclusive<Vec<u8>>]) -> io::Result<()> + Send + Sync>;
 
 /// Extracts the table numbers from file paths.
 pub(in crate::db) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
@@ -34,6 +39,7 @@ pub(in crate::db) fn set_aside(
     options: &Options,
     mut version: Version,
     numbers: &BTreeSet<u64>,
+    on_lost_keys: Option<&OnLostKeys>,
     next_file: &mut u64,
 ) -> Result<Version> {
     let is_selected = |file: &Arc<File>| numbers.contains(&file.meta.number);
@@ -42,18 +48,19 @@ pub(in crate::db) fn set_aside(
         .filter(|(_, file)| is_selected(file))
         .map(|(level, file)| (level, file.clone()))
         .collect();
+    let mut lost = KeyRanges::new();
     for (level, file) in selected {
         let mut edit = version.edit(0);
-        match file.table().and_then(|table| table.verify().map(|()| table)) {
-            Ok(_) => continue,
+        match file.table().and_then(Table::verify) {
+            Ok(()) => continue,
             Err(error) if error.damaged_table().is_some() => {
                 keep(env, &file.path())?;
-                if let Ok(table) = file.table() {
-                    let rest = rest(env, options, &version, (level, &file.meta), table, next_file);
-                    edit.added.extend(rest?.into_iter().map(|meta| (level, meta)));
-                }
+                let rest = rest(env, options, &version, level, &file, next_file, &mut lost)?;
+                edit.added.extend(rest.into_iter().map(|meta| (level, meta)));
             }
-            Err(Error::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
+            Err(Error::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
+                lost.push(file.meta.first().to_vec()..=file.meta.last().to_vec());
+            }
             Err(error) => return Err(error),
         }
         edit.removed.push((level, file.meta.number));
@@ -61,24 +68,32 @@ pub(in crate::db) fn set_aside(
             .apply(&edit, |meta| File::new(meta.clone(), env))
             .expect("a subset of a table fits in the table's position");
     }
+    // Once a manifest has this version, no later open can tell that anything is missing.
+    if let Some(callback) = on_lost_keys
+        && !lost.is_empty()
+    {
+        callback(&lost).map_err(|error| Error::io("record the lost keys of", &env.dir, error))?;
+    }
     Ok(version)
 }
 
-/// Copies the readable entries of a corrupt table, with all versions, to a new table.
+/// Copies the readable entries of a corrupt table, with all versions, to a new table. Adds the
+/// key ranges of the others to `lost`.
 fn rest(
     env: &Arc<TableEnv>,
     options: &Options,
     version: &Version,
-    (level, corrupt): (usize, &FileMeta),
-    table: &Table,
+    level: usize,
+    corrupt: &File,
     next_file: &mut u64,
+    lost: &mut KeyRanges,
 ) -> Result<Vec<FileMeta>> {
     let options = table_options(options, version, level);
     let splits = SplitLimits {
         table_bytes: u64::MAX,
         below: &[],
         overlap: u64::MAX,
-        cleaned: corrupt.cleaned,
+        cleaned: corrupt.meta.cleaned,
     };
     let mut outputs = Outputs::new(splits, || {
         let number = *next_file;
@@ -86,22 +101,15 @@ fn rest(
         let path = names::table(&env.dir, number);
         Ok((number, TableBuilder::new(&*env.disk, &path, number, options)?))
     });
-    let mut union =
-        Union::new(vec![Box::new(UntilCorruption::of(table)), Box::new(after_corruption(table))]);
-    let mut last: Vec<u8> = Vec::new();
-    union.first()?;
-    while let Some((internal, value)) = union.entry() {
-        // Corrupt entries may be out of order or outside the table's key range.
-        let user_key = key::split(internal).0;
-        let is_in_place = (corrupt.first()..=corrupt.last()).contains(&user_key)
-            && (last.is_empty() || key::compare(&last, internal).is_lt());
-        if is_in_place {
-            outputs.add(internal, value)?;
-            last.clear();
-            last.extend_from_slice(internal);
-        }
-        union.next()?;
-    }
+    let path = corrupt.path();
+    let table = CorruptTable {
+        path: &path,
+        number: corrupt.meta.number,
+        entries: corrupt.meta.entries,
+        smallest: &corrupt.meta.smallest,
+        largest: &corrupt.meta.largest,
+    };
+    lost.extend(table.salvage(&*env.disk, &mut |internal, value| outputs.add(internal, value))?);
     outputs.finish()
 }
 
