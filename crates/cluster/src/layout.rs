@@ -71,7 +71,8 @@ pub struct Row {
     /// Recovering replicas, which may be missing acknowledged writes. They accept writes, but serve
     /// no reads until they have resynced from the other replicas.
     pub silent: ReplicaSet,
-    /// Those of the recovering replicas that have lost their whole copy.
+    /// Those of the recovering replicas that are known to lack keys: they have lost their whole
+    /// copy, or corrupt blocks of it.
     pub blank: ReplicaSet,
     /// The pending replica, if any, always last in the list. It accepts writes, and becomes a full
     /// replica once it has streamed the partition from the others.
@@ -167,6 +168,18 @@ pub enum LayoutError {
     LastReplica {
         /// The member's name.
         name: String,
+        /// The number of partitions with no other complete replica.
+        partitions: usize,
+    },
+    /// Removing the members together would lose data.
+    #[error(
+        "{partitions} partitions have no complete replica except on {}: start a node, wait for any \
+         recovering replicas to resync, or accept the data loss with --force",
+        names.join(", ")
+    )]
+    LastReplicas {
+        /// The names of the members that hold those partitions.
+        names: Vec<String>,
         /// The number of partitions with no other complete replica.
         partitions: usize,
     },
@@ -352,11 +365,10 @@ impl Layout {
 
     /// The partitions that `node` must stream from the other replicas, with their replica set
     /// versions. The node is recovering, is pending, or remains while another replica leaves. A
-    /// [lost](Self::is_lost) partition has no replica to stream from.
+    /// [lost](Self::is_lost) partition is streamed too, to copy its intact keys, but stays here.
     #[inline]
     pub fn to_fill(&self, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> + '_ {
-        let unfilled = self.rows_with(node, |row| row.silent.union(row.fetching));
-        unfilled.filter(|(partition, _)| !self.is_lost(*partition))
+        self.rows_with(node, |row| row.silent.union(row.fetching))
     }
 
     fn rows_with(

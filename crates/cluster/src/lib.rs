@@ -341,6 +341,25 @@ impl Cluster {
         Self { layout, ..next }
     }
 
+    /// Like [`Self::with_lost`], for a loss that concerns only these partitions.
+    #[must_use]
+    pub fn with_lost_in(&self, id: ChangeId, partitions: &[PartitionId]) -> Self {
+        self.with_lost_partitions(id.node, partitions).with_change_id(id)
+    }
+
+    /// Also records in this version that `node` lacks keys of these partitions. Before the switch
+    /// it records nothing, because older nodes drop the blank replicas.
+    #[must_use]
+    pub fn with_blank_partitions(self, node: NodeId, partitions: &BTreeSet<PartitionId>) -> Self {
+        if self.protocol < SAFE_DEFAULTS_PROTOCOL || partitions.is_empty() {
+            return self;
+        }
+        let since = RowVersion(self.version.number);
+        let layout =
+            self.layout.map(|layout| layout.with_blank_partitions(node, partitions, since));
+        Self { layout: layout.map(Arc::new), ..self }
+    }
+
     /// The next version, in which `node` must stream these partitions again.
     pub fn with_lost_partitions(&self, node: NodeId, partitions: &[PartitionId]) -> Self {
         let next = self.next();

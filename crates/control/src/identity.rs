@@ -1,6 +1,7 @@
 //! Whether this process may act as its node, and whether its data directory can be trusted.
 
 mod ceiling;
+pub(super) mod corruption;
 pub(super) mod data_loss;
 pub(super) mod duplicate_name;
 pub(super) mod incarnation;
@@ -19,6 +20,7 @@ use super::membership::{Membership, ProcessEvent};
 use super::topology::Topology;
 use super::{ControlConfig, ControlEffect, Remembered};
 use ceiling::Ceiling;
+use corruption::Corruption;
 use data_loss::DataLoss;
 use duplicate_name::{DuplicateName, NameAction, name_owner};
 use incarnation::IncarnationGuard;
@@ -43,7 +45,7 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn new(config: &ControlConfig, now: Duration) -> Self {
+    pub(super) fn new(config: &ControlConfig, corruption: Corruption, now: Duration) -> Self {
         Self {
             incarnation: IncarnationGuard::new(
                 config.boot,
@@ -52,7 +54,7 @@ impl Identity {
                 now,
             ),
             ceiling: Ceiling::new(config.clock_floor),
-            data_loss: DataLoss::new(config),
+            data_loss: DataLoss::new(config, corruption),
             duplicate_name: DuplicateName::default(),
             split_brain: SplitBrain::default(),
             is_unsaved: false,
@@ -62,6 +64,10 @@ impl Identity {
 
     pub(super) fn incarnation(&self) -> &IncarnationGuard {
         &self.incarnation
+    }
+
+    pub(super) fn corruption(&self) -> &Corruption {
+        self.data_loss.corruption()
     }
 
     pub(super) fn data_loss_mut(&mut self) -> &mut DataLoss {

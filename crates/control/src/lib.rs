@@ -70,11 +70,12 @@ use topology::Topology;
 pub use consensus::acceptor::Seat;
 pub use consensus::bootstrap::Founding;
 pub use consensus::changes::{ClusterChange, Proposal};
-pub use consensus::layout_requests::{LayoutRequest, NodeChange};
+pub use consensus::layout_requests::{LayoutRequest, LostNodes, NodeChange};
 pub use consensus::outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
 pub use consensus::requester::Requester;
 pub use consensus::security_requests::SecurityRequest;
 pub use conversion::ConversionStatus;
+pub use identity::corruption::Corruption;
 pub use identity::data_loss::DoubtEnd;
 pub use identity::incarnation::Remembered;
 pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, SavedState};
@@ -120,7 +121,20 @@ impl Control {
     /// If the gossip settings are out of range, or this node's address is longer than
     /// [`MAX_ADDRESS_BYTES`](kvorum_gossip::MAX_ADDRESS_BYTES). The I/O layer must check both.
     pub fn new(config: ControlConfig, now: Now, out: &mut impl Extend<ControlEffect>) -> Self {
-        let mut identity = Identity::new(&config, now.elapsed);
+        Self::with_corruption(config, Corruption::default(), now, out)
+    }
+
+    /// Like [`Self::new`], for a node whose store has dropped corrupt blocks.
+    ///
+    /// # Panics
+    /// The same.
+    pub fn with_corruption(
+        config: ControlConfig,
+        corruption: Corruption,
+        now: Now,
+        out: &mut impl Extend<ControlEffect>,
+    ) -> Self {
+        let mut identity = Identity::new(&config, corruption, now.elapsed);
         if let Some(member) = config.duplicate_of {
             identity.duplicate_name_mut().restore_duplicate_of(member);
         }
@@ -157,6 +171,9 @@ impl Control {
         }
         if let Some(bytes) = config.journal_bytes {
             members.announce_label(MEMORY_LABEL, &bytes.to_string());
+        }
+        if let Some(text) = identity.corruption().label() {
+            members.announce_label(identity::corruption::LABEL, &text);
         }
         for (name, text) in &config.labels {
             members.announce_label(name, text);
@@ -247,6 +264,13 @@ impl Control {
             }
         }
         self.settle(out);
+    }
+
+    /// The corruption for the next process to start with. Save it with each
+    /// [`ControlEffect::SaveIdentity`].
+    #[must_use]
+    pub fn corruption(&self) -> &Corruption {
+        self.identity.corruption()
     }
 
     /// Takes a `ShardEffect::VerifyReport`. Returns the divergences that are new in it, for the

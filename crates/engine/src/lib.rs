@@ -8,7 +8,7 @@ mod shares;
 mod sled;
 
 use std::fmt;
-use std::ops::{Bound, Range};
+use std::ops::{Bound, Range, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -69,6 +69,15 @@ pub trait Completions: Send + Sync {
     fn failure_cause(&self, _: FailureCause) {}
     /// A corrupt table was found. The same table may be reported repeatedly.
     fn damaged(&self, _: &Damage) {}
+    /// The store is being opened without the corrupt blocks that held these ranges of stored keys.
+    /// Their keys may vanish, or revert to older records. The bounds need not be valid keys. Record
+    /// the loss durably before returning, because it is not reported again.
+    ///
+    /// # Errors
+    /// The loss cannot be recorded. Opening then fails, and the corrupt tables stay.
+    fn record_lost_keys(&self, _: &[RangeInclusive<Vec<u8>>]) -> std::io::Result<()> {
+        Ok(())
+    }
     /// The store is being opened, and may have lost durable writes. Returns whether to open it
     /// without them; by default, opening fails. Record the loss durably before returning `true`,
     /// because it is not reported again.

@@ -165,11 +165,13 @@ impl LsmEngine {
         let Opening { directory, durability, memory, expiry, completions, damaged } = opening;
         let reports = Arc::new(Reports::new(Arc::clone(&completions)));
         let (failure_reports, group_reports) = (Arc::clone(&reports), Arc::clone(&reports));
+        let recorder = Arc::clone(&completions);
         let db = Db::at(directory)
             .options(options(&memory).open_tables(lsm.open_tables))
             .baselines(lsm.baselines)
             .compaction_filter(expiry)
             .set_aside(damaged.iter().map(|table| directory.join(table)))
+            .on_lost_keys(move |ranges| recorder.record_lost_keys(ranges))
             .on_lost_writes(move |error| completions.accept_lost_writes(&damage(error)))
             .on_failure(move |error| failure_reports.background_failed(error))
             .on_group(move |times| group_reports.on_group_done(times))

@@ -18,6 +18,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("Ranges.partitions", 1 << 16),
     ("Ranges.versions", 1 << 16),
     ("LeaveNodes.names", 1 << 12),
+    ("RemoveNodes.names", 1 << 12),
     ("CheckStopRequest.nodes", 1 << 12),
     ("Rights.read", 1000),
     ("Rights.write", 1000),

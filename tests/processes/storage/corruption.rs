@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use kvorum_client::{Client, Error, Retry};
+use kvorum_client::{Client, Retry};
 use serde_json::Value;
 
 use crate::harness::{
@@ -137,49 +137,94 @@ fn verify_finds_latent_corruption_and_the_node_recovers() {
     assert_eq!((code, &report["silent"][0]), (Some(3), &"n3".into()), "{report}, {printed}");
 }
 
-/// Counts the readable and the unreadable keys.
-async fn read_each(client: &Client) -> (usize, usize) {
-    let (mut read, mut damaged) = (0, 0);
-    for n in 0..BALLAST {
-        match client.get(format!("ballast{n}")).await {
-            Ok(got) => {
-                assert_eq!(got.value().unwrap().len(), 3000, "ballast{n}");
-                read += 1;
+/// Reads all large entries through n1, and returns how many reads fail. The others must be right.
+fn failed_reads(cluster: &Cluster) -> usize {
+    block_on(async {
+        let client = Client::lazy(config(cluster, &["n1"]).retry(Retry::OnceAround)).unwrap();
+        let mut failed = 0;
+        for n in 0..BALLAST {
+            match client.get(format!("ballast{n}")).await {
+                Ok(got) => assert_eq!(got.value().unwrap().len(), 3000, "ballast{n}"),
+                Err(_) => failed += 1,
             }
-            Err(Error::Rejected { message, .. }) if message.contains("n1 failed") => damaged += 1,
-            Err(error) => panic!("ballast{n}: {error}"),
         }
-    }
-    (read, damaged)
+        failed
+    })
+}
+
+/// The partitions that a member has streamed, and those that it must stream, as n1 knows them.
+fn streamed(cluster: &Cluster, name: &str) -> Option<(u64, u64)> {
+    let status = cluster.kvctl("n1", &["status", "-o", "json"]);
+    let status: Value = serde_json::from_slice(&status.stdout).ok()?;
+    let member = status["members"].as_array()?.iter().find(|member| member["name"] == name)?;
+    Some((member["pulled"].as_u64()?, member["to_pull"].as_u64()?))
+}
+
+#[test]
+fn a_bad_block_stops_only_its_partitions_while_another_node_is_down() {
+    let mut cluster = start(&[]);
+    let table = settled_table(&mut cluster);
+    cluster.node_mut("n3").stop();
+    corrupt(&table);
+    let (code, report, printed) = verify(&cluster, "n1");
+    assert_eq!(code, Some(5), "{report}, {printed}");
+    let (_, recovering) = wait_for("n2 waits for n3 to resync", || {
+        streamed(&cluster, "n2").filter(|(_, to_pull)| *to_pull > 0)
+    });
+    assert!(recovering <= 2, "{recovering} of 16 partitions are recovering");
+    wait_for("the other partitions serve reads", || {
+        (failed_reads(&cluster) < BALLAST / 4).then_some(())
+    });
+    cluster.node_mut("n3").restart();
+    wait_until_repaired(&cluster, "n2");
+    assert_stores_all_locally(&mut cluster, "n2", "v");
+    let count = cluster.run("n2", &["count", "--prefix", "ballast", "-r", "one"]);
+    assert_eq!(count.trim(), BALLAST.to_string());
 }
 
 #[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_single_node_keeps_a_corrupt_table_and_logs_a_remedy() {
-    let mut cluster = Cluster::start(1, &[]);
+fn the_last_copy_hands_off_its_intact_keys_and_an_operator_gives_up_the_rest() {
+    let mut cluster = Cluster::bootstrap(1, &["--partitions", "16", "--replication", "1"], &[]);
     put_all(&cluster, "n1", "v");
     put_ballast(&cluster);
     let table = restart_with_tables(cluster.node_mut("n1"));
     corrupt(&table);
-    for process in 1..=2 {
-        let (code, report, printed) = verify(&cluster, "n1");
-        assert_eq!(code, Some(5), "{report}, {printed}");
-        wait_for("each process logs the corruption once", || {
-            let log = cluster.node("n1").log();
-            (log.matches("no other node holds this data").count() == process).then_some(())
+    let assert_damage_is_named = |cluster: &Cluster| {
+        wait_for("health names the damage", || {
+            cluster.kvctl("n1", &["verify"]);
+            let health = cluster.kvctl("n1", &["health", "-o", "json"]).stdout;
+            let damage = "n1 has lost corrupt blocks of keyspace default in partition";
+            String::from_utf8(health).unwrap().contains(damage).then_some(())
         });
-        let log = cluster.node("n1").log();
-        assert!(!log.contains("is set aside") && !log.contains("recovering"), "{log}");
-        assert!(table.exists());
-        let (read, damaged) = block_on(async {
-            let config = config(&cluster, &["n1"]).retry(Retry::OnceAround);
-            read_each(&Client::lazy(config).unwrap()).await
+        wait_for("only the reads of its partitions fail", || {
+            (1..BALLAST / 4).contains(&failed_reads(cluster)).then_some(())
         });
-        assert!(read > BALLAST / 2 && damaged > 0, "{read} keys can be read, {damaged} cannot");
-        cluster.node_mut("n1").kill();
-        cluster.node_mut("n1").restart();
-    }
+    };
+    assert_damage_is_named(&cluster);
+    cluster.node_mut("n1").kill();
+    cluster.node_mut("n1").restart();
+    assert_damage_is_named(&cluster);
+
+    cluster.join(&["--join", "manual"]);
+    wait_for("n2 starts to replace n1", || {
+        cluster.kvctl("n1", &["node", "replace", "n1", "n2"]).status.success().then_some(())
+    });
+    wait_for("n2 has copied all that is left, and only the damaged partitions wait", || {
+        let moves = cluster.json("n1", &["layout", "show"])["moves"].as_array().unwrap().len();
+        let (pulled, to_pull) = streamed(&cluster, "n2")?;
+        ((1..=2).contains(&moves) && to_pull > 0 && pulled == to_pull).then_some(())
+    });
+    assert_damage_is_named(&cluster);
+
+    cluster.run("n1", &["cluster", "accept-data-loss", "--yes"]);
+    wait_for("the move ends", || {
+        cluster.run("n2", &["layout", "show"]).contains("nothing moves").then_some(())
+    });
+    cluster.wait_until_healthy();
+    let count: usize = cluster.run("n2", &["count"]).trim().parse().unwrap();
+    assert!((1..50).contains(&(KEYS + BALLAST - count)), "{count} keys are left");
 }
 
 #[cfg(feature = "slow")]

@@ -30,14 +30,15 @@ keyspace changes, which require a majority of the voters. Restart the missing
 nodes first, if you can. Otherwise run it on the node with the highest VERSION:
 changes that only the lost voters had are lost.")]
     Recover(RecoverArgs),
-    /// Let partitions that have lost every copy start again empty
+    /// Let partitions without a complete copy go on with what is left
     #[command(after_help = "Examples:
   kvctl health                                 says what is lost
   kvctl cluster accept-data-loss
 
-If all replicas of a partition return with empty data directories, it rejects
-requests. If a volume was only not mounted, restart its node on the old
-directory instead. Afterwards, kvctl restore --missing refills the partitions.")]
+If all replicas of a partition have corrupt blocks or return with empty data
+directories, it rejects requests. If a volume was only not mounted, restart its
+node on the old directory instead. The keys of a corrupt block vanish, or revert
+to older values. Afterwards, kvctl restore --missing refills the partitions.")]
     AcceptDataLoss {
         /// Do not ask for confirmation
         #[arg(short, long)]
@@ -85,12 +86,15 @@ async fn accept_data_loss(target: &Target, is_confirmed: bool) -> Result<(), Fai
     };
     if !is_confirmed {
         KVCTL.complain(&loss.message);
+        for problem in health.problems.iter().filter(|problem| problem.kind == "corrupt") {
+            KVCTL.complain(&problem.message);
+        }
     }
-    let question = "start these partitions again without their data?".to_owned();
+    let question = "give up the missing data of these partitions?".to_owned();
     ask::require(is_confirmed, question, "the partitions still wait for their data").await?;
     target.client.accept_data_loss().await.map_err(failure)?;
     if target.wants_json() {
         return print_json(&serde_json::json!({ "accepted": true }));
     }
-    print("the lost partitions start again empty; wait until kvctl health passes\n")
+    print("the partitions go on with the keys that are left; wait until kvctl health passes\n")
 }

@@ -66,11 +66,13 @@ set copies aside (`kvctl history list`) leaves only with --force.")]
         #[arg(long)]
         keep_out: bool,
     },
-    /// Remove a node that is permanently lost
+    /// Remove nodes that are permanently lost
     #[command(after_help = "Examples:
   kvctl node remove --lost n3
+  kvctl node remove --lost n3 n4               both, or neither
+  kvctl node remove --lost --rack r2           all nodes in a rack
 
-Its replicas are rebuilt on other nodes from the remaining copies. Use this only
+The replicas are rebuilt on other nodes from the remaining copies. Use this only
 for a node that will never come back with its data: writes that only it
 acknowledged are lost. To replace its machine, start the new one under the same
 name, or see `kvctl node replace`. If the node does come back, it stays out of
@@ -79,9 +81,16 @@ the layout and keeps its data until `kvctl node add`.
 Stop the node first. A partitioned node does not learn that it was removed, and
 serves stale values for reads that need no other replica.")]
     Remove {
-        /// Node name
-        name: String,
-        /// Confirm that the node is down and its data is lost
+        /// Names of the nodes to remove
+        #[arg(required_unless_present = "rack", value_name = "NAME")]
+        names: Vec<String>,
+        /// Remove all nodes in this rack
+        #[arg(long, conflicts_with = "names")]
+        rack: Option<String>,
+        /// Data centre of the rack, if several have one of that name
+        #[arg(long, requires = "rack", conflicts_with = "names")]
+        dc: Option<String>,
+        /// Confirm that the nodes are down and their data is lost
         #[arg(long, required = true)]
         lost: bool,
         /// Proceed even if some partitions have no other replica; they restart empty
@@ -151,7 +160,10 @@ impl ChangeCommand {
         match self {
             Self::Add { name, .. } => of("add", name),
             Self::Leave { names, .. } => of("decommission", &names.join(", ")),
-            Self::Remove { name, .. } => of("remove", name),
+            Self::Remove { rack: Some(rack), .. } => {
+                format!("remove rack {}", quoted(rack.as_bytes()))
+            }
+            Self::Remove { names, .. } => of("remove", &names.join(", ")),
             Self::Replace { old, .. } => of("replace", old),
             Self::Set { name, .. } => of("change", name),
         }
@@ -163,7 +175,10 @@ impl From<ChangeCommand> for NodeChange {
         match command {
             ChangeCommand::Add { name, weight } => Self::Add { name, weight },
             ChangeCommand::Leave { names, force, .. } => Self::Leave { names, force },
-            ChangeCommand::Remove { name, force, .. } => Self::Remove { name, force },
+            ChangeCommand::Remove { rack: Some(rack), dc, force, .. } => {
+                Self::RemoveRack { rack, dc, force }
+            }
+            ChangeCommand::Remove { names, force, .. } => Self::RemoveMany { names, force },
             ChangeCommand::Replace { old, new, .. } => Self::Replace { old, new },
             ChangeCommand::Set { name, weight, dc, rack, .. } => {
                 Self::Set { name, weight, dc, rack }

@@ -96,6 +96,22 @@ pub enum NodeChange {
         /// Proceed even if some partitions have no other replica. They restart empty.
         force: bool,
     },
+    /// Like [`NodeChange::Remove`], for several nodes: all of them are removed, or none.
+    RemoveMany {
+        /// The nodes' names.
+        names: Vec<String>,
+        /// Proceed even if some partitions have no other replica. They restart empty.
+        force: bool,
+    },
+    /// Like [`NodeChange::RemoveMany`], for all nodes in a rack.
+    RemoveRack {
+        /// The rack.
+        rack: String,
+        /// Its data centre, which is needed if several have a rack of that name.
+        dc: Option<String>,
+        /// Proceed even if some partitions have no other replica. They restart empty.
+        force: bool,
+    },
     /// Moves all replicas of one node to another node. If the old one is down, this needs
     /// [`NodeChangeOptions::lost`].
     Replace {
@@ -233,8 +249,8 @@ impl Client {
         self.change_layout(request).await.map(Layout::from)
     }
 
-    /// Lets the partitions that have lost every copy start again empty. Until then they reject
-    /// requests, so that their old disks can return. It does nothing if no partition is lost.
+    /// Lets the partitions that have no complete copy, after lost disks or corruption, go on with
+    /// the keys that are left. Until then they reject requests. It does nothing if there are none.
     ///
     /// # Errors
     /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
@@ -275,6 +291,16 @@ fn to_wire(change: NodeChange, keep_out: bool, lost: bool) -> v1::change_nodes_r
             Change::Leave(v1::LeaveNodes { names, force, keep_out })
         }
         NodeChange::Remove { name, force } => Change::Remove(v1::RemoveNode { name, force }),
+        // Nodes of the last release know only this request, and reject the one for several.
+        NodeChange::RemoveMany { mut names, force } if names.len() == 1 => {
+            Change::Remove(v1::RemoveNode { name: names.remove(0), force })
+        }
+        NodeChange::RemoveMany { names, force } => {
+            Change::RemoveMany(v1::RemoveNodes { names, rack: None, dc: None, force })
+        }
+        NodeChange::RemoveRack { rack, dc, force } => {
+            Change::RemoveMany(v1::RemoveNodes { names: Vec::new(), rack: Some(rack), dc, force })
+        }
         NodeChange::Replace { old, new } => Change::Replace(v1::ReplaceNode { old, new, lost }),
         NodeChange::Set { name, weight, dc, rack } => {
             Change::Set(v1::SetNode { name, weight, dc, rack })

@@ -1,6 +1,7 @@
 //! Layout changes requested by operators and joining nodes. `kvorum_ring` computes the
 //! target placement, and `layout/draft.rs` moves the replica sets towards it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvorum_record::{NodeId, RowVersion};
@@ -24,6 +25,13 @@ pub enum LayoutChange {
         node: NodeId,
         /// Removes the member even if it has the only complete replica of some partitions, which
         /// then start empty.
+        is_forced: bool,
+    },
+    /// Removes several permanently lost members at once, so that no replica is rebuilt on one.
+    RemoveMany {
+        /// The members.
+        nodes: Vec<NodeId>,
+        /// As in [`LayoutChange::Remove`].
         is_forced: bool,
     },
     /// Moves all replicas of one node to another.
@@ -97,7 +105,11 @@ impl Layout {
                     // Invalidate the node's earlier responses, and any streaming that skipped it.
                     draft.renew(&parts.removed, now);
                     // Only a forced removal can leave no copy, so its operator has accepted that.
-                    if matches!(change, LayoutChange::Remove { is_forced: true, .. }) {
+                    if matches!(
+                        change,
+                        LayoutChange::Remove { is_forced: true, .. }
+                            | LayoutChange::RemoveMany { is_forced: true, .. }
+                    ) {
                         draft.accept_loss(&parts.removed, now);
                     }
                 }
@@ -132,10 +144,15 @@ impl Parts {
             LayoutChange::Leave(nodes) => {
                 nodes.iter().try_for_each(|node| self.set(*node, |member| member.weight = 0))
             }
-            LayoutChange::Remove { node, is_forced } => self.remove(*node, *is_forced),
+            LayoutChange::Remove { node, is_forced } => self.remove(&[*node], *is_forced),
+            LayoutChange::RemoveMany { nodes, is_forced } => self.remove(nodes, *is_forced),
             LayoutChange::Replace { old, is_lost, new } => {
                 self.add(new)?;
-                if *is_lost { self.remove(*old, false) } else { self.set(*old, |it| it.weight = 0) }
+                if *is_lost {
+                    self.remove(&[*old], false)
+                } else {
+                    self.set(*old, |it| it.weight = 0)
+                }
             }
             LayoutChange::Set { node, weight, dc, rack } => self.set(*node, |member| {
                 member.weight = weight.unwrap_or(member.weight);
@@ -181,20 +198,29 @@ impl Parts {
         Ok(())
     }
 
-    fn remove(&mut self, node: NodeId, is_forced: bool) -> Result<(), LayoutError> {
-        self.set(node, |member| member.weight = 0)?;
-        self.removed.insert(node);
-        let lost = self
-            .drafts
-            .iter()
-            .filter(|draft| draft.holders.contains(&node) && draft.is_lost_without(&self.removed));
-        match lost.count() {
-            partitions if partitions > 0 && !is_forced => {
-                let member = self.members.iter().find(|member| member.id == node);
-                let name = member.map_or_else(String::new, |member| member.name.to_string());
-                Err(LayoutError::LastReplica { name, partitions })
+    fn remove(&mut self, nodes: &[NodeId], is_forced: bool) -> Result<(), LayoutError> {
+        for node in nodes {
+            self.set(*node, |member| member.weight = 0)?;
+            self.removed.insert(*node);
+        }
+        let mut partitions = 0;
+        let mut last_holders = BTreeSet::<NodeId>::new();
+        for draft in &self.drafts {
+            let holders = draft.holders.iter().filter(|node| nodes.contains(node));
+            if holders.clone().next().is_some() && draft.is_lost_without(&self.removed) {
+                partitions += 1;
+                last_holders.extend(holders);
             }
-            _ => Ok(()),
+        }
+        if partitions == 0 || is_forced {
+            return Ok(());
+        }
+        let members = self.members.iter().filter(|member| last_holders.contains(&member.id));
+        let mut names: Vec<String> = members.map(|member| member.name.to_string()).collect();
+        names.sort();
+        match nodes {
+            [_] => Err(LayoutError::LastReplica { name: names.concat(), partitions }),
+            _ => Err(LayoutError::LastReplicas { names, partitions }),
         }
     }
 }

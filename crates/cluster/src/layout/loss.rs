@@ -1,9 +1,10 @@
-//! Partitions that have lost every copy.
+//! Partitions that have no complete copy.
 //!
-//! Recovering replicas resync from each other. If each of them has lost its whole store, that would
-//! succeed at once, and the partition would claim that its keys do not exist. So such replicas are
-//! marked as *blank*, and a partition with no other replica is *lost*. It does not resync, and
-//! rejects requests, until one of the disks returns or an operator accepts the loss.
+//! Recovering replicas resync from each other. If each of them is known to lack keys, because it
+//! has lost its whole store or corrupt blocks, that would succeed, and the partition would claim
+//! that those keys do not exist. So such replicas are marked as *blank*, and a partition with no
+//! other replica is *lost*. Its replicas copy what is left, but it rejects requests, and completes
+//! no resync or move, until one of the disks returns or an operator accepts the loss.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,26 @@ impl Layout {
         self.with_drafts(|draft, removed| draft.mark_blank(node, removed, now))
     }
 
-    /// Lets the lost partitions resync from each other, so that they start again empty.
+    /// Records that, as of version `now`, `node` lacks keys of these partitions.
+    #[must_use]
+    pub fn with_blank_partitions(
+        &self,
+        node: NodeId,
+        partitions: &BTreeSet<PartitionId>,
+        now: RowVersion,
+    ) -> Self {
+        let revised = self.revised(|parts| {
+            for partition in partitions {
+                if let Some(draft) = parts.drafts.get_mut(usize::from(partition.0)) {
+                    draft.mark_blank(node, &parts.removed, now);
+                }
+            }
+            Ok(())
+        });
+        revised.expect("marks leave every partition its replicas")
+    }
+
+    /// Lets the lost partitions finish their resync, and go on with the keys that are left.
     #[must_use]
     pub fn with_loss_accepted(&self, now: RowVersion) -> Self {
         self.with_drafts(|draft, removed| draft.accept_loss(removed, now))
@@ -33,9 +53,9 @@ impl Layout {
         !self.row(partition).blank.is_empty() && self.draft(partition).is_lost(&self.removed)
     }
 
-    /// Whether `node` is marked as a blank replica of any partition.
-    pub fn is_blank(&self, node: NodeId) -> bool {
-        self.rows_with(node, |row| row.blank).next().is_some()
+    /// The partitions of which `node` is marked as a blank replica.
+    pub fn blank(&self, node: NodeId) -> impl Iterator<Item = PartitionId> + '_ {
+        self.rows_with(node, |row| row.blank).map(|(partition, _)| partition)
     }
 
     /// What has happened to these lost partitions, and the remedies.
@@ -47,8 +67,9 @@ impl Layout {
             .map(|member| &*member.name)
             .collect();
         format!(
-            "{} returned with an empty data directory, and no other copy exists. Restart a node on \
-             its old directory, or run `kvctl cluster accept-data-loss` to go on without the data",
+            "{} returned with an empty data directory or found corrupt blocks, and no other copy \
+             exists. Restart an emptied node on its old directory, or run `kvctl cluster \
+             accept-data-loss` to go on with the keys that are left",
             Vec::from_iter(names).join(", ")
         )
     }

@@ -57,7 +57,7 @@ impl Layout {
     fn hazard(&self, change: &LayoutChange, next: &Self) -> Option<Hazard> {
         let destination = match change {
             // Its replicas are lost already; the removal only starts their reconstruction.
-            LayoutChange::Remove { .. } => return None,
+            LayoutChange::Remove { .. } | LayoutChange::RemoveMany { .. } => return None,
             LayoutChange::Set { dc, .. } => dc.as_ref(),
             LayoutChange::Replace { new, .. } => Some(&new.dc),
             LayoutChange::Add(_) | LayoutChange::Leave(_) | LayoutChange::Replicate(_) => None,

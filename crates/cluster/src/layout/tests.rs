@@ -214,11 +214,24 @@ fn only_a_forced_removal_accepts_the_loss_of_the_last_copy() {
 }
 
 #[test]
+fn nodes_that_are_removed_together_are_checked_together() {
+    let layout = Steps::new(3, 2).layout;
+    let id = |index: &MemberIndex| layout.members()[usize::from(*index)].id;
+    let nodes: Vec<NodeId> = layout.holders(PartitionId(0)).iter().map(id).collect();
+    let remove = |is_forced| LayoutChange::RemoveMany { nodes: nodes.clone(), is_forced };
+    let error = layout.changed(&remove(false), RowVersion(7)).unwrap_err();
+    let LayoutError::LastReplicas { names, partitions } = error else { panic!("{error}") };
+    assert_eq!((names.len(), partitions), (2, 1));
+    let removed = layout.changed(&remove(true), RowVersion(7)).unwrap();
+    assert!(nodes.iter().all(|node| removed.is_removed(*node)));
+}
+
+#[test]
 fn a_lost_partition_does_not_move_to_a_new_node() {
     let mut steps = Steps::new(1, 1);
     steps.change(LayoutChange::Replace { old: NodeId(1), is_lost: false, new: member(2) });
     let layout = steps.layout.with_blank(NodeId(1), RowVersion(7));
-    assert_eq!(layout.to_fill(NodeId(2)).count(), 0);
+    assert_eq!(layout.to_fill(NodeId(2)).count(), 1, "it copies the keys that are left");
     let filled = BTreeSet::from([(PartitionId(0), RowVersion(7))]);
     assert_eq!(layout.with_filled(NodeId(2), &filled, RowVersion(8)), layout);
 }

@@ -2,6 +2,7 @@
 //! records which nodes must stay out afterwards. Automatic joins are in `joining.rs`.
 
 use core::fmt;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvorum_cluster::{
@@ -39,6 +40,13 @@ pub enum NodeChange {
         /// Proceeds even if the node has the only complete replica of some partitions.
         is_forced: bool,
     },
+    /// Removes several permanently lost nodes: all of them, or none.
+    RemoveMany {
+        /// The nodes.
+        nodes: LostNodes,
+        /// Proceeds even if they have the only complete replicas of some partitions.
+        is_forced: bool,
+    },
     /// Moves all replicas of one node to another.
     Replace {
         /// The name of the node to replace.
@@ -59,6 +67,30 @@ pub enum NodeChange {
     },
     /// Changes the replication factors.
     Replicate(Replication),
+}
+
+/// The nodes of a [`NodeChange::RemoveMany`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum LostNodes {
+    /// The members with these names.
+    Named(Vec<Arc<str>>),
+    /// All members in a rack.
+    Rack {
+        /// The rack.
+        rack: Arc<str>,
+        /// Its data centre, which is needed if several have a rack of that name.
+        dc: Option<Arc<str>>,
+    },
+}
+
+impl fmt::Display for LostNodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Named(names) => f.write_str(&names.join(" ")),
+            Self::Rack { rack, dc: None } => write!(f, "rack {rack}"),
+            Self::Rack { rack, dc: Some(dc) } => write!(f, "rack {rack} in {dc}"),
+        }
+    }
 }
 
 /// An operator's request to change the layout, with its options. See
@@ -103,7 +135,7 @@ impl LayoutRequest {
         Self::new(Action::LeadingCentre(dc))
     }
 
-    /// Lets the partitions that have lost every copy start again empty.
+    /// Lets the partitions that have no complete copy go on with the keys that are left.
     #[must_use]
     pub fn accept_data_loss() -> Self {
         Self::new(Action::AcceptDataLoss)
@@ -130,7 +162,10 @@ impl LayoutRequest {
     }
 
     pub(super) fn is_removal(&self) -> bool {
-        matches!(self.action, Action::Nodes(NodeChange::Remove { .. }))
+        matches!(
+            self.action,
+            Action::Nodes(NodeChange::Remove { .. } | NodeChange::RemoveMany { .. })
+        )
     }
 }
 
@@ -146,6 +181,7 @@ impl fmt::Display for LayoutRequest {
                 write!(f, "leave {}", names.join(" "))
             }
             Action::Nodes(NodeChange::Remove { name, .. }) => write!(f, "remove {name}"),
+            Action::Nodes(NodeChange::RemoveMany { nodes, .. }) => write!(f, "remove {nodes}"),
             Action::Nodes(NodeChange::Replace { old, new }) => write!(f, "replace {old} {new}"),
             Action::Nodes(NodeChange::Set { name, .. }) => write!(f, "set {name}"),
             Action::Nodes(NodeChange::Replicate(factors)) => write!(f, "replicate {factors}"),
@@ -159,6 +195,7 @@ impl From<LayoutError> for ChangeError {
         let kind = match error {
             LayoutError::NameTaken { .. } => ChangeErrorKind::Exists,
             LayoutError::LastReplica { .. }
+            | LayoutError::LastReplicas { .. }
             | LayoutError::Keyspace { .. }
             | LayoutError::Unsafe { .. } => ChangeErrorKind::Refused,
             LayoutError::Ring(kvorum_ring::Error::NoHolder) => {
@@ -209,6 +246,7 @@ pub(crate) fn with_request(
         | LayoutChange::Replace { old: node, is_lost: true, .. } => {
             (core::slice::from_ref(node), ExclusionReason::Lost)
         }
+        LayoutChange::RemoveMany { nodes, .. } => (&nodes[..], ExclusionReason::Lost),
         _ => (&[][..], ExclusionReason::Lost),
     };
     Ok(current.with_layout(id, |before, version| {
@@ -298,16 +336,13 @@ fn resolve(
             LayoutChange::Leave(leavers.collect::<Result<_, _>>()?)
         }
         NodeChange::Remove { name, is_forced } => {
-            let node = resolve_member(current, name)?;
-            if topo.members.is_live(node) {
-                let has_failed = topo.members.meta_of(&node).is_some_and(|meta| meta.store_failed);
-                let remedy = match has_failed {
-                    true => "its store has failed; stop it, then repeat this command".to_owned(),
-                    false => format!("decommission it with `kvctl node leave {name}` instead"),
-                };
-                return Err(ChangeError::refused(format!("{name} is up: {remedy}")));
-            }
-            LayoutChange::Remove { node, is_forced: *is_forced }
+            LayoutChange::Remove { node: resolve_lost(topo, current, name)?, is_forced: *is_forced }
+        }
+        NodeChange::RemoveMany { nodes, is_forced } => {
+            let names = lost_names(current, nodes)?.into_iter();
+            let nodes = names.map(|name| resolve_lost(topo, current, name));
+            let nodes = nodes.collect::<Result<_, _>>()?;
+            LayoutChange::RemoveMany { nodes, is_forced: *is_forced }
         }
         NodeChange::Replace { old, new } => {
             let node = resolve_member(current, old)?;
@@ -344,6 +379,50 @@ fn resolve(
         },
         NodeChange::Replicate(replication) => LayoutChange::Replicate(replication.clone()),
     })
+}
+
+/// Resolves a node to remove as lost. It must be down.
+fn resolve_lost(topo: Topology<'_>, current: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
+    let node = resolve_member(current, name)?;
+    if !topo.members.is_live(node) {
+        return Ok(node);
+    }
+    let has_failed = topo.members.meta_of(&node).is_some_and(|meta| meta.store_failed);
+    let remedy = match has_failed {
+        true => "its store has failed; stop it, then repeat this command".to_owned(),
+        false => format!("decommission it with `kvctl node leave {name}` instead"),
+    };
+    Err(ChangeError::refused(format!("{name} is up: {remedy}")))
+}
+
+/// The distinct names of the nodes to remove.
+fn lost_names<'a>(
+    current: &'a Cluster,
+    nodes: &'a LostNodes,
+) -> Result<BTreeSet<&'a str>, ChangeError> {
+    let (rack, dc) = match nodes {
+        LostNodes::Named(names) => return Ok(names.iter().map(|name| &**name).collect()),
+        LostNodes::Rack { rack, dc } => (rack, dc),
+    };
+    let in_rack = current
+        .members()
+        .iter()
+        .filter(|member| member.rack == *rack && dc.as_ref().is_none_or(|dc| member.dc == *dc));
+    // Removed members count here, so that a repeated command cannot select another centre's rack.
+    let centres: BTreeSet<&str> = in_rack.clone().map(|member| &*member.dc).collect();
+    if centres.len() > 1 {
+        return Err(ChangeError::refused(format!(
+            "data centres {} each have a rack {rack}: choose one with --dc",
+            Vec::from_iter(centres).join(", ")
+        )));
+    }
+    let remaining = in_rack.filter(|member| !is_removed(current, member.id));
+    let names: BTreeSet<&str> = remaining.map(|member| &*member.name).collect();
+    if names.is_empty() {
+        let message = format!("no node in {nodes} holds data; see `kvctl layout show`");
+        return Err(ChangeError { kind: ChangeErrorKind::Missing, message });
+    }
+    Ok(names)
 }
 
 /// Resolves a node to decommission. It must be up to hand off its data.

@@ -9,7 +9,8 @@
 //! 3. The cluster records resynced partitions in batches, and they serve reads again.
 //!
 //! A sole replica has no source to resync from: it keeps serving the data it has, and logs that.
-//! A node with no data at all is recorded as *blank*, even then (`cluster/layout/loss.rs`).
+//! A node with no data at all is recorded as *blank*, even then (`cluster/layout/loss.rs`). So is
+//! one that has dropped corrupt blocks, but only in their partitions (`corruption.rs`).
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use kvorum_gossip::State;
 use kvorum_record::{NodeId, RowVersion, ShardIndex};
 use kvorum_ring::PartitionId;
 
+use super::corruption::Corruption;
 use super::incarnation::IncarnationGuard;
 use crate::agreed::AgreedState;
 use crate::context::Context;
@@ -45,6 +47,7 @@ pub(crate) struct DataLoss {
     unrecorded: Option<Arc<str>>,
     /// Whether the store was created empty in place of a lost one, and has not finished resyncing.
     is_blank: bool,
+    corruption: Corruption,
     /// Each shard's progress, and the partitions that it has resynced.
     fills: BTreeMap<ShardIndex, (PullProgress, Vec<(PartitionId, RowVersion)>)>,
     /// The partitions in which each shard has given up a journal's copy, under this version.
@@ -60,10 +63,11 @@ pub(crate) struct DataLoss {
 }
 
 impl DataLoss {
-    pub(crate) fn new(config: &ControlConfig) -> Self {
+    pub(crate) fn new(config: &ControlConfig, corruption: Corruption) -> Self {
         Self {
             unrecorded: config.in_doubt.clone(),
             is_blank: config.is_blank,
+            corruption,
             shards: config.shards,
             ..Self::default()
         }
@@ -73,6 +77,10 @@ impl DataLoss {
         self.is_blank
     }
 
+    pub(crate) fn corruption(&self) -> &Corruption {
+        &self.corruption
+    }
+
     /// Whether a loss is recorded as that of the whole store. Older nodes would drop the mark.
     fn reports_blank(&self, current: &Cluster) -> bool {
         self.is_blank && current.protocol >= SAFE_DEFAULTS_PROTOCOL
@@ -80,7 +88,7 @@ impl DataLoss {
 
     /// Whether the cluster must record a possible loss before this node can serve requests.
     pub(crate) fn is_unrecorded(&self) -> bool {
-        self.unrecorded.is_some()
+        self.unrecorded.is_some() || !self.corruption.unrecorded.is_empty()
     }
 
     /// The reason for a possible loss that the cluster has not recorded yet.
@@ -112,6 +120,11 @@ impl DataLoss {
             node: members.me(),
             ticket: members.own().actor.0.wrapping_add(self.earlier_losses),
         }
+    }
+
+    /// The change id that records the corruption that this process has started with.
+    fn corruption_change(members: &Membership) -> ChangeId {
+        ChangeId { node: members.me(), ticket: members.own().actor.0.wrapping_sub(1) }
     }
 
     /// Detects a newer state that lists this node as a full replica of partitions that it neither
@@ -186,7 +199,7 @@ impl DataLoss {
             return false;
         }
         let waiting = *self.waiting.get_or_insert(now);
-        let is_all = layout.to_fill(topo.me).count() == filled.len();
+        let is_all = completable(layout, topo.me).count() == filled.len();
         // Recovering replicas affect reads, so they are urgent. Moves are not.
         let is_urgent = layout.silent(topo.me).next().is_some();
         // The next moves wait for this commit, so the bytes to stream set the pace.
@@ -228,17 +241,26 @@ impl DataLoss {
         if reported.is_empty() {
             return BTreeSet::new();
         }
-        layout.to_fill(topo.me).filter(|row| reported.contains(row)).collect()
+        completable(layout, topo.me).filter(|row| reported.contains(row)).collect()
     }
 
     /// The next state, which records a loss or resynced partitions.
     pub(crate) fn next_state(&self, topo: Topology<'_>, current: &Cluster) -> Option<Cluster> {
         let layout = current.layout.as_ref()?;
-        if self.is_unrecorded() && self.reports_blank(current) {
+        if self.unrecorded.is_some() && self.reports_blank(current) {
             return Some(current.with_blank(self.loss(topo.members)));
         }
-        if self.is_unrecorded() {
-            return Some(current.with_lost(self.loss(topo.members)));
+        let incomplete = &self.corruption.incomplete;
+        if self.unrecorded.is_some() {
+            // An ordinary loss removes this node's blank marks, but brings no corrupt block back.
+            let next = current.with_lost(self.loss(topo.members));
+            return Some(next.with_blank_partitions(topo.me, incomplete));
+        }
+        if !self.corruption.unrecorded.is_empty() {
+            let is_affected = |id: &PartitionId| self.corruption.unrecorded.contains(id);
+            let affected: Vec<_> = layout.partitions().iter().filter(is_affected).collect();
+            let next = current.with_lost_in(Self::corruption_change(topo.members), &affected);
+            return Some(next.with_blank_partitions(topo.me, incomplete));
         }
         let emptied = self.emptied_in(layout);
         if !emptied.is_empty() {
@@ -260,31 +282,45 @@ impl DataLoss {
             return false;
         };
         let Some(layout) = &current.layout else { return false };
-        let saved = (self.is_unrecorded(), self.is_blank);
+        let saved = (self.unrecorded.is_some(), self.is_blank);
         // The mark is that of another directory. Recording an ordinary loss removes it, so that the
         // other replicas resync from this one.
-        let has_returned = !self.is_blank && layout.is_blank(members.me());
+        let has_returned = !self.is_blank
+            && layout.blank(members.me()).any(|id| !self.corruption.incomplete.contains(&id));
         if has_returned {
             self.suspect(DIRECTORY_RETURNED, members, state, cx);
         }
         // A newer state may list other replicas that an old copy of the directory does not know.
-        let has_others = incarnation.may_be_behind(Topology::new(members, state, cx), current)
-            || shares(layout, members.me());
+        let may_be_behind = incarnation.may_be_behind(Topology::new(members, state, cx), current);
+        let has_others = may_be_behind || shares(layout, members.me());
         let must_be_recorded = has_others
             || has_returned
             || self.reports_blank(current) && layout.share(members.me()) > 0;
-        if self.is_unrecorded()
+        if self.unrecorded.is_some()
             && (!must_be_recorded || current.changes.contains(&self.loss(members)))
         {
             self.unrecorded = None;
         }
+        let is_member = may_be_behind || layout.index_of(members.me()).is_some();
+        let has_recorded_corruption = !self.corruption.unrecorded.is_empty()
+            && (!is_member || current.changes.contains(&Self::corruption_change(members)));
+        if has_recorded_corruption {
+            self.corruption.unrecorded.clear();
+        }
+        let has_resolved_corruption = self.corruption.forget_resolved(layout, members.me());
         let is_missing_data = self.is_unrecorded() || layout.silent(members.me()).next().is_some();
         if !is_missing_data {
             self.is_blank = false;
         }
         if is_missing_data && members.own().in_doubt.is_none() {
             let has_emptied = self.emptied.values().any(|partitions| !partitions.is_empty());
-            let why = if has_emptied { COPY_SET_ASIDE } else { RESYNC_INTERRUPTED };
+            let why = if self.corruption != Corruption::default() {
+                Corruption::REASON
+            } else if has_emptied {
+                COPY_SET_ASIDE
+            } else {
+                RESYNC_INTERRUPTED
+            };
             announce_recovery(why, members, cx);
         } else if !is_missing_data && members.own().in_doubt.is_some() {
             self.fills.clear();
@@ -292,8 +328,15 @@ impl DataLoss {
             let how = if has_others { DoubtEnd::Pulled } else { DoubtEnd::Alone };
             cx.note(Note::DoubtEnded { how });
         }
-        saved != (self.is_unrecorded(), self.is_blank)
+        saved != (self.unrecorded.is_some(), self.is_blank)
+            || has_recorded_corruption
+            || has_resolved_corruption
     }
+}
+
+/// The partitions whose streaming by `node` can be recorded. A lost one waits for an operator.
+fn completable(layout: &Layout, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> {
+    layout.to_fill(node).filter(move |(partition, _)| !layout.is_lost(*partition))
 }
 
 fn announce_recovery(why: &str, members: &mut Membership, cx: &mut Context) {

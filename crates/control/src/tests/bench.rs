@@ -196,13 +196,23 @@ impl Bench {
 
     /// Starts a process, optionally holding its saves.
     pub(super) fn start_with(&mut self, config: ControlConfig, hold_saves: bool) {
+        self.start_process(config, Corruption::default(), hold_saves);
+    }
+
+    /// Starts a process whose store has dropped corrupt blocks.
+    pub(super) fn start_corrupt(&mut self, config: ControlConfig, corruption: Corruption) {
+        self.start_process(config, corruption, false);
+    }
+
+    fn start_process(&mut self, config: ControlConfig, corruption: Corruption, hold_saves: bool) {
         let mut effects = Vec::new();
         let (peer, disk, disk_ceiling) =
             (Address::clone(&config.peer), config.saved.clone(), config.clock_floor);
         let (disk_identity, directory) = ((config.boot, config.in_doubt.clone()), config.directory);
         let config =
             ControlConfig { gc_grace: self.gc_grace, offers_peer_tls: self.offers_tls, ..config };
-        let control = Control::new(config, self.clock_of(&peer), &mut effects);
+        let control =
+            Control::with_corruption(config, corruption, self.clock_of(&peer), &mut effects);
         let process = Process {
             control,
             views: Vec::new(),

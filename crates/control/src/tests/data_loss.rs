@@ -1,6 +1,6 @@
 //! Tests of recovery from possible data loss.
 
-use kvorum_cluster::PullProgress;
+use kvorum_cluster::{DEFAULT_KEYSPACE, PullProgress};
 use kvorum_record::RowVersion;
 
 use super::super::*;
@@ -151,4 +151,91 @@ fn lost_votes_are_recovered_automatically_when_all_members_are_up() {
     }
     assert!(!silent(&mut bench, 1).is_empty() && !silent(&mut bench, 2).is_empty());
     assert_eq!(silent(&mut bench, 3), []);
+}
+
+/// Restarts node `n` without a block that held keys of partition 5.
+fn lose_block(bench: &mut Bench, n: u64) {
+    let corruption = Corruption {
+        unrecorded: [PartitionId(5)].into(),
+        incomplete: [PartitionId(5)].into(),
+        storage_ids: [DEFAULT_KEYSPACE].into(),
+    };
+    let left = bench.kill(n);
+    bench.start_corrupt(again(n, &left), corruption);
+    bench.run(seconds(10));
+}
+
+/// Restarts node `n` with the corruption that it knows, and perhaps with a further loss.
+fn restart(bench: &mut Bench, n: u64, config: fn(u64, &Process) -> ControlConfig) {
+    let left = bench.kill(n);
+    bench.start_corrupt(config(n, &left), left.control.corruption().clone());
+    bench.run(seconds(10));
+}
+
+fn finish_resync(bench: &mut Bench, n: u64) {
+    let recovering = silent(bench, n);
+    bench.input(n, pulled(1, 4, &recovering));
+    bench.run(seconds(3));
+}
+
+fn corruption_problem(bench: &mut Bench) -> Option<String> {
+    let mut problems = bench.at(1).control.health().problems.into_iter();
+    problems.find(|problem| problem.kind == ProblemKind::Corrupt).map(|problem| problem.message)
+}
+
+#[test]
+fn a_corrupt_block_affects_only_its_partition_also_after_a_restart() {
+    let mut bench = bootstrapped();
+    bench.kill(3);
+    lose_block(&mut bench, 2);
+    let recovering = silent(&mut bench, 2);
+    assert!(matches!(recovering[..], [(PartitionId(5), _)]), "{recovering:?}");
+    assert!(bench.at(2).control.is_ready() && is_recovering(&mut bench, 2));
+    assert_eq!(corruption_problem(&mut bench), None, "other replicas have the keys");
+
+    restart(&mut bench, 2, again);
+    assert_eq!(silent(&mut bench, 2), recovering);
+    finish_resync(&mut bench, 2);
+    assert!(!is_recovering(&mut bench, 2));
+    assert_eq!(*bench.at(2).control.corruption(), Corruption::default());
+}
+
+#[test]
+fn unrecorded_corruption_fences_the_node_and_survives_a_restart() {
+    let mut bench = bootstrapped();
+    bench.partition_link(2, 1);
+    bench.partition_link(2, 3);
+    lose_block(&mut bench, 2);
+    assert!(!bench.at(2).control.is_ready());
+    bench.heal(2, 1);
+    bench.heal(2, 3);
+    restart(&mut bench, 2, again);
+    assert!(bench.at(2).control.is_ready());
+    assert_eq!(silent(&mut bench, 2).len(), 1);
+}
+
+#[test]
+fn corruption_without_a_complete_replica_waits_until_the_loss_is_accepted() {
+    let mut alone = Bench::default();
+    alone.start(founder(1, 1));
+    alone.run(seconds(2));
+    for (mut bench, nodes) in [(alone, 1), (bootstrapped(), 3)] {
+        for n in 1..=nodes {
+            assert_eq!(corruption_problem(&mut bench), None);
+            lose_block(&mut bench, n);
+        }
+        // Neither a further loss nor a finished resync hides the damage.
+        restart(&mut bench, 1, with_data_loss);
+        finish_resync(&mut bench, 1);
+        assert_eq!(silent(&mut bench, 1).len(), 1);
+        let message = corruption_problem(&mut bench).expect("health names the damage");
+        let start = "n1 has lost corrupt blocks of keyspace default in partition 5,";
+        assert!(message.starts_with(start), "{message}");
+
+        bench.change_layout(1, 1, LayoutRequest::accept_data_loss());
+        bench.run(seconds(3));
+        assert_eq!(corruption_problem(&mut bench), None);
+        finish_resync(&mut bench, 1);
+        assert!(!is_recovering(&mut bench, 1));
+    }
 }

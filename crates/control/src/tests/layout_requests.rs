@@ -220,6 +220,44 @@ fn ignored_settings_are_logged_once() {
 }
 
 #[test]
+fn a_rack_is_removed_as_a_whole_or_not_at_all() {
+    let mut bench = Bench::default();
+    let places = [("a", "r1"), ("a", "r1"), ("b", "r2"), ("a", "r2"), ("a", "r2")];
+    for (n, (dc, rack)) in (1..).zip(places) {
+        let mut config = if n == 1 { founder(1, 5) } else { new_node(n) };
+        config.meta.dc = dc.into();
+        config.meta.rack = rack.into();
+        bench.start(config);
+    }
+    bench.run(seconds(8));
+    let remove = |nodes| NodeChange::RemoveMany { nodes, is_forced: false };
+    let rack = |rack: &str, dc: Option<&str>| {
+        remove(LostNodes::Rack { rack: rack.into(), dc: dc.map(Into::into) })
+    };
+    bench.kill(4);
+    bench.run(seconds(20));
+    let refusals = [
+        (rack("r2", None), "choose one with --dc"),
+        (rack("r3", None), "no node in rack r3"),
+        (rack("r2", Some("a")), "n5 is up"),
+        (remove(LostNodes::Named(vec!["n4".into(), "n9".into()])), "no node called n9"),
+    ];
+    for (ticket, (change, why)) in (1..).zip(refusals) {
+        let message = ask(&mut bench, ticket, change).unwrap_err().message;
+        assert!(message.contains(why), "{message}");
+    }
+    assert!(layout(&mut bench, 1).removed().is_empty());
+
+    bench.kill(5);
+    bench.run(seconds(20));
+    ask(&mut bench, 9, rack("r2", Some("a"))).unwrap();
+    let layout = layout(&mut bench, 1);
+    let excluded: Vec<_> = layout.exclusions().iter().map(|exclusion| exclusion.node.0).collect();
+    assert_eq!(excluded, [4, 5]);
+    assert!([4, 5].into_iter().all(|n| layout.wanted_share(NodeId(n)) == 0));
+}
+
+#[test]
 fn removal_needs_a_down_node_and_decommission_a_live_one() {
     let mut bench = bootstrapped();
     let remove = || NodeChange::Remove { name: "n3".into(), is_forced: false };

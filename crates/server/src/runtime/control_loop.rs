@@ -89,7 +89,7 @@ impl ControlLoop {
             protocols,
             traffic,
         );
-        self.perform(first, &mut connections);
+        self.perform(first, &control, &mut connections);
         self.publish_snapshot(&control);
         let mut store_size = tokio::time::interval(STORE_SIZE_INTERVAL);
         let mut effects = Vec::new();
@@ -145,7 +145,7 @@ impl ControlLoop {
                 }
             }
             if !effects.is_empty() {
-                self.perform(std::mem::take(&mut effects), &mut connections);
+                self.perform(std::mem::take(&mut effects), &control, &mut connections);
             }
             self.publish_snapshot(&control);
             // Gossip leaves through other tasks of this thread, which a full inbox must not delay.
@@ -231,7 +231,12 @@ impl ControlLoop {
         }
     }
 
-    fn perform(&mut self, effects: Vec<ControlEffect>, connections: &mut ControlConnections) {
+    fn perform(
+        &mut self,
+        effects: Vec<ControlEffect>,
+        control: &Control,
+        connections: &mut ControlConnections,
+    ) {
         for effect in effects {
             match effect {
                 ControlEffect::Send { to, message } => connections.send(&to, message),
@@ -251,11 +256,13 @@ impl ControlLoop {
                 ControlEffect::SaveIdentity { .. } if *self.took_over.borrow() => {}
                 ControlEffect::SaveIdentity { boot, in_doubt, is_blank, directory } => {
                     let saves = self.saves.clone();
+                    let lost_keys = control.corruption().into();
                     self.save_identity(move || {
                         saves.change_identity(|identity| {
                             identity.boot = identity.boot.max(boot);
                             identity.in_doubt = in_doubt.map(|why| why.to_string());
                             identity.is_blank = is_blank;
+                            identity.lost_keys = lost_keys;
                             identity.directory = Some(directory.to_string());
                         })
                     });

@@ -1,16 +1,13 @@
-//! Handles corrupt tables. If other nodes have the same data, this node continues without the
-//! table:
-//!
-//! It first records in `identity.toml` that it is recovering and which table is corrupt. The run
-//! then ends, and the next one sets the table aside and resyncs. Until then the table stays in
-//! place, so that no older value becomes visible. If no other node has the data, the table is kept.
+//! Handles corrupt tables. The node lists them in `identity.toml`, and ends its run. The next run
+//! keeps their intact blocks, and records the partitions of the others (`lost_keys.rs`). Until then
+//! a table stays in place, so that no older value becomes visible.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use kvorum_cluster::Layout;
+use kvorum_cluster::{Cluster, Layout, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 use tokio::sync::watch;
@@ -20,7 +17,7 @@ use crate::storage::data_loss;
 use crate::storage::store_failure::ReopenBackoff;
 use kvorum_engine::Damage;
 
-/// The retry interval when the identity cannot be saved, or no other node has the data yet.
+/// The retry interval when the identity cannot be saved, or a table cannot be set aside yet.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The corruption that this process has found, across all runs of its node.
@@ -35,7 +32,7 @@ pub(crate) struct CorruptTables {
 #[derive(Debug)]
 struct CorruptTable {
     what: String,
-    /// Whether other nodes had the data when this was last logged.
+    /// Whether the table could be set aside when this was last logged.
     logged: Option<bool>,
 }
 
@@ -69,13 +66,13 @@ impl CorruptTables {
         let mut found = self.found.subscribe();
         loop {
             found.mark_unchanged();
-            match self.mark(data_dir) {
-                Ok(can_resync) => {
-                    self.log(can_resync);
-                    if can_resync {
+            match self.mark(data_dir, can_set_aside) {
+                Ok(is_marked) => {
+                    self.log(is_marked);
+                    if is_marked {
                         break;
                     }
-                    // Other nodes may get the data later.
+                    // Other nodes may get the data later, or the cluster may finish its upgrade.
                     let _ = tokio::time::timeout(RETRY_INTERVAL, found.changed()).await;
                 }
                 Err(error) => {
@@ -92,14 +89,15 @@ impl CorruptTables {
             tokio::time::sleep(pause).await;
         }
         // Include tables found in the meantime. If that fails, they are detected again later.
-        let _ = self.mark(data_dir);
+        let _ = self.mark(data_dir, can_set_aside);
     }
 
     /// After a failure to open the store: marks newly found corrupt tables to be set aside, and
-    /// returns whether opening should be retried.
+    /// returns whether opening should be retried. Such a table is missing, and may only be
+    /// misplaced, so the last copy of a partition is not given up for it.
     pub(crate) fn mark_after_failed_open(&self, data_dir: &DataDir) -> bool {
         let is_new = self.found.borrow().values().any(|found| found.logged.is_none());
-        let can_resync = is_new && self.mark(data_dir).unwrap_or(false);
+        let can_resync = is_new && self.mark(data_dir, is_replicated).unwrap_or(false);
         if can_resync {
             self.log(true);
         }
@@ -111,43 +109,58 @@ impl CorruptTables {
         self.found.send_modify(|found| found.retain(|table, _| !tables.contains(table)));
     }
 
-    /// Records the corrupt tables in the identity if they can be set aside, and returns whether it
-    /// did.
-    fn mark(&self, data_dir: &DataDir) -> Result<bool, DataDirError> {
+    /// Records the corrupt tables in the identity if `allows` holds for this node, and returns
+    /// whether it did.
+    fn mark(
+        &self,
+        data_dir: &DataDir,
+        allows: fn(&Cluster, NodeId) -> bool,
+    ) -> Result<bool, DataDirError> {
         let tables: Vec<String> = self.found.borrow().keys().cloned().collect();
         if tables.is_empty() {
             return Ok(false);
         }
-        let layout = data_dir.state()?.cluster.and_then(|cluster| cluster.layout.clone());
+        let cluster = data_dir.state()?.cluster;
         let identity = data_dir.identity()?;
-        let can_resync = layout
+        let is_allowed = cluster
             .zip(identity)
-            .is_some_and(|(layout, identity)| has_other_replicas(&layout, identity.node()));
-        if can_resync {
+            .is_some_and(|(cluster, identity)| allows(&cluster, identity.node()));
+        if is_allowed {
             data_dir
                 .change_identity(|identity| data_loss::record_corrupt_tables(identity, tables))?;
         }
-        Ok(can_resync)
+        Ok(is_allowed)
     }
 
     /// Logs each corrupt table once, with the consequence.
-    fn log(&self, can_resync: bool) {
-        let consequence = if can_resync {
-            "the table is set aside, and its data is resynced from the other replicas; check the \
-             disk if this happens again"
+    fn log(&self, is_set_aside: bool) {
+        let consequence = if is_set_aside {
+            "the table is set aside; its intact blocks are kept, and the keys of the others are \
+             resynced if another replica has them; see `kvctl health`, and check the disk"
         } else {
             "no other node holds this data, so the table is kept and its corrupt part cannot be \
              read; load a backup into a new cluster with `kvctl restore`; without one, `kvctl \
              get` still reads all other keys"
         };
         self.found.send_if_modified(|found| {
-            for it in found.values_mut().filter(|it| it.logged != Some(can_resync)) {
-                it.logged = Some(can_resync);
+            for it in found.values_mut().filter(|it| it.logged != Some(is_set_aside)) {
+                it.logged = Some(is_set_aside);
                 tracing::error!("{}: {consequence}", it.what);
             }
             false
         });
     }
+}
+
+/// Whether the node can go on without the corrupt blocks. Before the switch, the layout cannot say
+/// that a partition's last copy lacks keys, so its reads would not find them instead of failing.
+fn can_set_aside(cluster: &Cluster, me: NodeId) -> bool {
+    cluster.layout.is_some() && cluster.protocol >= SAFE_DEFAULTS_PROTOCOL
+        || is_replicated(cluster, me)
+}
+
+fn is_replicated(cluster: &Cluster, me: NodeId) -> bool {
+    cluster.layout.as_ref().is_some_and(|layout| has_other_replicas(layout, me))
 }
 
 /// Whether each of this node's partitions has another complete replica.
@@ -202,7 +215,7 @@ mod tests {
             corrupt_tables.wait_to_set_aside(&data_dir).await;
             assert!(started.elapsed().as_secs() >= seconds);
             let identity = data_dir.identity().unwrap().unwrap();
-            assert_eq!(identity.in_doubt.as_deref(), Some("a table of its store was corrupt"));
+            assert_eq!(identity.in_doubt, None, "only the next start knows what is lost");
             assert_eq!(identity.damaged, std::slice::from_ref(&table));
             data_dir.change_identity(|identity| identity.damaged.clear()).unwrap();
             corrupt_tables.on_set_aside(&[table]);
@@ -211,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_table_without_other_replicas_is_kept() {
+    async fn a_table_without_other_replicas_is_kept_until_the_switch() {
         let slot = tempfile::tempdir().unwrap();
         let (data_dir, corrupt_tables) = (data_dir(&slot, 1), CorruptTables::default());
         corrupt_tables.note(&damage("000001.table"));
@@ -224,6 +237,13 @@ mod tests {
         let identity = data_dir.identity().unwrap().unwrap();
         assert_eq!((identity.in_doubt, identity.damaged.len()), (None, 0));
         assert_eq!(corrupt_tables.count(), 1);
+
+        let cluster = Some(Arc::new(Cluster { protocol: SAFE_DEFAULTS_PROTOCOL, ..cluster(1) }));
+        data_dir.save_state(&SavedState { cluster, ..SavedState::default() }).unwrap();
+        corrupt_tables.note(&damage("000002.table"));
+        assert!(!corrupt_tables.mark_after_failed_open(&data_dir), "the file may be misplaced");
+        corrupt_tables.wait_to_set_aside(&data_dir).await;
+        assert_eq!(data_dir.identity().unwrap().unwrap().damaged.len(), 2);
     }
 
     #[test]

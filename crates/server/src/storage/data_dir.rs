@@ -38,6 +38,7 @@ pub(crate) use run::Run;
 
 use crate::codec::cluster::{saved_state_from_wire, saved_state_to_wire};
 use crate::storage::data_loss::Lossy;
+use crate::storage::lost_keys::LostKeys;
 
 /// The largest file that is read: several times the largest cluster state that nodes can exchange.
 const MAX_FILE_BYTES: u64 = 64 << 20;
@@ -176,6 +177,9 @@ pub struct Identity {
     /// The id of this directory, to which the node's votes are tied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<String>,
+    /// The partitions in which corrupt blocks were dropped. Only in format 9.
+    #[serde(default, skip_serializing_if = "LostKeys::is_empty")]
+    pub(crate) lost_keys: LostKeys,
     /// The bootstrap node's decisions in format 1. No longer used.
     #[serde(default, skip_serializing)]
     founding: Option<toml::Value>,
@@ -308,6 +312,7 @@ impl DataDir {
             lossy: None,
             stopped_cleanly: false,
             directory: None,
+            lost_keys: LostKeys::default(),
             founding: None,
         }
     }

@@ -7,7 +7,6 @@
 //! - Durability is weaker than `always` and the node did not stop cleanly. A killed process loses
 //!   no data that it had passed to the OS, so this also requires a machine crash. sled is the
 //!   exception: it buffers acknowledged records in the process until it flushes.
-//! - A table is corrupt and is about to be set aside.
 //! - Durability is weaker than `always` and the store has failed, since writes that it could not
 //!   write or sync may already have been acknowledged.
 
@@ -21,9 +20,6 @@ use kvorum_engine::{Durability, EngineKind};
 const MARKER: &str = "STORE-ID";
 /// The file with the kernel's boot id.
 const MACHINE: &str = "/proc/sys/kernel/random/boot_id";
-
-/// The recovery reason after a table is set aside.
-const CORRUPT_TABLE: &str = "a table of its store was corrupt";
 
 /// The conditions under which a node starts.
 pub(crate) struct StartConditions<'a> {
@@ -99,9 +95,8 @@ pub(crate) fn record_store_failure(identity: &mut Identity) {
     identity.lossy = identity.lossy.map(|_| Lossy::Failed);
 }
 
-/// Records corrupt tables and marks the node as recovering. The next start sets them aside.
+/// Records corrupt tables. The next start sets them aside, and records the keys that this loses.
 pub(crate) fn record_corrupt_tables(identity: &mut Identity, mut tables: Vec<String>) {
-    identity.in_doubt.get_or_insert_with(|| CORRUPT_TABLE.to_owned());
     tables.retain(|table| !identity.damaged.contains(table));
     identity.damaged.append(&mut tables);
 }
@@ -118,9 +113,6 @@ fn cause(identity: &Identity, conditions: &StartConditions<'_>) -> Option<String
         // A store from an earlier version has no marker yet.
         (None, _) if store.is_dir() => {}
         (None, _) => return Some("its store is gone".to_owned()),
-    }
-    if !identity.damaged.is_empty() {
-        return Some(CORRUPT_TABLE.to_owned());
     }
     let went_down = identity.machine.is_none() || identity.machine != *machine;
     match identity.lossy {

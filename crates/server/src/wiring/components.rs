@@ -115,7 +115,10 @@ impl<'a> Parts<'a> {
             store.corrupt_tables.on_set_aside(damaged);
         }
         // Opening the store may have revealed a loss.
-        process.identity.in_doubt = data_dir.identity()?.and_then(|identity| identity.in_doubt);
+        if let Some(saved) = data_dir.identity()? {
+            process.identity.in_doubt = saved.in_doubt;
+            process.identity.lost_keys = saved.lost_keys;
+        }
         if let Some(why) = &process.identity.in_doubt {
             tracing::warn!("{}", data_loss::account(why));
         }

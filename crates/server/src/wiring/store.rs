@@ -1,7 +1,8 @@
 //! Opens the store for one run of a node, and forwards its completions to the shards.
 
 use std::fs::{self, Permissions};
-use std::ops::Range;
+use std::io;
+use std::ops::{Range, RangeInclusive};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,8 +22,9 @@ use crate::host::descriptors;
 use crate::runtime::disk_pool::DiskPool;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::corruption::CorruptTables;
-use crate::storage::data_dir::DataDir;
+use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::disk_space::{self, Reading};
+use crate::storage::lost_keys;
 use crate::storage::lost_writes;
 use crate::storage::saved_trees::{self, Savepoints, Unusable};
 use crate::storage::store_failure::StoreFailure;
@@ -221,6 +223,15 @@ impl Completions for PostCompletions {
 
     fn damaged(&self, damage: &Damage) {
         self.corrupt_tables.note(damage);
+    }
+
+    fn record_lost_keys(&self, ranges: &[RangeInclusive<Vec<u8>>]) -> io::Result<()> {
+        let data_dir = self.data_dir.upgrade().ok_or(io::ErrorKind::NotFound)?;
+        lost_keys::record(&data_dir, ranges).map_err(|error| match error {
+            // The node waits for disk space if it can see that cause.
+            DataDirError::Io { source, .. } => source,
+            error => io::Error::other(error),
+        })
     }
 
     fn accept_lost_writes(&self, damage: &Damage) -> bool {

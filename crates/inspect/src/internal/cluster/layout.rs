@@ -103,8 +103,14 @@ fn busiest_node(layout: &Layout, Workload { nodes, .. }: &Workload) -> Option<St
     if layout.moves.is_empty() && nodes.iter().all(|node| node.leads == node.wanted_leads) {
         return None;
     }
-    let before = nodes.iter().max_by_key(|node| node.permille)?;
-    let after = nodes.iter().max_by_key(|node| node.wanted_permille)?;
+    // A dead node is still the first replica of its partitions, but serves none of them.
+    let is_dead = |id: &str| {
+        let mut listed = layout.nodes.iter().filter(|node| node.id == id);
+        listed.all(|node| matches!(&*node.state, "unreachable" | "down" | "left" | "removed"))
+    };
+    let live = nodes.iter().filter(|node| !is_dead(&node.id));
+    let before = live.clone().max_by_key(|node| node.permille)?;
+    let after = live.max_by_key(|node| node.wanted_permille)?;
     let line = format!(
         "the busiest node leads {:.1}% of the requests now ({}), and then {:.1}% ({})",
         f64::from(before.permille) / 10.0,
@@ -191,6 +197,25 @@ warning: n3 is down
         workload.nodes.push(first);
         let estimate = RebalanceEstimate::new(&layout(), |_| None);
         assert_eq!(text(&layout(), &workload, estimate.as_ref()), expected);
+    }
+
+    #[test]
+    fn a_dead_node_is_never_the_busiest() {
+        let mut workload = Workload::default();
+        for (name, permille) in [("n1", 700), ("n4", 300)] {
+            let mut node = NodeWorkload::default();
+            node.name = name.into();
+            node.id = name.into();
+            node.permille = permille;
+            node.wanted_permille = permille;
+            workload.nodes.push(node);
+        }
+        for state in ["removed", "down"] {
+            let mut layout = layout();
+            layout.nodes[0].state = state.into();
+            let line = busiest_node(&layout, &workload).unwrap();
+            assert!(line.contains("now (n4)") && !line.contains("n1"), "{line}");
+        }
     }
 
     #[test]

@@ -72,7 +72,9 @@ pub(crate) fn prepare(
         labels: port_labels(parts),
     };
     let mut first_effects = Vec::new();
-    let control = Control::new(control_config, clock.now(), &mut first_effects);
+    let corruption = (&parts.process.identity.lost_keys).into();
+    let control =
+        Control::with_corruption(control_config, corruption, clock.now(), &mut first_effects);
     let control_loop = ControlLoop {
         me: parts.process.identity.node(),
         clock,

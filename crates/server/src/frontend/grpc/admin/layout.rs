@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_config::is_name;
-use kvorum_control::{LayoutRequest, MemberState, MemberStatus, NodeChange};
+use kvorum_control::{LayoutRequest, LostNodes, MemberState, MemberStatus, NodeChange};
 use kvorum_gossip::State;
 use kvorum_record::NodeId;
 use kvorum_wire::v1;
@@ -111,6 +111,9 @@ pub(super) fn request_from_wire(
             Change::Remove(v1::RemoveNode { name, force }) => {
                 NodeChange::Remove { name: name.into(), is_forced: force }
             }
+            Change::RemoveMany(v1::RemoveNodes { names, rack, dc, force }) => {
+                NodeChange::RemoveMany { nodes: lost_nodes(names, rack, dc)?, is_forced: force }
+            }
             Change::Replace(v1::ReplaceNode { old, new, lost }) => {
                 let change = NodeChange::Replace { old: old.into(), new: new.into() };
                 let request = LayoutRequest::from(change);
@@ -130,4 +133,21 @@ pub(super) fn request_from_wire(
         },
     );
     Ok(if keep_out { request.keeping_out() } else { request })
+}
+
+fn lost_nodes(
+    names: Vec<String>,
+    rack: Option<String>,
+    dc: Option<String>,
+) -> Result<LostNodes, AdminError> {
+    match rack {
+        Some(rack) if names.is_empty() => {
+            let dc = dc.map(location_name).transpose()?;
+            Ok(LostNodes::Rack { rack: location_name(rack)?, dc })
+        }
+        None if !names.is_empty() && dc.is_none() => {
+            Ok(LostNodes::Named(names.into_iter().map(Into::into).collect()))
+        }
+        _ => Err(AdminError::invalid("give either `names`, or a `rack` with an optional `dc`")),
+    }
 }
