@@ -5,6 +5,7 @@
 
 mod backup;
 mod benches;
+mod centres;
 mod churn;
 mod docker_context;
 mod install;
@@ -66,6 +67,8 @@ enum Part {
     Tests,
     /// Runs the tests of placement `single` on `range`, while ranges move all the time.
     Moves,
+    /// Cuts off one of two data centres that are 80 ms apart, and measures its return; needs root.
+    Centres,
     /// Backs up and restores a million pairs, and a gigabyte, with optimised programs.
     Backup,
     /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
@@ -132,6 +135,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Upgrade => upgrade::run,
             Part::Tests => tests,
             Part::Moves => moves::run,
+            Part::Centres => centres::run,
             Part::Backup => backup::run,
             Part::Churn => churn::run,
             Part::Large => large::run,

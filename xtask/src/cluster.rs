@@ -3,7 +3,7 @@
 pub(crate) mod capacity;
 pub(crate) mod network;
 
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,6 +17,9 @@ use crate::process::{Process, Programs, http, retry};
 /// Above the ports of the process tests and below the ephemeral ones, so that a restarted node
 /// finds its ports free.
 pub(crate) const PORTS: std::ops::Range<u16> = 30_000..32_000;
+
+/// The peer port of a node on a host of its own.
+pub(crate) const PEER_PORT: u16 = 7401;
 
 pub(crate) struct Cluster {
     directory: PathBuf,
@@ -35,6 +38,8 @@ struct Node {
     redis: String,
     /// `None` on loopback.
     host: Option<Arc<Host>>,
+    /// Its data centre, and the relay through which its peers reach it.
+    site: Option<(String, SocketAddr)>,
     process: Option<Process>,
 }
 
@@ -72,15 +77,27 @@ impl Cluster {
         directory: &Path,
         flags: &[&str],
     ) -> Result<Self> {
+        Self::start_in_centres(hosts, &[], programs, directory, flags)
+    }
+
+    /// The same, where `sites` has the data centre of each node, and the address of its relay.
+    pub(crate) fn start_in_centres(
+        hosts: &[Arc<Host>],
+        sites: &[(&str, SocketAddr)],
+        programs: &Programs,
+        directory: &Path,
+        flags: &[&str],
+    ) -> Result<Self> {
         let mut cluster = Self::without_nodes(hosts.len(), directory, flags);
         for (index, host) in hosts.iter().enumerate() {
             let address = |port: u16| format!("{}:{port}", host.address);
             cluster.nodes.push(Node {
                 client: address(7400),
-                peer: address(7401),
+                peer: address(PEER_PORT),
                 http: address(7402),
                 redis: address(7403),
                 host: Some(Arc::clone(host)),
+                site: sites.get(index).map(|(dc, relay)| ((*dc).to_owned(), *relay)),
                 process: None,
             });
             cluster.start_node(index, programs)?;
@@ -110,6 +127,7 @@ impl Cluster {
             http: next()?,
             redis: next()?,
             host: None,
+            site: None,
             process: None,
         };
         self.nodes.push(node);
@@ -159,9 +177,14 @@ impl Cluster {
         // A version without a Redis port would refuse the flag.
         command.env("KVORUM_REDIS_LISTEN", &node.redis);
         command.arg("--data-dir").arg(&data).args(&self.flags).args(flags);
+        if let Some((dc, relay)) = &node.site {
+            command.args(["--dc", dc, "--peer-advertise", &relay.to_string()]);
+        }
+        let first = &self.nodes[0];
+        let seed = first.site.as_ref().map_or(first.peer.clone(), |(_, relay)| relay.to_string());
         match index {
             0 => command.args(["--initial-nodes", &self.initial_nodes.to_string()]),
-            _ => command.args(["--seeds", &self.nodes[0].peer]),
+            _ => command.args(["--seeds", &seed]),
         };
         let mut process = match &node.host {
             Some(host) => host.run(|| Process::start(&mut command, &data))?,
@@ -184,6 +207,11 @@ impl Cluster {
     /// The resident memory of the node at this index.
     pub(crate) fn resident_bytes(&self, index: usize) -> Result<u64> {
         self.nodes[index].process.as_ref().context("the node is not running")?.resident_bytes()
+    }
+
+    /// The client address of the node at this index.
+    pub(crate) fn endpoint(&self, index: usize) -> &str {
+        &self.nodes[index].client
     }
 
     /// The client addresses, as `--endpoint` takes them.
