@@ -10,12 +10,17 @@
 //! coordinates only if fewer than `p` are. A node that has heard from only some peers, or from
 //! fewer than two, may misjudge its clock, but the replicas still enforce their limit.
 //!
+//! If two halves of the nodes disagree, that rule would stop both. `tie` lets one half go on. Its
+//! nodes are within 15 s of one of the two middle clocks, and so are all that the rule admits.
+//!
 //! Peer clocks are stored relative to this node's *monotonic* time. If the local wall clock jumps,
 //! all offsets therefore change immediately, without a new message. `shard/context/clock.rs` bounds
 //! the timestamps that a shard issues before the jump is detected.
 
+mod tie;
+
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_cluster::{Bar, ClockFault, Fitness, Layout, MAX_DRIFT, Now};
 use kvorum_record::NodeId;
@@ -23,6 +28,7 @@ use kvorum_record::NodeId;
 use super::Membership;
 use crate::Note;
 use crate::context::Context;
+use tie::{Steadiness, Tie};
 
 /// The offset above which a node stops coordinating writes.
 const MAX_OFFSET_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
@@ -49,6 +55,9 @@ pub(crate) struct PeerClocks {
     wall_at_zero_ms: Option<i64>,
     /// See [`Fitness::is_clock_judged`].
     is_judged: bool,
+    steadiness: Steadiness,
+    /// The peers whose clocks are not steady, as they announce it.
+    unsteady: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -76,23 +85,46 @@ impl PeerClocks {
         }
     }
 
+    /// How far this node's wall clock is ahead of each peer's, in ascending order.
+    fn offsets_ms(&self, now: Now) -> Vec<(i64, NodeId)> {
+        let mine = now.wall_at_zero_ms();
+        let mut offsets = Vec::new();
+        for (id, sample) in &self.samples {
+            if now.elapsed.saturating_sub(sample.at) <= SAMPLE_TTL {
+                offsets.push((mine.saturating_sub(sample.at_zero_ms), *id));
+            }
+        }
+        offsets.sort_unstable();
+        offsets
+    }
+
     /// How far this node's wall clock is ahead of its peers' median, in milliseconds; `None` with
     /// too few samples.
     pub(crate) fn offset_ms(&self, now: Now) -> Option<i64> {
-        let mine = now.wall_at_zero_ms();
-        let counts = |sample: &&Sample| now.elapsed.saturating_sub(sample.at) <= SAMPLE_TTL;
-        let ahead = self
-            .samples
-            .values()
-            .filter(counts)
-            .map(|sample| mine.saturating_sub(sample.at_zero_ms));
-        let mut ahead: Vec<i64> = ahead.collect();
+        let ahead = self.offsets_ms(now);
         if ahead.len() < MIN_PEERS {
             return None;
         }
-        ahead.sort_unstable();
-        let (lower, upper) = (ahead[(ahead.len() - 1) / 2], ahead[ahead.len() / 2]);
+        let (lower, upper) = (ahead[(ahead.len() - 1) / 2].0, ahead[ahead.len() / 2].0);
         Some(if lower.unsigned_abs() <= upper.unsigned_abs() { lower } else { upper })
+    }
+
+    /// Whether this node coordinates writes although its peers' median is over `bound_ms` away.
+    fn wins_tie(&mut self, bound_ms: i64, now: Now) -> bool {
+        let Some(tie) = Tie::find(&self.offsets_ms(now), bound_ms) else { return false };
+        tie.is_won(&mut self.steadiness, &self.unsteady)
+    }
+
+    /// Whether two halves of the nodes in contact disagree about the time.
+    pub(crate) fn is_tied(&self, now: Now) -> bool {
+        Tie::find(&self.offsets_ms(now), MAX_OFFSET_MS).is_some()
+    }
+
+    /// Notes a jump of the wall clock, or its confirmation by a majority of `members` nodes.
+    fn watch_steadiness(&mut self, members: usize, now: Now) {
+        let offsets = self.offsets_ms(now);
+        let agreeing = offsets.iter().filter(|(by_ms, _)| by_ms.saturating_abs() <= MAX_OFFSET_MS);
+        self.steadiness.observe(now.wall_at_zero_ms(), 2 * (agreeing.count() + 1) > members);
     }
 
     /// Whether at least one peer's clock is within `bound_ms` of this node's.
@@ -131,7 +163,8 @@ impl PeerClocks {
             // With too few peers, a fault persists unless a remaining peer agrees with this clock.
             None if was_off && self.agrees_with_one(bound, now) => None,
             None => self.fault,
-            Some(by_ms) => (by_ms.saturating_abs() > bound).then_some(ClockFault::Off { by_ms }),
+            Some(by_ms) if by_ms.saturating_abs() <= bound || self.wins_tie(bound, now) => None,
+            Some(by_ms) => Some(ClockFault::Off { by_ms }),
         };
         let mine = now.wall_at_zero_ms();
         let has_changed = |judged: i64| mine.abs_diff(judged) >= REPUBLISH_DELTA_MS.unsigned_abs();
@@ -158,7 +191,13 @@ impl PeerClocks {
         cx: &mut Context,
     ) {
         let (before, previous) = ((self.wall_at_zero_ms, self.is_judged), self.fault);
+        let voices = layout.map_or(usize::MAX, |layout| {
+            layout.members().iter().filter(|member| !layout.is_removed(member.id)).count()
+        });
+        self.watch_steadiness(voices, cx.now());
+        self.unsteady = members.unsteady_clocks();
         let fault = self.evaluate(cx.now());
+        members.announce_steadiness(&self.steadiness);
         // Compaction drops values by a judged clock, so only a sole member may trust its own.
         let is_sole_member = layout.is_some_and(|layout| {
             let mut ids = layout.members().iter().map(|member| member.id);
@@ -277,7 +316,7 @@ mod tests {
     /// Checks the property that the module documentation proves.
     #[test]
     fn no_two_nodes_that_coordinate_are_further_apart_than_replicas_allow() {
-        // Clocks of 3 to 5 nodes on a grid of 8 s.
+        // Clocks of 3 to 5 nodes on a grid of 8 s. Those of four include ties.
         for nodes in 3..=5u32 {
             for shape in 0..6u64.pow(nodes) {
                 let clocks: Vec<i64> =

@@ -75,3 +75,82 @@ fn two_nodes_cannot_detect_a_wrong_clock() {
     bench.run(seconds(20));
     assert_eq!((fault(&mut bench, 1), fault(&mut bench, 2)), (None, None));
 }
+
+fn four_nodes() -> Bench {
+    let mut bench = Bench::default();
+    bench.start(founder(1, 4));
+    for n in 2..=4 {
+        bench.start(new_node(n));
+    }
+    bench.run(seconds(10));
+    bench
+}
+
+fn writers(bench: &mut Bench) -> Vec<u64> {
+    (1..=4).filter(|n| fault(bench, *n).is_none()).collect()
+}
+
+fn skew(bench: &mut Bench, nodes: [u64; 2], by_ms: i64) {
+    for n in nodes {
+        bench.skews.insert(address(n), by_ms);
+    }
+}
+
+#[test]
+fn in_a_tie_the_half_whose_clocks_have_not_jumped_goes_on() {
+    for by_ms in [20_000, -20_000, 3_600_000, -3_600_000] {
+        let mut bench = four_nodes();
+        skew(&mut bench, [3, 4], by_ms);
+        bench.run(seconds(5));
+        assert_eq!(writers(&mut bench), [1, 2], "{by_ms}");
+        let warnings = bench.at(1).control.health().warnings;
+        assert!(warnings[0].contains("neither half is a majority"), "{warnings:?}");
+
+        for n in [1, 2] {
+            let left = bench.kill(n);
+            bench.start(again(n, &left));
+            bench.run(seconds(8));
+        }
+        assert_eq!(writers(&mut bench), [1, 2], "after a rolling restart: {by_ms}");
+
+        bench.skews.clear();
+        bench.run(seconds(5));
+        assert_eq!(writers(&mut bench), [1, 2, 3, 4], "{by_ms}");
+    }
+}
+
+#[test]
+fn in_a_tie_after_a_drift_the_half_with_the_earlier_clocks_goes_on() {
+    for (step_ms, earlier) in [(1000, [1, 2]), (-1000, [3, 4])] {
+        let mut bench = four_nodes();
+        for step in 1..=20 {
+            skew(&mut bench, [3, 4], step * step_ms);
+            bench.run(seconds(1));
+        }
+        bench.run(seconds(3));
+        assert_eq!(writers(&mut bench), earlier);
+    }
+}
+
+#[test]
+fn a_half_that_restarts_with_a_wrong_clock_loses_the_tie() {
+    let mut bench = four_nodes();
+    let left = [bench.kill(3), bench.kill(4)];
+    skew(&mut bench, [3, 4], -60_000);
+    bench.start(again(3, &left[0]));
+    bench.start(again(4, &left[1]));
+    bench.run(seconds(8));
+    assert_eq!(writers(&mut bench), [1, 2]);
+}
+
+#[test]
+fn a_skew_within_the_limit_is_a_warning() {
+    let mut bench = four_nodes();
+    assert_eq!(bench.at(1).control.health().warnings, Vec::<String>::new());
+    skew(&mut bench, [3, 4], 10_000);
+    bench.run(seconds(3));
+    assert_eq!(writers(&mut bench), [1, 2, 3, 4]);
+    let health = bench.at(1).control.health();
+    let start = "the clocks of n3, n4 are up to 10 s ahead of those of n1, n2: TTLs can end";
+    assert!(health.problems.is_empty() && health.warnings[0].starts_with(start), "{health:?}");
+}
