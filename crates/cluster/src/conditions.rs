@@ -29,6 +29,8 @@ pub struct Conditions {
     pub delays: BTreeMap<NodeId, Duration>,
     /// Those whose disks are almost full.
     pub full_disks: BTreeSet<NodeId>,
+    /// Those that have missed writes of a live member, and have not fetched them yet.
+    pub behind: BTreeSet<NodeId>,
     /// The labels of each member, by name.
     pub labels: BTreeMap<NodeId, BTreeMap<Arc<str>, Arc<str>>>,
 }

@@ -51,9 +51,9 @@ pub use layout::{
 pub use now::Now;
 pub use quorums::LostQuorums;
 pub use report::{
-    Agreement, ConversionReport, CopyState, DISK_LOW, Divergence, HighestVersion, HintQueue,
-    HistoryReport, JournalCopy, Progress, PullProgress, RepairProgress, Report, StoreError,
-    VerifyReport,
+    Agreement, BacklogReport, CatchUpProgress, ConversionReport, CopyState, DISK_LOW, Divergence,
+    HighestVersion, HintQueue, HistoryReport, JournalCopy, PeerBacklog, Progress, PullProgress,
+    RepairProgress, Report, StoreError, VerifyReport,
 };
 pub use view::{Address, MEMORY_LABEL, Replica, View, ViewMember};
 pub use voters::{Candidate, Voter};

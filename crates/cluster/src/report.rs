@@ -9,8 +9,8 @@ use kvorum_vclock::Dot;
 
 pub use history::{CopyState, HistoryReport, JournalCopy};
 pub use progress::{
-    Agreement, ConversionReport, Divergence, HighestVersion, HintQueue, Progress, PullProgress,
-    RepairProgress, VerifyReport,
+    Agreement, BacklogReport, CatchUpProgress, ConversionReport, Divergence, HighestVersion,
+    HintQueue, PeerBacklog, Progress, PullProgress, RepairProgress, VerifyReport,
 };
 
 /// The reason and remedy reported when a node rejects writes for lack of disk space.
@@ -64,6 +64,13 @@ pub enum Report {
         progress: RepairProgress,
         /// The sync state of each of the shard's partitions with each other replica.
         agreements: Vec<Agreement>,
+    },
+    /// The missed writes that the shard knows of, reported when they change.
+    Backlog {
+        /// The reporting shard.
+        shard: ShardIndex,
+        /// Those of its peers, and its own.
+        report: BacklogReport,
     },
     /// A peer has a newer version of a replica set than this node.
     RowChanged {

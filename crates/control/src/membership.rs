@@ -1,6 +1,7 @@
 //! Cluster membership: gossip and failure detection, the metadata that each member announces, and
 //! the members' last known addresses. It knows nothing of consensus or of this node's identity.
 
+mod backlog;
 pub(super) mod client_tls;
 pub(super) mod clock;
 mod conversion;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_cluster::{
-    Agreement, Conversion, ConversionReport, HighestVersion, HintQueue, JournalCopy, Progress,
-    PullProgress, RepairProgress, Report, StoreError,
+    Agreement, BacklogReport, Conversion, ConversionReport, HighestVersion, HintQueue, JournalCopy,
+    Progress, PullProgress, RepairProgress, Report, StoreError,
 };
 use kvorum_record::{NodeId, RowVersion, ShardIndex};
 use kvorum_ring::PartitionId;
@@ -39,6 +39,7 @@ pub struct MergedReports {
     hints: BTreeMap<ShardIndex, Vec<HintQueue>>,
     pulls: BTreeMap<ShardIndex, (PullProgress, Vec<(PartitionId, RowVersion)>)>,
     repairs: BTreeMap<ShardIndex, (RepairProgress, Vec<Agreement>)>,
+    backlogs: BTreeMap<ShardIndex, BacklogReport>,
 }
 
 impl MergedReports {
@@ -78,6 +79,9 @@ impl MergedReports {
             Report::Repair { shard, progress, agreements } => {
                 self.repairs.insert(shard, (progress, agreements));
             }
+            Report::Backlog { shard, report } => {
+                self.backlogs.insert(shard, report);
+            }
         }
     }
 }
@@ -103,6 +107,7 @@ pub(super) struct ShardReports {
     in_step: Arc<[(PartitionId, Option<u64>)]>,
     /// Replicas that missed a write for which no hint is kept, with the Unix time in milliseconds.
     dirty: BTreeMap<(NodeId, PartitionId), u64>,
+    backlogs: BTreeMap<ShardIndex, BacklogReport>,
     conversions: BTreeMap<ShardIndex, ConversionReport>,
     copies: BTreeMap<ShardIndex, Vec<JournalCopy>>,
     last_drift_warning: Option<Duration>,
@@ -151,6 +156,11 @@ impl ShardReports {
         self.hints.extend(reports.hints);
         for (shard, (progress, agreements)) in reports.repairs {
             self.repaired(shard, progress, agreements);
+        }
+        if !reports.backlogs.is_empty() {
+            self.backlogs.extend(reports.backlogs);
+            members.announce_backlog(self.backlogs.values());
+            cx.invalidate_view();
         }
         FollowUp {
             pulls: reports.pulls,

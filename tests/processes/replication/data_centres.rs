@@ -1,5 +1,5 @@
-//! Two data centres. Clients stay in theirs, and the traffic between them is compressed. One keeps
-//! serving while the other is down, and later delivers all missed writes.
+//! Two data centres of three nodes each. One keeps serving while the other is down, which later
+//! fetches all missed writes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,10 +8,7 @@ use std::time::Duration;
 use kvorum_client::{Client, Config, GetOptions, Level, PutOptions};
 use tokio::task::JoinSet;
 
-use crate::harness::{
-    Cluster, assert_equal_replicas, block_on, client, for_each, hints, wait_for,
-    wait_until_no_hints,
-};
+use crate::harness::{Cluster, assert_equal_replicas, block_on, client, for_each, hints, wait_for};
 
 const HERE: [&str; 3] = ["n1", "n2", "n3"];
 const THERE: [&str; 3] = ["n4", "n5", "n6"];
@@ -179,15 +176,17 @@ mod acceptance {
         let kept = block_on(async { hints(&client(&cluster, &["n1"])).await }).unwrap();
         let is_kept =
             |name: &&str| kept.queues.iter().any(|queue| queue.target == *name && queue.count > 0);
-        assert!(THERE.iter().all(is_kept), "{kept:?}");
+        assert!(!THERE.iter().any(is_kept), "hints stay in their data centre: {kept:?}");
 
         for name in THERE {
             cluster.node_mut(name).restart();
         }
         cluster.wait_until_up(6);
+        wait_for("a healthy cluster", || {
+            cluster.kvctl("n1", &["health"]).status.success().then_some(())
+        });
         block_on(async {
             let through = client(&cluster, &["n4"]);
-            wait_until_no_hints(&through).await;
             for_each(0..TASKS * KEYS_OF_TASK, 16, |n| {
                 let (client, key) = (through.clone(), key(n / KEYS_OF_TASK, n));
                 async move {

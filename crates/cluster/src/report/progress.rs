@@ -1,5 +1,7 @@
 //! The state of background work, as a shard reports it.
 
+use core::time::Duration;
+
 use kvorum_record::{NodeId, ShardIndex, StoredKey};
 use kvorum_ring::PartitionId;
 
@@ -53,6 +55,40 @@ pub struct RepairProgress {
     pub trees: u64,
     /// Memory used by the trees, in bytes.
     pub tree_bytes: u64,
+}
+
+/// The writes that replicas have missed, as one shard knows them. Each report supersedes the
+/// shard's earlier ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BacklogReport {
+    /// The peers that have missed writes of this shard, and have not fetched them yet.
+    pub peers: Vec<PeerBacklog>,
+    /// Set while this shard fetches the writes that it has missed itself.
+    pub catch_up: Option<CatchUpProgress>,
+}
+
+/// The writes that one peer has missed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PeerBacklog {
+    /// The peer.
+    pub node: NodeId,
+    /// Number of partitions in which it has missed writes.
+    pub partitions: u32,
+    /// When it began to miss them, in milliseconds since the Unix epoch.
+    pub since_ms: u64,
+}
+
+/// How far a node or one of its shards is with fetching the writes that it has missed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CatchUpProgress {
+    /// Number of partitions that have caught up.
+    pub done: u32,
+    /// Number of partitions that still lack writes.
+    pub left: u32,
+    /// Number of keys fetched so far.
+    pub keys: u64,
+    /// The time that this has taken so far.
+    pub elapsed: Duration,
 }
 
 /// The resync progress of a node or one of its shards.

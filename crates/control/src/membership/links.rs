@@ -170,7 +170,7 @@ impl Membership {
     }
 
     /// A peer's wall clock at this node's monotonic time 0, to about a second.
-    pub(super) fn clock_at_zero_ms(&self, id: NodeId) -> Option<i64> {
+    pub(crate) fn clock_at_zero_ms(&self, id: NodeId) -> Option<i64> {
         self.links.get(&id)?.clock_at_zero_ms
     }
 
@@ -180,6 +180,7 @@ impl Membership {
         let ids = || self.gossip.members().map(|member| *member.id());
         Conditions {
             round_trips: self.round_trips().collect(),
+            behind: self.behind(),
             labels: self.labels(),
             clocks_at_zero_ms: Some(clocks.collect()),
             full_disks: self

@@ -35,6 +35,8 @@ pub(crate) struct Summary {
     /// Whether the source is about to fetch missed writes from another data centre. Its neighbours
     /// then take those from the source, so that they cross the link once.
     pub(crate) awaits_remote: bool,
+    /// Whether the source knows that the requester has missed writes since its cursor.
+    pub(crate) has_backlog: bool,
     /// The sum over all trees, unless one is missing.
     pub(crate) sum: Option<u64>,
     /// The part of the requester's cursor that still holds.

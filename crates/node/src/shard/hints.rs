@@ -37,7 +37,7 @@ use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed, Waiter};
 use crate::shard::store::rules::Change;
 use crate::shard::store::write::{Before, TOO_OLD};
-use crate::shard::store::{Newest, StoreEvent};
+use crate::shard::store::{Newest, StoreEvent, backlog};
 use crate::{FailureKind, Page, RequestError, Work};
 use delivery::{Delivery, HintPage};
 use format::{content_key, growth, order_key, order_row, weight};
@@ -366,6 +366,7 @@ pub(crate) fn reject_missed(env: &mut Env<'_>, missed: &Missed, error: RequestEr
 /// Reports a write that no hint will deliver, and schedules repair of its partition.
 fn missed(env: &mut Env<'_>, target: NodeId, partition: PartitionId) {
     env.cx.report(Report::HintDropped { target, partition });
+    backlog::add(env.store, env.cx, partition, target);
     env.store.raise(env.cx, StoreEvent::Differs(target, partition));
 }
 

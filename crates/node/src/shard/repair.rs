@@ -5,6 +5,7 @@
 //! |---|---|
 //! | becomes a replica, or may have lost writes | resync from all other replicas (`streaming`) |
 //! | startup, or a peer comes back | compare all shared partitions (`scheduler`) |
+//! | a peer knows of missed writes | fetch them from the nearest source (`refresh/catch_up`) |
 //! | stops being a replica | erase the partition's data (`cleanup`) |
 //! | a checkpoint, or a new leader | fetch all differences from one replica (`checkpoint_pulls`) |
 //! | a crash | apply the last changes to the saved trees (`replay`) |
@@ -147,6 +148,8 @@ pub(crate) struct Repair {
     has_view: bool,
     /// Whether the view may have partitions whose cursors are not loaded.
     needs_cursors: bool,
+    /// Whether repair uses cursors, and has loaded those of its first view.
+    has_cursors: bool,
     /// Totals since startup.
     done: RepairProgress,
     /// The task whose step has ended last. It is polled last, so that the others get their turn.
@@ -232,11 +235,15 @@ impl Repair {
 
     pub(crate) fn next_timeout(&self) -> Option<Duration> {
         let steps = self.scheduler.next_timeout(self.next);
-        steps.into_iter().chain(self.streaming.next_timeout()).min()
+        let review = self.has_cursors.then(|| self.refresh.next_review());
+        steps.into_iter().chain(self.streaming.next_timeout()).chain(review).min()
     }
 
     /// Starts the steps that are due, and reports.
     pub(crate) fn advance(&mut self, env: &mut Env<'_>) {
+        if self.has_cursors {
+            self.refresh.review(env, &self.scheduler);
+        }
         if self.has_view {
             self.next = self.start_steps(env);
         }
@@ -275,6 +282,7 @@ impl Repair {
             return next;
         }
         env.cx.set_urgent(Work::Stream, self.streaming.is_urgent(env.cx));
+        env.cx.set_urgent(Work::Repair, self.refresh.is_behind());
         let mut tasks = Task::IN_TURN;
         let last = tasks.iter().position(|task| Some(*task) == self.last);
         tasks.rotate_left(last.map_or(0, |at| at + 1));
@@ -354,6 +362,10 @@ impl Repair {
         env.cx.finish_step(step, bytes.unwrap_or(0));
         self.account(env.cx, (task, work), bytes.unwrap_or(0));
         match &outcome {
+            Outcome::CursorsLoaded => {
+                self.has_cursors = true;
+                self.refresh.review_soon();
+            }
             Outcome::Compared(Some(_)) => self.done.compared += 1,
             Outcome::Targets(Some(targets)) => {
                 self.done.compared += targets.partitions.len() as u64;

@@ -7,6 +7,7 @@
 //! Actions that depend on durability wait there as [`AfterDurable`].
 
 pub(crate) mod backfill;
+pub(crate) mod backlog;
 mod changes;
 mod checkpoints;
 pub(crate) mod cursors;
@@ -161,6 +162,11 @@ impl Store {
         self.changes.sequence()
     }
 
+    /// Whether a record of the partition has been appended after this position of the log.
+    pub(crate) fn is_written_after(&self, partition: PartitionId, seq: LogSeq) -> bool {
+        self.changes.last_append(partition).is_some_and(|last| last > seq)
+    }
+
     pub(crate) fn changes_mut(&mut self) -> &mut Changes {
         &mut self.changes
     }
@@ -178,7 +184,7 @@ impl Store {
         if self.log.failure().is_none()
             && self.space != DiskSpace::Critical
             && (!self.is_full(cx) || !cx.holds(partition))
-            && let Some(record) = self.cursors.record(partition, self.log.appended())
+            && let Some(record) = self.cursors.record(cx, partition, self.log.appended())
         {
             self.append(
                 cx,

@@ -20,6 +20,7 @@ fn frames_round_trip_and_keep_zero_apart_from_absent() {
         let StoreSeq { opening, sequence } = target.unwrap_or_default();
         let summary = Summary {
             awaits_remote: true,
+            has_backlog: true,
             partition,
             row: RowVersion(2),
             is_complete: target.is_some(),

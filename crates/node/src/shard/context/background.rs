@@ -125,6 +125,11 @@ impl Context {
         timed.get_or_insert((origin, Sample { started_at: now, timeout, operations }));
     }
 
+    /// Leaves out a request that is slow because this node is behind. It must not make repair yield.
+    pub(crate) fn stop_timing(&mut self, origin: Origin) {
+        self.background.timed.take_if(|(timed, _)| *timed == origin);
+    }
+
     /// Whether an ordinary request is likely to end in time behind this many operations.
     pub(crate) fn can_finish(&self, timeout: Duration, operations: usize) -> bool {
         self.background.overload.admits(self.now.elapsed, timeout, operations)

@@ -194,7 +194,7 @@ impl Get {
         if env.cx.continues() {
             let next = match &self.repair {
                 Some(repair) => repair.next_timeout().into_iter().chain(self.widens_at).min(),
-                None => self.reading.tally.next_timeout(),
+                None => self.reading.next_timeout(),
             };
             self.reading.watch(env.cx, self.op, next);
         }
@@ -413,6 +413,9 @@ fn fail(env: &mut Env<'_>, origin: Origin, failure: RequestError) {
 impl InFlight<Coordinator> for Get {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         (self.op, self.reading.wake) = (op, Duration::MAX);
+        if self.reading.awaits_fresh() {
+            env.cx.stop_timing(self.origin);
+        }
         let decided = core::mem::take(&mut self.decided);
         self.execute(env, decided);
     }

@@ -1,5 +1,7 @@
 //! Read quorum tracking, shared by gets and scans.
 
+mod fresh;
+
 use core::time::Duration;
 
 use kvorum_quorum::{self as quorum, Hedge, HedgeBudget, Level, Outcome, ReplicaSet, Requirement};
@@ -11,6 +13,7 @@ use super::{Env, report_unresponsive};
 use crate::shard::context::Context;
 use crate::shard::context::peers::Exchange;
 use crate::{FailureKind, Op, Replicas, RequestError, RequestPhase};
+use fresh::FreshReplica;
 
 /// The replicas that must respond.
 #[derive(Clone, Debug)]
@@ -43,6 +46,8 @@ pub(crate) struct Reading {
     pub(crate) asked_at: Duration,
     /// When the first responses to a get are overdue.
     patience: Duration,
+    /// A further replica to wait for, because those that would suffice are behind.
+    fresh: Option<FreshReplica>,
     /// The next scheduled wake-up.
     pub(crate) wake: Duration,
 }
@@ -94,6 +99,14 @@ impl Reading {
         if hedges_now {
             tally.handle_timeout(asked_at, &mut HedgeBudget::default(), &mut decisions);
         }
+        let mut fresh = match need {
+            Need::RequestedLevel(_) => FreshReplica::choose(env, &preference, first, deadline),
+            Need::Exactly(_) => None,
+        };
+        if let Some(fresh) = &mut fresh {
+            fresh.hold(&mut decisions);
+            decisions.push(quorum::Effect::Send { replica: fresh.position });
+        }
         let wake = Duration::MAX;
         Ok((
             Self {
@@ -105,6 +118,7 @@ impl Reading {
                 fallbacks,
                 asked_at,
                 patience,
+                fresh,
                 wake,
             },
             decisions,
@@ -143,7 +157,10 @@ impl Reading {
 
     /// Whether a request to `node` is outstanding.
     pub(crate) fn waits_for(&self, node: NodeId) -> bool {
-        let waiting = self.tally.asked().intersection(self.tally.open());
+        let mut waiting = self.tally.asked().intersection(self.tally.open());
+        if let Some(fresh) = &self.fresh {
+            waiting.insert(fresh.position);
+        }
         self.preference.position_of(node).is_some_and(|replica| waiting.contains(replica))
     }
 
@@ -151,7 +168,40 @@ impl Reading {
     pub(crate) fn vote(&mut self, env: &mut Env<'_>, vote: quorum::Input) -> Vec<quorum::Effect> {
         let mut decisions = env.state.decisions();
         self.tally.handle(env.cx.now().elapsed, vote, &mut decisions);
+        self.await_fresh(env.cx, Some(vote), decisions)
+    }
+
+    /// Whether the read waits for a replica that its level does not need.
+    pub(crate) fn awaits_fresh(&self) -> bool {
+        self.fresh.is_some()
+    }
+
+    /// Holds the tally's decisions back while that wait lasts.
+    fn await_fresh(
+        &mut self,
+        cx: &mut Context,
+        vote: Option<quorum::Input>,
+        mut decisions: Vec<quorum::Effect>,
+    ) -> Vec<quorum::Effect> {
+        let Some(mut fresh) = self.fresh.take() else { return decisions };
+        if vote.is_some_and(|vote| fresh.is_settled_by(vote)) {
+            fresh.release(&mut decisions);
+        } else if cx.now().elapsed >= fresh.until {
+            // So that the next reads choose another one.
+            let node = self.preference.replica(fresh.position).id;
+            cx.note_wait(node, self.asked_at, fresh.until.saturating_sub(self.asked_at));
+            fresh.release(&mut decisions);
+        } else {
+            fresh.hold(&mut decisions);
+            self.fresh = Some(fresh);
+        }
         decisions
+    }
+
+    /// When the timer is next due.
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
+        let fresh = self.fresh.as_ref().map(|fresh| fresh.until);
+        self.tally.next_timeout().into_iter().chain(fresh).min()
     }
 
     /// Fires the tally's timer and returns the resulting decisions.
@@ -161,7 +211,7 @@ impl Reading {
         let now = env.cx.now().elapsed;
         let hedges = &mut env.cx.peers_mut().hedges;
         self.tally.handle_timeout(now, hedges, &mut decisions);
-        decisions
+        self.await_fresh(env.cx, None, decisions)
     }
 
     /// Like [`Self::on_timeout`] for a get, whose work has a usual size. It notes the overdue
@@ -181,7 +231,7 @@ impl Reading {
         let mut decisions = env.state.decisions();
         let mut free = HedgeBudget::default();
         self.tally.handle_timeout(env.cx.now().elapsed, &mut free, &mut decisions);
-        decisions
+        self.await_fresh(env.cx, None, decisions)
     }
 
     /// Schedules the operation's next wake-up.

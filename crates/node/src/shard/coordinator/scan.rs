@@ -212,7 +212,7 @@ impl Scan {
         }
         env.state.keep_decisions(decisions);
         if env.cx.continues() {
-            let next = self.reading.tally.next_timeout();
+            let next = self.reading.next_timeout();
             self.reading.watch(env.cx, self.op, next);
         }
     }
@@ -317,6 +317,9 @@ impl Scan {
 impl InFlight<Coordinator> for Scan {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
+        if self.reading.awaits_fresh() {
+            env.cx.stop_timing(self.origin);
+        }
         let place = (self.keyspace, self.reading.preference.partition());
         self.voter =
             env.cx.view().catalog.is_strong(place.0).then(|| Voter::new(env.cx, env.store, place));

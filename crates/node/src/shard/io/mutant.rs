@@ -52,6 +52,8 @@ pub enum RepairMutant {
     MergeBelowFloor,
     /// Scans for garbage skip entries that have some.
     GarbageBoundRaised,
+    /// Replicas that are behind answer reads at low levels alone.
+    ReadsIgnoreBacklog,
 }
 
 /// A rule of conversions or range reads to switch off.

@@ -85,10 +85,12 @@ enum Stage {
     Confirm,
 }
 
-/// What a pull has left unresolved. If that is nothing, the replicas are identical.
+/// The result of a pull. If it has left nothing unresolved, the replicas are identical.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) lacked_trees: bool,
+    /// Whether the cursor has reached the target.
+    pub(super) has_moved_cursor: bool,
     pub(super) differs: bool,
     /// See [`Compared::deltas`].
     pub(super) deltas: Vec<u64>,
@@ -288,6 +290,14 @@ impl Pull {
         }
         let keyspaces = catalog.storage_ids().filter(|id| covers_all || catalog.is_strong(*id));
         self.parts = keyspaces.map(|keyspace| (keyspace, Part::WHOLE)).collect();
+        if reason == Reason::FarBacklog && since > 0 {
+            let whole = core::mem::take(&mut self.parts);
+            self.add_gaps(&whole, since);
+            self.stage = Stage::Fetch;
+            // No comparison will show otherwise.
+            self.found.differs = true;
+            return;
+        }
         let keys = trees.of(partition).flatten().map(Tree::len).sum();
         self.stage = Stage::Compare(reason.rechecks_ms(keys));
         if omits(RepairMutant::CursorBeforeRecords) {
@@ -428,10 +438,7 @@ impl Pull {
         if self.reason.is_stream() {
             self.parts.clear();
             self.save_stream(env, Stream::Finished);
-        } else if !matches!(self.reason, Reason::Refresh | Reason::Wanted)
-            && self.since.sequence > 0
-            && !self.parts.is_empty()
-        {
+        } else if self.reason.is_thorough() && self.since.sequence > 0 && !self.parts.is_empty() {
             self.stage = Stage::Audit(Audit::default());
             self.delay = MIN_DELAY;
         }

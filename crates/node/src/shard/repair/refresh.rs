@@ -1,10 +1,13 @@
 //! Anti-entropy with cursors. One message to each peer compares all shared partitions, and moves
 //! the cursors of those that are equal. The others get a pull.
 
+mod absences;
+mod catch_up;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvorum_cluster::Divergence;
+use kvorum_cluster::{BacklogReport, Divergence, Report};
 use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
 
@@ -13,8 +16,11 @@ use super::scheduler::Scheduler;
 use super::steps::{Permit, Shape, Subject, Turn};
 use super::targets::{AskTargets, max_partitions};
 use super::{Env, Outcome, RETRY_DELAY};
-use crate::message::repair::{Targets, TreeNeed};
+use crate::message::repair::{Summary, Targets, TreeNeed};
 use crate::shard::context::Context;
+use crate::shard::store::cursors::Freshness;
+use absences::Absences;
+use catch_up::{CatchUp, Sources, Verdict};
 
 /// The rounds with each peer in one `repair_every`. A pair whose pulls are costly joins only one.
 const ROUNDS: u32 = 6;
@@ -24,6 +30,10 @@ const AUDIT_AFTER: Duration = Duration::from_secs(60);
 
 /// The differences that are remembered for each pair.
 const MAX_DELTAS: usize = 16;
+
+/// The time between two rounds with a neighbour while a replica is behind. It is twice that with a
+/// peer in another data centre.
+const PRESSING_PAUSE: Duration = Duration::from_millis(200);
 
 type PairId = (PartitionId, NodeId);
 
@@ -39,6 +49,11 @@ pub(super) struct Refresh {
     running: BTreeMap<PartitionId, (PairId, Slot, Pull)>,
     /// Whether pulls have the next turn, so that rounds cannot starve them at a low rate.
     prefers_pulls: bool,
+    catch_up: CatchUp,
+    absences: Absences,
+    /// When the missed writes are next reviewed, and what was last reported about them.
+    review_at: Duration,
+    reported: BacklogReport,
 }
 
 /// A thorough pull may wait long for trees, so it runs beside the routine one.
@@ -58,10 +73,26 @@ enum Due {
 
 #[derive(Debug, Default)]
 struct Round {
+    /// When all pairs are next compared, and when only the pressing and wanted ones are.
     next: Duration,
+    early: Option<Duration>,
     started: Option<Duration>,
+    /// Whether the current round is one of all pairs.
+    is_routine: bool,
     /// The partitions that the peer has not answered for. It may have them in several shards.
     left: BTreeSet<PartitionId>,
+}
+
+impl Round {
+    fn due(&self) -> Duration {
+        self.early.map_or(self.next, |early| early.min(self.next))
+    }
+
+    /// Asks for an early round, at least `pause` after the last one.
+    fn hurry(&mut self, pause: Duration) {
+        let at = self.started.map_or(Duration::ZERO, |started| started + pause);
+        self.early = Some(self.early.map_or(at, |early| early.min(at)));
+    }
 }
 
 #[derive(Debug, Default)]
@@ -78,8 +109,15 @@ struct Pair {
     divergence: Option<Divergence>,
 }
 
+impl Pair {
+    /// Whether a round should compare the pair, even if no writes are known to be missing.
+    fn is_due(&self, round: &Round, now: Duration) -> bool {
+        self.rests_until <= now && (round.is_routine || self.is_wanted)
+    }
+}
+
 impl Refresh {
-    pub(super) fn adopt(&mut self, env: &Env<'_>) {
+    pub(super) fn adopt(&mut self, env: &mut Env<'_>) {
         let mut shared = BTreeSet::new();
         for partition in env.store.trees().partitions() {
             let peers = env.cx.peers_in(*partition).filter(|peer| !peer.removed);
@@ -90,10 +128,78 @@ impl Refresh {
         self.catching_up.retain(|(id, _)| shared.contains(id));
         self.running.retain(|_, (id, ..)| shared.contains(id));
         self.rounds.retain(|node, _| env.cx.view().members.contains_key(node));
-        for id in shared {
-            self.pairs.entry(id).or_default();
+        for id in &shared {
+            self.pairs.entry(*id).or_default();
             self.rounds.entry(id.1).or_default();
         }
+        self.absences.review(env);
+        let returned = self.catch_up.adopt(env.cx, &shared);
+        // A pull from before the outage would fetch all that was missed, whichever source is best.
+        self.queue.retain(|(_, id, slot), _| {
+            let is_dropped = *slot == Slot::Routine && returned.contains(id);
+            if is_dropped && let Some(pair) = self.pairs.get_mut(id) {
+                pair.has_routine_pull = false;
+                self.catching_up.remove(&(*id, *slot));
+            }
+            !is_dropped
+        });
+        self.review_soon();
+    }
+
+    pub(super) fn review_soon(&mut self) {
+        self.review_at = Duration::ZERO;
+    }
+
+    pub(super) fn next_review(&self) -> Duration {
+        self.review_at
+    }
+
+    /// Looks at the writes that this shard and its peers have missed, and reports them.
+    pub(super) fn review(&mut self, env: &mut Env<'_>, scheduler: &Scheduler) {
+        let now = env.cx.now().elapsed;
+        if now < self.review_at {
+            return;
+        }
+        self.absences.review(env);
+        let sources = Sources { cx: env.cx, scheduler };
+        let progress = self.catch_up.review(sources);
+        let pressing = self.catch_up.pressing_peers(sources);
+        for node in &pressing {
+            let centre = env.cx.view().standing_of(*node).map(|peer| peer.centre);
+            let is_near = centre == Some(env.cx.view().local_centre());
+            let pause = if is_near { PRESSING_PAUSE } else { 2 * PRESSING_PAUSE };
+            self.rounds.entry(*node).or_default().hurry(pause);
+        }
+        for partition in env.store.trees().partitions().to_vec() {
+            self.publish_freshness(env, scheduler, partition);
+        }
+        let report = BacklogReport { peers: absences::summary(env), catch_up: progress };
+        let is_busy = progress.is_some()
+            || !pressing.is_empty()
+            || report.peers.iter().any(|peer| env.cx.view().is_up(peer.node));
+        self.review_at = now + if is_busy { PRESSING_PAUSE } else { RETRY_DELAY };
+        if report != self.reported {
+            self.reported = report.clone();
+            env.cx.report(Report::Backlog { shard: env.cx.me().shard, report });
+        }
+    }
+
+    /// Tells the coordinators of reads, and the peers that ask, whether a partition lacks writes.
+    fn publish_freshness(&self, env: &mut Env<'_>, scheduler: &Scheduler, partition: PartitionId) {
+        let mut freshness = self.catch_up.freshness(Sources { cx: env.cx, scheduler }, partition);
+        // No neighbour may wait for a replica that cannot store what it would fetch.
+        let is_blocked = env.store.space().is_low() || env.store.log().failure().is_some();
+        if is_blocked && freshness == Freshness::AwaitsRemote {
+            freshness = Freshness::CatchingUp;
+        }
+        if let Some(state) = env.store.cursors_mut().get_mut(partition) {
+            state.freshness = freshness;
+        }
+    }
+
+    /// Whether this shard is known to have missed writes.
+    pub(super) fn is_behind(&self) -> bool {
+        self.reported.catch_up.is_some()
     }
 
     /// Schedules thorough pulls of a partition from all its other replicas.
@@ -156,7 +262,7 @@ impl Refresh {
             if let Some((pair, round)) = self.pairs.get_mut(&id).zip(self.rounds.get_mut(&id.1)) {
                 pair.is_wanted = true;
                 pair.rests_until = now;
-                round.next = round.next.min(round.started.map_or(now, |at| at + RETRY_DELAY));
+                round.hurry(RETRY_DELAY);
             }
         }
         if self.prefers_pulls && self.start_pull(env, scheduler, permit)
@@ -165,7 +271,7 @@ impl Refresh {
         {
             return Turn::Started;
         }
-        let rounds = self.rounds.values().map(|round| round.next).filter(|at| *at > now);
+        let rounds = self.rounds.values().map(Round::due).filter(|at| *at > now);
         let pull = self.queue.keys().find_map(|(due, ..)| match due {
             Due::At(at) if *at > now => Some(*at),
             _ => None,
@@ -177,19 +283,26 @@ impl Refresh {
         let now = env.cx.now().elapsed;
         loop {
             let due = self.rounds.iter_mut().filter(|(node, round)| {
-                (round.next <= now || !round.left.is_empty())
+                (round.due() <= now || !round.left.is_empty())
                     && scheduler.can_ask(now, **node)
                     && !env.state.is_busy(Subject::Round(**node))
             });
-            let Some((node, round)) = due.min_by_key(|(_, round)| round.next) else { return false };
+            let Some((node, round)) = due.min_by_key(|(_, round)| round.due()) else {
+                return false;
+            };
             if round.left.is_empty() {
                 round.started = Some(now);
-                round.next = now.saturating_add(period(env.cx) / ROUNDS);
+                round.early = None;
+                round.is_routine = round.next <= now;
+                if round.is_routine {
+                    round.next = now.saturating_add(period(env.cx) / ROUNDS);
+                }
+                let sources = Sources { cx: env.cx, scheduler };
                 let pairs = self.pairs.iter().filter(|(id, pair)| {
                     id.1 == *node
                         && !pair.has_routine_pull
-                        && pair.rests_until <= now
                         && !scheduler.is_resyncing(**id)
+                        && (pair.is_due(round, now) || self.catch_up.is_pressing(sources, **id))
                 });
                 round.left = pairs.map(|(id, _)| id.0).collect();
             }
@@ -259,8 +372,11 @@ impl Refresh {
             && let Some((id, slot, mut pull)) = self.running.remove(&partition)
         {
             scheduler.set_failed(now, id.1, has_failed);
-            if matches!(&outcome, Outcome::Fetched(Some(fetched)) if fetched.rows > 0) {
+            if let Outcome::Fetched(Some(fetched)) = &outcome
+                && fetched.rows > 0
+            {
                 scheduler.set_in_sync(env.cx, id, false);
+                self.catch_up.count_keys(id, fetched.rows);
             }
             pull.done(env, outcome);
             // A pull keeps its turn, so that the next source has less to send.
@@ -276,44 +392,76 @@ impl Refresh {
         node: NodeId,
         targets: &Targets,
     ) {
+        env.store.cursors_mut().set_puller(node, targets.target.is_some());
         for summary in &targets.partitions {
             let id = (summary.partition, node);
             self.rounds.entry(node).or_default().left.remove(&id.0);
-            let pair = self.pairs.get_mut(&id).filter(|pair| !pair.has_routine_pull);
-            let Some(pair) = pair else { continue };
-            let can_move = summary.is_complete && targets.target.is_some();
-            if !can_move && summary.sum.is_none() && !summary.awaits_trees {
+            if let Some(reason) = self.reason_to_pull(env, scheduler, id, (targets, summary)) {
+                let mut pull = Pull::new(env, node, id.0, reason);
+                pull.begin(env, targets, summary);
+                if pull.is_finished() {
+                    self.finish(env, scheduler, (id, Slot::Routine), pull.found);
+                } else {
+                    self.enqueue(Due::Unbegun, id, Slot::Routine, pull);
+                }
+            }
+        }
+        if targets.partitions.iter().any(|summary| summary.has_backlog) {
+            self.review_at = self.review_at.min(env.cx.now().elapsed + PRESSING_PAUSE / 4);
+        }
+    }
+
+    /// Decides whether a summary starts a routine pull, and if so marks the pair as having one.
+    fn reason_to_pull(
+        &mut self,
+        env: &mut Env<'_>,
+        scheduler: &Scheduler,
+        id: PairId,
+        (targets, summary): (&Targets, &Summary),
+    ) -> Option<Reason> {
+        let now = env.cx.now().elapsed;
+        self.pairs.get(&id).filter(|pair| !pair.has_routine_pull)?;
+        let is_equal = summary.sum.is_some() && env.store.trees().sum(id.0) == summary.sum;
+        let verdict = self.catch_up.judge(Sources { cx: env.cx, scheduler }, id, summary, is_equal);
+        self.publish_freshness(env, scheduler, id.0);
+        let (pair, round) = self.pairs.get_mut(&id).zip(self.rounds.get(&id.1))?;
+        let can_move = summary.is_complete && targets.target.is_some();
+        let reason = match verdict {
+            Verdict::Pull(reason) => reason,
+            Verdict::Wait => return None,
+            Verdict::Routine if !is_equal && !pair.is_due(round, now) => return None,
+            Verdict::Routine if !can_move && summary.sum.is_none() && !summary.awaits_trees => {
                 // With neither a cursor nor trees, each pull would read the whole partition.
                 pair.is_wanted = false;
-                continue;
+                return None;
             }
-            pair.has_routine_pull = true;
             // An incomplete replica gets here while a source of its stream is down. If that is back
             // within the usual rechecks, a mirror would fetch the same records a second time.
-            let is_urgent = pair.is_wanted && env.cx.is_complete(id.0, env.cx.me().node);
-            let reason = if is_urgent { Reason::Wanted } else { Reason::Refresh };
-            let mut pull = Pull::new(env, node, id.0, reason);
-            pull.begin(env, targets, summary);
-            if pull.is_finished() {
-                self.finish(env, scheduler, (id, Slot::Routine), pull.found);
-                continue;
+            Verdict::Routine if pair.is_wanted && env.cx.is_complete(id.0, env.cx.me().node) => {
+                Reason::Wanted
             }
-            if !can_move {
-                pair.rests_until = env.cx.now().elapsed.saturating_add(period(env.cx));
-            }
-            self.enqueue(Due::Unbegun, id, Slot::Routine, pull);
+            Verdict::Routine => Reason::Refresh,
+        };
+        pair.has_routine_pull = true;
+        if !can_move && !is_equal {
+            pair.rests_until = now.saturating_add(period(env.cx));
         }
+        Some(reason)
     }
 
     fn finish(
         &mut self,
-        env: &Env<'_>,
+        env: &mut Env<'_>,
         scheduler: &mut Scheduler,
         (id, slot): (PairId, Slot),
         mut found: Findings,
     ) {
         let now = env.cx.now().elapsed;
         self.catching_up.remove(&(id, slot));
+        if slot == Slot::Routine {
+            self.catch_up.finish(id, found.has_moved_cursor);
+            self.publish_freshness(env, scheduler, id.0);
+        }
         let Some(pair) = self.pairs.get_mut(&id) else { return };
         let is_same = !found.differs && !found.lacked_trees;
         if is_same || found.divergence.is_some() {

@@ -170,6 +170,12 @@ impl Scheduler {
         self.live.contains_key(&node) && self.avoided.get(&node).is_none_or(|(at, _)| *at <= now)
     }
 
+    /// Whether a node is up, and has not failed so often that no work waits for it any more.
+    pub(super) fn is_responsive(&self, node: NodeId) -> bool {
+        let pause = self.avoided.get(&node).map(|(_, pause)| *pause);
+        self.live.contains_key(&node) && pause.is_none_or(|pause| pause <= MAX_PENDING_BACKOFF)
+    }
+
     /// Backs off from a node after a failed step, or ends that.
     pub(super) fn set_failed(&mut self, now: Duration, node: NodeId, has_failed: bool) {
         // Steps that overlap fail together, which counts as one failure.
@@ -385,15 +391,11 @@ impl Scheduler {
             return;
         }
         self.report_pending = false;
-        let is_given_up = |node: &NodeId| {
-            self.avoided.get(node).is_some_and(|(_, pause)| *pause > MAX_PENDING_BACKOFF)
-        };
         // A node that cannot store data does not run comparisons either.
         let is_blocked = env.store.space().is_low()
             || env.store.log().failure().is_some()
             || env.cx.view().fitness().bar.is_some();
-        let is_waited_for =
-            |node: &NodeId| self.live.contains_key(node) && !is_given_up(node) && !is_blocked;
+        let is_waited_for = |node: &NodeId| self.is_responsive(*node) && !is_blocked;
         let wanted = self.wanted.iter().filter(|(node, _)| is_waited_for(node));
         let wanted: usize = wanted.map(|(_, partitions)| partitions.len()).sum();
         let pulls = pulls.filter(|pair| is_waited_for(&pair.1) && !self.is_resyncing(*pair));

@@ -13,6 +13,8 @@ use crate::message::repair::{Summary, Targets, TreeNeed};
 use crate::shard::context::{Context, NoResponse, Requester};
 use crate::shard::operation::InFlight;
 use crate::shard::replica::{self, Serving};
+use crate::shard::store::backlog;
+use crate::shard::store::cursors::Freshness;
 use crate::{Body, LogSeq, Op, RepairMutant, ShardEffect};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -137,6 +139,9 @@ impl ReplicaTargets {
         // A cursor is ahead of the store if the machine was restored together with its memory.
         let since = cursor.map(|cursor| cap(env.cx, cursor));
         let since = since.filter(|since| *since <= env.store.sequence()).unwrap_or(0);
+        let peer = self.requester.shard.node;
+        let has_backlog = backlog::on_cursor(env.store, env.cx, (partition, peer), since);
+        let freshness = env.store.cursors().freshness(partition);
         let catalog = &env.cx.view().catalog;
         let mut changed = env.store.changes_mut().since(catalog, partition, since, self.durable);
         let start = env.cx.openings().map_or(0, |openings| openings.start().sequence);
@@ -154,7 +159,8 @@ impl ReplicaTargets {
             row: env.cx.view().row_version(partition),
             is_complete: env.cx.is_complete(partition, env.cx.me().node),
             awaits_trees: sum.is_none() && !env.store.has_trees(env.cx, partition),
-            awaits_remote: false,
+            awaits_remote: env.cx.uses_cursors() && freshness == Freshness::AwaitsRemote,
+            has_backlog,
             sum,
             since,
             changed,
@@ -167,6 +173,7 @@ impl InFlight<Serving> for ReplicaTargets {
         if !env.cx.uses_cursors() {
             return self.on_sequence(env);
         }
+        env.store.cursors_mut().set_puller(self.requester.shard.node, true);
         self.durable = env.store.log().durable();
         env.cx.emit(ShardEffect::ReadSequence { op });
     }

@@ -21,6 +21,8 @@ struct Writes {
     /// The last append, which overrides the map. Most appends touch only this.
     last: Option<(KeyspaceId, LogSeq)>,
     by_keyspace: BTreeMap<KeyspaceId, Written>,
+    /// The position of the last append, which `since` does not reset.
+    last_append: Option<LogSeq>,
 }
 
 /// A shard does not learn which sequence numbers the store gives to its appends.
@@ -44,11 +46,16 @@ impl Changes {
             return;
         }
         let writes = self.of(key.partition());
+        writes.last_append = Some(seq);
         if let Some((keyspace, seq)) = writes.last.replace((key.keyspace(), seq))
             && keyspace != key.keyspace()
         {
             writes.by_keyspace.insert(keyspace, Written::Appended(seq));
         }
+    }
+
+    pub(super) fn last_append(&self, partition: PartitionId) -> Option<LogSeq> {
+        self.written.get(usize::from(partition.0))?.last_append
     }
 
     /// The keyspaces that may have been written after `since`. The appends up to `durable` were
@@ -62,7 +69,7 @@ impl Changes {
     ) -> Vec<KeyspaceId> {
         let sequence = self.sequence;
         let mut changed = Vec::new();
-        let Writes { last, by_keyspace } = self.of(partition);
+        let Writes { last, by_keyspace, .. } = self.of(partition);
         by_keyspace.extend(last.take().map(|(keyspace, seq)| (keyspace, Written::Appended(seq))));
         by_keyspace.retain(|keyspace, written| {
             if matches!(*written, Written::Appended(seq) if seq <= durable) {

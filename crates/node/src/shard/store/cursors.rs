@@ -1,5 +1,5 @@
-//! What repair stores about each partition: cursors, the positions of streams, and the time of its
-//! verification. Losing it costs only reads.
+//! What repair stores about each partition: cursors, the positions of streams, the backlogs of
+//! peers, and the time of its verification. Losing it costs only reads and time.
 //!
 //! ```text
 //! key      5
@@ -7,10 +7,11 @@
 //! kind 0   a cursor: opening (8) | sequence (8) | this store's sequence (8)
 //! kind 1   a finished stream
 //! kind 2   a stream: 1 if it moves the cursor | opening (8) | sequence (8) | length (4) | last key
+//! kind 3   a backlog: its start, in milliseconds since the Unix epoch (8)
 //! ```
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut};
 use kvorum_record::{
@@ -19,15 +20,20 @@ use kvorum_record::{
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
+use super::backlog::{self, Backlog, Streak};
 use crate::shard::context::Context;
 use crate::{LogSeq, RepairMutant};
 
 /// A replica stops counting as far behind this long after the last page that it had to fetch.
 const LAG_MEMORY: Duration = Duration::from_secs(5);
 
-/// The partitions whose record is loaded.
 #[derive(Debug, Default)]
-pub(crate) struct Cursors(BTreeMap<PartitionId, RepairState>);
+pub(crate) struct Cursors {
+    /// The partitions whose record is loaded.
+    partitions: BTreeMap<PartitionId, RepairState>,
+    /// The peers that are known to use cursors too.
+    pullers: BTreeSet<NodeId>,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct RepairState {
@@ -44,6 +50,22 @@ pub(crate) struct RepairState {
     pub(crate) lasting: BTreeMap<NodeId, Vec<u64>>,
     /// The source of a long pull of a journal, and the time of its last page. Also only in memory.
     pub(crate) lag: Option<(NodeId, Duration)>,
+    /// The peers that have missed writes, and those that may have. The latter are only in memory.
+    pub(crate) backlogs: BTreeMap<NodeId, Backlog>,
+    pub(super) streaks: BTreeMap<NodeId, Streak>,
+    /// Whether this replica has missed writes itself. Also only in memory.
+    pub(crate) freshness: Freshness,
+}
+
+/// What a replica knows about its own missed writes, as far as their sources can be reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    /// It may have to fetch them from another data centre.
+    #[default]
+    AwaitsRemote,
+    /// It has yet to ask or to pull from some replicas, but expects little from other centres.
+    CatchingUp,
+    UpToDate,
 }
 
 /// This replica has merged all that a peer stored up to `merged`, except what is below the floor.
@@ -72,15 +94,41 @@ pub(crate) fn key(partition: PartitionId) -> StoredKey {
 
 impl Cursors {
     pub(crate) fn get(&self, partition: PartitionId) -> Option<&RepairState> {
-        self.0.get(&partition)
+        self.partitions.get(&partition)
     }
 
     pub(crate) fn get_mut(&mut self, partition: PartitionId) -> Option<&mut RepairState> {
-        self.0.get_mut(&partition)
+        self.partitions.get_mut(&partition)
     }
 
     pub(crate) fn cursor(&self, partition: PartitionId, node: NodeId) -> Option<Cursor> {
         self.get(partition)?.cursors.get(&node).copied()
+    }
+
+    pub(crate) fn freshness(&self, partition: PartitionId) -> Freshness {
+        self.get(partition).map(|state| state.freshness).unwrap_or_default()
+    }
+
+    /// Whether a peer fetches the writes that it has missed since its cursors.
+    pub(crate) fn is_puller(&self, node: NodeId) -> bool {
+        self.pullers.contains(&node)
+    }
+
+    /// Records whether a peer uses cursors. It may have restarted with other settings.
+    pub(crate) fn set_puller(&mut self, node: NodeId, is_puller: bool) {
+        if is_puller {
+            self.pullers.insert(node);
+        } else if self.pullers.remove(&node) {
+            for state in self.partitions.values_mut() {
+                state.backlogs.remove(&node);
+            }
+        }
+    }
+
+    /// The backlogs of all partitions.
+    pub(crate) fn backlogs(&self) -> impl Iterator<Item = (NodeId, Backlog)> {
+        let all = self.partitions.values().flat_map(|state| &state.backlogs);
+        all.map(|(node, backlog)| (*node, *backlog))
     }
 
     /// The replica from which this one is fetching much of a journal.
@@ -96,7 +144,7 @@ impl Cursors {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PartitionId, NodeId, StoreSeq)> {
-        self.0.iter().flat_map(|(partition, state)| {
+        self.partitions.iter().flat_map(|(partition, state)| {
             state.cursors.iter().map(|(node, cursor)| (*partition, *node, cursor.merged))
         })
     }
@@ -109,19 +157,27 @@ impl Cursors {
     ) {
         let fresh = || RepairState { verified_ms: cx.unix_ms(), ..RepairState::default() };
         let mut state = stored.and_then(RepairState::parse).unwrap_or_else(fresh);
+        self.pullers.extend(state.cursors.keys().chain(state.backlogs.keys()));
         state.adopt(cx, partition);
-        self.0.entry(partition).or_insert(state);
+        self.partitions.entry(partition).or_insert(state);
     }
 
     /// Applies a new view, and returns the partitions that have moved away.
     pub(super) fn adopt(&mut self, cx: &Context) -> Vec<PartitionId> {
-        let changed =
-            self.0.iter_mut().filter_map(|(id, state)| state.adopt(cx, *id).then_some(*id));
+        let changed = self
+            .partitions
+            .iter_mut()
+            .filter_map(|(id, state)| state.adopt(cx, *id).then_some(*id));
         changed.filter(|partition| !cx.holds(*partition)).collect()
     }
 
     /// The record that is about to be appended. The log position makes it supersede the last one.
-    pub(super) fn record(&mut self, partition: PartitionId, seq: LogSeq) -> Option<Record> {
+    pub(super) fn record(
+        &mut self,
+        cx: &Context,
+        partition: PartitionId,
+        seq: LogSeq,
+    ) -> Option<Record> {
         let state = self.get_mut(partition)?;
         state.stored.clone_from(&state.cursors);
         let mut out = Vec::new();
@@ -140,6 +196,13 @@ impl Cursors {
                 out.put_u8((*moves_cursor).into());
                 target.encode(&mut out);
                 put_bytes(&mut out, last.as_bytes());
+            }
+        }
+        if backlog::are_stored(cx) {
+            for (node, backlog) in &state.backlogs {
+                out.put_u8(3);
+                out.put_u64(node.0);
+                out.put_u64(backlog.since_ms);
             }
         }
         Some(Record::lww(
@@ -163,6 +226,13 @@ impl RepairState {
         if has_changed && !cx.omits_repair(RepairMutant::PositionOutlivesVersion) {
             self.streams.clear();
         }
+        if has_changed {
+            let is_peer = |node: &NodeId| {
+                cx.holds(partition) && cx.peers_in(partition).any(|peer| peer.id == *node)
+            };
+            self.backlogs.retain(|node, _| is_peer(node));
+            self.streaks.retain(|node, _| is_peer(node));
+        }
         has_changed
     }
 
@@ -183,6 +253,10 @@ impl RepairState {
                     let target = StoreSeq::decode(input)?;
                     let last = StoredKey::parse(take_bytes(input)?).ok()?;
                     state.streams.insert(node, Stream::At { last, target, moves_cursor });
+                }
+                3 => {
+                    let since_ms = input.try_get_u64().ok()?;
+                    state.backlogs.insert(node, Backlog { since_ms, covered_at: None });
                 }
                 _ => return None,
             }

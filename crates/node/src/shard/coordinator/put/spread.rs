@@ -1,9 +1,10 @@
 //! Sends a write to its replicas. Each remote data centre gets one copy, which a relay forwards
-//! there. Fallbacks substitute for unavailable replicas, and replicas that miss the write get a
-//! hint.
+//! there. Fallbacks substitute for unavailable replicas, and replicas in this centre that miss the
+//! write get a hint.
 
 use core::time::Duration;
 
+use kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
 use kvorum_hints::Kind;
 use kvorum_quorum::{self as quorum, ReplicaSet};
 
@@ -11,9 +12,9 @@ use super::{NewVersion, Put, Stage, Writing};
 use crate::Body;
 use crate::shard::context::{Context, Requester};
 use crate::shard::coordinator::Env;
-use crate::shard::store::StoreEvent;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Missed};
+use crate::shard::store::{StoreEvent, backlog};
 
 /// How long to wait for a relay before sending to its data centre's replicas directly.
 const RELAY_TIMEOUT: Duration = Duration::from_millis(250);
@@ -120,10 +121,22 @@ impl Put {
         if self.preference.is_me(replica) {
             return; // A failed local write cannot be hinted locally.
         }
-        let (target, key) = (self.preference.replica(replica).id, self.intent.key.clone());
+        let target = self.preference.replica(replica).id;
+        // Hints would cross the link once for each replica, and race with repair. A replica in
+        // another data centre pulls the write instead, from a neighbour if one has it.
+        let is_pulled = !self.preference.is_local(replica)
+            && self.preference.contains_me()
+            && env.cx.uses_cursors()
+            && env.store.cursors().is_puller(target)
+            && env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
+        let pair = (self.preference.partition(), target);
+        backlog::note_unacknowledged(env.store, env.cx, pair, !is_pulled);
+        if is_pulled {
+            return;
+        }
         let missed = Missed {
             target,
-            key,
+            key: self.intent.key.clone(),
             record: record.clone(),
             minted: None,
             kind: Kind::Spare,

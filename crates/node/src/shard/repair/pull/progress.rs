@@ -50,6 +50,7 @@ impl Pull {
         let Some(merged) = self.since.target.filter(|_| may_move) else { return };
         let own = if self.since.sequence == 0 { env.store.sequence() } else { self.own };
         let Some(state) = env.store.cursors_mut().get_mut(self.partition) else { return };
+        self.found.has_moved_cursor = true;
         let is_later = |known: &Cursor| {
             known.merged.opening == merged.opening && known.merged.sequence > merged.sequence
         };

@@ -9,6 +9,11 @@ pub(crate) enum Reason {
     Refresh,
     /// The same where writes are likely to be missing, as after a peer has come back.
     Wanted,
+    /// The source knows that this replica has missed writes.
+    Backlog,
+    /// The same for the first source in another data centre. Nearly all of its changes are missing,
+    /// and each round trip is long, so they are fetched without a comparison.
+    FarBacklog,
     /// An operator has asked for a repair, or a difference does not go away.
     Audit,
     /// The trees have been rebuilt from the disk. Whatever still differs is fetched from zero.
@@ -26,7 +31,8 @@ impl Reason {
     /// How the fetched records are merged.
     pub(crate) fn purpose(self) -> Purpose {
         match self {
-            Self::Refresh | Self::Wanted | Self::Audit | Self::Verify => Purpose::Routine,
+            Self::Refresh | Self::Wanted | Self::Backlog | Self::FarBacklog => Purpose::Routine,
+            Self::Audit | Self::Verify => Purpose::Routine,
             Self::Checkpoint => Purpose::Checkpoint,
             Self::StrongCheckpoint | Self::CatchUp => Purpose::Strong,
             Self::Stream => Purpose::Streaming,
@@ -38,13 +44,20 @@ impl Reason {
         matches!(self, Self::Stream | Self::Mirror)
     }
 
+    /// Whether the pull looks into the differences that remain after it has reached its target.
+    pub(super) fn is_thorough(self) -> bool {
+        !matches!(self, Self::Refresh | Self::Wanted | Self::Backlog | Self::FarBacklog)
+    }
+
     /// Whether the pull waits for the trees of both sides. A purge cannot be undone, so a
     /// checkpoint never rests on a cursor alone.
     pub(super) fn tree_need(self, has_cursor: bool) -> TreeNeed {
         match self {
             Self::Stream | Self::Mirror => TreeNeed::No,
             _ if !has_cursor => TreeNeed::Now,
-            Self::Refresh | Self::Wanted | Self::CatchUp => TreeNeed::No,
+            Self::Refresh | Self::Wanted | Self::Backlog | Self::FarBacklog | Self::CatchUp => {
+                TreeNeed::No
+            }
             Self::Verify | Self::Checkpoint | Self::StrongCheckpoint => TreeNeed::Soon,
             Self::Audit => TreeNeed::Now,
         }
@@ -56,6 +69,7 @@ impl Reason {
         match self {
             Self::Refresh => &[100, 900, 2000],
             Self::Wanted => &[100],
+            Self::Backlog | Self::FarBacklog => &[],
             Self::Stream | Self::Mirror if keys < 1 << 14 => &[],
             _ => &[100, 200, 300],
         }
