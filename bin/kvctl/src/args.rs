@@ -407,7 +407,7 @@ and remove the nodes' --open.")]
     #[command(after_help = "Examples:
   kvctl status
   kvctl status -e n2:7400 -o json
-  kvctl status --wide                          include racks, addresses and ids
+  kvctl status --wide                          include weights, addresses and ids
   kvctl status --watch                         list members, then each change
   kvctl status --watch -o json | jq .to
 
@@ -420,6 +420,7 @@ States:
   joining      the node is about to receive its share of the data
   leaving      the node is being decommissioned and is handing off its data
   left         the node holds no data and can be stopped
+  removed      the node was removed as lost
 
 --watch runs until Ctrl-C. On a terminal it prints the status table, then a line
 such as `12:00:01 n3 up -> suspect (seen by n1)` for each change; in a pipe it

@@ -125,6 +125,11 @@ impl Scaler<'_> {
 
     async fn scale(&mut self, status: &Status) -> Result<(), Failure> {
         let problems = self.check_health().await;
+        if let Some(name) = self.autoscaler.wanted_plan(status) {
+            let leave = NodeChange::Leave { names: vec![name.to_owned()], force: false };
+            let planned = self.target.client.plan_nodes(leave).await;
+            self.autoscaler.observe_plan(status, name, planned.map_err(|error| error.to_string()));
+        }
         match self.autoscaler.decide(self.started.elapsed(), status, &problems) {
             Decision::Wait(why) => return self.log.event(Action::Wait, None, &why),
             Decision::Add(why) => {

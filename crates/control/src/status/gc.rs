@@ -20,7 +20,7 @@ impl Inspector<'_> {
             Some(layout) if times.is_some() => self.gc_holdups(layout, grace),
             _ => Vec::new(),
         };
-        holdups.sort_by(|a, b| a.node.cmp(&b.node));
+        holdups.sort_by(|a, b| crate::compare_names(&a.node, &b.node));
         Some(GcStatus {
             grace,
             is_started: times.is_some(),

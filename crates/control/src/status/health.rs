@@ -246,9 +246,10 @@ fn member_problem(layout: &Layout, member: &MemberStatus) -> Option<Problem> {
         _ if member.store_failed => {
             (ProblemKind::StoreFailed, "serves no data: its store has failed")
         }
-        _ if member.in_doubt => {
-            (ProblemKind::Recovering, "is recovering from possible data loss and serves no reads")
-        }
+        _ if member.in_doubt => (
+            ProblemKind::Recovering,
+            "is recovering from possible data loss and serves no reads of the affected partitions",
+        ),
         _ if member.disk_low => (ProblemKind::DiskFull, "rejects writes: its disk is almost full"),
         _ if member.clock_wrong => {
             (ProblemKind::ClockWrong, "coordinates no writes: its clock is wrong")

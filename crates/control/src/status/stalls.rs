@@ -126,7 +126,10 @@ fn blocked_moves(
             stalls.push(stall(Some(name), &cause));
         }
     }
-    stalls.sort_by(|a, b| a.node.cmp(&b.node));
+    stalls.sort_by(|a, b| {
+        let [a, b] = [a, b].map(|stall| stall.node.as_deref().unwrap_or_default());
+        crate::compare_names(a, b)
+    });
     stalls.extend(no_majority.map(|why| stall(None, &format!("no majority of voters: {why}"))));
     if !stalls.is_empty() {
         return stalls;

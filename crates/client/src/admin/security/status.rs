@@ -128,8 +128,8 @@ impl Client {
                 Err(member) => status.unanswered.push(member),
             }
         }
-        status.nodes.sort_by(|a, b| a.name.cmp(&b.name));
-        status.unanswered.sort_by(|a, b| a.name.cmp(&b.name));
+        status.nodes.sort_by(|a, b| alphanumeric_sort::compare_str(&a.name, &b.name));
+        status.unanswered.sort_by(|a, b| alphanumeric_sort::compare_str(&a.name, &b.name));
         Ok(status)
     }
 }

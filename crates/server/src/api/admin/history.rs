@@ -47,6 +47,7 @@ impl Admin {
     ) -> Result<(), AdminError> {
         self.administer(Action::new("history.keep", Right::Admin), async |node| {
             let view = node.view();
+            crate::api::keyspaces::check_has_started(&view)?;
             let layout = layout_of(&view)?;
             let mut members = layout.members().iter();
             let kept =

@@ -25,7 +25,8 @@ use tonic::{Request, Response, Status};
 
 use super::convert::timeout;
 use super::rules::principal;
-use crate::api::admin::{Admin, NodeHandle, layout_of};
+use crate::api::admin::{Admin, AdminError, NodeHandle, layout_of};
+use crate::api::keyspaces::check_has_started;
 use crate::codec::catalog::ranges::ranges_to_wire;
 use crate::net::outbox::ResponseStream;
 
@@ -119,7 +120,7 @@ impl v1::admin_server::Admin for AdminService {
             first: first.get(&index).copied().unwrap_or(0),
         });
         let mut shares: Vec<_> = shares.collect();
-        shares.sort_by(|a, b| a.name.cmp(&b.name));
+        shares.sort_by(|a, b| kvorum_control::compare_names(&a.name, &b.name));
         Ok(Response::new(v1::RingResponse {
             place,
             shares,
@@ -140,7 +141,10 @@ impl v1::admin_server::Admin for AdminService {
         &self,
         request: Request<v1::ListKeyspacesRequest>,
     ) -> Result<Response<v1::ListKeyspacesResponse>, Status> {
-        Ok(Response::new(keyspaces::list(&self.admin(&request))))
+        let admin = self.admin(&request);
+        // A client takes a keyspace that is not listed for missing.
+        check_has_started(&admin.view()).map_err(AdminError::from)?;
+        Ok(Response::new(keyspaces::list(&admin)))
     }
 
     async fn create_keyspace(
@@ -207,13 +211,18 @@ impl v1::admin_server::Admin for AdminService {
             }
             Some((keyspace.name.to_string(), ranges_to_wire(ranges)))
         });
-        Ok(Response::new(v1::TopologyResponse {
+        let mut response = Response::new(v1::TopologyResponse {
             epoch: layout.epoch(),
             partitions: layout.partitions().count(),
             nodes: nodes.collect(),
             rows: rows.collect(),
             placements: placements.collect(),
             ranges: ranges.collect(),
-        }))
+        });
+        let me = layout.members().iter().find(|placed| placed.id == view.me);
+        if let Some(name) = me.and_then(|placed| placed.name.parse().ok()) {
+            response.metadata_mut().insert(kvorum_wire::NODE_NAME_HEADER, name);
+        }
+        Ok(response)
     }
 }

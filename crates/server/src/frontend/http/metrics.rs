@@ -143,6 +143,7 @@ impl Sources {
             );
         }
         figures.extend(audit::figures(self.gate.observer()));
+        figures.extend(self.traffic.centres.figures());
         let control = self.snapshot.borrow().figures;
         let Figures {
             clock_refusals,

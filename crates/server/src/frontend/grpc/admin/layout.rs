@@ -24,7 +24,8 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         let workload = workloads.get(&id).copied().unwrap_or_default();
         let live = members.get(&id).filter(|member| match member.state {
             MemberState::Detected(state) => state.is_live(),
-            _ => true,
+            MemberState::Removed => false,
+            MemberState::Joining | MemberState::Leaving => true,
         });
         v1::NodeWorkload {
             leads: workload.leads,
@@ -51,7 +52,7 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         workload: Some(workload(member.id)),
     });
     let mut nodes: Vec<v1::LayoutNode> = nodes.collect();
-    nodes.sort_by(|a, b| a.name.cmp(&b.name));
+    nodes.sort_by(|a, b| kvorum_control::compare_names(&a.name, &b.name));
     let moves = layout.moves().map(|it| v1::ReplicaMove {
         partition: it.partition.0.into(),
         from_node: name(it.from),
