@@ -1,6 +1,7 @@
 //! Tests of the coordination of client requests.
 
 mod attempt;
+mod behind;
 mod causal;
 mod conversion;
 mod data_centres;
