@@ -5,12 +5,15 @@
 //! **Sources.** All replicas are sources, even recovering ones, because any of them may have the
 //! only copy of a write. Streaming waits for replicas that are down. If a source loses data
 //! meanwhile, the replica set gets a new version and streaming restarts, because that source may
-//! already have been queried.
+//! already have been queried. Those in this data centre come first, so that the others send only
+//! what differs. If none of them is complete, one replica goes ahead (`neighbours`).
 //!
 //! **Method.** This node takes over the checkpoint marks of the complete sources. The partition's
 //! Merkle trees are built, if enabled, and compared with each source's. The differences are
 //! fetched, or all data if the source has no trees. A failed step resumes later from the same
 //! position. After a restart, a pull resumes from its saved position, and a session starts over.
+
+mod neighbours;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -29,6 +32,7 @@ use super::{Env, Outcome, RETRY_DELAY};
 use crate::LogSeq;
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
+use neighbours::Neighbours;
 
 /// Polling interval while the last fetched entries become durable.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -43,6 +47,7 @@ pub(super) struct Streaming {
     reported_at: Option<Duration>,
     /// Number of synced partitions in the last report.
     reported_filled: usize,
+    neighbours: Neighbours,
 }
 
 /// The streaming state of one partition.
@@ -81,6 +86,7 @@ impl Streaming {
             *self = Self::default();
             return obsolete;
         }
+        self.neighbours.observe(cx);
         self.filled.retain(|it| pending.get(&it.partition) == Some(&it.row));
         self.queue.retain(is_current);
         self.queue.iter_mut().for_each(|sync| sync.postponed_until = Duration::ZERO);
@@ -122,6 +128,8 @@ impl Streaming {
         {
             let progress = if sync.postponed_until > now {
                 Progress::Postponed
+            } else if !sync.has_begun(env) && self.neighbours.go_first(env.cx, sync.partition) {
+                sync.postpone(env.cx)
             } else if env.state.is_free(sync.partition) {
                 sync.advance(env, permit)
             } else {
@@ -210,6 +218,13 @@ enum Progress {
 }
 
 impl PartitionSync {
+    /// Whether this process or an earlier one has chosen the sources.
+    fn has_begun(&self, env: &Env<'_>) -> bool {
+        self.behind.is_some()
+            || self.sessions.is_some()
+            || env.store.cursors().resumable(self.partition).is_some()
+    }
+
     /// Starts the partition's next step.
     fn advance(&mut self, env: &mut Env<'_>, permit: Permit) -> Progress {
         let partition = self.partition;
@@ -270,7 +285,8 @@ impl PartitionSync {
     }
 }
 
-/// One session over all keyspaces for each other replica of the partition.
+/// One session over all keyspaces for each other replica of the partition. Those in this data
+/// centre come first.
 fn sessions(env: &Env<'_>, partition: PartitionId, behind: &[NodeId]) -> VecDeque<Exchange> {
     let is_other = |replica: &Replica| replica.id != env.cx.me().node && !replica.removed;
     let others = env.cx.view().replicas(partition).filter(is_other);
@@ -283,5 +299,7 @@ fn sessions(env: &Env<'_>, partition: PartitionId, behind: &[NodeId]) -> VecDequ
         Exchange::new(env, source.id, partition, reason)
     };
     let limit = if env.cx.omits(StrongMutant::FillFromOne) { 1 } else { usize::MAX };
-    others.take(limit).map(session).collect()
+    let mut sources: Vec<Replica> = others.take(limit).collect();
+    sources.sort_by_key(|source| source.centre != env.cx.view().local_centre());
+    sources.into_iter().map(session).collect()
 }
