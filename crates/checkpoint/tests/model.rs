@@ -120,3 +120,30 @@ fn versions_of_a_lost_replica_are_not_settled_while_it_may_return() {
     replica.start(Round::new(2, 30), [], 0, out);
     assert!(replica.marks().is_settled(10));
 }
+
+/// This is why a new replica must hear from all complete ones, and not just from a majority.
+#[test]
+fn a_majority_may_not_know_the_floor_that_settles_a_leftover() {
+    const LEFTOVER_AT: u64 = 4_000;
+    let mut replicas = [(); 3].map(|()| Replica::<usize>::new(Marks::default()));
+    let mut effects = Vec::new();
+    replicas[0].start(Round::new(1, 5_000), [1, 2], 0, &mut effects);
+    let mut todo: Vec<_> = effects.drain(..).map(|effect| (0, effect)).collect();
+    // The coordinator goes down as soon as it has stored the floor.
+    while replicas[0].marks().floor == 0 {
+        let (mut at, effect) = todo.pop().expect("the checkpoint goes on");
+        if let Effect::Send { to, message } = effect {
+            replicas[to].handle(at, message, 0, &mut effects);
+            at = to;
+        } else if let Effect::Pull(pull) = effect {
+            replicas[at].pulled(&pull, &mut effects);
+        }
+        todo.extend(effects.drain(..).map(|effect| (at, effect)));
+    }
+
+    let mut new = Replica::<usize>::new(Marks::default());
+    new.resync(Some(replicas[1].marks().merge(replicas[2].marks())), 6_000, &mut effects);
+    // The new replica would keep a version that no other has, and that the first never accepts.
+    assert!(!new.marks().is_settled(LEFTOVER_AT));
+    assert!(replicas[0].marks().is_settled(LEFTOVER_AT));
+}
