@@ -1,6 +1,7 @@
 //! What a view says about the members that are up, and about the quorums of all partitions.
 
-use kvorum_record::NodeId;
+use kvorum_record::{KeyspaceId, NodeId};
+use kvorum_ring::PartitionId;
 
 use crate::{Replica, View, ViewMember};
 
@@ -33,16 +34,27 @@ impl View {
         })
     }
 
-    /// Whether a quorum of every partition is known to have this catalog version. No quorum can
-    /// then serve the keys that a truncation in that version has removed.
+    /// Whether a quorum of every partition is known to have this catalog version.
     #[must_use]
     pub fn quorums_have_catalog(&self, version: u64) -> bool {
+        self.have_catalog(version, |_| true)
+    }
+
+    /// The same for the partitions that a keyspace may have used. No quorum can then serve the keys
+    /// that a truncation in that version has removed.
+    #[must_use]
+    pub fn keyspace_has_catalog(&self, keyspace: KeyspaceId, version: u64) -> bool {
+        self.have_catalog(version, |partition| self.catalog.may_have_used(keyspace, partition))
+    }
+
+    fn have_catalog(&self, version: u64, matters: impl Fn(PartitionId) -> bool) -> bool {
         let has_applied = |node| {
             node == self.me || self.members.get(&node).is_some_and(|it| it.catalog >= version)
         };
         let layout = self.layout.as_deref().filter(|_| self.catalog.version() >= version);
         layout.is_some_and(|layout| {
-            layout.partitions().iter().all(|it| has_quorum(self.replicas(it), has_applied))
+            let mut partitions = layout.partitions().iter().filter(|id| matters(*id));
+            partitions.all(|partition| has_quorum(self.replicas(partition), has_applied))
         })
     }
 }

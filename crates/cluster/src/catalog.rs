@@ -15,15 +15,15 @@ mod version_floors;
 
 use core::fmt;
 use core::str::FromStr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_auth::Security;
 use kvorum_quorum::Level;
 use kvorum_record::{KeyspaceId, Secret};
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 
-use crate::BackupRecord;
+use crate::{AbsenceRules, BackupRecord};
 use storage_ids::StorageIds;
 
 pub use cache::CacheSettings;
@@ -101,6 +101,7 @@ pub struct Keyspace {
     /// `None` is the default, and 0 is off.
     split_bytes: Option<u64>,
     pending_truncation: Option<u64>,
+    claims: Option<BTreeSet<PartitionId>>,
     context_id: Option<KeyspaceId>,
     expired_ms: u64,
     /// `None` if the default for its name applies.
@@ -123,6 +124,7 @@ impl Keyspace {
             ranges: None,
             split_bytes: None,
             pending_truncation: None,
+            claims: None,
             context_id: None,
             expired_ms: 0,
             notifications: None,
@@ -151,6 +153,7 @@ pub struct Catalog {
     default_caches: BTreeMap<Arc<str>, CacheSettings>,
     security: Arc<Security>,
     last_backup: Option<BackupRecord>,
+    absence: AbsenceRules,
 }
 
 /// A rejected change, or received parts that do not form a valid catalog. Nothing has changed.
@@ -310,6 +313,7 @@ impl Default for Catalog {
             default_caches: BTreeMap::new(),
             security: Arc::default(),
             last_backup: None,
+            absence: AbsenceRules::default(),
         }
     }
 }
@@ -329,7 +333,11 @@ impl Catalog {
     /// The catalog after recovery from the loss of a majority of voters. Skips `jump` ids, which
     /// the lost voters may have assigned.
     pub fn recovered(&self, jump: u32, secret: Secret) -> Self {
+        // The lost decisions may have claimed partitions, or recorded losses.
+        let unclaimed = |keyspace: &Keyspace| Keyspace { claims: None, ..keyspace.clone() };
         Self {
+            keyspaces: self.keyspaces.iter().map(unclaimed).collect(),
+            absence: AbsenceRules { intact_since: None, excused: None, ..self.absence },
             secret: self.secret.or(Some(secret)),
             next_id: self.next_id.saturating_add(jump).min(MAX_KEYSPACE_ID),
             storage: self.storage.recovered(jump),
@@ -414,6 +422,19 @@ impl Catalog {
     #[must_use]
     pub fn with_last_backup(self, last_backup: Option<BackupRecord>) -> Self {
         Self { last_backup, ..self }
+    }
+
+    /// What garbage collection may assume about a member that is down.
+    #[must_use]
+    #[inline]
+    pub fn absence(&self) -> AbsenceRules {
+        self.absence
+    }
+
+    /// Sets [`Self::absence`], within this version.
+    #[must_use]
+    pub fn with_absence(self, absence: AbsenceRules) -> Self {
+        Self { absence, ..self }
     }
 
     /// The next id to assign. An unused lower id belongs to a dropped keyspace.

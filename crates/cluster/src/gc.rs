@@ -33,6 +33,20 @@ impl GcTimes {
     }
 }
 
+/// What the cluster has agreed about a member that is down, so that the horizon can rise without
+/// it. `docs/internals/garbage-collection.md` has the rules.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AbsenceRules {
+    /// Whether a write that a fallback acknowledges must be on a second node too.
+    pub pairs_hints: bool,
+    /// The cluster version since which that has held, and no second copy can have been lost.
+    pub intact_since: Option<u64>,
+    /// A member that has held no counted hint at some time since then.
+    pub excused: Option<NodeId>,
+    /// A time that all members but an excused one have announced. It never falls.
+    pub horizon_ms: u64,
+}
+
 /// A shard's garbage collection state. Each report supersedes the shard's earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GcReport {
@@ -41,6 +55,9 @@ pub struct GcReport {
     /// The last [fence](GcTimes::fence_ms) under which the shard held no counted hint; 0 if there
     /// was none yet.
     pub cleared_ms: u64,
+    /// The cluster version that the shard had at that time; 0 while its node may have lost data
+    /// that the cluster does not know of.
+    pub cleared_version: u64,
     /// Approximate number of stored entries that contain the tombstone of a delete.
     pub tombstones: u64,
     /// Approximate number of other stored entries with an expiry time, expired or not.

@@ -41,8 +41,8 @@ pub use conditions::{Conditions, MAX_ROUND_TRIP, clocks_agree};
 pub use consistency::Consistency;
 pub use fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use gc::{
-    GcCounts, GcHoldup, GcMutant, GcReport, GcStatus, GcTimes, HoldupReason, PurgeWait, millis,
-    purge_waits,
+    AbsenceRules, GcCounts, GcHoldup, GcMutant, GcReport, GcStatus, GcTimes, HoldupReason,
+    PurgeWait, millis, purge_waits,
 };
 pub use layout::{
     DEFAULT_PAIR_BYTES, Exclusion, ExclusionReason, Layout, LayoutChange, LayoutError,

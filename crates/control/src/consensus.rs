@@ -8,6 +8,7 @@ pub(super) mod joining;
 pub(super) mod layout_requests;
 mod leaders;
 mod maintenance;
+mod moves;
 pub(super) mod outcome;
 mod peer_tls;
 mod proposer;
@@ -28,16 +29,18 @@ use kvorum_record::{NodeId, Secret};
 
 use super::agreed::AgreedState;
 use super::context::Context;
+use super::horizon::absence;
 use super::identity::Identity;
 use super::membership::Membership;
 use super::topology::Topology;
-use super::{ControlConfig, SavedState};
+use super::{ControlConfig, SavedState, truncation};
 use crate::{ControlBody, VoteAnswer};
 use acceptor::{Acceptor, Ask};
 use bootstrap::Bootstrap;
 use changes::Changes;
 use joining::Joining;
 use maintenance::Maintenance;
+use moves::MoveCheck;
 use proposer::{Elector, Electorate, Pending, PhaseEnd, Proposer, Readiness};
 use recovery::{LostVotes, recovered_state, upgraded_state};
 
@@ -51,7 +54,9 @@ pub(super) struct Consensus {
     changes: Changes,
     joining: Joining,
     maintenance: Maintenance,
+    moves: MoveCheck,
     lost_votes: LostVotes,
+    gc_grace: Option<Duration>,
 }
 
 impl Consensus {
@@ -67,7 +72,9 @@ impl Consensus {
             changes: Changes::default(),
             joining: Joining::default(),
             maintenance: Maintenance::default(),
+            moves: MoveCheck::default(),
             lost_votes: LostVotes::default(),
+            gc_grace: config.gc_grace,
         }
     }
 
@@ -209,8 +216,11 @@ impl Consensus {
             None => {}
             Some(PhaseEnd::Prepared(earlier)) => {
                 let own = || {
+                    let reports_loss = identity.data_loss_mut().is_unrecorded();
                     let next = self.next_state(members, identity, cx)?;
                     let topo = Topology::new(members, &self.state, cx);
+                    let next = truncation::begin_claims(topo, next);
+                    let next = absence::keep_current(topo, next, reports_loss);
                     Some(Arc::new(peer_tls::keep_closed(topo, leaders::keep_even(topo, next))))
                 };
                 match earlier.or_else(own) {
@@ -326,8 +336,11 @@ impl Consensus {
         }
         let wants_change = self.changes.has_pending()
             || !current.is_outdated()
-                && (identity.data_loss_mut().wants_change(topo) || self.joining.wants_change(topo))
+                && (identity.data_loss_mut().wants_change(topo)
+                    || self.joining.wants_change(topo)
+                    || self.moves.is_due(topo, current))
             || self.maintenance.wants_change(topo)
+            || absence::next_state(topo, current, self.gc_grace).is_some()
             || self.acceptor.is_decision_overdue(topo);
         if !wants_change {
             return None;
@@ -358,9 +371,13 @@ impl Consensus {
         // No data can move before the switch that ends an outdated state.
         if next.is_none() && !current.is_outdated() {
             let data_loss = identity.data_loss_mut().next_state(topo, current);
-            next = data_loss.or_else(|| self.joining.next_state(topo, current, cx));
+            next = data_loss
+                .or_else(|| self.joining.next_state(topo, current, cx))
+                .or_else(|| moves::next_state(topo, current));
         }
-        let next = next.or_else(|| self.maintenance.next_state(topo, current, cx));
+        let next = next
+            .or_else(|| self.maintenance.next_state(topo, current, cx))
+            .or_else(|| absence::next_state(topo, current, self.gc_grace));
         // A voter that is down may have accepted a change. Unless this version is decided, even as
         // an unchanged copy, that change could be made days later: a truncation would then delete
         // all that was written in between.

@@ -5,12 +5,13 @@
 //! 2. It publishes a *fence* at or above the candidate. Its shards then act as fallbacks for no
 //!    write up to the fence, and report the fence as cleared once they hold no counted hint.
 //! 3. The node *announces* by gossip how much of the candidate all its shards have cleared.
-//! 4. The *horizon* is the lowest announcement, so one fast clock cannot raise it, and a member
-//!    that is down holds it back.
+//! 4. The *horizon* is the lowest announcement, so one fast clock cannot raise it. A member
+//!    that is down holds it back, unless the cluster agrees to go on without it (`absence`).
 //!
-//! Nothing is saved for this. The candidate stays below the durable clock high-water mark, from
+//! The steps save nothing. The candidate stays below the durable clock high-water mark, from
 //! which the next process derives a fence at or above all that this one has announced.
 
+pub(crate) mod absence;
 mod delays;
 
 use core::time::Duration;
@@ -42,6 +43,7 @@ pub(super) struct Horizon {
     inherited_ms: u64,
     candidate_ms: u64,
     announced_ms: u64,
+    announced_version: u64,
     /// The times for the view; `None` until all members support garbage collection.
     times: Option<GcTimes>,
     advanced_at: Option<Duration>,
@@ -69,6 +71,7 @@ impl Horizon {
             inherited_ms: mark.millis().saturating_sub(BELOW_MARK_MS),
             candidate_ms: 0,
             announced_ms: 0,
+            announced_version: 0,
             times: None,
             advanced_at: None,
             computed_at: None,
@@ -130,7 +133,7 @@ impl Horizon {
         let times = self
             .grace
             .filter(|_| has_state)
-            .map(|grace| self.step(grace, members, state.layout(), fitness, is_alone, cx));
+            .map(|grace| self.step(grace, members, state, fitness, is_alone, cx));
         if times != self.times {
             self.times = times;
             cx.invalidate_view();
@@ -138,9 +141,13 @@ impl Horizon {
         let cleared = self.shards.values().map(|shard| shard.cleared_ms).min();
         let cleared = cleared.filter(|_| self.shards.len() >= self.shard_count).unwrap_or(0);
         let announcement = cleared.min(self.candidate_ms);
-        if announcement != self.announced_ms {
+        let versions = self.shards.values().map(|shard| shard.report.cleared_version);
+        let version = versions.min().filter(|_| cleared > 0).unwrap_or(0);
+        // A higher version waits for the next time, so that decisions cause no extra gossip.
+        if announcement != self.announced_ms || version < self.announced_version {
             self.announced_ms = announcement;
-            members.announce_gc(announcement);
+            self.announced_version = version;
+            members.announce_gc(announcement, version);
         }
     }
 
@@ -167,11 +174,12 @@ impl Horizon {
         &mut self,
         grace: Duration,
         members: &Membership,
-        layout: Option<&Layout>,
+        state: &AgreedState,
         fitness: Fitness,
         is_alone: bool,
         cx: &Context,
     ) -> GcTimes {
+        let layout = state.layout();
         let (now, interval) = (cx.now(), step_interval(grace));
         let limit_ms = latest_plausible_ms(now.unix_ms, fitness.clock);
         let plausible = |time_ms: &u64| *time_ms <= limit_ms;
@@ -194,7 +202,12 @@ impl Horizon {
         let is_due =
             advances || epoch != self.epoch || due(&mut self.computed_at, now.elapsed, interval);
         let inherited_ms = Some(self.inherited_ms).filter(plausible).unwrap_or(0);
-        let is_valid = |it: &GcTimes| (inherited_ms..=limit_ms).contains(&it.fence_ms);
+        // The view that has an agreed horizon also has a fence above it. A member that was absent
+        // then accepts no closed write, even if it may be the only holder again.
+        let agreed_ms = state.current().map(|current| current.catalog.absence().horizon_ms);
+        let agreed_ms = agreed_ms.filter(plausible).unwrap_or(0);
+        let least_ms = inherited_ms.max(agreed_ms);
+        let is_valid = |it: &GcTimes| (least_ms..=limit_ms).contains(&it.fence_ms);
         if let Some(times) = self.times.filter(|it| !is_due && is_valid(it)) {
             return times;
         }
@@ -205,14 +218,15 @@ impl Horizon {
         let terms = [
             self.times.map(|times| times.fence_ms),
             Some(self.candidate_ms),
-            Some(inherited_ms),
+            Some(least_ms),
             others.map(|(_, time_ms)| time_ms).min(),
         ];
         let fence_ms = terms.into_iter().flatten().filter(plausible).max().unwrap_or(0);
         for shard in self.shards.values_mut() {
             shard.cleared_ms = shard.cleared_ms.min(fence_ms);
         }
-        GcTimes::new(grace, fence_ms, counted().map(|(_, time_ms)| time_ms).min().unwrap_or(0))
+        let lowest_ms = counted().map(|(_, time_ms)| time_ms).min().unwrap_or(0);
+        GcTimes::new(grace, fence_ms, lowest_ms.max(agreed_ms.min(self.candidate_ms)))
     }
 }
 

@@ -59,6 +59,17 @@ impl<'a> Topology<'a> {
         self.remaining().filter(|(member, _)| member.state() != State::Left)
     }
 
+    /// The members of the layout that are down, except those that were removed as lost.
+    pub(super) fn down_members(&self) -> BTreeSet<NodeId> {
+        let Some(layout) = self.layout() else { return BTreeSet::new() };
+        let is_down = |id: &NodeId| match self.members.get(id) {
+            Some(member) => !member.state().is_live(),
+            None => !self.members.is_in_grace(self.now),
+        };
+        let members = layout.members().iter().map(|member| member.id);
+        members.filter(|id| is_down(id) && !layout.is_removed(*id)).collect()
+    }
+
     /// Whether a member is down and no longer needed: it is not in the layout, and holds no counted
     /// hints. Gossip still remembers it for a while.
     fn is_gone(&self, member: Member<'_>, meta: &MemberMeta) -> bool {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kvorum_journal::RangeMap;
 use kvorum_record::KeyspaceId;
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::{
     CacheSettings, Catalog, CatalogError, DEFAULT_KEYSPACE, Keyspace, KeyspaceOptions,
@@ -63,6 +63,13 @@ pub enum KeyspaceChange {
         name: Arc<str>,
         /// The new floor.
         version: u64,
+    },
+    /// Allows the ranges of a keyspace to move to a partition. A no-op if they already may.
+    ClaimPartition {
+        /// The keyspace's storage id.
+        storage_id: KeyspaceId,
+        /// The target of a move.
+        partition: PartitionId,
     },
     /// Merges a journal's map into that of its keyspace. A no-op unless it has later moves.
     RecordMoves {
@@ -148,6 +155,9 @@ impl Catalog {
             KeyspaceChange::Truncate { names } => self.truncate(names),
             KeyspaceChange::RaiseVersionFloor { name, version } => {
                 self.raise_version_floor(name, *version)
+            }
+            KeyspaceChange::ClaimPartition { storage_id, partition } => {
+                self.claim_partition(*storage_id, *partition)
             }
             KeyspaceChange::RecordMoves { storage_id, ranges } => {
                 self.record_moves(*storage_id, ranges)

@@ -1,5 +1,6 @@
 //! The ranges of keyspaces with placement `range`. Each journal is named by its partition.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -70,6 +71,54 @@ impl Catalog {
         }
     }
 
+    /// The partitions that a `range` keyspace began with, and those that were claimed as targets
+    /// of its moves. `None` if that is unknown, as for a keyspace from before peer protocol 16.
+    #[must_use]
+    pub fn claims(&self, id: KeyspaceId) -> Option<&BTreeSet<PartitionId>> {
+        self.owner(id)?.claims.as_ref()
+    }
+
+    /// Sets [`Self::claims`], within this version.
+    #[must_use]
+    pub fn with_claims(mut self, id: KeyspaceId, claims: Option<BTreeSet<PartitionId>>) -> Self {
+        if let Some(index) = self.index_of_id(id) {
+            self.keyspaces[index].claims = claims;
+        }
+        self
+    }
+
+    /// Whether a partition may ever have held keys of the keyspace with this id or storage id,
+    /// under its current placement. No range can move to another until it is
+    /// [claimed](crate::KeyspaceChange::ClaimPartition).
+    #[must_use]
+    pub fn may_have_used(&self, id: KeyspaceId, partition: PartitionId) -> bool {
+        let Some(keyspace) = self.owner(id) else { return true };
+        if self.conversion_of(keyspace.id).is_some() {
+            return true;
+        }
+        match (keyspace.placement, &keyspace.claims) {
+            (Placement::Single(only), _) => only == partition,
+            (Placement::Range(_), Some(claims)) => claims.contains(&partition),
+            _ => true,
+        }
+    }
+
+    pub(super) fn claim_partition(
+        &self,
+        storage_id: KeyspaceId,
+        partition: PartitionId,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let Some(keyspace) = self.by_storage_id(storage_id).cloned() else {
+            let what = "the keyspace of a move was truncated or dropped";
+            return Err(CatalogError::Unfit { what });
+        };
+        let Some(mut claims) = keyspace.claims.clone() else { return Ok((self.clone(), keyspace)) };
+        if !claims.insert(partition) {
+            return Ok((self.clone(), keyspace));
+        }
+        Ok((self.at(self.version + 1).with_claims(keyspace.id, Some(claims)), keyspace))
+    }
+
     /// Explains how to spread a `range` keyspace whose load is in one journal, if the layout has
     /// nodes that this journal cannot use, and it does not split by itself.
     pub fn range_warning(&self, keyspace: KeyspaceId, layout: &Layout) -> Option<String> {
@@ -121,24 +170,27 @@ impl Catalog {
         self
     }
 
-    /// The catalog versions of the truncations that still wait for a version floor.
-    pub fn pending_truncations(&self) -> impl Iterator<Item = u64> {
-        self.keyspaces.iter().filter_map(|keyspace| keyspace.pending_truncation)
+    /// The keyspaces that still wait for a version floor, with the catalog versions of their
+    /// truncations.
+    pub fn pending_truncations(&self) -> impl Iterator<Item = (KeyspaceId, u64)> {
+        let keyspaces = self.keyspaces.iter();
+        keyspaces.filter_map(|keyspace| Some((keyspace.id, keyspace.pending_truncation?)))
     }
 
     /// The newest of the [pending truncations](Self::pending_truncations).
     pub fn last_pending_truncation(&self) -> Option<u64> {
-        self.pending_truncations().max()
+        self.pending_truncations().map(|(_, version)| version).max()
     }
 
-    /// The next version, in which the keyspaces with a pending truncation up to the catalog version
-    /// `last` have at least this floor.
-    pub fn with_truncations_ended(&self, last: u64, floor: u64) -> Self {
+    /// The next version, in which these keyspaces have no pending truncation, and at least these
+    /// version floors.
+    pub fn with_truncations_ended(&self, floors: &[(KeyspaceId, u64)]) -> Self {
         let mut next = self.at(self.version + 1);
-        for keyspace in &mut next.keyspaces {
-            if keyspace.pending_truncation.take_if(|pending| *pending <= last).is_some() {
-                keyspace.version_floor = keyspace.version_floor.max(floor);
-            }
+        for (id, floor) in floors {
+            let Some(index) = self.index_of_id(*id) else { continue };
+            let keyspace = &mut next.keyspaces[index];
+            keyspace.pending_truncation = None;
+            keyspace.version_floor = keyspace.version_floor.max(*floor);
         }
         next
     }

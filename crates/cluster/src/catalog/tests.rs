@@ -136,7 +136,7 @@ fn a_later_truncation_of_another_keyspace_does_not_put_off_the_end_of_one() {
     let ended = catalog
         .with_pending_truncation(first.id, Some(2))
         .with_pending_truncation(second.id, Some(3))
-        .with_truncations_ended(2, 70);
+        .with_truncations_ended(&[(first.id, 70)]);
     assert_eq!(ended.pending_truncation(first.id), None);
     assert_eq!(ended.version_floor(first.id), 70);
     // The reports may not cover the last writes to this one.
@@ -217,4 +217,21 @@ fn the_consistency_of_a_strong_keyspace_cannot_be_altered() {
     ] {
         assert_eq!(alter(options), Err(CatalogError::StrongSettings { name: "locks".into() }));
     }
+}
+
+#[test]
+fn a_range_keyspace_has_used_only_the_partitions_that_it_has_claimed() {
+    let [first, target] = [1, 2].map(PartitionId);
+    let create = KeyspaceChange::create("db0", Mode::Strong, Placement::Range(first));
+    let (unknown, keyspace) = initial().apply(&create).unwrap();
+    let claim = KeyspaceChange::ClaimPartition { storage_id: keyspace.id, partition: target };
+    assert!(unknown.may_have_used(keyspace.id, target));
+    assert_eq!(unknown.apply(&claim).unwrap().0, unknown);
+
+    let known = unknown.with_claims(keyspace.id, Some([first].into()));
+    assert!(known.may_have_used(keyspace.id, first) && !known.may_have_used(keyspace.id, target));
+    let (claimed, _) = known.apply(&claim).unwrap();
+    let truncate = KeyspaceChange::Truncate { names: vec!["db0".into()] };
+    assert!(claimed.apply(&truncate).unwrap().0.may_have_used(keyspace.id, target));
+    assert!(known.recovered(10, Secret([1; 32])).may_have_used(keyspace.id, target));
 }

@@ -60,6 +60,8 @@ pub enum HoldupReason {
     WrongClock,
     /// Its announcement lags for another reason.
     Behind,
+    /// It is down, and the horizon rises without it.
+    ReplicaDown,
     /// It is a recovering replica.
     Recovering,
     /// It is a replica that joins or leaves a partition.
@@ -88,7 +90,7 @@ impl HoldupReason {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::Down => "down",
+            Self::Down | Self::ReplicaDown => "down",
             Self::CountedHints => "counted_hints",
             Self::WrongClock => "clock_wrong",
             Self::Behind => "behind",
@@ -100,12 +102,19 @@ impl HoldupReason {
 
     /// Whether the member affects only its own partitions, and not the horizon.
     pub(super) fn is_about_replica(self) -> bool {
-        matches!(self, Self::Recovering | Self::Moving | Self::Unresponsive)
+        matches!(self, Self::ReplicaDown | Self::Recovering | Self::Moving | Self::Unresponsive)
     }
 
     pub(super) fn message(self, node: &str) -> String {
         let cause = match self {
-            Self::Down => "it is down; restart it, or run `kvctl node remove --lost` if it is lost",
+            Self::Down => {
+                "it is down; restart it, or run `kvctl node remove --lost` if it is lost. All \
+                 partitions wait, because it may have the only copy of a write"
+            }
+            Self::ReplicaDown => {
+                "it is down; restart it, or run `kvctl node remove --lost` if it is lost. Only its \
+                 own partitions wait"
+            }
             Self::CountedHints => {
                 "it holds hints that counted towards a write quorum; `kvctl hints` shows the \
                  nodes that must return, or be removed"

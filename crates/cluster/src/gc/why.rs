@@ -103,7 +103,12 @@ fn replica_reason(replica: Replica, status: &GcStatus) -> Option<HoldupReason> {
         return holdup.map(|it| it.reason).filter(|reason| *reason == HoldupReason::Unresponsive);
     }
     Some(if !replica.up && !replica.removed {
-        HoldupReason::Down
+        let is_excused = |it: &GcHoldup| it.id == replica.id && it.reason.is_about_replica();
+        if status.holdups.iter().any(is_excused) {
+            HoldupReason::ReplicaDown
+        } else {
+            HoldupReason::Down
+        }
     } else if replica.silent && !replica.removed {
         HoldupReason::Recovering
     } else {

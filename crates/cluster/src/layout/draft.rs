@@ -104,6 +104,12 @@ impl Draft {
         self.pending.or(self.leaver)
     }
 
+    /// Whether a step with this pending replica has to wait for one of the nodes in `down`.
+    fn needs_any_of(&self, pending: Option<NodeId>, down: &BTreeSet<NodeId>) -> bool {
+        // Every replica is a source, because it may have the only copy of a write at level `one`.
+        self.holders.iter().chain(&pending).any(|node| down.contains(node))
+    }
+
     /// Assigns a new replica set version, which invalidates earlier responses and streaming.
     pub(super) fn renew(&mut self, removed: &BTreeSet<NodeId>, now: RowVersion) {
         self.since = now;
@@ -252,6 +258,46 @@ impl Parts {
                 draft.renew(removed, now);
             }
         }
+    }
+
+    /// Starts further steps of `node`, until it has the limit of steps that can finish without the
+    /// nodes in `down`. Returns whether there were any.
+    ///
+    /// The steps that wait are kept, so that a restart costs none of their progress.
+    fn start_steps_around(
+        &mut self,
+        node: NodeId,
+        down: &BTreeSet<NodeId>,
+        now: RowVersion,
+    ) -> bool {
+        let removed = &self.removed;
+        let down = down.difference(removed).copied().collect();
+        let members = self.members.iter().map(|member| (member.id, member)).collect();
+        let mut free = MAX_CONCURRENT_MOVES;
+        let mut next = Vec::new();
+        for (slot, draft) in self.drafts.iter().enumerate() {
+            let (pending, leaver) = match draft.busy() {
+                Some(_) => (draft.pending, draft.leaver),
+                None => draft.next_step(removed, &members),
+            };
+            if pending.or(leaver) != Some(node) || draft.needs_any_of(pending, &down) {
+                continue;
+            }
+            if draft.busy().is_some() {
+                free = free.saturating_sub(1);
+            } else {
+                let has_lost = draft.holders.iter().any(|holder| removed.contains(holder));
+                next.push((!has_lost, slot, (pending, leaver)));
+            }
+        }
+        next.sort_unstable();
+        next.truncate(free);
+        for (_, slot, step) in &next {
+            let draft = &mut self.drafts[*slot];
+            (draft.pending, draft.leaver) = *step;
+            draft.renew(removed, now);
+        }
+        !next.is_empty()
     }
 
     pub(super) fn layout(
@@ -417,6 +463,23 @@ impl Layout {
             Ok(())
         });
         revised.unwrap_or_else(|_| self.clone())
+    }
+
+    /// Starts moves of `node` in the place of those that wait for the nodes in `down`. `None` if
+    /// there are none to start.
+    #[must_use]
+    pub fn with_moves_around(
+        &self,
+        node: NodeId,
+        down: &BTreeSet<NodeId>,
+        now: RowVersion,
+    ) -> Option<Self> {
+        let mut has_started = false;
+        let revised = self.revised(|parts| {
+            has_started = parts.start_steps_around(node, down, now);
+            Ok(())
+        });
+        revised.ok().filter(|_| has_started)
     }
 
     /// A copy in which every replica set has version `now`.

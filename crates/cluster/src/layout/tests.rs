@@ -357,3 +357,25 @@ fn planned_moves_match_executed_moves() {
     }
     assert_eq!((started.len(), started), (128, planned));
 }
+
+#[test]
+fn moves_that_wait_for_a_node_that_is_down_do_not_hold_up_the_others() {
+    let (new, down) = (NodeId(10), NodeId(9));
+    let members = (1..=9).map(member).collect();
+    let partitions = Partitions::new(256).unwrap();
+    let first = Layout::found(partitions, &Replication::PerCentre(3), members).unwrap();
+    let mut layout = first.changed(&LayoutChange::Add(vec![member(10)]), RowVersion(2)).unwrap();
+    assert_eq!(layout.with_moves_around(new, &BTreeSet::new(), RowVersion(3)), None);
+
+    let down_index = first.index_of(down).unwrap();
+    let waits = |partition: PartitionId| first.holders(partition).contains(&down_index);
+    for version in (3..100).step_by(2) {
+        let started = layout.with_moves_around(new, &[down].into(), RowVersion(version));
+        layout = started.unwrap_or(layout);
+        let filled: BTreeSet<_> = layout.to_fill(new).filter(|(id, _)| !waits(*id)).collect();
+        assert!(filled.len() <= 16);
+        layout = layout.with_filled(new, &filled, RowVersion(version + 1));
+    }
+    assert!(layout.moves().count() > 16, "the waiting moves could have taken all places");
+    assert!(layout.moves().all(|step| waits(step.partition)));
+}

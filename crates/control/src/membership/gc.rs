@@ -5,7 +5,7 @@ use kvorum_record::NodeId;
 
 use super::Membership;
 
-/// The key of the announcement: a time in Unix milliseconds.
+/// The key of the announcement: a time in Unix milliseconds, and a cluster version.
 const ANNOUNCEMENT: &str = "gc";
 /// The key of the [`Obstacles`], which is absent in a healthy cluster.
 const OBSTACLES: &str = "gc-wait";
@@ -14,9 +14,18 @@ pub(super) const KEYS: [&str; 2] = [ANNOUNCEMENT, OBSTACLES];
 const MAX_REPLICAS: usize = 16;
 
 impl Membership {
-    /// Announces that this node holds no counted hint up to `time_ms`, and will accept none.
-    pub(crate) fn announce_gc(&mut self, time_ms: u64) {
-        self.announce_numbers(ANNOUNCEMENT, [time_ms]);
+    /// Announces that this node holds no counted hint up to `time_ms`, and will accept none. It
+    /// has held none at all at some time under the cluster `version` or a later one.
+    pub(crate) fn announce_gc(&mut self, time_ms: u64, version: u64) {
+        self.announce_numbers(ANNOUNCEMENT, [time_ms, version]);
+    }
+
+    /// The cluster version in a member's announcement. Older releases name none.
+    pub(crate) fn gc_version(&self, id: NodeId) -> Option<u64> {
+        let member = self.gossip.member(&id)?;
+        let mut reader = Reader::new(member.record().get(ANNOUNCEMENT)?);
+        reader.number().ok()?;
+        reader.number().ok()
     }
 
     /// The time that a member's current process has announced, if any.

@@ -42,7 +42,7 @@ impl Inspector<'_> {
                 || announced_ms > 0 && lag_ms >= millis(MAX_UNEXPLAINED_LAG);
             let lasts = is_behind || unchanged >= patience(grace);
             let (reason, is_lasting) = if !members.is_live(id) {
-                (HoldupReason::Down, lasts)
+                (self.absence_reason(id), lasts)
             } else if members.meta_of(&id).is_some_and(|meta| meta.clock_wrong) {
                 (HoldupReason::WrongClock, lasts)
             } else if members.gc_obstacles(id).holds_counted_hints {
@@ -57,6 +57,16 @@ impl Inspector<'_> {
             Some(self.holdup(id, reason, announced_ms, is_lasting))
         };
         announcements(members, layout).filter_map(holdup).collect()
+    }
+
+    /// Whether a member that is down holds back all partitions, or only its own.
+    fn absence_reason(&self, id: NodeId) -> HoldupReason {
+        let excused = self.topo.current().and_then(|current| current.catalog.absence().excused);
+        if excused == Some(id) && self.topo.down_members().len() == 1 {
+            HoldupReason::ReplicaDown
+        } else {
+            HoldupReason::Down
+        }
     }
 
     fn holdup(

@@ -2,8 +2,9 @@
 //!
 //! A partition moves only while its receiver and all of its current replicas work
 //! (`shard/repair/streaming.rs`), the voters can commit the result, and every member that is up has
-//! adopted the move (`identity/data_loss.rs`). Messages contain no counters, so a client that polls
-//! can print each of them once.
+//! adopted the move (`identity/data_loss.rs`). The moves that do not need a node that is down go on
+//! (`consensus/moves.rs`). Messages contain no counters, so a client that polls can print each of
+//! them once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

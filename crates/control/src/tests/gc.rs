@@ -120,6 +120,70 @@ fn a_member_that_is_down_holds_the_horizon_back_until_it_is_removed() {
     assert_eq!(holdups(&mut bench, 2), []);
 }
 
+/// Like [`run`], with shards that also name their cluster version.
+fn run_with_versions(bench: &mut Bench, nodes: &[u64], span: u64) {
+    for _ in 0..span {
+        bench.run(seconds(1));
+        for (n, shard) in nodes.iter().flat_map(|n| [(*n, 0), (*n, 1)]) {
+            let report = GcReport {
+                shard: ShardIndex(shard),
+                cleared_ms: times(bench, n).fence_ms,
+                cleared_version: bench.at(n).view().catalog.version(),
+                ..GcReport::default()
+            };
+            bench.report_gc(n, report);
+        }
+    }
+}
+
+/// Whether the horizon of four nodes goes on rising while n3 is down, with the reason that `status`
+/// gives.
+fn passes_n3(meanwhile: impl FnOnce(&mut Bench)) -> (bool, HoldupReason) {
+    let mut bench = Bench::with_gc_grace(seconds(10));
+    bench.start(founder(1, 4));
+    for n in 2..=4 {
+        bench.start(new_node(n));
+    }
+    bench.run(seconds(5));
+    run_with_versions(&mut bench, &[1, 2, 3, 4], 20);
+    let announced_ms = announcement(&mut bench, 3);
+    bench.kill(3);
+    run_with_versions(&mut bench, &[1, 2, 4], 4);
+    meanwhile(&mut bench);
+    run_with_versions(&mut bench, &[1, 2, 4], 40);
+    let GcTimes { fence_ms, horizon_ms, .. } = times(&mut bench, 1);
+    assert!(horizon_ms <= fence_ms);
+    (horizon_ms > announced_ms, holdups(&mut bench, 1)[0].1)
+}
+
+#[test]
+fn the_horizon_rises_without_one_member_that_is_down() {
+    assert_eq!(passes_n3(|_| {}), (true, HoldupReason::ReplicaDown));
+}
+
+#[test]
+fn a_member_that_is_down_holds_the_horizon_back_after_another_has_lost_data() {
+    let lose_data = |bench: &mut Bench| {
+        let left = bench.kill(2);
+        bench.start(ControlConfig { in_doubt: Some("a test".into()), ..again(2, &left) });
+        bench.run(seconds(5));
+    };
+    assert_eq!(passes_n3(lose_data), (false, HoldupReason::Down));
+}
+
+#[test]
+fn a_member_that_is_down_holds_the_horizon_back_while_a_keyspace_is_sloppy() {
+    use kvorum_cluster::{Consistency, KeyspaceChange, KeyspaceOptions};
+
+    let make_sloppy = |bench: &mut Bench| {
+        let consistency = Some(Some(Consistency::Sloppy));
+        let options = KeyspaceOptions { consistency, ..KeyspaceOptions::default() };
+        let change = KeyspaceChange::Alter { name: "default".into(), options };
+        bench.input(1, ControlInput::propose(1, ClusterChange::Keyspace(change), seconds(5)));
+    };
+    assert_eq!(passes_n3(make_sloppy), (false, HoldupReason::Down));
+}
+
 #[test]
 fn a_wrong_clock_neither_raises_nor_lowers_the_fence() {
     for skew_ms in [600_000, -600_000] {

@@ -25,6 +25,12 @@ impl PeerRequest {
     pub fn adds_data(&self) -> bool {
         matches!(&self.body, Some(Body::Lock(request)) if request.adds_data)
     }
+
+    /// Whether the request asks the journal to [take over a range](Self::pull).
+    #[must_use]
+    pub fn starts_move(&self) -> bool {
+        matches!(&self.body, Some(Body::Report(request)) if request.pull.is_some())
+    }
 }
 
 #[derive(Clone, PartialEq, Oneof)]

@@ -110,6 +110,10 @@ fn highest_version(env: &mut Env<'_>) -> Option<HighestVersion> {
     env.store.load_all_marks(env.cx);
     for partition in env.cx.held().filter(|_| !env.cx.omits_placement(PlacementMutant::NoHandover))
     {
+        let catalog = &env.cx.view().catalog;
+        if !catalog.pending_truncations().any(|(id, _)| catalog.may_have_used(id, partition)) {
+            continue;
+        }
         // A recovering replica may have forgotten versions that it has acknowledged.
         if env.cx.view().is_silent(partition) {
             return None;

@@ -63,6 +63,8 @@ pub(crate) struct Collector {
     scan_at: Duration,
     /// See [`GcReport::cleared_ms`].
     cleared_ms: u64,
+    /// See [`GcReport::cleared_version`].
+    cleared_version: u64,
     reported: GcReport,
     checkpoints: Checkpoints,
 }
@@ -92,6 +94,11 @@ impl Collector {
         self.next = Some(env.cx.now().elapsed.saturating_add(TICK));
         if !owes_hints || env.cx.omits_gc(GcMutant::OwedHintsIgnored) {
             self.cleared_ms = times.fence_ms;
+            self.cleared_version = env.cx.view().catalog.version();
+        }
+        // A fenced node may hold no counted hint only because it has lost its disk.
+        if env.cx.view().fitness().bar.is_some() {
+            self.cleared_version = 0;
         }
         if env.cx.view().fitness().bar.is_none() {
             env.store.load_all_marks(env.cx);
@@ -148,6 +155,7 @@ impl Collector {
         let mut report = GcReport {
             shard: env.cx.me().shard,
             cleared_ms: self.cleared_ms,
+            cleared_version: self.cleared_version,
             waiting_for: self.checkpoints.waiting_for(env, times),
             checkpoints: self.checkpoints.started(),
             ..env.store.totals().clone()

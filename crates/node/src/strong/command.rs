@@ -211,6 +211,10 @@ impl Command {
         matches!(self.action(), Some(Action::Watch(_)))
     }
 
+    pub(crate) fn starts_move(&self) -> bool {
+        matches!(self.action(), Some(Action::Peer(request)) if request.starts_move())
+    }
+
     pub(crate) fn needs_space(&self) -> bool {
         self.update().is_some_and(Update::needs_space)
             || matches!(self.action(), Some(Action::Copy(_) | Action::Stage(_)))

@@ -52,6 +52,16 @@ impl World {
         if run.random.permille(300) {
             self.submit_anywhere(KeyspaceChange::RecordMoves { storage_id, ranges: known });
         }
+        self.claim(storage_id, target);
+    }
+
+    /// Asks for the claim that a move to `journal` waits for, unless it is decided.
+    fn claim(&mut self, storage_id: KeyspaceId, journal: u32) {
+        let partition = PartitionId(journal as u16);
+        let newest = self.env.agreement.newest();
+        if newest.is_some_and(|state| !state.catalog.may_have_used(storage_id, partition)) {
+            self.submit_anywhere(KeyspaceChange::ClaimPartition { storage_id, partition });
+        }
     }
 
     /// Waits until all moves have ended, and all nodes know the result.

@@ -192,8 +192,9 @@ impl World {
     pub(super) fn poll_truncation(&mut self, host: HostIndex, ticket: u64) {
         let Some(process) = &self.hosts[host].process else { return };
         let version = self.env.agreement.acknowledged(ticket);
-        let is_complete =
-            version.is_some_and(|it| process.published_view().quorums_have_catalog(it));
+        let keyspace = self.strong.as_ref().expect("the keyspace is strong").clients.keyspace;
+        let view = process.published_view();
+        let is_complete = version.is_some_and(|it| view.keyspace_has_catalog(keyspace, it));
         let now = self.env.now;
         let (submitted, completed) = self.strong_run().truncations.entry(ticket).or_default();
         if is_complete {

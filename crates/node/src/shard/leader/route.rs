@@ -447,8 +447,19 @@ impl InFlight<Leader> for Route {
                 return self.wake(env.cx, POLL_INTERVAL);
             }
             let why = "the keyspace was truncated, and takes writes once a majority of the voters \
-                       and of each partition's replicas has confirmed that. Try again, and start \
+                       and of its partitions' replicas has confirmed that. Try again, and start \
                        the nodes that `kvctl status` shows as down, or let them recover";
+            return self.fail(env.cx, RequestError::new(FailureKind::Rejected, why));
+        }
+        // A truncation asks only the claimed partitions for their versions, so no range may move
+        // to another. The claim precedes the request, but may not have reached this node.
+        if self.request.command.starts_move()
+            && !env.cx.view().catalog.may_have_used(storage_id, partition)
+        {
+            if env.cx.now().elapsed < deadline {
+                return self.wake(env.cx, POLL_INTERVAL);
+            }
+            let why = "the catalog does not name this partition as a target of moves. Try again";
             return self.fail(env.cx, RequestError::new(FailureKind::Rejected, why));
         }
         if env.cx.now().elapsed >= deadline {

@@ -1,5 +1,5 @@
 //! Truncation. In a strong keyspace it must be linearizable, so it is complete only once no quorum
-//! of any partition can still serve the old keys.
+//! of its partitions can still serve the old keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,9 +59,12 @@ impl NodeHandle {
 
 /// Whether the truncation in this catalog version may be reported as a success.
 fn is_complete(view: &View, names: &[Arc<str>], version: u64) -> bool {
-    let catalog = &view.catalog;
-    let is_plain = |name| catalog.by_name(name).is_some_and(|it| !catalog.is_strong(it.id));
-    names.iter().all(|name| is_plain(name)) || view.quorums_have_catalog(version)
+    names.iter().all(|name| match view.catalog.by_name(name) {
+        Some(keyspace) if !view.catalog.is_strong(keyspace.id) => true,
+        Some(keyspace) => view.keyspace_has_catalog(keyspace.id, version),
+        // The keyspace was dropped meanwhile, so its partitions are unknown.
+        None => view.quorums_have_catalog(version),
+    })
 }
 
 fn is_pending(view: &View, names: &[Arc<str>]) -> bool {

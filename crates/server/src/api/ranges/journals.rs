@@ -103,6 +103,16 @@ impl Journals {
         Ok(())
     }
 
+    /// Records in the catalog that ranges may move to a journal, unless it says so already.
+    async fn claim(&self, node: &NodeHandle, journal: u32) -> Result<(), AdminError> {
+        let partition = PartitionId(journal as u16);
+        if !node.view().catalog.may_have_used(self.storage_id, partition) {
+            let change = KeyspaceChange::ClaimPartition { storage_id: self.storage_id, partition };
+            node.propose(Proposal::new(ClusterChange::Keyspace(change), None), TIMEOUT).await?;
+        }
+        Ok(())
+    }
+
     /// Starts a move unless it runs already, and waits for it until a deadline.
     pub(crate) async fn run(
         &self,
@@ -110,6 +120,9 @@ impl Journals {
         wanted: Move,
         deadline: Instant,
     ) -> MoveState {
+        if self.claim(node, wanted.target).await.is_err() {
+            return MoveState::NotRunning;
+        }
         let mut request = PeerRequest::pull(&wanted.range, wanted.source);
         loop {
             let response = self.ask(wanted.target, request, TIMEOUT).await;

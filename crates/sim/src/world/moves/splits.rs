@@ -181,6 +181,7 @@ impl World {
                 pass.awaited = Awaited::Starts;
                 pass.is_quiet &= moves.is_empty();
                 for planned in moves {
+                    self.claim(pass.survey.storage_id, planned.target);
                     let request = PeerRequest::pull(&planned.range, planned.source);
                     self.ask_in_pass(pass, planned.target, request);
                 }
