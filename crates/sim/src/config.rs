@@ -4,6 +4,7 @@
 //! Seeds use swarm testing: each disables about half of the fault types and many operation types,
 //! so different seeds stress different features (Groce et al., "Swarm Testing", ISSTA 2012).
 
+pub(crate) mod outage;
 pub(crate) mod placement;
 pub(crate) mod repair;
 pub(crate) mod retries;

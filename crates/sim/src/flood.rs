@@ -78,6 +78,7 @@ impl SimConfig {
             self.placement,
             None | Some(PlacementScenario::Ranges | PlacementScenario::Conversions)
         );
-        !has_strong_script && !has_placement_script
+        let is_staged = self.scenario.is_some_and(crate::Scenario::is_staged);
+        !has_strong_script && !has_placement_script && !is_staged
     }
 }

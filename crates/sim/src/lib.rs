@@ -45,6 +45,7 @@ mod verdict;
 pub mod workload;
 mod world;
 
+pub use config::outage::SecondFault;
 pub use config::placement::PlacementScenario;
 pub use config::retries::Retries;
 pub use config::sabotage::Sabotage;

@@ -21,7 +21,7 @@ use kvorum_cluster::{
 };
 use kvorum_control::{
     ClusterChange, Control, ControlConfig, ControlEffect, ControlInput, Founding, Load, MemberMeta,
-    UpgradeHold,
+    Problem, ProblemKind, UpgradeHold,
 };
 use kvorum_gossip as gossip;
 use kvorum_node::strong::{Interpreter, InterpreterId};
@@ -290,6 +290,15 @@ impl Process {
         self.control.is_ready()
     }
 
+    /// The problems that `health` reports on this node.
+    pub(crate) fn problems(&self, env: &Environment) -> Vec<Problem> {
+        let mut problems = self.control.health().problems;
+        if env.sabotage == Some(Sabotage::BehindIgnored) {
+            problems.retain(|problem| problem.kind != ProblemKind::Behind);
+        }
+        problems
+    }
+
     /// The number of pending hints that the node reports.
     pub(crate) fn hints(&self) -> u64 {
         let (queues, _) = self.control.hints();
@@ -378,6 +387,11 @@ impl Process {
             | ClientOperation::Delete { consistency, .. } = &mut request.operation
         {
             *consistency = Some(Consistency::Sloppy);
+        }
+        if env.sabotage == Some(Sabotage::AllReplicasAwaited)
+            && let ClientOperation::Get { level, .. } = &mut request.operation
+        {
+            *level = Some(Level::All);
         }
         if env.sabotage == Some(Sabotage::AttemptsForgotten)
             && let ClientOperation::Put { copy, .. } = &mut request.operation

@@ -172,6 +172,13 @@ pub enum Violation {
         /// Those that found their shard saturated.
         saturating: u64,
     },
+    /// A stage of a scenario did not have its result.
+    Stage {
+        /// The name of the checker.
+        checker: &'static str,
+        /// The description.
+        what: String,
+    },
     /// A consensus violation, with its description.
     Agreement(String),
     /// A client did not finish its operation after the faults ended.
@@ -212,6 +219,7 @@ impl Violation {
             Self::Undelivered { .. } | Self::StillInDoubt { .. } => "liveness",
             Self::StillMoving { .. } | Self::Thinned { .. } | Self::Leftover { .. } => "growth",
             Self::NotHandedOver { .. } => "handoff",
+            Self::Stage { checker, .. } => checker,
             Self::Agreement(_) => "agreement",
             Self::Starved(_) => "starvation",
             Self::Unsaturated { .. } => "saturation",
@@ -330,7 +338,7 @@ impl fmt::Display for Violation {
             Self::Unsaturated { waves, saturating } => {
                 write!(f, "only {saturating} of {waves} waves of the flood saturated their shard")
             }
-            Self::Agreement(what) => f.write_str(what),
+            Self::Agreement(what) | Self::Stage { what, .. } => f.write_str(what),
             Self::Restless => {
                 f.write_str("a client is still waiting, long after the faults had ended")
             }

@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 use kvorum_cluster::{DEFAULT_KEYSPACE, KeyspaceChange, Plan};
 use kvorum_control::{ClusterChange, ControlInput, Founding};
-use kvorum_node::Limits;
+use kvorum_node::{Lane, Limits};
 use kvorum_record::{ClusterId, DirectoryId, KeyspaceId, NodeId, Secret};
 use kvorum_ring::{Partitions, Placement};
 
@@ -86,6 +86,8 @@ pub struct World {
     /// The tickets of the operator's layout changes.
     commands: BTreeSet<u64>,
     forces_mistakes: bool,
+    /// A host whose messages on the bulk connections wait until this time.
+    slow_repair: Option<(HostIndex, Duration)>,
     violations: Vec<Violation>,
 }
 
@@ -179,6 +181,7 @@ impl World {
             skipped: BTreeSet::new(),
             commands: BTreeSet::new(),
             forces_mistakes: false,
+            slow_repair: None,
             violations: Vec::new(),
         }
     }
@@ -253,7 +256,11 @@ impl World {
         match (self.env.strong.and_then(|strong| strong.script), self.config.placement) {
             (Some(script), _) => self.run_script(script),
             (None, Some(scenario)) => self.run_placement_scenario(scenario),
-            (None, None) => self.run_fault_phase(),
+            (None, None) => match self.config.scenario {
+                Some(Scenario::Outage | Scenario::OutageInTwoCentres) => self.run_outage(),
+                Some(Scenario::CentreClocks) => self.run_centre_clocks(),
+                _ => self.run_fault_phase(),
+            },
         }
         let calm = self.heal();
         self.collect_engine_reports();
@@ -411,7 +418,20 @@ impl World {
         self.env.now = moment;
     }
 
+    /// Reports that a stage of a scenario did not have its result.
+    fn fail_stage(&mut self, checker: &'static str, what: &str) {
+        let what = format!("at {:.3} s, {what}", self.env.now.as_secs_f64());
+        self.violations.push(Violation::Stage { checker, what });
+    }
+
     fn dispatch(&mut self, event: Event) {
+        if let Event::Peer { route, lane: Lane::Bulk, .. } = &event
+            && let Some((host, until)) = self.slow_repair
+            && route.to.0 == host
+            && self.env.now < until
+        {
+            return self.env.queue.push(until, event);
+        }
         let event = self.env.defer(event).and_then(|event| self.filter(event));
         if let Some(event) = event.and_then(|event| self.intercept(event)) {
             self.handle(event);

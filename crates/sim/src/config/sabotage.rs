@@ -92,6 +92,14 @@ pub enum Sabotage {
     ReplaySkipped,
     /// Coordinators never find a response overdue, and so never leave a late node.
     LateNodesAwaited,
+    /// Reads need all replicas.
+    AllReplicasAwaited,
+    /// Shards get no view while a member is down, so they neither stream nor purge.
+    ViewsWithheld,
+    /// `health` leaves out the members that have missed writes.
+    BehindIgnored,
+    /// A write is acknowledged with the wall clock's time, even below the stored version.
+    StampedByWallClock,
 }
 
 impl Sabotage {

@@ -75,6 +75,14 @@ pub enum Scenario {
     /// One of five nodes is paused again and again, or has a very slow disk. Reads through the
     /// others must succeed within a bound.
     SickNode,
+    /// One of seven nodes stays down, and a second fault follows; the seed chooses which. Requests,
+    /// moves and purges that need neither must go on.
+    Outage,
+    /// The same with four nodes and three replicas in each of two data centres.
+    OutageInTwoCentres,
+    /// The clocks of one of two equal data centres jump or drift by 20 s, and are corrected later.
+    /// Clients use `local_quorum`.
+    CentreClocks,
 }
 
 impl Scenario {
@@ -101,6 +109,12 @@ impl Scenario {
     pub fn suits_strong_keyspaces(self) -> bool {
         !matches!(self, Self::Blackout | Self::LostPartitions | Self::SickNode)
             && !self.uses_defaults()
+            && !self.is_staged()
+    }
+
+    /// Whether the scenario replaces the fault phase with stages that wait for their results.
+    pub(crate) fn is_staged(self) -> bool {
+        matches!(self, Self::Outage | Self::OutageInTwoCentres | Self::CentreClocks)
     }
 
     /// The number of nodes, counted from the end, that crash or are sick. Clients avoid them,
@@ -135,7 +149,10 @@ impl Scenario {
             | Self::Agreement
             | Self::Growth
             | Self::RetriedWrites
-            | Self::Copies => Vec::new(),
+            | Self::Copies
+            | Self::Outage
+            | Self::OutageInTwoCentres
+            | Self::CentreClocks => Vec::new(),
             Self::ClockBeyondTheBound => {
                 let (host, by_ms) = Self::RUNAWAY;
                 vec![(SECOND, left, Fault::ClockJump { host, by_ms })]
@@ -348,6 +365,9 @@ impl SimConfig {
                 let limits = Limits::default();
                 Self { faults, mix, limits, ticks: 12_000, syncs_late: false, ..config }
             }
+            Scenario::Outage => alone.for_outage(1),
+            Scenario::OutageInTwoCentres => alone.for_outage(2),
+            Scenario::CentreClocks => alone.for_centre_clocks(),
             Scenario::SickNode => {
                 let config = Self { centres: 1, ..alone }.with_replication(3, 5);
                 let config = config.with_levels(Levels::QUORUM);

@@ -53,6 +53,15 @@ impl Process {
                 {
                     self.on_flood_response(to, &response, env);
                 }
+                ShardEffect::Reply { to, mut response, .. }
+                    if env.sabotage == Some(Sabotage::StampedByWallClock) =>
+                {
+                    if let kvorum_node::ClientResponse::Written { dot, .. } = &mut response {
+                        let wall = kvorum_vclock::Timestamp::from_parts(env.unix_ms(self.host), 0);
+                        dot.time = dot.time.min(wall);
+                    }
+                    env.reply(to, response);
+                }
                 ShardEffect::Reply { to, response, .. } => env.reply(to, response),
                 ShardEffect::Send { to, row, until, message, .. }
                     if to.node == env.id(self.host) =>
@@ -312,6 +321,11 @@ impl Process {
                     self.published = Arc::clone(&view);
                     self.verify_clock(view.fitness());
                     let view = match env.sabotage {
+                        Some(Sabotage::ViewsWithheld)
+                            if view.members.values().any(|member| !member.is_usable()) =>
+                        {
+                            continue;
+                        }
                         Some(Sabotage::DoubtIgnored) => {
                             without_recovering(&view, |id| id == view.me)
                         }

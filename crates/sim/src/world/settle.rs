@@ -117,7 +117,7 @@ impl World {
     }
 
     /// The acknowledged writes that a replica neither has nor supersedes, as far as records tell.
-    fn missing_writes(&mut self) -> Vec<Violation> {
+    pub(super) fn missing_writes(&mut self) -> Vec<Violation> {
         let mut missing = Vec::new();
         if self.has_pruned() {
             return missing;

@@ -1,6 +1,9 @@
 //! Executes the fault schedule from `faults`: crashes and restarts, broken connections, and disk
 //! and clock faults.
 
+mod centre_clocks;
+mod outage;
+
 use core::time::Duration;
 use std::collections::BTreeSet;
 

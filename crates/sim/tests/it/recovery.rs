@@ -1,6 +1,8 @@
 //! Recovery from data loss: no acknowledged write is lost while other replicas have it, and
 //! recovery ends after a resync. Bugs in this protocol are detected.
 
+mod outages;
+
 use core::time::Duration;
 
 use kvorum_cluster::{Consistency, Mode};
