@@ -1,11 +1,21 @@
 //! What a view says about the members that are up, and about the quorums of all partitions.
 
-use kvorum_record::{KeyspaceId, NodeId};
+use kvorum_record::{KeyspaceId, NodeId, RowVersion};
 use kvorum_ring::PartitionId;
 
 use crate::{Replica, View, ViewMember};
 
 impl View {
+    /// The version that a write for a fallback carries: that of the replica set, or of the last
+    /// data loss anywhere if that is newer. A fallback refuses an older one, because another
+    /// fallback may have acknowledged the write before that loss. Its hint would then be the only
+    /// copy, although the cluster counts on a second.
+    #[must_use]
+    pub fn hint_version(&self, partition: PartitionId) -> RowVersion {
+        let intact_since = self.catalog.absence().intact_since.unwrap_or(0);
+        self.row_version(partition).max(RowVersion(intact_since))
+    }
+
     /// Whether this node is the first member that it knows to be up. That member does the work of
     /// which one node's is enough. Two members may both think so for a while.
     #[must_use]

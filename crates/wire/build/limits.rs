@@ -14,6 +14,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("SessionRequest.requests", 1 << 14),
     ("AlterKeyspaceRequest.fields", 64),
     ("TruncateKeyspacesRequest.names", 1000),
+    ("Keyspace.claimed_partitions", 1 << 20),
     ("Ranges.split_at", 1 << 16),
     ("Ranges.partitions", 1 << 16),
     ("Ranges.versions", 1 << 16),

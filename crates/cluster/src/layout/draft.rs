@@ -25,7 +25,7 @@ pub(super) struct Draft {
     /// The current replicas, excluding the pending one.
     pub(super) holders: Vec<NodeId>,
     recovering: BTreeSet<NodeId>,
-    /// The recovering replicas that have lost their whole copy.
+    /// The recovering replicas that are known to lack keys.
     blank: BTreeSet<NodeId>,
     pending: Option<NodeId>,
     leaver: Option<NodeId>,
@@ -136,7 +136,7 @@ impl Draft {
         }
     }
 
-    /// Records that `node` has none of the partition's data, even if it is the sole replica.
+    /// Records that `node` lacks some or all of the partition's keys, even as its sole replica.
     pub(super) fn mark_blank(&mut self, node: NodeId, removed: &BTreeSet<NodeId>, now: RowVersion) {
         self.mark_lost(node, removed, now);
         if self.holders.contains(&node) {
@@ -145,7 +145,7 @@ impl Draft {
         }
     }
 
-    /// Whether no replica has any of the data, and no operator has accepted that.
+    /// Whether every replica is known to lack keys, and no operator has accepted that.
     pub(super) fn is_lost(&self, removed: &BTreeSet<NodeId>) -> bool {
         !self.blank.is_empty()
             && self.holders.iter().all(|node| removed.contains(node) || self.blank.contains(node))
@@ -240,7 +240,8 @@ impl Parts {
             if step != (draft.pending, draft.leaver) {
                 let has_lost = draft.holders.iter().any(|holder| removed.contains(holder));
                 next.push((!has_lost, slot, step));
-            } else if let Some(node) = draft.busy() {
+            } else if let Some(node) = draft.busy().filter(|_| !draft.is_lost(removed)) {
+                // A lost partition waits for an operator, and must not hold up the other moves.
                 *busy.entry(node).or_default() += 1;
             }
         }

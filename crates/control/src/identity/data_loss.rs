@@ -199,7 +199,14 @@ impl DataLoss {
             return false;
         }
         let waiting = *self.waiting.get_or_insert(now);
-        let is_all = completable(layout, topo.me).count() == filled.len();
+        // The partitions that wait for a member that is down will not join this batch.
+        let down = topo.down_members();
+        let can_finish = |(partition, _): &(PartitionId, RowVersion)| {
+            let replicas = layout.table().replicas(*partition).iter();
+            let mut ids = replicas.map(|index| layout.members()[usize::from(*index)].id);
+            ids.all(|id| !down.contains(&id))
+        };
+        let is_all = completable(layout, topo.me).filter(can_finish).count() <= filled.len();
         // Recovering replicas affect reads, so they are urgent. Moves are not.
         let is_urgent = layout.silent(topo.me).next().is_some();
         // The next moves wait for this commit, so the bytes to stream set the pace.

@@ -10,6 +10,7 @@ mod preference;
 mod put;
 mod reading;
 pub(crate) mod scan;
+mod second_copy;
 mod settle;
 mod shortage;
 mod started_writes;

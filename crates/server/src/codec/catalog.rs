@@ -4,10 +4,13 @@
 pub(crate) mod ranges;
 mod settings;
 
+use std::collections::BTreeSet;
+
 use kvorum_cluster::{
-    Catalog, CatalogError, Consistency, Conversion, ConversionPhase, Keyspace, Settings,
+    AbsenceRules, Catalog, CatalogError, Consistency, Conversion, ConversionPhase, Keyspace,
+    Settings,
 };
-use kvorum_record::{KeyspaceId, Secret};
+use kvorum_record::{KeyspaceId, NodeId, Secret};
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::v1;
 
@@ -111,6 +114,9 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
         expired_ms: catalog.expired_ms(keyspace.id),
         pending_truncation: catalog.pending_truncation(keyspace.id).unwrap_or(0),
+        claimed_partitions: (catalog.claims(keyspace.id).into_iter().flatten())
+            .map(|partition| partition.0.into())
+            .collect(),
         notifications: catalog.own_notifications(keyspace.id).unwrap_or(0),
         context_id: catalog.context_id(keyspace.id).map(|id| id.0),
         ..cache_to_wire(catalog.own_cache(keyspace.id), keyspace_to_wire(catalog, keyspace))
@@ -130,6 +136,10 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         default_notifications: defaults.collect(),
         default_caches: default_caches.collect(),
         version: catalog.version(),
+        pairs_hints: catalog.absence().pairs_hints,
+        hints_intact_since: catalog.absence().intact_since,
+        excused_node: catalog.absence().excused.map(|node| node.0),
+        horizon_ms: catalog.absence().horizon_ms,
         charter: None,
         secret: catalog.secret().map(|secret| secret.0.to_vec().into()).unwrap_or_default(),
         next_id: catalog.next_id(),
@@ -187,6 +197,7 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
             decoded = decoded.with_ranges(id, ranges, keyspace.split_size_bytes)?;
             let pending = Some(keyspace.pending_truncation).filter(|version| *version > 0);
             decoded = decoded.with_pending_truncation(id, pending);
+            decoded = decoded.with_claims(id, claims_from_wire(&keyspace.claimed_partitions)?);
         }
     }
     let defaults = &catalog.default_notifications;
@@ -204,8 +215,23 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
             decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;
         }
     }
-
+    decoded = decoded.with_absence(AbsenceRules {
+        pairs_hints: catalog.pairs_hints,
+        intact_since: catalog.hints_intact_since,
+        excused: catalog.excused_node.map(NodeId),
+        horizon_ms: catalog.horizon_ms,
+    });
     Ok(decoded.with_failed_conversion(catalog.failed_conversion.map(KeyspaceId)))
+}
+
+/// `None` if the claims are unknown.
+fn claims_from_wire(partitions: &[u32]) -> Result<Option<BTreeSet<PartitionId>>, CatalogError> {
+    if partitions.is_empty() {
+        return Ok(None);
+    }
+    let claims = partitions.iter().map(|partition| u16::try_from(*partition).map(PartitionId));
+    let claims = claims.collect::<Result<_, _>>();
+    claims.map(Some).map_err(|_| CatalogError::Unfit { what: "a claim names no partition" })
 }
 
 fn conversion_from_wire(conversion: &v1::Conversion) -> Result<Conversion, CatalogError> {
@@ -310,6 +336,15 @@ mod tests {
         let (truncated, split) = catalog.apply(&truncate).unwrap();
         assert_eq!(truncated.pending_truncation(split.id), Some(truncated.version()));
         assert_eq!(catalog_from_wire(catalog_to_wire(&truncated)).unwrap(), truncated);
+        let absence = AbsenceRules {
+            pairs_hints: true,
+            intact_since: Some(3),
+            excused: Some(NodeId(4)),
+            horizon_ms: 5,
+        };
+        let claims = Some([PartitionId(7), PartitionId(9)].into());
+        let agreed = truncated.with_claims(split.id, claims).with_absence(absence);
+        assert_eq!(catalog_from_wire(catalog_to_wire(&agreed)).unwrap(), agreed);
 
         for spoil in [
             |wire: &mut v1::Keyspace| wire.ranges = None,

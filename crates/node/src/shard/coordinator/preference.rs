@@ -60,6 +60,9 @@ pub(crate) struct Preference {
     remote: ReplicaSet,
     /// The number of live fallbacks.
     fallbacks: usize,
+    /// See [`View::hint_version`]. It is that of the list's first view, so that it precedes all
+    /// responses that the operation counts.
+    hint_version: RowVersion,
 }
 
 impl Preference {
@@ -104,6 +107,7 @@ impl Preference {
             }
         }
         let mut it = Self {
+            hint_version: view.hint_version(partition),
             view,
             partition,
             len,
@@ -191,6 +195,11 @@ impl Preference {
     /// The replica set version that this list is based on.
     pub(crate) fn version(&self) -> RowVersion {
         self.view.row_version(self.partition)
+    }
+
+    /// The version to tag a write for a fallback with.
+    pub(crate) fn hint_version(&self) -> RowVersion {
+        self.hint_version
     }
 
     /// Adopts the shard's current view, and returns whether anything may have changed. If the

@@ -30,6 +30,7 @@ use kvorum_vclock::{Context as CausalContext, Dot, Timestamp};
 
 use super::fallbacks::Fallbacks;
 use super::preference::{Preference, RequestedLevel};
+use super::second_copy;
 use super::{ChildResult, Coordinator, Env};
 use crate::shard::context::clock::Minted;
 use crate::shard::context::errors::{READ_FIRST, facts};
@@ -132,8 +133,8 @@ impl Put {
     ) -> Result<Box<Self>, RequestError> {
         let consistency = cx.consistency_of(wanted.key.keyspace(), wanted.consistency);
         let asked = wanted.asked(cx);
-        let requirement = preference.requirement(asked)?;
-        let fallbacks = preference.fallback_count(consistency);
+        let requirement = second_copy::requirement(cx, &preference, asked, consistency)?;
+        let fallbacks = second_copy::fallback_count(cx, &preference, &requirement, consistency);
         preference.enough_are_up(&requirement, fallbacks, Some(asked.min_replicas))?;
         let intent = Intent::new(cx, wanted)?;
         Ok(Box::new(Self {
@@ -248,6 +249,10 @@ impl Put {
         self.send_everywhere(env, requirement, NewVersion { dot, minted, record, before });
     }
 
+    fn fallback_count(&self, cx: &Context) -> usize {
+        second_copy::fallback_count(cx, &self.preference, &self.requirement, self.consistency)
+    }
+
     /// Adopts the current view and recomputes the write quorum.
     ///
     /// # Errors
@@ -255,8 +260,9 @@ impl Put {
     fn refresh_quorum(&mut self, cx: &Context) -> Result<(), RequestError> {
         cx.admit_write(self.intent.key.keyspace())?;
         if self.preference.refresh(cx) {
-            self.requirement = self.preference.requirement(self.asked)?;
-            let fallbacks = self.preference.fallback_count(self.consistency);
+            self.requirement =
+                second_copy::requirement(cx, &self.preference, self.asked, self.consistency)?;
+            let fallbacks = self.fallback_count(cx);
             self.preference.enough_are_up(
                 &self.requirement,
                 fallbacks,
@@ -312,7 +318,7 @@ impl Put {
             requirement,
             replicas: all,
             down: self.preference.down(),
-            stand_ins: self.preference.fallback_count(self.consistency),
+            stand_ins: self.fallback_count(env.cx),
             deadline: self.deadline,
             cover_after,
             // A relay that fails costs a second round trip.

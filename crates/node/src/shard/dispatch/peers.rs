@@ -14,6 +14,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
 use kvorum_record::{HINTS_KEYSPACE, NodeId, PeerShard, RowVersion};
 use kvorum_ring::PartitionId;
 
@@ -313,7 +314,25 @@ impl Shard {
         let exists = |id: &PartitionId| layout.is_none_or(|all| all.partitions().contains(*id));
         let partition = partition.filter(|id| exists(id) && !cx.omits(StrongMutant::AnyRow));
         let mine = partition.map_or(row, |partition| cx.view().row_version(partition));
-        let order = row.cmp(&mine).then_with(|| cx.compare_storage_id(&message));
+        let mut known = row;
+        if let (Body::Write { fallback_for: Some(_), .. }, Some(partition)) = (&message, partition)
+            && row >= mine
+        {
+            // `View::hint_version` has the reason.
+            if row < cx.view().hint_version(partition) {
+                let why = "a node has lost data since the write began; retry";
+                let failure = cx.own(RequestError::new(FailureKind::Rejected, why));
+                cx.send(coordinator, Body::Refused { op: message.op(), failure });
+                return None;
+            }
+            // Its version need not be that of a replica set. Any state from then on will do.
+            if cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL
+                && row.0 <= cx.view().catalog.version()
+            {
+                known = mine;
+            }
+        }
+        let order = known.cmp(&mine).then_with(|| cx.compare_storage_id(&message));
         if order.is_eq() {
             return Some(message);
         }

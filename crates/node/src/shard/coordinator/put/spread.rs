@@ -97,10 +97,14 @@ impl Put {
         };
         let NewVersion { record, minted, .. } = version.clone();
         let (op, key) = (self.op, self.intent.key.clone());
-        let (target, row) = self.preference.address(replica);
+        let (target, row) = (self.preference.replica(replica).id, self.preference.hint_version());
         drop(candidates);
         self.fallbacks.ask(node, replica);
         if node == env.cx.me().node {
+            // Another fallback may have acknowledged the write, and lost it since.
+            if row < env.cx.view().hint_version(self.preference.partition()) {
+                return self.ask_fallback(env, replica);
+            }
             // This node selected the replicas and minted the version, so the checks on peer writes
             // are unnecessary.
             let then = Merged::Reply(Requester { shard: env.cx.me(), op, row });

@@ -1,8 +1,10 @@
 //! Sloppy quorums: how fallbacks are chosen, and when their responses count.
 
-use kvorum_cluster::{Consistency, HintQueue, KeyspaceChange, KeyspaceOptions, Report};
+use kvorum_cluster::{
+    AbsenceRules, Catalog, Consistency, HintQueue, KeyspaceChange, KeyspaceOptions, Report,
+};
 use kvorum_quorum::Level;
-use kvorum_record::{ActorId, NodeId, Record};
+use kvorum_record::{ActorId, NodeId, Record, RowVersion};
 
 use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
@@ -388,4 +390,47 @@ fn a_distant_replica_gets_its_round_trip_and_a_stalled_fallback_comes_last() {
         bench.wait(ms(400));
         assert_eq!(fallback_requests(&mut bench).first().map(|(node, ..)| *node), Some(5));
     }
+}
+
+/// No keyspace is sloppy, and the last data loss was in this version.
+fn paired(me: u64, down: &[u64], intact_since: u64) -> Bench {
+    let rules =
+        AbsenceRules { pairs_hints: true, intact_since: Some(intact_since), ..Default::default() };
+    let catalog = Catalog::clone(&catalog()).with_absence(rules).into();
+    started(Setup { me, fallbacks: true, down: down.to_vec(), catalog, ..Setup::default() })
+}
+
+#[test]
+fn one_fallback_alone_acknowledges_no_write_unless_a_keyspace_is_sloppy() {
+    let mut bench = paired(4, &[1, 2, 3], 0);
+    bench.ask(with_fallbacks(put("k", "v", Level::One)));
+    bench.sync();
+    assert_eq!(bench.replies(), [], "its own hint does not suffice");
+    let asked = fallback_requests(&mut bench);
+    let [(5, _, op)] = asked[..] else { panic!("{asked:?}") };
+    bench.peer(5, Body::WriteReply { op, newest: None });
+    assert_eq!(written(&bench.reply()).1.wanted, 2);
+
+    let mut bench = paired(4, &[1, 2, 3, 5], 0);
+    bench.ask(with_fallbacks(put("k", "v", Level::One)));
+    assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
+}
+
+#[test]
+fn a_fallback_refuses_a_write_from_before_the_last_data_loss() {
+    let loss = catalog().version();
+    let mut bench = paired(4, &[], loss);
+    let write = || Body::Write {
+        op: their_op(1),
+        key: key("k"),
+        record: record(0, "v"),
+        minted: None,
+        fallback_for: Some(NodeId(2)),
+        relay: Vec::new(),
+    };
+    bench.peer_with_version(1, RowVersion(loss - 1), write());
+    assert!(matches!(bench.sent()[..], [(1, Body::Refused { .. })]));
+    bench.peer_with_version(1, RowVersion(loss), write());
+    bench.sync();
+    assert!(matches!(bench.sent()[..], [(1, Body::WriteReply { .. })]));
 }
