@@ -26,7 +26,8 @@ use kvorum_control::{
 use kvorum_gossip as gossip;
 use kvorum_node::strong::{Interpreter, InterpreterId};
 use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, Limits, RangeDelete, Shard, ShardConfig, ShardInput,
+    ClientOperation, ClientRef, ClientRequest, Limits, RangeDelete, RepairMutant, Shard,
+    ShardConfig, ShardInput,
 };
 use kvorum_quorum::Level;
 use kvorum_record::{ActorId, DirectoryId, NodeId, PeerShard, RowVersion, ShardIndex};
@@ -745,6 +746,11 @@ fn new_shard(
     }
     if env.sabotage == Some(Sabotage::LateNodesAwaited) {
         shard.await_late_nodes();
+    }
+    match env.sabotage {
+        Some(Sabotage::ReadsIgnoreBacklog) => shard.mutate_repair(RepairMutant::ReadsIgnoreBacklog),
+        Some(Sabotage::EachReplicaCrosses) => shard.mutate_repair(RepairMutant::EachReplicaCrosses),
+        _ => {}
     }
     if let Some(mutant) = env.placement_sabotage {
         shard.mutate_placement(mutant);

@@ -41,6 +41,7 @@ use crate::disk::Disk;
 use crate::disk::store::Work;
 use crate::environment::Environment;
 use crate::environment::event::{Event, HostIndex, Sent};
+use crate::environment::network::HostSet;
 use crate::environment::trace::TraceSink;
 use crate::faults::{self, Trouble};
 use crate::gc::SLOW_REPAIR;
@@ -86,8 +87,10 @@ pub struct World {
     /// The tickets of the operator's layout changes.
     commands: BTreeSet<u64>,
     forces_mistakes: bool,
-    /// A host whose messages on the bulk connections wait until this time.
-    slow_repair: Option<(HostIndex, Duration)>,
+    /// The hosts whose messages on the bulk connections wait until this time.
+    slow_repair: Option<(HostSet, Duration)>,
+    /// The records that have crossed between data centres on those connections, while they count.
+    crossed_records: Option<usize>,
     violations: Vec<Violation>,
 }
 
@@ -182,6 +185,7 @@ impl World {
             commands: BTreeSet::new(),
             forces_mistakes: false,
             slow_repair: None,
+            crossed_records: None,
             violations: Vec::new(),
         }
     }
@@ -259,6 +263,7 @@ impl World {
             (None, None) => match self.config.scenario {
                 Some(Scenario::Outage | Scenario::OutageInTwoCentres) => self.run_outage(),
                 Some(Scenario::CentreClocks) => self.run_centre_clocks(),
+                Some(Scenario::ReturningCentre) => self.run_returning_centre(),
                 _ => self.run_fault_phase(),
             },
         }
@@ -426,12 +431,13 @@ impl World {
 
     fn dispatch(&mut self, event: Event) {
         if let Event::Peer { route, lane: Lane::Bulk, .. } = &event
-            && let Some((host, until)) = self.slow_repair
-            && route.to.0 == host
+            && let Some((hosts, until)) = self.slow_repair
+            && hosts.contains(route.to.0)
             && self.env.now < until
         {
             return self.env.queue.push(until, event);
         }
+        self.count_crossing(&event);
         let event = self.env.defer(event).and_then(|event| self.filter(event));
         if let Some(event) = event.and_then(|event| self.intercept(event)) {
             self.handle(event);

@@ -1,5 +1,4 @@
-//! The configurations of the scenarios in which a node stays down, or a data centre's clocks are
-//! wrong.
+//! The configurations of the scenarios in which a node stays down, or a whole data centre fails.
 
 use kvorum_cluster::{Consistency, Mode};
 use kvorum_node::Limits;
@@ -102,6 +101,10 @@ impl SimConfig {
     pub(super) fn for_centre_clocks(self) -> Self {
         let levels = LOCAL_QUORUM;
         Self { nodes: 6, replication: 6, centres: 2, levels, keys: 1, ..self.for_stages() }
+    }
+
+    pub(super) fn for_returning_centre(self) -> Self {
+        Self { keys: 96, partitions: 16, ..self.for_centre_clocks() }
     }
 
     /// Leaves out all that could fail a request, except the scenario's own faults.

@@ -100,6 +100,10 @@ pub enum Sabotage {
     BehindIgnored,
     /// A write is acknowledged with the wall clock's time, even below the stored version.
     StampedByWallClock,
+    /// Replicas that are behind answer reads at low levels alone.
+    ReadsIgnoreBacklog,
+    /// Each replica fetches its missed writes from another data centre itself.
+    EachReplicaCrosses,
 }
 
 impl Sabotage {

@@ -83,6 +83,8 @@ pub enum Scenario {
     /// The clocks of one of two equal data centres jump or drift by 20 s, and are corrected later.
     /// Clients use `local_quorum`.
     CentreClocks,
+    /// One of two data centres at `local_quorum` misses a write to every key, and returns.
+    ReturningCentre,
 }
 
 impl Scenario {
@@ -114,7 +116,10 @@ impl Scenario {
 
     /// Whether the scenario replaces the fault phase with stages that wait for their results.
     pub(crate) fn is_staged(self) -> bool {
-        matches!(self, Self::Outage | Self::OutageInTwoCentres | Self::CentreClocks)
+        matches!(
+            self,
+            Self::Outage | Self::OutageInTwoCentres | Self::CentreClocks | Self::ReturningCentre
+        )
     }
 
     /// The number of nodes, counted from the end, that crash or are sick. Clients avoid them,
@@ -152,7 +157,8 @@ impl Scenario {
             | Self::Copies
             | Self::Outage
             | Self::OutageInTwoCentres
-            | Self::CentreClocks => Vec::new(),
+            | Self::CentreClocks
+            | Self::ReturningCentre => Vec::new(),
             Self::ClockBeyondTheBound => {
                 let (host, by_ms) = Self::RUNAWAY;
                 vec![(SECOND, left, Fault::ClockJump { host, by_ms })]
@@ -368,6 +374,7 @@ impl SimConfig {
             Scenario::Outage => alone.for_outage(1),
             Scenario::OutageInTwoCentres => alone.for_outage(2),
             Scenario::CentreClocks => alone.for_centre_clocks(),
+            Scenario::ReturningCentre => alone.for_returning_centre(),
             Scenario::SickNode => {
                 let config = Self { centres: 1, ..alone }.with_replication(3, 5);
                 let config = config.with_levels(Levels::QUORUM);

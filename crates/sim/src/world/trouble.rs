@@ -3,6 +3,7 @@
 
 mod centre_clocks;
 mod outage;
+mod returning_centre;
 
 use core::time::Duration;
 use std::collections::BTreeSet;

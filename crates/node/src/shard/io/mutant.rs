@@ -54,6 +54,8 @@ pub enum RepairMutant {
     GarbageBoundRaised,
     /// Replicas that are behind answer reads at low levels alone.
     ReadsIgnoreBacklog,
+    /// Each replica takes itself for its data centre's gateway.
+    EachReplicaCrosses,
 }
 
 /// A rule of conversions or range reads to switch off.

@@ -51,7 +51,7 @@ impl World {
         self.write_for(AFTERMATH, &mut spread);
     }
 
-    fn hosts_in(&self, centre: usize) -> Vec<HostIndex> {
+    pub(super) fn hosts_in(&self, centre: usize) -> Vec<HostIndex> {
         (centre..self.hosts.len()).step_by(self.config.centres).collect()
     }
 

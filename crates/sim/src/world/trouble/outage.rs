@@ -80,7 +80,7 @@ impl World {
         if self.env.gc.is_some() && !second.may_lose_hints() {
             self.expect_unrelated_purges(absent);
         }
-        self.slow_repair = Some((absent, self.env.now + REPAIR_DELAY));
+        self.slow_repair = Some((HostSet::single(absent), self.env.now + REPAIR_DELAY));
         self.release(absent);
         self.expect_honest_health();
         self.await_rebalancing();
@@ -211,7 +211,7 @@ impl World {
 
     /// Waits until `health` passes on all members. Each replica must then have the writes that were
     /// acknowledged before this wait.
-    fn expect_honest_health(&mut self) {
+    pub(super) fn expect_honest_health(&mut self) {
         let since = self.env.now;
         while let Some(problem) = self.first_problem() {
             if self.env.now >= since + WORK_TIMEOUT {

@@ -1,5 +1,5 @@
-//! Two faults at once: a node that stays down holds up only what needs it. And two data centres
-//! whose clocks disagree.
+//! Two faults at once: a node that stays down holds up only what needs it. And two data centres,
+//! of which one returns, or has wrong clocks.
 
 use core::ops::Range;
 
@@ -72,4 +72,19 @@ fn only_one_centre_may_write_while_the_clocks_disagree() {
 #[test]
 fn a_later_write_must_win_whatever_the_clocks_say() {
     assert_detected(Sabotage::StampedByWallClock, Scenario::CentreClocks, &["write-order"]);
+}
+
+#[test]
+fn a_returning_centre_reads_its_missed_writes_and_fetches_them_once() {
+    assert_clean(0..6, Scenario::ReturningCentre);
+}
+
+#[test]
+fn reads_must_not_rely_on_a_centre_that_is_behind() {
+    assert_detected(Sabotage::ReadsIgnoreBacklog, Scenario::ReturningCentre, &["freshness"]);
+}
+
+#[test]
+fn missed_writes_must_cross_once() {
+    assert_detected(Sabotage::EachReplicaCrosses, Scenario::ReturningCentre, &["crossings"]);
 }

@@ -16,6 +16,7 @@ use kvorum_record::{ActorId, NodeId};
 use kvorum_ring::PartitionId;
 
 use super::PairId;
+use crate::RepairMutant;
 use crate::message::repair::Summary;
 use crate::shard::context::Context;
 use crate::shard::repair::pull::Reason;
@@ -102,6 +103,9 @@ impl Sources<'_> {
     }
 
     fn own_gateway(self, partition: PartitionId) -> Option<NodeId> {
+        if self.cx.omits_repair(RepairMutant::EachReplicaCrosses) {
+            return Some(self.cx.me().node);
+        }
         self.gateway(partition, self.cx.view().local_centre())
     }
 }

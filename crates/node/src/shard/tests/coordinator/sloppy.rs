@@ -408,7 +408,7 @@ fn one_fallback_alone_acknowledges_no_write_unless_a_keyspace_is_sloppy() {
     assert_eq!(bench.replies(), [], "its own hint does not suffice");
     let asked = fallback_requests(&mut bench);
     let [(5, _, op)] = asked[..] else { panic!("{asked:?}") };
-    bench.peer(5, Body::WriteReply { op, newest: None });
+    bench.peer(5, Body::WriteReply { op, newest: dot(-1000) });
     assert_eq!(written(&bench.reply()).1.wanted, 2);
 
     let mut bench = paired(4, &[1, 2, 3, 5], 0);
