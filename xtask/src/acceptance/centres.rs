@@ -89,7 +89,9 @@ impl<'a> Centres<'a> {
         let mut command = self.programs.command("kvctl");
         command.args(["health", "-o", format, "-e", self.cluster.endpoint(node)]);
         let output = command.output()?;
-        Ok((String::from_utf8(output.stdout)?, output.status.success()))
+        // The problems are in the JSON, or else in the error message.
+        let text = if output.stdout.is_empty() { output.stderr } else { output.stdout };
+        Ok((String::from_utf8(text)?, output.status.success()))
     }
 
     /// The number of problems of this kind that a node reports.
