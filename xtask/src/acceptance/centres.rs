@@ -97,7 +97,7 @@ impl<'a> Centres<'a> {
     /// The number of problems of this kind that a node reports.
     fn problems(&self, node: usize, kind: &str) -> Result<usize> {
         let health: Value = serde_json::from_str(&self.health(node, "json")?.0)?;
-        let problems = health["problems"].as_array().context("`health` lists no problems")?;
+        let problems = health["details"].as_array().context("`health` lists no problems")?;
         Ok(problems.iter().filter(|problem| problem["kind"] == kind).count())
     }
 

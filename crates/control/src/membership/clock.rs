@@ -112,7 +112,7 @@ impl PeerClocks {
     /// Whether this node coordinates writes although its peers' median is over `bound_ms` away.
     fn wins_tie(&mut self, bound_ms: i64, now: Now) -> bool {
         let Some(tie) = Tie::find(&self.offsets_ms(now), bound_ms) else { return false };
-        tie.is_won(&mut self.steadiness, &self.unsteady)
+        tie.is_won(&mut self.steadiness, &self.unsteady, now.elapsed)
     }
 
     /// Whether two halves of the nodes in contact disagree about the time.

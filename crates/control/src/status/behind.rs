@@ -13,9 +13,12 @@ impl Inspector<'_> {
         let Some(layout) = self.topo.layout() else { return Vec::new() };
         let backlogs = members.backlogs();
         let mut problems = Vec::new();
-        for member in layout.members() {
+        let mut by_name: Vec<_> = layout.members().iter().collect();
+        by_name.sort_by(|one, other| alphanumeric_sort::compare_str(&*one.name, &*other.name));
+        for member in by_name {
             // A node that is down or recovering is reported as that.
-            let is_recovering = members.meta_of(&member.id).is_some_and(|m| m.in_doubt.is_some());
+            let is_recovering =
+                members.meta_of(&member.id).is_some_and(|meta| meta.in_doubt.is_some());
             if !members.is_live(member.id) || layout.is_removed(member.id) || is_recovering {
                 continue;
             }

@@ -70,7 +70,7 @@ impl Inspector<'_> {
     fn names(&self, clocks: &[(i64, NodeId)]) -> String {
         let mut names: Vec<_> =
             clocks.iter().map(|(_, id)| self.topo.members.name_of(*id)).collect();
-        names.sort_unstable();
+        alphanumeric_sort::sort_str_slice(&mut names);
         match names.len().saturating_sub(MAX_NAMED) {
             0 => names.join(", "),
             more => format!("{} and {more} more", names[..MAX_NAMED].join(", ")),

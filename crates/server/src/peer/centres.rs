@@ -38,9 +38,14 @@ impl CentreTraffic {
     pub(crate) fn figures(&self) -> [Figure; 2] {
         let centres = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let figure = |name, help, counter: fn(&SentBytes) -> &AtomicU64| {
-            let series = centres
+            let mut series: Vec<_> = centres
                 .iter()
-                .map(|(dc, bytes)| (escaped(dc), counter(bytes).load(Ordering::Relaxed)));
+                .map(|(dc, bytes)| (escaped(dc), counter(bytes).load(Ordering::Relaxed)))
+                .collect();
+            // Without another data centre, a sum over this metric is still a number.
+            if series.is_empty() {
+                series.push((String::new(), 0));
+            }
             Figure::counter(name, help, 0).with_unit(Unit::Bytes).with_label("dc", series)
         };
         [

@@ -6,6 +6,7 @@
 //! clocks goes on: a slow clock expires no stored value early, and nothing is purged by it too
 //! soon. Either way, a write gets a timestamp above the versions that its replicas have.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use kvorum_record::NodeId;
@@ -16,6 +17,9 @@ use crate::membership::Membership;
 const UNSTEADY: &str = "unsteady";
 /// A larger change of the wall clock against the monotonic clock between two checks is a jump.
 const JUMP_MS: u64 = 2000;
+/// How long a new process must have a steady ally before it counts as steady too. At first, gossip
+/// may describe an earlier process of that ally.
+const VOUCH_TIME: Duration = Duration::from_secs(5);
 
 /// Whether this node's clock continues a time that a majority of the members has agreed with.
 #[derive(Debug, Default)]
@@ -23,6 +27,8 @@ pub(super) struct Steadiness {
     state: State,
     /// The wall clock at monotonic time 0, at the last check.
     at_zero_ms: Option<i64>,
+    /// Since when an unconfirmed clock has had a steady ally in a tie.
+    vouched_since: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,10 +86,17 @@ impl Tie {
 
     /// Whether this node goes on. No two opponents both do: the later one needs a steady clock and
     /// only unsteady opponents, and those then yield to it.
-    pub(super) fn is_won(&self, own: &mut Steadiness, unsteady: &BTreeSet<NodeId>) -> bool {
+    pub(super) fn is_won(
+        &self,
+        own: &mut Steadiness,
+        unsteady: &BTreeSet<NodeId>,
+        now: Duration,
+    ) -> bool {
         let has_steady = |half: &[NodeId]| half.iter().any(|id| !unsteady.contains(id));
         // Otherwise a rolling restart of the steady half would hand the writes to the other.
-        if own.state == State::Unconfirmed && has_steady(&self.allies) {
+        if own.state != State::Unconfirmed || !has_steady(&self.allies) {
+            own.vouched_since = None;
+        } else if now >= *own.vouched_since.get_or_insert(now) + VOUCH_TIME {
             own.state = State::Steady;
         }
         let is_steady = own.state == State::Steady;
