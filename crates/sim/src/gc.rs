@@ -76,6 +76,8 @@ impl GcScenario {
         let loses_disks = !is_sloppy || is_mixed && write == Level::Quorum && random.permille(500);
         let nodes = match self {
             Self::Moves => 6,
+            // A write needs two fallbacks, so both nodes that are cut off must be no replicas.
+            Self::LateHints => 7,
             _ if is_sloppy || is_mixed && random.permille(400) => 5,
             _ => 3,
         };

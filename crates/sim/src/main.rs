@@ -337,7 +337,7 @@ impl Options {
         simulation.mistakes = self.mistakes;
         simulation.truncations = self.truncations;
         simulation.ignores_lost_log_tails = self.ignore_lost_log_tails;
-        simulation.has_sequence_numbers = !self.no_sequence_numbers;
+        simulation.has_sequence_numbers &= !self.no_sequence_numbers;
         if self.no_gc {
             simulation.gc = None;
         }

@@ -453,7 +453,10 @@ impl SimConfig {
                 Self { mix, keys: 40, ticks: 3000, ..config }
             }
         };
-        Self { scenario: Some(scenario), ..config }
+        // With cursors, a replica in another data centre gets no hints, and pulls instead.
+        let needs_remote_hints = scenario.relies_on_hints() && config.centres > 1;
+        let has_sequence_numbers = config.has_sequence_numbers && !needs_remote_hints;
+        Self { scenario: Some(scenario), has_sequence_numbers, ..config }
     }
 
     /// Whether the scenario adds and removes nodes.

@@ -3,7 +3,7 @@
 use kvorum_journal::Mutant;
 use kvorum_node::broadcast::BroadcastMutant;
 use kvorum_node::{PlacementMutant, Situation};
-use kvorum_sim::{SimConfig, StrongScenario};
+use kvorum_sim::{Coverage, SimConfig, StrongScenario};
 
 use crate::common::{
     assert_covers, assert_exposed, assert_situation, clean_outcome, with_placement_mutant,
@@ -30,11 +30,16 @@ fn assert_detected(run: fn(u64) -> SimConfig, mutants: &[Mutant]) {
 
 #[test]
 fn transfers_and_redis_writes_across_journals_add_up_at_every_cut() {
-    let runs = [(StrongScenario::Pairs, 2), (StrongScenario::Redis, 13)]
-        .map(|(scenario, seed)| clean_outcome(with_ranges(scenario, seed)).coverage);
-    assert!(runs.iter().all(|run| run.commits_across_journals > 100 && run.cuts > 0));
-    assert!(runs.iter().all(|run| run.lock_waits > 0 && run.transaction_restarts > 0));
-    assert!(runs.iter().any(|run| run.redis_writes > 0));
+    for scenario in [StrongScenario::Pairs, StrongScenario::Redis] {
+        let is_reached = |run: &Coverage| {
+            run.commits_across_journals > 100
+                && run.cuts > 0
+                && run.lock_waits > 0
+                && run.transaction_restarts > 0
+                && (scenario != StrongScenario::Redis || run.redis_writes > 0)
+        };
+        assert_covers(|seed| with_ranges(scenario, seed), is_reached);
+    }
 }
 
 #[test]
