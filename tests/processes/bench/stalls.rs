@@ -130,6 +130,8 @@ fn a_stalled_load_generator_reports_its_own_lag() {
     std::thread::sleep(Duration::from_secs(3));
     run.process.signal(Signal::CONT);
     run.wait_until_above("/generator/late_us/max", 2_900_000.0);
+    // The 600 operations of the stall would count as failed if the run ended before they start.
+    run.wait_until_above("/ops", 700.0);
     run.process.signal(Signal::INT);
     run.process.line("note: the latencies include kvbench's own scheduling lag of up to ");
     assert!(run.process.wait().success());

@@ -97,12 +97,13 @@ impl Put {
         };
         let NewVersion { record, minted, .. } = version.clone();
         let (op, key) = (self.op, self.intent.key.clone());
-        let (target, row) = (self.preference.replica(replica).id, self.preference.hint_version());
+        let (target, row) = self.preference.address(replica);
+        let hint_version = self.preference.hint_version();
         drop(candidates);
         self.fallbacks.ask(node, replica);
         if node == env.cx.me().node {
             // Another fallback may have acknowledged the write, and lost it since.
-            if row < env.cx.view().hint_version(self.preference.partition()) {
+            if hint_version < env.cx.view().hint_version(self.preference.partition()) {
                 return self.ask_fallback(env, replica);
             }
             // This node selected the replicas and minted the version, so the checks on peer writes
@@ -114,7 +115,7 @@ impl Put {
         let fallback_for = Some(target);
         let relay = Vec::new();
         let message = Body::Write { op, key, record, minted, fallback_for, relay };
-        env.cx.ask(node, row, Duration::MAX, message);
+        env.cx.ask(node, hint_version, Duration::MAX, message);
     }
 
     /// Stores a best-effort hint for a replica that missed the write.

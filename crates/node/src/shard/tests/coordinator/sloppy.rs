@@ -402,7 +402,7 @@ fn paired(me: u64, down: &[u64], intact_since: u64) -> Bench {
 
 #[test]
 fn one_fallback_alone_acknowledges_no_write_unless_a_keyspace_is_sloppy() {
-    let mut bench = paired(4, &[1, 2, 3], 0);
+    let mut bench = paired(4, &[1, 2, 3], catalog().version());
     bench.ask(with_fallbacks(put("k", "v", Level::One)));
     bench.sync();
     assert_eq!(bench.replies(), [], "its own hint does not suffice");
