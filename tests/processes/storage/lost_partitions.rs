@@ -32,7 +32,10 @@ fn lose_all_copies() -> (Cluster, String, String, PathBuf) {
         node.launch();
     }
     wait_for("health reports the loss", || {
-        outcome(&cluster, &survivor, "health").1.contains("have lost their data").then_some(())
+        outcome(&cluster, &survivor, "health")
+            .1
+            .contains("partitions have lost their data")
+            .then_some(())
     });
     for command in ["get invoice", "incr invoice"] {
         let (code, error) =
