@@ -31,6 +31,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-register", &[]),
     ("kvorum-commit", &[]),
     ("kvorum-btree", &[]),
+    ("kvorum-rdb", &[]),
     ("kvorum-auth", &[]),
     ("kvorum-tls-client", &[]),
     ("kvorum-history", &[]),
@@ -42,7 +43,7 @@ const TABLE: &[(&str, &[&str])] = &[
     // Journals, whose transactions can span several.
     ("kvorum-journal", &["kvorum-commit"]),
     // Redis commands, which keep large values in trees.
-    ("kvorum-redis", &["kvorum-btree"]),
+    ("kvorum-redis", &["kvorum-btree", "kvorum-rdb"]),
     // Lua scripts, which call Redis commands.
     ("kvorum-script", &["kvorum-redis"]),
     // Text file encodings and compression.

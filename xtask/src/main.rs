@@ -90,7 +90,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 19] = [
+const STANDALONE: [&str; 20] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
@@ -107,6 +107,7 @@ const STANDALONE: [&str; 19] = [
     "kvorum-register",
     "kvorum-journal",
     "kvorum-btree",
+    "kvorum-rdb",
     "kvorum-auth",
     "kvorum-tls",
     "kvorum-textfile",

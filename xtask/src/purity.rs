@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 24] = [
+const PURE: [&str; 25] = [
     "ring",
     "vclock",
     "quorum",
@@ -20,6 +20,7 @@ const PURE: [&str; 24] = [
     "register",
     "journal",
     "btree",
+    "rdb",
     "redis",
     "auth",
     "history",
