@@ -4,6 +4,7 @@ mod acceptance;
 mod admin;
 mod backup;
 mod boundaries;
+mod contention;
 mod load;
 mod moves;
 mod reads;

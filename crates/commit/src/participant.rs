@@ -36,6 +36,9 @@ struct Intent {
 struct Waiting {
     requester: Requester,
     claim: Claim,
+    /// The intents that have to end first, whatever their keys.
+    writers: Vec<TransactionId>,
+    is_woken: bool,
 }
 
 /// The result of [`Participant::lock`].
@@ -199,45 +202,107 @@ impl Participant {
         if self.must_abort(requester, &claim) {
             return None;
         }
-        self.last_number += 1;
-        let waiter = Waiter { age: requester.age, number: self.last_number };
-        self.waiting.insert(waiter, Waiting { requester, claim });
-        Some(waiter)
+        Some(self.enqueue(requester, claim, Vec::new()))
     }
 
-    /// Removes a request that has given up.
+    /// Queues a request until the transactions that have exclusive locks now have ended. It
+    /// reserves no keys, so it delays no other request. `None` if there is no such transaction.
+    pub fn wait_for_writers(&mut self) -> Option<Waiter> {
+        let exclusive = self.intents.iter().filter(|(_, held)| held.claim.mode == Mode::Exclusive);
+        let writers: Vec<_> = exclusive.map(|(transaction, _)| *transaction).collect();
+        if writers.is_empty() {
+            return None;
+        }
+        Some(self.enqueue(Requester::local(u64::MAX), Claim::default(), writers))
+    }
+
+    /// The younger transactions whose locks a request waits for. If any requester is
+    /// [queueing](Requester::queueing), the caller must *wound* these: from then on, they wait
+    /// everywhere only as a [holder](Requester::holder).
+    #[must_use]
+    pub fn younger_holders(&self, waiter: Waiter) -> BTreeSet<TransactionId> {
+        let Some(Waiting { requester, claim, .. }) = self.waiting.get(&waiter) else {
+            return BTreeSet::new();
+        };
+        let rivals = self.rivals(claim, requester.transaction);
+        rivals.filter(|rival| !self.is_older(*rival, *requester)).collect()
+    }
+
+    /// Removes a request that has given up, or was [woken](Self::wake).
     pub fn cancel(&mut self, waiter: Waiter) {
         self.has_changed |= self.waiting.remove(&waiter).is_some();
     }
 
     /// Removes the waiters that should try again, oldest first. They must do that before any new
-    /// request.
+    /// request. With long queues, [`wake`](Self::wake) is cheaper.
     pub fn take_ready(&mut self) -> Vec<Waiter> {
-        let mut ready = Vec::new();
-        if !core::mem::take(&mut self.has_changed) {
-            return ready;
-        }
-        for (waiter, Waiting { requester, claim }) in &self.waiting {
-            // An older transaction may have joined a shared lock, and must not be waited for.
-            if !self.conflicts(claim, requester.transaction) || self.must_abort(*requester, claim) {
-                ready.push(*waiter);
-            }
-        }
+        let ready = self.select(Self::is_unblocked);
         for waiter in &ready {
             self.waiting.remove(waiter);
         }
         ready
     }
 
+    /// Like [`take_ready`](Self::take_ready), but returns only the oldest of the transactions that
+    /// wait for one key. Each waiter is returned once, and reserves its keys until it is
+    /// [cancelled](Self::cancel). Do that right before it tries again.
+    pub fn wake(&mut self) -> Vec<Waiter> {
+        let ready = self.select(|site, waiting| {
+            let Waiting { requester, claim, .. } = waiting;
+            if !site.is_unblocked(waiting) {
+                return false;
+            }
+            requester.transaction.is_none()
+                || requester.yields_to_older
+                || !site.is_reserved(*requester, claim)
+        });
+        for waiter in &ready {
+            self.waiting.get_mut(waiter).expect("it was just selected").is_woken = true;
+        }
+        ready
+    }
+
+    fn select(&mut self, is_ready: impl Fn(&Self, &Waiting) -> bool) -> Vec<Waiter> {
+        if !core::mem::take(&mut self.has_changed) {
+            return Vec::new();
+        }
+        let asleep = self.waiting.iter().filter(|(_, waiting)| !waiting.is_woken);
+        asleep.filter(|(_, waiting)| is_ready(self, waiting)).map(|(waiter, _)| *waiter).collect()
+    }
+
+    fn is_unblocked(&self, Waiting { requester, claim, writers, .. }: &Waiting) -> bool {
+        if writers.iter().any(|writer| self.intents.contains_key(writer)) {
+            return false;
+        }
+        // An older transaction may have joined a shared lock, and must not be waited for.
+        !self.conflicts(claim, requester.transaction) || self.must_abort(*requester, claim)
+    }
+
+    fn enqueue(
+        &mut self,
+        requester: Requester,
+        claim: Claim,
+        writers: Vec<TransactionId>,
+    ) -> Waiter {
+        self.last_number += 1;
+        let waiter = Waiter { age: requester.age, number: self.last_number };
+        self.waiting.insert(waiter, Waiting { requester, claim, writers, is_woken: false });
+        waiter
+    }
+
     /// Wait-die: one that holds locks waits only for younger ones, so no cycle can form.
     fn must_abort(&self, requester: Requester, claim: &Claim) -> bool {
+        let is_older = |rival| self.is_older(rival, requester);
+        requester.yields_to_older
+            && (self.rivals(claim, requester.transaction).any(is_older)
+                || self.is_reserved(requester, claim))
+    }
+
+    fn is_older(&self, holder: TransactionId, requester: Requester) -> bool {
         // Of two runs with one age, the later counts as older. It then waits until the locks of its
         // aborted predecessor are gone. If it aborted too, its own would stop the next run.
         let rank = (requester.age, Reverse(requester.transaction));
-        let is_older = |rival| (self.intents[&rival].age, Reverse(Some(rival))) < rank;
-        requester.may_hold_locks
-            && (self.rivals(claim, requester.transaction).any(is_older)
-                || self.is_reserved(requester, claim))
+        (self.intents[&holder].age, Reverse(Some(holder))) < rank
     }
 
     /// Whether an older request waits for some of these keys. One that needs several would

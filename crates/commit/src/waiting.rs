@@ -9,27 +9,35 @@ use crate::TransactionId;
 pub struct Requester {
     pub(crate) transaction: Option<TransactionId>,
     pub(crate) age: u64,
-    /// If not, nothing can be waiting for it, so it may wait for anything.
-    pub(crate) may_hold_locks: bool,
+    /// Whether it aborts instead of waiting for an older request.
+    pub(crate) yields_to_older: bool,
 }
 
 impl Requester {
     /// A read or a write within one site.
     #[must_use]
     pub fn local(age: u64) -> Self {
-        Self { transaction: None, age, may_hold_locks: false }
+        Self { transaction: None, age, yields_to_older: false }
     }
 
     /// A transaction that has no locks, and asks no other site for any.
     #[must_use]
     pub fn first(transaction: TransactionId, age: u64) -> Self {
-        Self { transaction: Some(transaction), age, may_hold_locks: false }
+        Self { transaction: Some(transaction), age, yields_to_older: false }
     }
 
-    /// A transaction that may have locks at any site.
+    /// A transaction that may have locks at any site, and still waits for older ones. That is free
+    /// of deadlocks only if all sites wound the
+    /// [younger holders](crate::Participant::younger_holders) of their waiters.
+    #[must_use]
+    pub fn queueing(transaction: TransactionId, age: u64) -> Self {
+        Self::first(transaction, age)
+    }
+
+    /// A transaction that may have locks at any site, and aborts if it meets an older one.
     #[must_use]
     pub fn holder(transaction: TransactionId, age: u64) -> Self {
-        Self { transaction: Some(transaction), age, may_hold_locks: true }
+        Self { transaction: Some(transaction), age, yields_to_older: true }
     }
 }
 

@@ -60,6 +60,50 @@ fn only_a_younger_holder_of_locks_has_to_abort() {
 }
 
 #[test]
+fn a_release_wakes_only_the_next_transaction_of_a_queue() {
+    let [owner, second, third] = ids();
+    let mut site = Participant::new(1);
+    let claim = key(Mode::Exclusive, "a");
+    site.lock(Requester::first(owner, 1), claim.clone(), NOW);
+    let last = site.wait(Requester::queueing(third, 3), &claim).unwrap();
+    let next = site.wait(Requester::queueing(second, 2), &claim).unwrap();
+    site.release(owner);
+    assert_eq!(site.wake(), [next]);
+    assert!(!site.may_lock(Requester::queueing(third, 3), &claim), "its turn is reserved");
+    site.cancel(next);
+    site.lock(Requester::queueing(second, 2), claim, NOW);
+    assert_eq!(site.wake(), []);
+    site.release(second);
+    assert_eq!(site.wake(), [last]);
+}
+
+#[test]
+fn a_waiter_wounds_only_younger_holders() {
+    let [old, writer, young] = ids();
+    let mut site = Participant::new(1);
+    site.lock(Requester::first(old, 1), key(Mode::Shared, "a"), NOW);
+    site.lock(Requester::first(young, 9), key(Mode::Shared, "a"), NOW);
+    let waiter = site.wait(Requester::queueing(writer, 5), &key(Mode::Exclusive, "a")).unwrap();
+    assert_eq!(site.younger_holders(waiter), [young].into());
+}
+
+#[test]
+fn a_wait_for_writers_ignores_readers_and_later_writers() {
+    let [reader, earlier, later] = ids();
+    let mut site = Participant::new(1);
+    site.lock(Requester::first(reader, 1), key(Mode::Shared, "a"), NOW);
+    assert_eq!(site.wait_for_writers(), None);
+    site.lock(Requester::first(earlier, 2), key(Mode::Exclusive, "b"), NOW);
+    let waiter = site.wait_for_writers().unwrap();
+    assert!(site.may_lock(Requester::first(later, 3), &key(Mode::Exclusive, "c")));
+    site.lock(Requester::first(later, 3), key(Mode::Exclusive, "c"), NOW);
+    site.release(reader);
+    assert_eq!(site.take_ready(), []);
+    site.release(earlier);
+    assert_eq!(site.take_ready(), [waiter]);
+}
+
+#[test]
 fn a_run_waits_for_the_locks_of_its_predecessor_but_not_of_its_successor() {
     let [earlier, owner, later] = ids();
     let mut site = Participant::new(1);

@@ -45,7 +45,7 @@ use kvorum_cluster::{
     Address, ConversionReport, Divergence, HistoryReport, JournalCopy, KeyspaceChange,
     MEMORY_LABEL, Now, VerifyReport,
 };
-use kvorum_gossip::{Evidence, Input, Setup};
+use kvorum_gossip::{Evidence, Input, Setup, State};
 use kvorum_record::{NodeId, Secret};
 
 use consensus::Consensus;
@@ -243,8 +243,13 @@ impl Control {
                 self.gossip(Input::Leave);
                 return self.cx.flush(out);
             }
+            ControlInput::ConversionReport(report) => {
+                if !self.record_conversion(report) {
+                    return;
+                }
+                self.push_to_proposer();
+            }
             // These only change what the node gossips, which the next timeout publishes.
-            ControlInput::ConversionReport(report) => return self.record_conversion(report),
             ControlInput::Usage(unit, usage) => return members.announce_usage(unit, usage),
             ControlInput::InsecureClients(clients) => return members.offer_client_tls(&clients),
             ControlInput::DiskWait(since) => return self.observe_disk(since),
@@ -377,13 +382,24 @@ impl Control {
         }
     }
 
-    fn record_conversion(&mut self, report: ConversionReport) {
+    /// Returns whether the report is urgent, because writes wait for it after a truncation.
+    fn record_conversion(&mut self, report: ConversionReport) -> bool {
         self.reports.set_conversion(report);
         if let Some(running) = &report.of {
             self.members.announce_conversion(running, self.reports.converted(running));
         }
-        if let Some(highest) = self.reports.highest_version() {
-            self.members.announce_highest_version(highest);
+        let Some(highest) = self.reports.highest_version() else { return false };
+        self.members.announce_highest_version(highest)
+    }
+
+    /// Sends this node's entries now to the member that is first to propose maintenance. If that
+    /// one fails, the others get them in the next rounds.
+    fn push_to_proposer(&mut self) {
+        let members = self.members.gossip().members();
+        let up = members.filter(|member| member.state() == State::Up);
+        let first = up.min_by_key(|member| *member.id());
+        if let Some(address) = first.map(|member| Address::clone(member.address())) {
+            self.gossip(Input::Contact(address));
         }
     }
 

@@ -1,5 +1,8 @@
 //! Adds up the counts that the journals of a keyspace keep. It checks no rights.
 
+mod ranges;
+mod recent;
+
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
@@ -8,6 +11,9 @@ use kvorum_node::ClientOperation;
 use kvorum_ring::PartitionId;
 
 use crate::{Failure, Feed, Host, Retry};
+
+pub use ranges::count_ranges;
+pub use recent::RecentCounts;
 
 const CONCURRENT_JOURNALS: usize = 32;
 
@@ -43,15 +49,18 @@ async fn add_up(
     let mut responses = stream::iter(journals).map(ask).buffer_unordered(CONCURRENT_JOURNALS);
     let mut total = Counts::default();
     while let Some(response) = responses.next().await {
-        let counts = response.into_counts()?;
-        total.keys += counts.keys;
-        total.expiring += counts.expiring;
-        total.expired += counts.expired;
-        if let Some(fill) = counts.fill {
-            let sum = total.fill.get_or_insert_default();
-            sum.bytes += fill.bytes;
-            sum.evicted_keys += fill.evicted_keys;
-        }
+        add(&mut total, response.into_counts()?);
     }
     Ok(total)
+}
+
+fn add(total: &mut Counts, counts: Counts) {
+    total.keys += counts.keys;
+    total.expiring += counts.expiring;
+    total.expired += counts.expired;
+    if let Some(fill) = counts.fill {
+        let sum = total.fill.get_or_insert_default();
+        sum.bytes += fill.bytes;
+        sum.evicted_keys += fill.evicted_keys;
+    }
 }

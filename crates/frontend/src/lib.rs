@@ -25,7 +25,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use access::{Bearer, Credentials, Origin, Refusal, RefusalKind, Right, Target};
-pub use counts::count;
+pub use counts::{RecentCounts, count, count_ranges};
 pub use failure::Failure;
 pub use host::{
     Feed, Host, NodeFacts, Part, Principal, Resources, Rights, Session, Standing, Submission,

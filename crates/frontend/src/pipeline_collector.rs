@@ -4,6 +4,8 @@
 //! The first pipeline spawns the task that sends it. That runs after all connections that are ready
 //! already, so no command waits for others to arrive.
 
+pub mod stride;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 

@@ -128,6 +128,11 @@ pub struct Conditions {
     /// then run a version of this crate that lacks this field. The caller must support
     /// [`Io::ScanEntries`].
     pub logs_splices: bool,
+    /// Whether a transaction across journals waits for older ones instead of starting again, and
+    /// [`Transaction::lock_if_free`](crate::Transaction::lock_if_free) has an effect. No journal of
+    /// the key space may then run a version of this crate that lacks this field, and all must set
+    /// it before long.
+    pub queues_transactions: bool,
     /// The limits on memory and disk space. A flush starts at half of `unflushed_bytes`, or when
     /// the commits that must stay in memory take a quarter of it. Writes wait at the limit.
     pub limits: Usage,
@@ -164,6 +169,7 @@ impl Conditions {
             may_sweep_backlog: true,
             flushes_lazily: false,
             logs_splices: false,
+            queues_transactions: false,
             capacity: Capacity::default(),
             flush_bytes: 1 << 20,
             may_move: true,

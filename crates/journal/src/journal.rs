@@ -40,6 +40,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kvorum_commit::Waiter;
 
 use crate::capacity::Sketch;
 use crate::format::peer::Body;
@@ -275,6 +276,10 @@ struct BatchJob<C> {
     page_loads: u32,
     adds_data: bool,
     home: Option<Bytes>,
+    has_priority: bool,
+    awaits_writers: bool,
+    /// The job's place among the waiters for locks, from when it is woken until it runs.
+    woken: Option<Waiter>,
     /// Set if the job is a request from another journal, or from the component that moves ranges.
     peer: Option<Box<Body>>,
     /// Set once the job has left the queue to wait for a lock or for another journal, or a move has
@@ -330,6 +335,9 @@ impl<C> BatchJob<C> {
             page_loads: 0,
             adds_data: false,
             home: None,
+            has_priority: false,
+            awaits_writers: false,
+            woken: None,
             peer: None,
             aside: None,
         }
@@ -424,13 +432,15 @@ impl<C> Journal<C> {
 
     /// Queues a transaction. The queue has no limit, so the caller must bound its requests.
     pub fn submit(&mut self, request: Request<C>) {
-        let Request { call, mut keys, range, attempt, limit_bytes, adds_data, home } = request;
+        let Request { call, mut keys, range, attempt, limit_bytes, adds_data, home, .. } = request;
         keys.retain(|key| self.owns(key));
         keys.sort_unstable();
         keys.dedup();
         keys.iter_mut().for_each(|key| *key = Row::register(key));
-        let job =
+        let mut job =
             BatchJob { keys, attempt, limit_bytes, adds_data, home, ..BatchJob::new(Some(call)) };
+        job.has_priority = request.has_priority;
+        job.awaits_writers = request.awaits_writers;
         match range {
             Some(range) => self.range_reads.push_back((job, range)),
             None => self.queue.push_back(job),

@@ -158,6 +158,14 @@ pub enum Mutant {
     CommitBelowVotes,
     /// A transaction that holds locks waits for an older one, which can deadlock.
     AlwaysWait,
+    /// A request that waits for a younger transaction does not wound it, which can deadlock.
+    NoWounds,
+    /// A coordinator does not pass a wound on to the journals where its requests are queued.
+    WoundStaysAtCoordinator,
+    /// A transaction uses the keys that a participant has skipped, as if they were locked.
+    UseSkippedKeys,
+    /// A count without locks ignores the transactions that may have committed.
+    CountPastWriters,
     /// A transaction that only reads replies without asking whether its shared locks were still
     /// held.
     ReplyWithoutConfirming,
@@ -254,6 +262,11 @@ impl Mutant {
         Self::NoticesOvertake,
         Self::CutWithoutLocks,
     ];
+
+    /// The mutants that show only with
+    /// [`Conditions::queues_transactions`](crate::Conditions::queues_transactions).
+    pub const OF_QUEUES: &[Self] =
+        &[Self::NoWounds, Self::WoundStaysAtCoordinator, Self::UseSkippedKeys];
 
     /// The mutants that show only with moves of ranges.
     pub const OF_MOVES: &[Self] = &[

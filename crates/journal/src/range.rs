@@ -3,6 +3,7 @@
 
 pub(crate) mod map;
 pub(crate) mod report;
+pub(crate) mod tally;
 
 use core::ops::Bound;
 

@@ -27,6 +27,13 @@ pub struct Request<C> {
     /// If journals [share their keys](crate::Journal::share_keys): the *home key*, whose owner has
     /// to run the request, and so keeps its receipt. All attempts must name the same key.
     pub home: Option<Bytes>,
+    /// Whether the request gets its locks before all others. This is for a rare one that needs many
+    /// keys, such as a [cut](crate::Transaction::cut). Frequent ones would starve the rest.
+    pub has_priority: bool,
+    /// Whether the request first waits for the transactions of other journals that may be writing
+    /// here when it arrives. Its [counts](crate::Transaction::counts) then include all writes that
+    /// were acknowledged before. The wait delays no other request.
+    pub awaits_writers: bool,
 }
 
 impl<C> Request<C> {
@@ -40,6 +47,8 @@ impl<C> Request<C> {
             limit_bytes: None,
             adds_data: true,
             home: None,
+            has_priority: false,
+            awaits_writers: false,
         }
     }
 }

@@ -120,7 +120,7 @@ impl Snapshot {
 
     fn read(&self, register: Bytes) -> Result<Option<Row>, Miss> {
         if let Some(OwnedAccess { site, own, foreign }) = self.across.as_deref() {
-            let access = Access { site, own: *own, foreign };
+            let access = Access { site, own: *own, foreign, may_try_optional: false };
             if let Location::Foreign(row) = access.locate(&register)? {
                 return Ok(row.cloned());
             }
@@ -156,7 +156,7 @@ impl Transaction<'_> {
             paged_bytes: self.paged_bytes,
             ledger: self.state.ledger.filter(|ledger| ledger.policy.is_some()),
             config: *self.config,
-            across: self.earlier.access.map(|Access { site, own, foreign }| {
+            across: self.earlier.access.map(|Access { site, own, foreign, .. }| {
                 Box::new(OwnedAccess { site: site.clone(), own, foreign: Arc::clone(foreign) })
             }),
         }

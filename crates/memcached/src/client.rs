@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kvorum_frontend::memory::{Account, Cost, MEMORY_TIMEOUT, Permit, Reservation, VALUE_COPIES};
+use kvorum_frontend::pipeline_collector::stride::Stride;
 use kvorum_frontend::{
     ApiRequest, Failure, Host, Link, Part, Principal, RequestKind, Retry, Right, Session, lock,
 };
@@ -25,7 +26,7 @@ pub(crate) use keyspace::Port;
 const MAX_COMBINED_BYTES: usize = 128 << 10;
 /// The values that one request returns, unless a single one is larger.
 const MAX_REPLY_BYTES: usize = 2 << 20;
-/// With placement `tag` or `range`, the groups that a `get` reads at once.
+/// With placement `tag`, the groups that a `get` reads at once.
 const CONCURRENT_GROUPS: usize = 8;
 
 pub(crate) struct Client {
@@ -34,6 +35,7 @@ pub(crate) struct Client {
     shard: usize,
     account: Account,
     link: Arc<Link>,
+    stride: Stride,
     /// All of a connection runs in one task, so the lock is never contended.
     session: Mutex<Box<dyn Session>>,
 }
@@ -52,7 +54,8 @@ impl Client {
         account: Account,
     ) -> Self {
         let (link, session) = Link::open(&*principal, account.clone());
-        Self { port, principal, shard, account, link, session: Mutex::new(session) }
+        let stride = Stride::default();
+        Self { port, principal, shard, account, link, stride, session: Mutex::new(session) }
     }
 
     pub(crate) fn counters(&self) -> &Counters {
@@ -89,6 +92,7 @@ impl Client {
         let count = commands.iter().take_while(|command| !large::must_stage(command)).count();
         let commands = &commands[..count.max(1)];
         let locator = self.port.locator();
+        let leg = locator.next_leg(&self.stride, commands);
         let groups = commands
             .chunk_by(|left, right| locator.locate(&left.key) == locator.locate(&right.key));
         // Only plain reads may overtake each other, or run without their result being used.
@@ -96,7 +100,12 @@ impl Client {
         let harmless = groups.clone().take_while(|group| group.iter().all(is_harmless));
         let mut results = match harmless.take(CONCURRENT_GROUPS).count() {
             _ if count == 0 => Box::pin(self.store_large(&commands[0])).await,
-            0 | 1 => self.run_group(groups.clone().next().unwrap_or_default()).await,
+            _ if let Some(leg) = leg => {
+                let results = self.run_group(&commands[..leg.commands], leg.crosses_journals).await;
+                self.stride.on_finished(leg, results.all.len());
+                results
+            }
+            0 | 1 => self.run_group(groups.clone().next().unwrap_or_default(), false).await,
             count => Box::pin(self.read_groups(groups.take(count).collect())).await,
         };
         if results.ends_with_root() {
@@ -106,7 +115,7 @@ impl Client {
     }
 
     async fn read_groups(&self, groups: Vec<&[Command]>) -> Results {
-        let parts = join_all(groups.iter().map(|group| self.run_group(group))).await;
+        let parts = join_all(groups.iter().map(|group| self.run_group(group, false))).await;
         let mut results = Results { all: Vec::new(), memory: Vec::new() };
         for (part, group) in parts.into_iter().zip(groups) {
             let is_partial = part.all.len() < group.len() || part.ends_with_root();
@@ -119,12 +128,13 @@ impl Client {
         results
     }
 
-    /// Sends commands of one group, and repeats them while they have certainly not run.
-    async fn run_group(&self, mut commands: &[Command]) -> Results {
+    /// Sends commands in one call, and repeats them while they have certainly not run.
+    async fn run_group(&self, mut commands: &[Command], crosses_journals: bool) -> Results {
         let mut retry = Retry::new(self.host(), false);
         let mut last: Option<Answers> = None;
         loop {
-            let result = self.attempt(commands, last.as_ref(), retry.timeout()).await;
+            let result =
+                self.attempt(commands, crosses_journals, last.as_ref(), retry.timeout()).await;
             let is_first = last.is_none();
             let needs = last.get_or_insert_default();
             match result {
@@ -147,7 +157,11 @@ impl Client {
                 Err(Failure::Full(_)) if is_first => {}
                 Err(failure) => {
                     if let Err(failure) = retry.after(failure).await {
-                        return Results::repeat(Err(failure), commands.len());
+                        // If the first command's journal is unavailable, the others may not be.
+                        let is_local =
+                            crosses_journals && matches!(failure, Failure::Unavailable(_));
+                        let count = if is_local { 1 } else { commands.len() };
+                        return Results::repeat(Err(failure), count);
                     }
                 }
             }
@@ -158,6 +172,7 @@ impl Client {
     async fn attempt(
         &self,
         commands: &[Command],
+        crosses_journals: bool,
         needs: Option<&Answers>,
         timeout: Duration,
     ) -> Result<Answers, Failure> {
@@ -178,6 +193,7 @@ impl Client {
         // A combined call runs for the node, so this is its only check of the client's rights.
         let part = Part { target: self.port.target, keyspace, right, key: &commands[0].key, bytes };
         let is_combined = needs.is_none()
+            && !crosses_journals
             && permit.bytes <= MAX_COMBINED_BYTES
             && lock(&self.session).admit_part(part);
         let answers = if is_combined {
@@ -191,7 +207,8 @@ impl Client {
                 .await
                 .unwrap_or_else(|_| Err(Failure::Indeterminate("the node has stopped".into())))?
         } else {
-            Box::pin(self.send_alone(pipeline, right, timeout)).await?
+            let call = Call { pipelines: vec![pipeline], may_write: writes, crosses_journals };
+            Box::pin(self.send_alone(call, right, timeout)).await?
         };
         let growth = if answers.outcomes.len() < commands.len() { 2 } else { 1 };
         self.account.expect((growth * answers.reply_bytes as usize).min(MAX_REPLY_BYTES));
@@ -204,11 +221,10 @@ impl Client {
 
     async fn send_alone(
         &self,
-        pipeline: Pipeline,
+        call: Call,
         right: Right,
         timeout: Duration,
     ) -> Result<Answers, Failure> {
-        let call = Call { pipelines: vec![pipeline], may_write: right == Right::Write };
         let bytes = call.encoded_len();
         let keyspace = self.port.target.keyspace.to_owned();
         let mut request = ApiRequest::procedure(keyspace, timeout, call.operation(), right);

@@ -140,6 +140,10 @@ pub(crate) struct Call {
     pub(crate) pipelines: Vec<Pipeline>,
     #[prost(bool, tag = "2")]
     pub(crate) may_write: bool,
+    /// Whether the keys of its only pipeline are in several journals of a keyspace with placement
+    /// `range`. The leader then runs as many commands as it can lock the keys of.
+    #[prost(bool, tag = "11")]
+    pub(crate) crosses_journals: bool,
 }
 
 /// The outcomes of a pipeline's first commands. The others have had no effect.

@@ -64,28 +64,61 @@ impl Procedure for Call {
             let pipelines = vec![Answers::default(); self.pipelines.len()];
             return Ok(Output { pipelines }.encode_to_vec().into());
         }
+        let count = if self.crosses_journals { self.lock_prefix(rows)? } else { usize::MAX };
         let mut evaluator = Evaluator::new(Items { rows, input }, self.may_write);
-        let all = self.pipelines.iter().map(|pipeline| run_pipeline(pipeline, &mut evaluator));
+        let all =
+            self.pipelines.iter().map(|pipeline| run_pipeline(pipeline, count, &mut evaluator));
         match all.collect() {
             Ok(pipelines) => {
                 evaluator.finish();
-                for command in self.commands() {
-                    rows.note_call([&command.key]);
+                for command in self.commands().take(count) {
+                    // The other journals of a pipeline note their own commands.
+                    if !self.crosses_journals || rows.owns(&command.key) {
+                        rows.note_call([&command.key]);
+                    }
                 }
                 Ok(Output { pipelines }.encode_to_vec().into())
             }
             // The rows are usually in memory. If one is not, all others are loaded with it.
             Err(miss) => {
-                let others = self.commands().filter_map(|command| rows.get(&command.key).err());
+                let commands = self.commands().take(count);
+                let others = commands.filter_map(|command| rows.get(&command.key).err());
                 Err(others.fold(miss, Miss::and))
             }
         }
     }
 }
 
-fn run_pipeline(pipeline: &Pipeline, evaluator: &mut Evaluator<'_, '_>) -> Result<Answers, Miss> {
+impl Call {
+    /// Locks the free keys in other journals, and returns how many commands can run: the first,
+    /// which may have to wait, and those after it up to one that would have to.
+    fn lock_prefix(&self, rows: &mut Transaction<'_>) -> Result<usize, Miss> {
+        rows.require(self.commands().take(1).map(|command| &command.key))?;
+        rows.lock_if_free(self.commands().map(|command| &command.key))?;
+        let mut count = 1;
+        for command in self.commands().skip(1) {
+            let key = &command.key;
+            let access =
+                if self.may_write { rows.require_writable(key) } else { rows.require([key]) };
+            // Pages would take further rounds, while all keys stay locked.
+            let has_pages = |row: &Row| row.extent.is_some_and(|extent| extent.count > 0);
+            if access.is_err() || !rows.owns(key) && rows.get(key)?.is_some_and(has_pages) {
+                break;
+            }
+            count += 1;
+        }
+        Ok(count)
+    }
+}
+
+/// Runs at most `count` commands.
+fn run_pipeline(
+    pipeline: &Pipeline,
+    count: usize,
+    evaluator: &mut Evaluator<'_, '_>,
+) -> Result<Answers, Miss> {
     let mut answers = Answers::default();
-    for command in &pipeline.commands {
+    for command in pipeline.commands.iter().take(count) {
         let room = pipeline.reply_bytes.saturating_sub(answers.reply_bytes);
         match evaluator.run(command, room as usize) {
             Ok(outcome) => {

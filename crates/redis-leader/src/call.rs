@@ -72,6 +72,10 @@ pub struct GroupCall {
     /// Whether reads do not count as uses of their keys for eviction (`CLIENT NO-TOUCH`).
     #[prost(bool, tag = "17")]
     pub is_no_use: bool,
+    /// Whether a pipeline's commands are for several journals of a keyspace with placement `range`.
+    /// The leader then runs as many as it can lock the keys of, in one transaction.
+    #[prost(bool, tag = "27")]
+    pub crosses_journals: bool,
     /// The client, for the slow log. Set if a unit may run on a worker, and so delay all other
     /// commands of its journal.
     #[prost(message, optional, boxed, tag = "18")]

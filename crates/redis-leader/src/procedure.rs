@@ -6,7 +6,9 @@
 //!
 //! Only the first unit of a call may move to a worker, or wait for a lock or another journal, and
 //! the call then ends after it. If a later unit needs any of that, the call ends before that unit,
-//! and the caller sends the rest again.
+//! and the caller sends the rest again. A pipeline that [crosses
+//! journals](GroupCall::crosses_journals) first locks those of its keys that are free, so that its
+//! later units need not wait.
 
 use std::sync::Arc;
 
@@ -119,6 +121,10 @@ impl CallProcedure {
         }
         let watched = self.call.watched.iter().map(|stamp| &stamp.key);
         rows.require(declared_keys(self.next_unit(0)).chain(watched))?;
+        // A slow unit would keep the keys of all later ones locked.
+        if self.call.crosses_journals && self.call.has_short_timeout {
+            rows.lock_if_free(declared_keys(&self.steps))?;
+        }
         let no_replies = || Output::from(Verdict::Replies(encode_replies(Vec::new())));
         if self.call.mode() == Mode::Watch {
             let stamps = watch::stamp(&self.call.watched, rows)?;
@@ -217,13 +223,17 @@ impl CallProcedure {
                 progress.output.has_messages = large.has_messages;
             } else {
                 apply(&evaluated, rows);
-                note_call(unit, &evaluated, rows);
+                // The other journals of a pipeline note their own commands.
+                if !self.call.crosses_journals || declared_keys(unit).all(|key| rows.owns(key)) {
+                    note_call(unit, &evaluated, rows);
+                }
                 if self.call.wants_footprint {
                     progress.trail.add(&evaluated);
                 }
             }
             progress.add(evaluated);
-            if unit.len() == remaining || progress.worker.is_some() || rows.is_continued() {
+            let has_waited = rows.is_continued() && !self.call.crosses_journals;
+            if unit.len() == remaining || progress.worker.is_some() || has_waited {
                 progress.finish(None);
             } else {
                 progress.scope.settings.context.seed = self.leader.services.for_units().random();

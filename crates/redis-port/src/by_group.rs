@@ -4,6 +4,7 @@
 mod blocking;
 pub(crate) mod joined_pipeline;
 mod large_string;
+pub(crate) mod ranges;
 mod request;
 mod split;
 pub(crate) mod transaction;
@@ -17,8 +18,6 @@ use crate::db::Db;
 use crate::fault::{Fault, malformed};
 use crate::keyless::scripts;
 use request::run_step;
-
-pub(crate) use request::ANY_KEY;
 
 /// Finds a command's script. It takes the arguments, unless it fails.
 pub(crate) async fn prepare(
@@ -61,6 +60,8 @@ pub(crate) async fn run_pipelined(db: Db<'_>, commands: &mut [Resolved]) -> Opti
         Err(_) if !db.has_journals() => return None,
         // A refused write must not fail the reads around it.
         Err(Fault::Refused(_)) if steps.len() > 1 => return None,
+        // The first command's journal is unavailable, and those of the others may not be.
+        Err(fault) if db.crosses_journals => return Some(vec![fault.into()]),
         Err(fault) => fault,
     };
     Some(vec![fault.into(); steps.len()])

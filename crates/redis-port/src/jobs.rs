@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use kvorum_frontend::pipeline_collector::stride::Leg;
 use kvorum_frontend::{Outcome, Refusal, Session, lock};
 use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::tier::weight;
@@ -17,6 +18,7 @@ use kvorum_redis_leader::{Database, Resolved};
 use slab::Slab;
 
 use crate::by_group::joined_pipeline::{self, Ending, Joined, Pipeline};
+use crate::by_group::ranges;
 use crate::db::{Db, JobResult};
 use crate::keyless::pubsub;
 use crate::shared::caching::Caching;
@@ -63,7 +65,15 @@ pub(crate) struct Jobs {
     jobs: FuturesUnordered<BoxFuture<'static, (usize, JobResult)>>,
     /// The jobs in combined procedures, which need no future, with the same index.
     joined: Vec<(usize, Joined)>,
-    running: Slab<(u64, Running)>,
+    running: Slab<Started>,
+}
+
+struct Started {
+    id: u64,
+    running: Running,
+    /// For a job in a group: the commands that it runs, and those that are left for the next job.
+    leg: Option<Leg>,
+    later: Vec<Resolved>,
 }
 
 impl Jobs {
@@ -78,11 +88,18 @@ impl Jobs {
     }
 
     /// Queues a job, whose result will carry `id`. `selected` is the connection's database.
-    pub(crate) fn start(&mut self, id: u64, job: Job, selected: u8) {
+    pub(crate) fn start(&mut self, id: u64, mut job: Job, selected: u8) {
         let client = Arc::clone(&self.client);
         let since = client.shared.host.elapsed();
+        let mut leg = None;
+        let mut later = Vec::new();
+        if let Job::Group { db, commands } = &mut job {
+            let next = ranges::next_leg(&client, Database::new(*db), commands);
+            later = commands.split_off(next.commands);
+            leg = Some(next);
+        }
         let running = Running::of(&job, selected, since);
-        let index = self.running.insert((id, running));
+        let index = self.running.insert(Started { id, running, leg, later });
         self.jobs.push(match job {
             Job::Key { db, key, commands } => Box::pin(async move {
                 (
@@ -92,6 +109,9 @@ impl Jobs {
             }),
             Job::Group { db, commands } => {
                 let pipeline = Pipeline { job: id, database: Database::new(db), commands, since };
+                if leg.is_some_and(|leg| leg.crosses_journals) {
+                    return self.start_alone(index, pipeline);
+                }
                 return match joined_pipeline::join(&client, &mut *self.session, pipeline) {
                     Ok(joined) => self.joined.push((index, joined)),
                     Err(pipeline) => self.start_alone(index, pipeline),
@@ -113,8 +133,10 @@ impl Jobs {
 
     fn start_alone(&mut self, index: usize, pipeline: Pipeline) {
         let client = Arc::clone(&self.client);
+        let crosses_journals = self.running[index].leg.is_some_and(|leg| leg.crosses_journals);
         self.jobs.push(Box::pin(async move {
             let mut db = Db::new(&client, pipeline.database.number()).in_job(pipeline.job);
+            db.crosses_journals = crosses_journals;
             db.waited = client.shared.host.elapsed().saturating_sub(pipeline.since);
             (index, route::run_in_group(db, pipeline.commands).await)
         }));
@@ -163,12 +185,15 @@ impl Jobs {
         result: JobResult,
         unavailable: Outcome,
     ) -> (u64, JobResult) {
-        let (id, running) = self.running.remove(index);
+        let Started { id, running, leg, later } = self.running.remove(index);
         running.finish(&*self.session, &self.client, &result, unavailable);
         if !result.replies().is_empty() {
             self.client.account.on_replies(weight(result.replies()));
         }
-        (id, result)
+        if let Some(leg) = leg {
+            self.client.stride.on_finished(leg, result.replies().len());
+        }
+        (id, result.followed_by(later))
     }
 
     pub(crate) fn caching(&self) -> MutexGuard<'_, Caching> {
@@ -207,7 +232,7 @@ impl Jobs {
 
 impl Drop for Jobs {
     fn drop(&mut self) {
-        for (_, (_, running)) in &self.running {
+        for (_, Started { running, .. }) in &self.running {
             running.abandon(&*self.session, self.client.shared.host.elapsed());
         }
     }

@@ -5,6 +5,7 @@ use kvorum_redis::{Attribute, Command, Reply};
 use kvorum_redis_leader::{Database, Resolved};
 use kvorum_ring::Placement;
 
+use crate::by_group::ranges;
 use crate::by_key::{program, several};
 use crate::db::{Db, JobResult, sizes};
 use crate::fault::Fault;
@@ -27,9 +28,7 @@ pub(crate) fn runs_in_group(
     } else if command.has(Attribute::Publishes) {
         is_in_transaction
     } else if command.has(Attribute::ListsKeys) {
-        // Without locks, a count could miss an acknowledged write that is on its way to a range.
-        let needs_locks = matches!(placement, Placement::Range(_)) && command.name() == "dbsize";
-        is_in_transaction && placement != Placement::Tag || needs_locks
+        is_in_transaction && placement != Placement::Tag
     } else {
         command.has(Attribute::Script) || command.runs_in_database(args, database.number())
     }
@@ -85,6 +84,12 @@ pub(crate) async fn run_other(
         "watch" => by_key::watch(db, &args[1..]).await,
         "scan" => scan::scan(db, args).await,
         "keys" => keyspace::keys(db, &args[1]).await,
+        // Without locks, an older leader's count could miss a write that is on its way to a range.
+        "dbsize"
+            if db.shared().ranges(db.database).is_some() && !ranges::is_upgraded(db.shared()) =>
+        {
+            Box::pin(by_group::run(db, Resolved { command, args: args.to_vec() })).await
+        }
         "dbsize" => keyspace::size(db).await,
         "randomkey" => keyspace::random_key(db).await,
         "flushdb" => keyspace::flush(db, &args[1..]).await,

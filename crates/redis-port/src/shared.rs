@@ -4,6 +4,7 @@ pub(crate) mod caching;
 pub(crate) mod caller;
 pub(crate) mod client;
 pub(crate) mod cursor;
+pub(crate) mod hot_keys;
 pub(crate) mod kill;
 pub(crate) mod leading;
 mod slow_command;
@@ -20,8 +21,8 @@ use bytes::Bytes;
 use kvorum_cluster::CacheSettings;
 use kvorum_frontend::memory::Allowance;
 use kvorum_frontend::pipeline_collector::Combiner;
-use kvorum_frontend::{Feed, Host};
-use kvorum_journal::Counts;
+use kvorum_frontend::{Feed, Host, RecentCounts};
+use kvorum_journal::RangeMap;
 use kvorum_record::KeyspaceId;
 use kvorum_redis_leader::script_cache::{ScriptCache, Storage};
 use kvorum_redis_leader::{DATABASES, Database};
@@ -33,6 +34,7 @@ use crate::shared::leading::Leading;
 use crate::shared::waiters::Waiters;
 use crate::usage::RedisUsage;
 use caller::RedisCaller;
+use hot_keys::HotKeys;
 use tracking::Tracker;
 
 pub(crate) type Key = (Database, Bytes);
@@ -50,6 +52,8 @@ pub(crate) struct Shared {
     pub(crate) scripts: ScriptCache,
     /// By shard.
     combiners: Vec<Arc<Combiner<RedisCaller>>>,
+    /// By shard, so no lock is ever contended.
+    hot_keys: Vec<Mutex<HotKeys>>,
 
     /// By [`Database::index`], the id of the keyspace whose creation this node has waited for.
     writable: [AtomicU64; DATABASES as usize + 1],
@@ -57,7 +61,7 @@ pub(crate) struct Shared {
 
 #[derive(Default)]
 pub(crate) struct CachedCounts {
-    pub(crate) counts: Counts,
+    pub(crate) counts: Arc<RecentCounts>,
     pub(crate) asked_at: Option<Instant>,
 }
 
@@ -76,6 +80,7 @@ impl Shared {
                 .map(|_| RedisCaller { host: Arc::clone(&host), tracker: Arc::clone(&tracker) })
                 .map(Combiner::new)
                 .collect(),
+            hot_keys: (0..host.facts().shards).map(|_| Mutex::default()).collect(),
             tracker,
             host,
             settings,
@@ -104,6 +109,13 @@ impl Shared {
             None => {
                 view.catalog.default_caches().get(database.keyspace()).copied().unwrap_or_default()
             }
+        })
+    }
+
+    /// The map of a database with placement `range`.
+    pub(crate) fn ranges(&self, database: Database) -> Option<Arc<RangeMap>> {
+        self.host.with_view(|view| {
+            view.catalog.ranges(view.catalog.by_name(database.keyspace())?.id).cloned()
         })
     }
 

@@ -21,6 +21,8 @@ use crate::{Command, Reply};
 
 /// The maximum number of commands in a batch.
 pub const MAX_BATCH_COMMANDS: usize = 64;
+/// The maximum number of commands in a batch of [`Access::Sequence`].
+pub const MAX_SEQUENCE_COMMANDS: usize = 1024;
 /// The maximum size of the commands in a batch, unless it has only one.
 pub const MAX_BATCH_BYTES: usize = 256 << 10;
 
@@ -44,6 +46,8 @@ pub enum Access {
     Concurrent(Key),
     /// A command on one key that runs after all earlier commands, and before all later ones.
     Barrier(Key),
+    /// A barrier whose batches are longer, for a caller that runs them in parts of its own choice.
+    Sequence(Key),
     /// A barrier that is never merged, such as a command with no key or several.
     Alone,
     /// A positive TTL. Directly behind another command on its key, it counts as a part of that.
@@ -155,13 +159,15 @@ impl<C> Default for Pipeline<C> {
 impl<C> Pipeline<C> {
     /// Adds a command that holds `bytes` of memory.
     pub fn push(&mut self, access: Access, command: C, bytes: usize) {
+        let is_sequence = matches!(access, Access::Sequence(_));
+        let max_commands = if is_sequence { MAX_SEQUENCE_COMMANDS } else { MAX_BATCH_COMMANDS };
         let (key, mut kinds) = match access {
             Access::Concurrent(key) => (Some(key), PLAIN),
             Access::Expiry(key) => (Some(key), EXPIRY),
             Access::Conditional(key) => (Some(key), CONDITIONAL),
             Access::Removal(key) => (Some(key), REMOVAL),
             Access::Deletion(key) => (Some(key), DELETION),
-            Access::Barrier(key) => (Some(key), BARRIER),
+            Access::Barrier(key) | Access::Sequence(key) => (Some(key), BARRIER),
             Access::Alone => (None, BARRIER),
         };
         self.command_bytes += bytes;
@@ -172,7 +178,7 @@ impl<C> Pipeline<C> {
         }
         if let Some(id) = previous.filter(|id| self.may_join(*id, kinds))
             && let Queued { state: State::Waiting(commands), bytes: size, .. } = self.batch(id)
-            && commands.len() < MAX_BATCH_COMMANDS
+            && commands.len() < max_commands
             && *size + bytes <= MAX_BATCH_BYTES
         {
             commands.push(command);
@@ -317,11 +323,12 @@ impl<C> Pipeline<C> {
 
     /// Whether a command may join a batch. Only among plain commands may it overtake others.
     fn may_join(&self, id: u64, kinds: Kinds) -> bool {
-        let State::Waiting(commands) = &self.batches[(id - self.first) as usize].state else {
-            return false;
-        };
+        let batch = &self.batches[(id - self.first) as usize];
+        let State::Waiting(commands) = &batch.state else { return false };
+        // The commands of a batch with a barrier are consecutive, so the last stands for all.
+        let checked = if batch.kinds & BARRIER == 0 { commands.len() } else { 1 };
         kinds == PLAIN && id >= self.fence
-            || self.order.iter().rev().take(commands.len()).all(|batch| *batch == id)
+            || self.order.iter().rev().take(checked).all(|batch| *batch == id)
     }
 
     fn add_kinds(&mut self, id: u64, kinds: Kinds) {

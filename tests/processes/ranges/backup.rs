@@ -11,7 +11,7 @@ use crate::placement::{json, run};
 use crate::redis::harness::random;
 
 const ACCOUNTS: u64 = 80;
-const WRITERS: usize = 3;
+const WRITERS: usize = 6;
 const BACKUPS: usize = 2;
 
 /// Makes the writers stop, also if the test fails.

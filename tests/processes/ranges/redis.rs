@@ -16,20 +16,20 @@ const TRANSFER: &str = "redis.call('DECRBY', KEYS[1], 7) return redis.call('INCR
 static CLUSTER: SharedCluster = SharedCluster::new(|| start(3, &["--partitions", "8"]));
 
 /// Creates a database with three ranges, and connects to it on each node.
-fn open(cluster: &Cluster, database: u8) -> [Raw; 3] {
+pub(super) fn open(cluster: &Cluster, database: u8) -> [Raw; 3] {
     let ranges = "--mode strong --placement range --split-at h --split-at q";
     run(cluster, &format!("keyspace create db{database} {ranges}"));
     [0, 1, 2].map(|node| connect(cluster, node, database))
 }
 
-fn connect(cluster: &Cluster, node: usize, database: u8) -> Raw {
+pub(super) fn connect(cluster: &Cluster, node: usize, database: u8) -> Raw {
     let mut client = Raw::resp3(&cluster.nodes[node].redis);
     assert_eq!(client.run(&format!("SELECT {database}")), Value::ok());
     client
 }
 
 /// Repeats a command that has had no effect, as it may on a busy machine.
-fn call(client: &mut Raw, args: &[&str]) -> Value {
+pub(super) fn call(client: &mut Raw, args: &[&str]) -> Value {
     wait_for(args[0], || Some(client.call(args)).filter(|reply| !reply.is_retryable()))
 }
 
@@ -64,7 +64,7 @@ fn no_reader_sees_half_of_a_script_in_either_direction() {
         for writer in 0..6 {
             let mut client = connect(&cluster, writer % 3, 0);
             let pick = |step: usize, side: usize| random((writer, step, side)) as usize % 3;
-            let transfers: Vec<_> = (0..15).map(|step| (pick(step, 0), pick(step, 1))).collect();
+            let transfers: Vec<_> = (0..40).map(|step| (pick(step, 0), pick(step, 1))).collect();
             for &(from, to) in &transfers {
                 expected[from] -= 7;
                 expected[to] += 7;
@@ -161,7 +161,7 @@ fn a_tracking_client_keeps_no_value_that_a_write_across_ranges_has_changed() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
-    const ROUNDS: i64 = 8;
+    const ROUNDS: i64 = 50;
     let cluster = CLUSTER.get();
     let [mut reader, ..] = open(&cluster, 5);
     let both = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])";

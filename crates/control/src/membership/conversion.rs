@@ -42,9 +42,12 @@ impl Membership {
         })
     }
 
-    pub(crate) fn announce_highest_version(&mut self, highest: HighestVersion) {
+    /// Returns whether it is the first announcement for its truncation.
+    pub(crate) fn announce_highest_version(&mut self, highest: HighestVersion) -> bool {
         let HighestVersion { truncation, replica_sets, version } = highest;
+        let earlier = self.highest_version(self.me());
         self.announce_numbers(VERSION_KEY, [truncation, replica_sets, version]);
+        earlier.is_none_or(|earlier| earlier.truncation != truncation)
     }
 
     pub(crate) fn highest_version(&self, id: NodeId) -> Option<HighestVersion> {

@@ -14,7 +14,7 @@ use crate::{Cursor, Page, PageRow, Range, Watch};
 /// protobuf message, and may be delivered several times.
 #[derive(Clone, PartialEq, Message)]
 pub struct PeerRequest {
-    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 17")]
     pub(crate) body: Option<Body>,
 }
 
@@ -47,6 +47,10 @@ pub(crate) enum Body {
     /// Asks for a response once the journal has delivered the notices of all its commits so far.
     #[prost(message, tag = "4")]
     AwaitNotices(()),
+    /// Tells a journal that older requests wait for these transactions, which must therefore no
+    /// longer wait for older ones. A coordinator passes that on to its participants.
+    #[prost(message, tag = "17")]
+    Wound(Transactions),
     /// From the target of a move: reads rows or pages of the moving range.
     #[prost(message, tag = "5")]
     Read(Box<CopyRequest>),
@@ -78,6 +82,9 @@ pub(crate) struct CopyRequest {
 pub(crate) struct ReportRequest {
     #[prost(bool, tag = "1")]
     pub(crate) wants_samples: bool,
+    /// See [`Request::awaits_writers`](crate::Request::awaits_writers).
+    #[prost(bool, tag = "12")]
+    pub(crate) awaits_writers: bool,
     /// If set, the journal starts to take this range over from the journal `source`.
     #[prost(message, optional, tag = "2")]
     pub(crate) pull: Option<Range>,
@@ -101,10 +108,10 @@ pub(crate) struct LockRequest {
     pub(crate) transaction: TransactionId,
     #[prost(fixed64, tag = "2")]
     pub(crate) age: u64,
-    /// Whether the transaction holds no locks yet, and is asking no other journal. It cannot be
-    /// part of a deadlock then, so it may wait even for an older transaction.
+    /// Whether the request may wait even for an older transaction. Either its transaction holds no
+    /// locks and is asking no other journal, or it would be wounded if it caused a deadlock.
     #[prost(bool, tag = "3")]
-    pub(crate) is_first: bool,
+    pub(crate) may_queue: bool,
     #[prost(bool, tag = "4")]
     pub(crate) is_exclusive: bool,
     #[prost(bool, tag = "5")]
@@ -122,8 +129,8 @@ impl LockRequest {
     }
 
     pub(crate) fn requester(&self) -> Requester {
-        if self.is_first {
-            Requester::first(self.transaction, self.age)
+        if self.may_queue {
+            Requester::queueing(self.transaction, self.age)
         } else {
             Requester::holder(self.transaction, self.age)
         }
@@ -135,6 +142,9 @@ impl LockRequest {
 pub(crate) struct Wanted {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub(crate) keys: Vec<Bytes>,
+    /// Whether to skip the keys that are not free. Such a request never waits for a lock.
+    #[prost(bool, tag = "15")]
+    pub(crate) is_optional: bool,
     /// The registers of pages to read. Pages have no locks: the lock on their row covers them.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub(crate) pages: Vec<Bytes>,
@@ -160,6 +170,7 @@ impl Wanted {
         self.pages.extend(other.pages);
         self.range = self.range.take().or(other.range);
         self.is_whole |= other.is_whole;
+        self.is_optional &= other.is_optional;
         self.deleted_since = self.deleted_since.into_iter().chain(other.deleted_since).min();
     }
 }
@@ -222,6 +233,9 @@ pub(crate) struct Locked {
     /// The rows and pages that exist, by register.
     #[prost(message, repeated, tag = "2")]
     pub(crate) found: Vec<PageRow>,
+    /// The keys of an optional request that were not free, and so are neither locked nor read.
+    #[prost(bytes = "bytes", repeated, tag = "14")]
+    pub(crate) skipped: Vec<Bytes>,
     #[prost(message, optional, tag = "3")]
     pub(crate) page: Option<Page>,
     /// The deletes that were asked for. Only `key` and `version` of each are set.

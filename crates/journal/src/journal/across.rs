@@ -10,8 +10,8 @@
 //!    *decision*, which holds the writes for the participants.
 //! 3. Each participant gets a *resolution*: it applies its writes, and releases its locks.
 //!
-//! A *run* is one attempt of a job to collect its locks. Conflicts follow wait-die: a run that
-//! holds locks waits only for younger transactions, and otherwise aborts and starts again.
+//! A *run* is one attempt of a job to collect its locks. Runs queue for a key in the order of
+//! their age. One aborts and starts again only if its wait could be part of a deadlock.
 //!
 //! In a *move*, the *target* journal copies a range from the *source*, and then takes it over in
 //! such a transaction, the *handover*. Rows that a journal stores but does not own are *stray*.
@@ -21,6 +21,8 @@
 //! | `coordinate` | asks for locks, commits, and sends the resolutions |
 //! | `participate` | answers other journals, and asks them about old intents |
 //! | `waiting` | keeps the jobs that wait for a lock |
+//! | `wounds` | breaks deadlocks between the jobs that wait |
+//! | `optional` | takes locks that a job can do without |
 //! | `records` | stores intents, decisions and the state of moves |
 //! | `ownership` | keeps the range map, and redirects requests for the keys of other journals |
 //! | `incoming` | takes a range over from another journal |
@@ -32,11 +34,13 @@ mod coordinate;
 mod holds;
 mod incoming;
 mod leftovers;
+mod optional;
 mod ownership;
 mod participate;
 mod records;
 mod staging;
 mod waiting;
+mod wounds;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -56,6 +60,7 @@ use holds::Holds;
 use incoming::{Incoming, Question};
 use leftovers::Leftovers;
 use records::Records;
+use wounds::Wounds;
 
 pub(super) use participate::prepare_lock;
 pub(super) use records::Recovery;
@@ -105,6 +110,9 @@ pub(super) struct Across<C> {
     waiting: BTreeMap<Waiter, BatchJob<C>>,
     /// The jobs that wait for responses from other journals.
     asking: BTreeMap<TransactionId, BatchJob<C>>,
+    /// The lock requests that have no response yet, each with its journal.
+    requested: BTreeSet<(TransactionId, u32)>,
+    wounds: Wounds,
     /// The decisions whose resolutions must not be sent yet, oldest first.
     unsent: VecDeque<Unsent>,
     /// The transactions that are over, and whose locks and stored records can be deleted.
@@ -144,6 +152,8 @@ pub(super) struct Aside {
     /// is stale, so the range is read again.
     pub(super) range: Option<Range>,
     run: Option<Run>,
+    /// Whether the job has asked for optional locks, which it may do only once.
+    has_tried_optional: bool,
     /// Set when a job that has only read releases its shared locks. If it returns to the queue with
     /// this still set, all participants have confirmed that the locks held, and the job only needs
     /// its reply.
@@ -164,6 +174,8 @@ pub(super) struct Run {
     /// How many have asked for pages of large values.
     page_rounds: u32,
     unanswered: usize,
+    /// Set while all its locks are optional: when the job stops waiting for them.
+    optional_until: Option<Duration>,
 }
 
 /// The purpose of a request in flight to another journal.
@@ -175,6 +187,7 @@ pub(super) enum Asked {
     /// only if the response confirms that the locks were held until now.
     Confirmation(TransactionId),
     Release,
+    Wound,
     Resolution(TransactionId),
     Inquiry,
     /// A request to the source of the range that this journal is taking over.
@@ -185,6 +198,11 @@ impl<C> Across<C> {
     /// The number of jobs that have stepped aside.
     pub(super) fn jobs(&self) -> usize {
         self.waiting.len() + self.asking.len()
+    }
+
+    /// The journals where a lock request of this run may be waiting.
+    fn requested_from(&self, id: TransactionId) -> Vec<u32> {
+        self.requested.range((id, 0)..=(id, u32::MAX)).map(|(_, journal)| *journal).collect()
     }
 
     pub(super) fn into_jobs(self) -> impl Iterator<Item = BatchJob<C>> {
@@ -233,6 +251,8 @@ impl<C> Journal<C> {
             records: Records::default(),
             waiting: BTreeMap::new(),
             asking: BTreeMap::new(),
+            requested: BTreeSet::new(),
+            wounds: Wounds::default(),
             unsent: VecDeque::new(),
             finished: Vec::new(),
             settle_at: Duration::ZERO,
@@ -259,19 +279,23 @@ impl<C> Journal<C> {
             self.on_source_response(question, response);
             return None;
         }
+        if let Asked::Lock(id, ..) = *asked {
+            self.across().requested.remove(&(id, journal));
+        }
         let response: Option<PeerResponse> = response.and_then(|bytes| decode(bytes).ok());
         match (*asked, response) {
             (Asked::Lock(id, wanted, portion), Some(response)) => {
                 self.on_lock_response(id, journal, *wanted, portion, response);
             }
             (Asked::Notices(id), Some(_)) => self.on_notices_delivered(id, journal),
+            (Asked::Lock(id, wanted, _), None) if wanted.is_optional => self.restart(id),
             (Asked::Lock(id, ..) | Asked::Notices(id), None) => return self.give_up(id)?.call,
             (Asked::Confirmation(id), response) => {
                 self.on_confirmation(id, response.is_some_and(|response| response.has_stood));
             }
             (Asked::Resolution(id), response) => self.on_resolved(id, journal, response.is_some()),
             (Asked::Inquiry, response) => self.on_inquired(journal, response.unwrap_or_default()),
-            (Asked::Release | Asked::Source(_), _) => {}
+            (Asked::Release | Asked::Wound | Asked::Source(_), _) => {}
         }
         None
     }
@@ -294,6 +318,7 @@ impl<C> Journal<C> {
             return;
         }
         self.adopt_hints();
+        self.review_waits();
         // Woken jobs go to the back here. The job at the front may be running on another thread,
         // and no job may overtake it.
         let ready = self.take_ready();
@@ -336,7 +361,12 @@ impl<C> Journal<C> {
         asides
             .extend(across.asking.extract_if(.., |_, job| matches(job)).map(|(_, job)| job.aside));
         let queued = self.queue.iter_mut().chain(&mut self.deferred).chain(&mut self.throttled);
-        asides.extend(queued.filter(|job| matches(job)).map(|job| job.aside.take()));
+        for job in queued.filter(|job| matches(job)) {
+            if let Some(waiter) = job.woken.take() {
+                across.site.locks.cancel(waiter);
+            }
+            asides.push(job.aside.take());
+        }
         for run in asides.into_iter().filter_map(|aside| aside?.run) {
             self.abort(run.id);
         }
@@ -345,7 +375,10 @@ impl<C> Journal<C> {
     pub(super) fn access<'a>(&'a self, job: &'a BatchJob<C>) -> Option<Access<'a>> {
         let across = self.across.as_ref()?;
         let foreign = job.run().map_or(&across.nothing, |run| &run.foreign);
-        Some(Access { site: &across.site, own: job.transaction(), foreign })
+        let may_try_optional = self.conditions.queues_transactions
+            && job.transaction().is_none()
+            && job.aside.as_ref().is_none_or(|aside| !aside.has_tried_optional);
+        Some(Access { site: &across.site, own: job.transaction(), foreign, may_try_optional })
     }
 
     /// Whether a transaction holds any lock on the row in this register. The row must then stay,
@@ -369,9 +402,15 @@ impl<C> Journal<C> {
         let scan = job.scan.take();
         let mode = if job.attempt.is_some() { Mode::Exclusive } else { Mode::Shared };
         let aside = job.aside.get_or_insert_with(|| {
-            let age = self.next_age();
-            let awaited = Claim::default();
-            Box::new(Aside { age, mode, awaited, range: None, run: None, is_confirmed: false })
+            Box::new(Aside {
+                age: if job.has_priority { 0 } else { self.next_age() },
+                mode,
+                awaited: Claim::default(),
+                range: None,
+                run: None,
+                has_tried_optional: false,
+                is_confirmed: false,
+            })
         });
         if let Some(scan) = scan {
             aside.range = Some(scan.range);

@@ -43,10 +43,11 @@ impl<C> Journal<C> {
     /// finished, or now waits outside the queue.
     pub(super) fn run(
         &mut self,
-        job: BatchJob<C>,
+        mut job: BatchJob<C>,
         evaluate: &mut Evaluator<'_, C>,
     ) -> Option<(BatchJob<C>, Need)> {
         assert!(!self.batch.is_loading && !self.batch.is_closed, "only an open batch takes jobs");
+        self.end_reservation(&mut job);
         if let Some(watch) = &job.watch {
             let next = watch.from.unwrap_or(self.cursor());
             let reply = if next <= self.cursor() && self.is_covered(watch) {
@@ -95,6 +96,7 @@ impl<C> Journal<C> {
             };
             return unfinished.map(|job| (job, Need::Rows(Vec::new())));
         }
+        let job = self.await_writers(job)?;
         let job = self.admit_peer(job)?;
         let job = self.admit(job)?;
         let mut job = self.check_ownership(job)?;

@@ -124,7 +124,8 @@ impl PeerRequest {
     pub fn pull(range: &Range, owner: u32) -> Self {
         let bounds =
             Range { start: range.start.clone(), end: range.end.clone(), ..Range::default() };
-        let request = ReportRequest { wants_samples: false, pull: Some(bounds), source: owner };
+        let request =
+            ReportRequest { pull: Some(bounds), source: owner, ..ReportRequest::default() };
         Self { body: Some(Body::Report(Box::new(request))) }
     }
 

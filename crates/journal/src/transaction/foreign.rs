@@ -68,6 +68,8 @@ pub(crate) struct Access<'a> {
     /// client's request that holds no locks in other journals.
     pub(crate) own: Option<TransactionId>,
     pub(crate) foreign: &'a Arc<Foreign>,
+    /// Whether the job may still ask for optional locks.
+    pub(crate) may_try_optional: bool,
 }
 
 pub(crate) enum Location<'a> {

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvorum_cluster::CacheSettings;
+use kvorum_cluster::{CacheSettings, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_frontend::pipeline_collector::Combiner;
-use kvorum_frontend::{Failure, Host, Retry, Right, Target, count};
+use kvorum_frontend::pipeline_collector::stride::{Destination, Leg, Stride};
+use kvorum_frontend::{Failure, Host, RecentCounts, Retry, Right, Target};
 use kvorum_journal::{Eviction, RangeMap};
 use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 
 use super::Client;
 use crate::combiner::{Location, MemcachedCaller};
+use crate::command::Command;
 use crate::stats::{Counters, MAX_CONNECTIONS, Report};
 
 /// The limit of a keyspace that the port creates.
@@ -28,15 +30,29 @@ pub(crate) struct Port {
     pub(super) combiners: Vec<Arc<Combiner<MemcachedCaller>>>,
     /// The id of the keyspace whose creation this node has waited for.
     writable: AtomicU64,
+    counts: RecentCounts,
 }
 
 /// Where the keyspace puts its keys.
 pub(super) struct Locator {
     placement: Placement,
     ranges: Option<Arc<RangeMap>>,
+    /// Whether all leaders can run a pipeline across journals.
+    is_upgraded: bool,
 }
 
 impl Locator {
+    /// With placement `range`, the first commands that go into the next call.
+    pub(super) fn next_leg(&self, stride: &Stride, commands: &[Command]) -> Option<Leg> {
+        let ranges = self.ranges.as_ref().filter(|_| self.is_upgraded)?;
+        // Only a key's own journal knows of its last use, and a lock counts as one.
+        let destinations = commands.iter().map(|command| Destination {
+            journal: ranges.owner(&command.key),
+            may_cross: !command.wants_last_use && !command.is_no_use,
+        });
+        Some(stride.next_leg(destinations, commands.len()))
+    }
+
     pub(super) fn locate(&self, key: &[u8]) -> Location {
         match &self.ranges {
             Some(ranges) => Location::Journal(ranges.owner(key)),
@@ -55,6 +71,7 @@ impl Port {
                 .map(|_| Combiner::new(MemcachedCaller { host: Arc::clone(&host) }))
                 .collect(),
             writable: AtomicU64::new(u64::MAX),
+            counts: RecentCounts::default(),
             host,
         }
     }
@@ -68,8 +85,13 @@ impl Port {
             Some(keyspace) => Locator {
                 placement: view.catalog.placement(keyspace.id),
                 ranges: view.catalog.ranges(keyspace.id).cloned(),
+                is_upgraded: view.protocol() >= SAFE_DEFAULTS_PROTOCOL,
             },
-            None => Locator { placement: Placement::Single(PartitionId(0)), ranges: None },
+            None => Locator {
+                placement: Placement::Single(PartitionId(0)),
+                ranges: None,
+                is_upgraded: false,
+            },
         })
     }
 
@@ -150,7 +172,7 @@ impl Client {
         topic: Option<&[u8]>,
         out: &mut Vec<u8>,
     ) -> Result<&'static str, Failure> {
-        let Port { host, target, counters, .. } = &*self.port;
+        let Port { host, target, counters, counts, .. } = &*self.port;
         self.principal.admit(*target, Right::Read)?;
         let may_monitor = self.principal.rights()?.may_monitor();
         let settings = self.port.settings();
@@ -158,8 +180,8 @@ impl Client {
         let mut report = Report { host: &**host, out };
         match topic {
             None => {
-                let counts = count(&**host, target.keyspace, |_| true).await?;
-                report.general(counts.unwrap_or_default(), max_bytes);
+                counts.refresh(&**host, target.keyspace).await;
+                report.general(counts.total(), max_bytes);
                 if may_monitor {
                     report.activity(counters);
                 }

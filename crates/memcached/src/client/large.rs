@@ -20,7 +20,7 @@ pub(super) fn must_stage(command: &Command) -> bool {
 impl Client {
     pub(super) async fn store_large(&self, command: &Command) -> Results {
         match self.stage(command).await {
-            Ok(staged) => self.run_group(&[staged]).await,
+            Ok(staged) => self.run_group(&[staged], false).await,
             Err(failure) => Results::repeat(Err(failure), 1),
         }
     }
@@ -63,7 +63,7 @@ impl Client {
             let Some(root) = outcome.root.take() else { return Ok(outcome) };
             let value = self.read_pages(key, &root).await?;
             let _memory = self.account.hold(outcome.length as usize);
-            let current = self.run_group(&again).await.all.swap_remove(0)?;
+            let current = self.run_group(&again, false).await.all.swap_remove(0)?;
             // Whoever changes a page also changes the cas value, so the pages belong together.
             let is_same = current.root.as_ref().is_some_and(|now| now.extent == root.extent);
             if let Some(value) = value.filter(|_| is_same && current.cas == outcome.cas) {

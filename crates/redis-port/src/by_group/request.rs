@@ -20,6 +20,7 @@ use kvorum_ring::Placement;
 use prost::Message;
 
 use super::large_string::{self, Unconfirmed};
+use super::ranges;
 use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
@@ -40,6 +41,9 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 const QUICK_KEYS: usize = 4096;
 /// The memory of a key that the leader does not load beforehand.
 const BYTES_PER_UNLOADED_KEY: usize = 128;
+/// The memory for each reply of a pipeline across journals, besides the estimate from earlier calls.
+/// Such a call wastes its remaining locks if it has to end early.
+const CROSSING_REPLY_BYTES: usize = 256;
 /// How often the pages of a large string are read outside its transaction.
 const MAX_PAGE_READS: u32 = 2;
 
@@ -61,7 +65,9 @@ pub(crate) async fn run(
     mode: Mode,
     watched: &mut Vec<Stamp>,
 ) -> Result<Option<Vec<Reply>>, Fault> {
-    let mut key = group_key(db, steps, watched)?;
+    let first_unit = if mode == Mode::Transaction { steps.len() } else { steps.len().min(1) };
+    let first_key = group_key(db, steps, watched)?;
+    let mut key = ranges::hot_home(db, &steps[..first_unit]).or(first_key);
     let limits = db.client.account.limits();
     let mut may_use_reserve = may_add_nothing(steps, mode);
     let KeyPlan { count, bytes: key_bytes, loads_on_demand } = plan_keys(limits, steps, watched)?;
@@ -85,6 +91,7 @@ pub(crate) async fn run(
             && steps.iter().any(|step| step.command.has(Attribute::OnlyGets)),
         wants_reads: cache_mode.tracks_reads,
         is_no_use: cache_mode.is_no_use,
+        crosses_journals: db.crosses_journals,
         ..GroupCall::default()
     };
     if let [Prepared { command, args, .. }] = steps
@@ -100,7 +107,8 @@ pub(crate) async fn run(
     let mut unconfirmed: Option<Unconfirmed> = None;
     let mut page_reads = 0;
     let copies = VALUE_COPIES * call.encoded_len() + key_bytes;
-    let mut cost = Cost::Request(copies + steps.len() * size_of::<Reply>());
+    let reply_bytes = if db.crosses_journals { CROSSING_REPLY_BYTES } else { size_of::<Reply>() };
+    let mut cost = Cost::Request(copies + steps.len() * reply_bytes);
     let mut retry = db.retry();
     let mut charged = steps.len().max(1) as u32;
     // The size of the reply, once the leader has named it.

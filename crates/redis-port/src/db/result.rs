@@ -17,6 +17,21 @@ impl JobResult {
         if rest.is_empty() { Self::Replies(replies) } else { Self::Suspended(replies, rest) }
     }
 
+    /// Adds commands of the same batch that the job was not given.
+    pub(crate) fn followed_by(self, later: Vec<Resolved>) -> Self {
+        match self {
+            Self::Replies(replies) => Self::partial(replies, later),
+            Self::Suspended(replies, mut rest) => {
+                rest.extend(later);
+                Self::Suspended(replies, rest)
+            }
+            Self::Aborted(_) => {
+                assert!(later.is_empty(), "a transaction is a batch of its own");
+                self
+            }
+        }
+    }
+
     pub(crate) fn replies(&self) -> &[Reply] {
         match self {
             Self::Replies(replies) | Self::Suspended(replies, _) => replies,

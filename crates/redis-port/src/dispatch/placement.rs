@@ -8,7 +8,6 @@ use kvorum_ring::Placement;
 
 use super::Dispatcher;
 use super::lane::Lane;
-use crate::by_group::ANY_KEY;
 use crate::by_key;
 use crate::keyless::config;
 use crate::settings::has_journals;
@@ -26,11 +25,8 @@ impl Dispatcher {
             return Access::Alone;
         }
         if let Placement::Range(_) = placement {
-            // A job ends where the journal changes, and the next one waits for it.
-            let key = command.keys(args).next().cloned().unwrap_or(ANY_KEY);
-            let feed = self.server.shared.feed_of(Database::new(self.database), &key);
-            let name = feed.map(|feed| Bytes::copy_from_slice(&feed.partition.0.to_be_bytes()));
-            return Access::Barrier(key_of(name.unwrap_or_default()));
+            // The job decides how many of its commands go into each call.
+            return Access::Sequence(key_of(Bytes::new()));
         }
         if placement != Placement::Tag {
             return Access::Barrier(key_of(Bytes::new()));

@@ -41,6 +41,10 @@ pub(crate) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
 pub(crate) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
     if db.has_journals() {
         db.admit(Right::Read)?;
+        if let Some(keys) = kvorum_frontend::count_ranges(db.host(), db.database.keyspace()).await?
+        {
+            return Ok(Reply::count(keys as usize));
+        }
         if let Some(counts) =
             kvorum_frontend::count(db.host(), db.database.keyspace(), |partition| {
                 db.covers(partition)

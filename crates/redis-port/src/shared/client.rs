@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use bytes::Bytes;
 use kvorum_frontend::memory::{Account, Reservation};
 use kvorum_frontend::pipeline_collector::Combiner;
+use kvorum_frontend::pipeline_collector::stride::Stride;
 use kvorum_frontend::remote::Remote;
 use kvorum_frontend::{Feed, Link, Principal, Session, lock};
 use kvorum_redis::{Error, Reply};
@@ -16,6 +17,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::caching::Caching;
 use super::caller::RedisCaller;
+use super::hot_keys::HotKeys;
 use crate::discovery::Discovery;
 use crate::shared::Shared;
 use crate::usage::RedisCounters;
@@ -35,6 +37,7 @@ pub(crate) struct ClientState {
     pub(crate) caching: Mutex<Caching>,
     /// The journals that may not have delivered this connection's messages yet.
     pub(crate) unannounced: Mutex<BTreeSet<Feed>>,
+    pub(crate) stride: Stride,
     /// Wakes a blocked command.
     pub(crate) wake: Arc<Notify>,
     /// The reply to a blocked command, once the connection is ending.
@@ -100,6 +103,7 @@ impl ClientState {
             key_watch: Mutex::default(),
             caching: Mutex::default(),
             unannounced: Mutex::default(),
+            stride: Stride::default(),
             wake: Arc::default(),
             ending: OnceLock::new(),
             hang_up: OnceLock::new(),
@@ -136,6 +140,10 @@ impl ClientState {
 
     pub(crate) fn combiner(&self) -> &Arc<Combiner<RedisCaller>> {
         &self.shared.combiners[self.shard]
+    }
+
+    pub(crate) fn hot_keys(&self) -> &Mutex<HotKeys> {
+        &self.shared.hot_keys[self.shard]
     }
 
     /// Waits until the connection has taken a part of a reply.

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_commit::{Claim, Mode, Requester, Resolution, TransactionId};
+use kvorum_commit::{Claim, Mode, Requester, Resolution, TransactionId, Vote};
 
+use super::optional::{OPTIONAL_BYTES, OPTIONAL_WAIT};
 use super::records::Subject;
 use super::{Asked, Run};
 use crate::extent::{id_of_page, number_of_page, pages_around};
@@ -43,7 +44,12 @@ impl<C> Journal<C> {
             // so the sender's range map is stale: refuse it.
             return self.refuse(job);
         }
-        let limit_bytes = self.limit_bytes(&job);
+        let is_optional = wants.values().all(|wanted| wanted.is_optional);
+        let mut limit_bytes = self.limit_bytes(&job);
+        if is_optional {
+            limit_bytes = limit_bytes.min(OPTIONAL_BYTES);
+        }
+        let is_queueing = self.is_queueing(job.transaction());
         let adds_data = job.adds_data;
         let now = self.conditions.now;
         let load_keys = self.config.load_keys as u32;
@@ -58,7 +64,10 @@ impl<C> Journal<C> {
             key_rounds: 0,
             page_rounds: 0,
             unanswered: 0,
+            optional_until: None,
         });
+        run.optional_until = if is_optional { Some(now + OPTIONAL_WAIT) } else { None };
+        aside.has_tried_optional |= is_optional;
         // Also lock the keys that were read here, if they are free. If they changed during each
         // round, every evaluation could want other keys, and the job might never finish. Safety
         // does not need this lock: the evaluation that commits reads those keys again.
@@ -82,12 +91,13 @@ impl<C> Journal<C> {
             let request = LockRequest {
                 transaction: id,
                 age: aside.age,
-                is_first,
+                may_queue: is_first || is_queueing,
                 is_exclusive: aside.mode == Mode::Exclusive,
                 adds_data: adds_data && aside.mode == Mode::Exclusive,
                 limit_bytes: limit_bytes as u64,
                 wanted: Wanted { range, ..wanted.clone() },
             };
+            self.across().requested.insert((id, journal));
             self.send(
                 journal,
                 Body::Lock(Box::new(request)),
@@ -101,7 +111,7 @@ impl<C> Journal<C> {
         &mut self,
         id: TransactionId,
         journal: u32,
-        wanted: Wanted,
+        mut wanted: Wanted,
         portion: Option<Portion>,
         response: PeerResponse,
     ) {
@@ -109,7 +119,9 @@ impl<C> Journal<C> {
         // journals that it did not know, and goes on until it has locked every owner.
         let has_map = self.learn(response.ranges);
         let Some(locked) = response.locked else {
-            if has_map {
+            // A run that may queue asks all its journals again at once, and so regains its place in
+            // each queue. Otherwise the next younger one takes a key meanwhile, and is wounded too.
+            if has_map || wanted.is_optional || self.conditions.queues_transactions {
                 return self.restart(id);
             }
             // The locks were refused, usually because an older transaction holds the keys or waits
@@ -123,6 +135,7 @@ impl<C> Journal<C> {
             }
             return;
         };
+        self.remove_skipped(&mut wanted, &locked);
         let across = self.across();
         let is_valid = across.coordinator.on_vote(id, journal, locked.vote);
         let Some(job) = across.asking.get_mut(&id).filter(|_| is_valid) else {
@@ -285,7 +298,7 @@ impl<C> Journal<C> {
         self.on_answer(id);
     }
 
-    fn restart(&mut self, id: TransactionId) {
+    pub(super) fn restart(&mut self, id: TransactionId) {
         if let Some(job) = self.give_up(id) {
             self.across().stats.restarts += 1;
             self.queue.push_back(job);
@@ -312,7 +325,13 @@ impl<C> Journal<C> {
     pub(in crate::journal) fn abort(&mut self, id: TransactionId) {
         let across = self.across();
         across.site.locks.release(id);
-        for release in across.coordinator.abort(id) {
+        let mut releases = across.coordinator.abort(id);
+        // Withdraw the requests that may still be queued. Each would otherwise get its turn, and
+        // keep the keys from all others for a commit and a round trip.
+        for journal in across.requested_from(id) {
+            releases.push(Resolution::release(id, journal, Vote::default()));
+        }
+        for release in releases {
             self.release(release);
         }
     }

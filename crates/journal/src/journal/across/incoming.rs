@@ -261,11 +261,11 @@ impl<C> Journal<C> {
     fn lock_request(&mut self) -> (Question, Body) {
         let handover = Some(self.incoming().progress.range.clone());
         // The handover holds no other lock, so it cannot cause a deadlock, and may wait for any
-        // transaction at the source (`is_first`).
+        // transaction at the source (`may_queue`).
         let request = LockRequest {
             transaction: self.across().coordinator.begin(),
             age: self.next_age(),
-            is_first: true,
+            may_queue: true,
             is_exclusive: true,
             adds_data: false,
             limit_bytes: u64::MAX,

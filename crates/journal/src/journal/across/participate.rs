@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kvorum_commit::{Claim, Resolution, Span, TransactionId};
 
 use super::Asked;
+use super::optional::select_keys;
 use super::records::Subject;
 use crate::format::peer::{
     Body, Handover, LockRequest, Locked, PeerResponse, Resolved, Summary, Transactions,
@@ -49,7 +50,8 @@ impl<C> Journal<C> {
         match &body {
             Body::AwaitNotices(()) => return self.await_announcements(call),
             Body::Follow(watch) => return self.watch(call, Watch::clone(watch)),
-            Body::Inquire(_) | Body::Report(_) => {}
+            Body::Inquire(_) | Body::Wound(_) => {}
+            Body::Report(request) => job.awaits_writers = request.awaits_writers,
             Body::Read(request) => range = Some(request.part.clone()),
             Body::Measure(measured) => range = Some(measured.clone()),
             Body::Lock(request) => {
@@ -85,6 +87,11 @@ impl<C> Journal<C> {
                     across.coordinator.is_over(*id)
                         || ignores_open && across.asking.contains_key(id)
                 });
+            }
+            Some(Body::Wound(wounded)) => {
+                for id in &wounded.ids {
+                    self.on_wound(*id);
+                }
             }
             Some(Body::Resolve(resolution)) => {
                 // Apply a resolution only to the intent with its vote. Otherwise: the intent is
@@ -175,6 +182,7 @@ impl<C> Journal<C> {
 
     fn unlock(&mut self, id: TransactionId) {
         self.across().site.locks.release(id);
+        self.refuse_waiting(id);
         self.delete_record(Subject::Transaction(id));
     }
 
@@ -238,7 +246,9 @@ pub(in crate::journal) fn prepare_lock(
     let access = rows.earlier.access.expect("only a journal with ranges takes requests");
     let wanted = &request.wanted;
     let mut claim = Claim::new(request.mode());
-    for key in &wanted.keys {
+    let mut locked = Locked::default();
+    let keys = select_keys(request, &access.site.locks, &mut locked.skipped);
+    for key in &keys {
         claim.add_key(key.clone());
     }
     if wanted.is_whole
@@ -249,7 +259,6 @@ pub(in crate::journal) fn prepare_lock(
     if let Some(range) = &wanted.handover {
         claim.add_span(range.span());
     }
-    let mut locked = Locked::default();
     if let Some(range) = &wanted.range {
         let page = rows.scan(range)?.clone();
         let covered = access.site.ranges.covered_by(range, &page);
@@ -261,13 +270,17 @@ pub(in crate::journal) fn prepare_lock(
     }
 
     let pages = wanted.pages.iter().filter(|page| Kind::Page.holds(page)).cloned();
-    for register in wanted.keys.iter().map(|key| Row::register(key)).chain(pages) {
+    for register in keys.iter().map(|key| Row::register(key)).chain(pages) {
         if let Some(row) = rows.read(register.clone())?.cloned() {
             locked.found.push(PageRow { key: register, row });
         }
     }
-    for key in &wanted.keys {
+    for key in &keys {
         rows.touch(key);
+        if wanted.is_optional {
+            // Each key belongs to a command of its own, which the coordinator does not count.
+            rows.note_call([key]);
+        }
     }
     if let Some(version) = wanted.deleted_since {
         let keys: BTreeSet<&[u8]> = wanted.keys.iter().map(|key| &key[..]).collect();

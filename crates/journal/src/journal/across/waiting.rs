@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use kvorum_commit::{Claim, Requester};
+use kvorum_commit::{Claim, Requester, TransactionId};
 
 use crate::format::peer::Body;
 use crate::journal::{BatchJob, Journal};
@@ -15,13 +15,17 @@ impl<C> Journal<C> {
     pub(in crate::journal) fn wait_for_locks(&mut self, mut job: BatchJob<C>, claim: Claim) {
         let always_waits = self.config.omits(Mutant::AlwaysWait);
         let peer = match job.peer.as_deref() {
+            Some(Body::Lock(request)) if request.wanted.is_optional => return self.refuse(job),
             Some(Body::Lock(request)) => Some((request.requester(), request.age)),
             _ => None,
         };
+        self.drop_optional_locks(&mut job);
+        let is_queueing = self.is_queueing(job.transaction());
         let aside = self.step_aside(&mut job);
         aside.awaited.merge(claim);
         let (mut requester, age) = match (peer, &aside.run) {
             (Some(peer), _) => peer,
+            (None, Some(run)) if is_queueing => (Requester::queueing(run.id, aside.age), aside.age),
             (None, Some(run)) => (Requester::holder(run.id, aside.age), aside.age),
             (None, None) => (Requester::local(aside.age), aside.age),
         };
@@ -49,6 +53,48 @@ impl<C> Journal<C> {
         let across = self.across();
         across.stats.waits += 1;
         across.waiting.insert(waiter, job);
+        self.wound_holders(waiter);
+    }
+
+    /// Returns the job, unless it has to wait for the transactions that may be writing here.
+    ///
+    /// Such a transaction may have replied to its client, while its writes are still on their way.
+    /// A count would miss them. One that locks its keys later is concurrent with the job.
+    pub(in crate::journal) fn await_writers(
+        &mut self,
+        mut job: BatchJob<C>,
+    ) -> Option<BatchJob<C>> {
+        if core::mem::take(&mut job.awaits_writers)
+            && !self.config.omits(Mutant::CountPastWriters)
+            && let Some(across) = &mut self.across
+            && let Some(waiter) = across.site.locks.wait_for_writers()
+        {
+            across.waiting.insert(waiter, job);
+            return None;
+        }
+        Some(job)
+    }
+
+    /// Refuses the queued lock requests of another journal's transaction, which has ended.
+    pub(super) fn refuse_waiting(&mut self, id: TransactionId) {
+        if id.coordinator() == self.across().site.number {
+            return;
+        }
+        for job in self.take_waiting(id) {
+            self.refuse(job);
+        }
+    }
+
+    /// Removes the jobs that wait for a lock on behalf of a transaction. There can be several,
+    /// because a lock request may arrive more than once.
+    pub(super) fn take_waiting(&mut self, id: TransactionId) -> Vec<BatchJob<C>> {
+        let across = self.across();
+        let mut jobs = Vec::new();
+        for (waiter, job) in across.waiting.extract_if(.., |_, job| job.transaction() == Some(id)) {
+            across.site.locks.cancel(waiter);
+            jobs.push(job);
+        }
+        jobs
     }
 
     /// Moves the jobs whose locks are now free to the front of the queue. Call this only between
@@ -61,8 +107,20 @@ impl<C> Journal<C> {
 
     pub(super) fn take_ready(&mut self) -> Vec<BatchJob<C>> {
         let Some(across) = &mut self.across else { return Vec::new() };
-        let ready = across.site.locks.take_ready();
-        ready.iter().filter_map(|waiter| across.waiting.remove(waiter)).collect()
+        let mut ready = Vec::new();
+        for waiter in across.site.locks.wake() {
+            let job = across.waiting.remove(&waiter).expect("each waiter has its job");
+            ready.push(BatchJob { woken: Some(waiter), ..job });
+        }
+        ready
+    }
+
+    /// Ends the reservation of a job that was woken, and is about to run. Without it until now, a
+    /// younger transaction that restarts could take the keys again and again.
+    pub(in crate::journal) fn end_reservation(&mut self, job: &mut BatchJob<C>) {
+        if let Some(waiter) = job.woken.take() {
+            self.across().site.locks.cancel(waiter);
+        }
     }
 
     /// What the jobs that have stepped aside are waiting for, if that is likely to explain a

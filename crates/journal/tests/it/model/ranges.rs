@@ -37,7 +37,7 @@ const NEED_WHOLE_NODES: [Mutant; 5] = [
 ];
 
 pub(super) fn catches_every_broken_rule() {
-    let mut survivors = [Mutant::OF_RANGES, Mutant::OF_MOVES].concat();
+    let mut survivors = [Mutant::OF_RANGES, Mutant::OF_QUEUES, Mutant::OF_MOVES].concat();
     survivors.retain(|mutant| !NEED_WHOLE_NODES.contains(mutant));
     survivors.retain(|&mutant| {
         (0..3000).all(|seed| {

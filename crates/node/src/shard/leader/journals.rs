@@ -20,7 +20,7 @@ mod timeouts;
 mod upkeep;
 
 use core::time::Duration;
-use kvorum_cluster::Mode;
+use kvorum_cluster::{Mode, SAFE_DEFAULTS_PROTOCOL};
 use kvorum_record::{KeyspaceId, Status, StoredKey};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -357,6 +357,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
     conditions.limits = limits(env, usage, spare_bytes, evaluator.has_space);
     conditions.logs_splices = true;
+    conditions.queues_transactions = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.flushes_lazily = true;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;

@@ -1,5 +1,6 @@
 //! The journals, the network between them, and their clients.
 
+mod contention;
 mod moves;
 
 use core::time::Duration;
@@ -35,6 +36,8 @@ enum Call {
     },
     Peer(Sender),
     Watch,
+    /// A request for the number of keys in this journal.
+    Count(u32),
     /// From the operator of moves, and from its watcher of a journal.
     Report,
     Follow(u32),
@@ -61,6 +64,7 @@ struct Site {
     announcements: VecDeque<(Ticket, Vec<Notice>)>,
     /// Until this step, its quorum does not respond.
     stalled_until: u64,
+    queues_transactions: bool,
 }
 
 struct Running {
@@ -95,7 +99,9 @@ pub(super) struct Cluster {
     sites: Vec<Site>,
     /// Each with the step at which it arrives.
     network: Vec<(u64, Packet)>,
-    clients: [Option<Running>; CLIENTS],
+    clients: Vec<Option<Running>>,
+    /// The responses to [`Call::Count`].
+    counts: Vec<(u32, Reply)>,
     last_id: u64,
     history: Vec<Finished>,
     announced: Vec<u64>,
@@ -125,7 +131,8 @@ impl Cluster {
             random,
             sites: Vec::new(),
             network: Vec::new(),
-            clients: Default::default(),
+            clients: (0..CLIENTS).map(|_| None).collect(),
+            counts: Vec::new(),
             last_id: 0,
             history: Vec::new(),
             announced: vec![0; RANGES as usize],
@@ -141,6 +148,7 @@ impl Cluster {
                 io: VecDeque::new(),
                 announcements: VecDeque::new(),
                 stalled_until: 0,
+                queues_transactions: seed % 5 != 3,
             });
         }
         cluster
@@ -290,6 +298,7 @@ impl Cluster {
                 request.attempt = Some(sent);
             }
             request.home = Some(operation.first_key());
+            request.has_priority = matches!(operation, Operation::Cut { .. });
             let journal = match running.route {
                 Route::ByMap => self.ranges.owner(&operation.first_key()),
                 Route::Redirected(journal) => journal,
@@ -387,6 +396,10 @@ impl Cluster {
                 self.changes = Some(changes);
                 return Ok(());
             }
+            (Call::Count(journal), reply) => {
+                self.counts.push((journal, reply));
+                return Ok(());
+            }
             (Call::Report, reply) => return self.on_report(reply),
             (Call::Follow(journal), reply) => return self.on_feed(journal, reply),
             (Call::Client { client, .. }, Reply::Moved(journal)) => {
@@ -468,6 +481,7 @@ impl Site {
         // The leaders' clocks differ.
         conditions.min_version = (step + 500 * u64::from(number)) << 8;
         conditions.announces_expiry = true;
+        conditions.queues_transactions = self.queues_transactions;
         conditions.move_rows = [u32::MAX, 3, u32::from(step % 16 < 4)][number as usize];
         // The sizes are counted, and have to move with their ranges.
         conditions.capacity.max_bytes = Some(u64::MAX);

@@ -32,6 +32,10 @@ pub(super) enum Operation {
         writes: usize,
         declares_keys: bool,
     },
+    /// Increments these counters in order, as far as it can without waiting for a lock.
+    Pipeline {
+        ranges: Vec<u32>,
+    },
     /// Scans a range, from the journal of another.
     Scan {
         from: u32,
@@ -88,12 +92,13 @@ impl Operation {
     pub(super) fn random(random: &mut Random) -> Self {
         let mut any = || random.below(RANGES.into()) as u32;
         let (from, other, third) = (any(), any(), any());
-        match random.below(20) {
+        match random.below(22) {
             0..2 => Self::Scan { from: random.pick(&[from, other]), range: other },
             2..4 => Self::Move { to: from },
             4 => Self::Count { from },
             5 => Self::Cut { from },
             6..8 => Self::Renew { from },
+            8..10 => Self::Pipeline { ranges: (from..RANGES).chain(0..from.min(other)).collect() },
             _ => {
                 let mut ranges = vec![from];
                 for range in [other, third] {
@@ -111,7 +116,7 @@ impl Operation {
     pub(super) fn first_key(&self) -> Bytes {
         counter(match self {
             Self::Create => 0,
-            Self::Update { ranges, .. } => ranges[0],
+            Self::Update { ranges, .. } | Self::Pipeline { ranges } => ranges[0],
             Self::Move { to } => *to,
             Self::Scan { from, .. }
             | Self::Count { from }
@@ -148,12 +153,21 @@ impl Operation {
                     let value = value_of(&row);
                     observed.reads.insert(range, value);
                     if index + writes >= ranges.len() {
-                        observed.has_old_version |= rows.version() <= row.version;
-                        observed.increments.push(range);
-                        let next = Counted { range, value: value + 1, writer: id }.encode_to_vec();
-                        rows.put(counter(range), Row::new(next.clone()));
-                        rows.announce(next.into());
+                        observed.increment(id, range, &row, rows);
                     }
+                }
+            }
+            Self::Pipeline { ranges } => {
+                let keys: Vec<_> = ranges.iter().copied().map(counter).collect();
+                rows.require_writable(&keys[0])?;
+                rows.lock_if_free(&keys)?;
+                for (&range, key) in ranges.iter().zip(&keys) {
+                    if rows.require_writable(key).is_err() {
+                        break;
+                    }
+                    let row = rows.get(key)?.cloned().unwrap_or_default();
+                    observed.reads.insert(range, value_of(&row));
+                    observed.increment(id, range, &row, rows);
                 }
             }
             Self::Scan { range, .. } => {
@@ -176,6 +190,16 @@ impl Operation {
             }
         }
         Ok(observed)
+    }
+}
+
+impl Observed {
+    fn increment(&mut self, writer: u64, range: u32, old: &Row, rows: &mut Transaction<'_>) {
+        self.has_old_version |= rows.version() <= old.version;
+        self.increments.push(range);
+        let next = Counted { range, value: value_of(old) + 1, writer }.encode_to_vec();
+        rows.put(counter(range), Row::new(next.clone()));
+        rows.announce(next.into());
     }
 }
 

@@ -121,7 +121,9 @@ pub(super) fn submit(
         }
         Some(Action::Flush(())) => return journal.flush(request.call),
         Some(Action::AwaitMessages(())) => return journal.await_announcements(request.call),
-        Some(Action::Count(()) | Action::Cut(()) | Action::Stage(_) | Action::Fill(_)) => {}
+        Some(Action::Count(())) => request.awaits_writers = true,
+        Some(Action::Cut(())) => request.has_priority = true,
+        Some(Action::Stage(_) | Action::Fill(_)) => {}
         Some(Action::Adopt(step)) => {
             request.keys.extend(step.rows.iter().map(|found| found.key.clone()));
         }
