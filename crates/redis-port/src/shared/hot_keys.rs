@@ -10,11 +10,12 @@ use std::cmp::Reverse;
 use bytes::Bytes;
 use kvorum_ring::Token;
 
-const COUNTERS: usize = 1024;
+const COUNTERS: usize = 8192;
 /// All counters are halved after this many keys, so that they show the recent transactions.
 const KEYS_PER_PERIOD: usize = 1024;
-/// A key is hot from this count on. The keys that share a counter by chance add about two to it.
-const HOT_COUNT: u16 = 16;
+/// A key is hot from this count on. It is low, because the transactions before that queue for its
+/// lock, and hold up the later ones.
+const HOT_COUNT: u16 = 4;
 
 /// How often keys have lately been used in transactions across ranges, by their hash.
 pub(crate) struct HotKeys {
@@ -66,10 +67,10 @@ mod tests {
         for number in 0..2000 {
             let user = user(number);
             let home = hot.choose(&[&user, &index]);
-            assert_eq!(home.is_some(), number + 1 >= usize::from(HOT_COUNT), "{number}");
+            let is_hot = number + 1 >= usize::from(HOT_COUNT);
+            assert_eq!(home, Some(&index).filter(|_| is_hot), "{number}");
         }
-        assert_eq!(hot.choose(&[&user(0), &index]), Some(&index));
-        for number in 0..10_000 {
+        for number in 2000..16_000 {
             hot.choose(&[&user(number)]);
         }
         assert_eq!(hot.choose(&[&user(0), &index]), None);
