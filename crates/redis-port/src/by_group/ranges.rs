@@ -8,11 +8,12 @@ use kvorum_redis::Attribute;
 use kvorum_redis::pipeline::MAX_BATCH_COMMANDS;
 use kvorum_redis_leader::{Database, Prepared, Resolved, check_key, declared_keys};
 
-use super::request::ANY_KEY;
 use crate::db::Db;
 use crate::shared::Shared;
 use crate::shared::client::ClientState;
 
+/// Stands for the group of a call that declares no key.
+pub(super) const ANY_KEY: Bytes = Bytes::from_static(b"-");
 /// The choice of a home looks at this many keys of a transaction.
 const MAX_CANDIDATES: usize = 32;
 

@@ -20,7 +20,7 @@ use kvorum_ring::Placement;
 use prost::Message;
 
 use super::large_string::{self, Unconfirmed};
-use super::ranges;
+use super::ranges::{self, ANY_KEY};
 use crate::db::Db;
 use crate::db::escalation::escalate;
 use crate::db::sizes::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys};
@@ -29,8 +29,6 @@ use crate::keyless::pubsub;
 use crate::shared::tracking::OwnWrite;
 use crate::shared::workers;
 
-/// Stands for the group of a call that declares no key.
-pub(crate) const ANY_KEY: Bytes = Bytes::from_static(b"-");
 /// What a large call or reply gets on top of the usual timeout, to travel between the nodes.
 const TIME_PER_MIB: Duration = Duration::from_millis(500);
 
@@ -41,8 +39,8 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 const QUICK_KEYS: usize = 4096;
 /// The memory of a key that the leader does not load beforehand.
 const BYTES_PER_UNLOADED_KEY: usize = 128;
-/// The memory for each reply of a pipeline across journals, besides the estimate from earlier calls.
-/// Such a call wastes its remaining locks if it has to end early.
+/// The memory for each reply of a pipeline across journals, besides the estimate from earlier
+/// calls. Such a call wastes its remaining locks if it has to end early.
 const CROSSING_REPLY_BYTES: usize = 256;
 /// How often the pages of a large string are read outside its transaction.
 const MAX_PAGE_READS: u32 = 2;
