@@ -42,7 +42,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Partitions of {{ $labels.job }} have lost every copy."
+          summary: "Partitions of {{ $labels.job }} have lost data."
           runbook_url: docs/alerts.md#kvorumdatalost
 
       - alert: KvorumJournalBlocked

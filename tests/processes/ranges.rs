@@ -9,4 +9,5 @@ mod load;
 mod moves;
 mod reads;
 mod redis;
+mod rollbacks;
 mod watch;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::{CorruptRecord, TransactionId, Vote};
+use crate::{CorruptRecord, Serial, TransactionId, Vote};
 
 /// Decides the outcomes of one site's transactions, for one epoch.
 #[derive(Debug, Default)]
@@ -49,6 +49,9 @@ pub struct Resolution {
     /// What the participant has to write; empty if it only releases its locks.
     #[prost(bytes = "bytes", tag = "4")]
     pub writes: Bytes,
+    /// Its place in the [`Tally`](crate::Tally) of the two sites, if they keep one.
+    #[prost(message, optional, tag = "5")]
+    pub serial: Option<Serial>,
 }
 
 /// The result of [`Coordinator::commit`].
@@ -71,7 +74,7 @@ impl Resolution {
     /// Ends an intent without writes.
     #[must_use]
     pub fn release(transaction: TransactionId, site: u32, vote: Vote) -> Self {
-        Self { transaction, site, vote, writes: Bytes::new() }
+        Self { transaction, site, vote, writes: Bytes::new(), serial: None }
     }
 }
 
@@ -118,10 +121,20 @@ impl Coordinator {
     ///
     /// # Panics
     /// The transaction is not open, or has writes for a site without a vote.
-    pub fn commit(
+    pub fn commit(&mut self, transaction: TransactionId, writes: BTreeMap<u32, Bytes>) -> Decision {
+        self.commit_with_serials(transaction, writes, &BTreeMap::new())
+    }
+
+    /// Like [`commit`](Self::commit), with the [serial](crate::Tally::issue) for each site that has
+    /// writes.
+    ///
+    /// # Panics
+    /// As `commit`.
+    pub fn commit_with_serials(
         &mut self,
         transaction: TransactionId,
         mut writes: BTreeMap<u32, Bytes>,
+        serials: &BTreeMap<u32, Serial>,
     ) -> Decision {
         assert!(self.open.contains_key(&transaction), "only an open transaction commits");
         let mut logged = DecisionRecord::default();
@@ -131,6 +144,7 @@ impl Coordinator {
             if resolution.writes.is_empty() {
                 releases.push(resolution);
             } else {
+                resolution.serial = serials.get(&resolution.site).copied();
                 logged.resolutions.push(resolution);
             }
         }
@@ -184,6 +198,12 @@ impl Coordinator {
         }
         self.decided.remove(&transaction);
         true
+    }
+
+    /// The serials of the resolutions that a site has yet to confirm.
+    pub fn unconfirmed(&self, site: u32) -> impl Iterator<Item = Serial> {
+        let resolutions = self.decided.values().flatten().map(|sent| &sent.resolution);
+        resolutions.filter(move |sent| sent.site == site).filter_map(|sent| sent.serial)
     }
 
     /// Whether an intent of this transaction can be dropped: it will never commit, or all its

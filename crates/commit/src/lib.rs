@@ -5,12 +5,14 @@ mod claim;
 mod coordinator;
 mod ids;
 mod participant;
+mod tally;
 mod waiting;
 
 pub use claim::{Claim, Mode, Span};
 pub use coordinator::{Coordinator, Decision, Resolution};
 pub use ids::{TransactionId, Vote};
 pub use participant::{Grant, Participant};
+pub use tally::{Serial, Statement, Tally, Torn};
 pub use waiting::{Requester, Waiter};
 
 /// A record was not written by this crate.

@@ -63,6 +63,9 @@ pub struct Watch {
     /// The journals that the watcher follows for those keys.
     #[prost(uint32, repeated, tag = "8")]
     pub(crate) all_journals: Vec<u32>,
+    /// For the target of a move: the epoch of the only leader that may respond.
+    #[prost(uint64, optional, tag = "9")]
+    pub(crate) epoch: Option<u64>,
 }
 
 impl Watch {

@@ -9,7 +9,7 @@
 //! page     4 | extent (16) | number (4) a `Row` with only a value and a version
 //! unowned  5 | extent (16)              a `Row` that holds an extent until it is freed
 //! segment  6 | number (8)               a `Row` whose value is a `Segment` of the eviction queue
-//! record   7 | number (4)               a `Row` with a part of an intent, a decision or a move
+//! record   7 | number (4)               a `Row` with a part of an intent, a decision, a move or a tally
 //! ```
 
 pub(crate) mod peer;

@@ -133,6 +133,10 @@ pub struct Conditions {
     /// the key space may then run a version of this crate that lacks this field, and all must set
     /// it before long.
     pub queues_transactions: bool,
+    /// Whether journals that share their keys look for the moves and transactions that a rollback
+    /// has left on only one side. No later leader of any of them may then run a version of this
+    /// crate that lacks this field. Their first map must have no versions.
+    pub detects_rollbacks: bool,
     /// The limits on memory and disk space. A flush starts at half of `unflushed_bytes`, or when
     /// the commits that must stay in memory take a quarter of it. Writes wait at the limit.
     pub limits: Usage,
@@ -170,6 +174,7 @@ impl Conditions {
             flushes_lazily: false,
             logs_splices: false,
             queues_transactions: false,
+            detects_rollbacks: false,
             capacity: Capacity::default(),
             flush_bytes: 1 << 20,
             may_move: true,

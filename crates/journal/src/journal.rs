@@ -191,6 +191,8 @@ pub struct Journal<C> {
     // Transactions and moves across journals.
     /// Set if this journal shares its key space with others.
     across: Option<Box<Across<C>>>,
+    /// Whether this leader has had the journal open before, in the same term.
+    has_slept: bool,
 
     // I/O in flight, and output for the caller.
     /// How to continue when each I/O completes.
@@ -303,6 +305,10 @@ enum Chore {
     Move,
     /// Deletes the rows of a range that this journal does not own.
     Leftovers,
+    /// Stores what a rollback has left on only one side, and recovers or gives up such ranges.
+    Loss,
+    /// Deletes the rows of a range whose move to another journal this one has lost.
+    Discard,
 }
 
 /// The first `keys` registers of a job are loaded in the batch with the number `batch`.
@@ -416,6 +422,7 @@ impl<C> Journal<C> {
             sketch: Sketch::default(),
             activity: Activity::default(),
             across: None,
+            has_slept: false,
             pending: BTreeMap::new(),
             last_ticket: Ticket::default(),
             effects: Vec::new(),

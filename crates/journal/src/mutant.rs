@@ -206,6 +206,16 @@ pub enum Mutant {
     StrayEvents,
     /// A feed goes on although some of its keys have moved.
     FeedSurvivesMove,
+    /// A journal believes a newer map about its own ranges, although its log lacks those moves.
+    TrustMaps,
+    /// A journal does not check the statements of other journals against its tallies.
+    IgnoreStatements,
+    /// A move goes on although its source has lost changes that the copy has.
+    CopyAcrossRollback,
+    /// A statement expects the participant to have resolutions that it has not confirmed.
+    ExpectUnconfirmed,
+    /// A new leader ignores the stored tallies.
+    ForgetTallies,
     /// A batch leaves before all changes of its large transaction are recorded.
     SendUnrecordedBatch,
     /// A journal that is closed while it applies a commit replies that its requests have not run.
@@ -284,6 +294,13 @@ impl Mutant {
         Self::StrayEvents,
         Self::FeedSurvivesMove,
     ];
+
+    /// The mutants that miss a loss after a rollback of some of the journals that share their keys.
+    pub const OF_MISSED_LOSSES: &[Self] =
+        &[Self::TrustMaps, Self::IgnoreStatements, Self::CopyAcrossRollback];
+
+    /// The mutants that report such a loss without any rollback.
+    pub const OF_FALSE_LOSSES: &[Self] = &[Self::ExpectUnconfirmed, Self::ForgetTallies];
 
     /// The mutants that show only after a rollback.
     pub const OF_HISTORIES: &[Self] = &[

@@ -120,6 +120,8 @@ pub enum Reply {
     /// The request has not run, because this journal does not own its home key or its range. Send
     /// it to the journal with this number, which is the owner as far as this one knows.
     Moved(u32),
+    /// This attempt has not run, because the journal has a [loss](crate::Journal::has_loss).
+    Incomplete,
 }
 
 impl Reply {

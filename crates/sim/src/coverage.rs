@@ -127,6 +127,10 @@ pub struct Coverage {
     pub abandoned_copies: u64,
     /// Those of them whose values were brought back.
     pub adopted_copies: u64,
+    /// Rollbacks of journals with ranges after which an operator had to accept a loss.
+    pub reported_losses: u64,
+    /// Those after which the journals have recovered a range by themselves.
+    pub recovered_losses: u64,
     /// For how long agreed truncations waited for a quorum of replicas.
     pub truncation_wait_ms: u64,
     /// Batches of which the receiver rejected some requests on arrival, but not all.

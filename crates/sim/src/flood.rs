@@ -72,7 +72,8 @@ impl SimConfig {
     #[must_use]
     pub fn allows_saturation(&self) -> bool {
         let has_strong_script = self.strong.is_some_and(|strong| {
-            strong.script.is_some() || strong.scenario == Some(StrongScenario::Rollbacks)
+            use StrongScenario::{RangeRollbacks, Rollbacks};
+            strong.script.is_some() || matches!(strong.scenario, Some(Rollbacks | RangeRollbacks))
         });
         let has_placement_script = !matches!(
             self.placement,

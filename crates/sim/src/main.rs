@@ -591,6 +591,8 @@ fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
         Mutant::OF_CAPACITY,
         Mutant::OF_RANGES,
         Mutant::OF_MOVES,
+        Mutant::OF_MISSED_LOSSES,
+        Mutant::OF_FALSE_LOSSES,
         &[Mutant::StepsAwaitOwnDisk, Mutant::SnapshotLacksCommits],
     ]
     .concat()

@@ -97,6 +97,9 @@ pub enum StrongScenario {
     /// A majority of a journal's replicas is restored from snapshots, or lost and added again.
     /// Later writes must stay. `any` does not choose this.
     Rollbacks,
+    /// Single journals of placement `range` are restored from snapshots around moves and
+    /// transactions. Every loss must be reported. `any` does not choose this.
+    RangeRollbacks,
     /// The only fault is that the disk of a journal's leader is slow, but not stalled. Updates must
     /// succeed. `any` does not choose this.
     SlowLeaderDisk,
@@ -235,7 +238,7 @@ impl SimConfig {
             | StrongScenario::Cache
             | StrongScenario::Rollbacks
             | StrongScenario::SlowLeaderDisk => simulation.with_journal(),
-            StrongScenario::Pairs => simulation.with_ranges(),
+            StrongScenario::Pairs | StrongScenario::RangeRollbacks => simulation.with_ranges(),
             _ => simulation,
         }
     }
@@ -346,6 +349,10 @@ impl StrongScenario {
                 syncs_late: false,
                 ..Self::WideArea.configure(drawn)
             },
+            Self::RangeRollbacks => {
+                let config = Self::Rollbacks.configure(drawn).with_replication(1, 4);
+                SimConfig { partitions: 4, ..config }
+            }
             Self::SlowLeaderDisk => {
                 // A flush has many rows, and a few hundred commits fill the memory for them.
                 let limits = Limits { operation_bytes: 1 << 20, ..Limits::default() };

@@ -222,6 +222,9 @@ impl World {
         let (replicas, strong_violations) = if self.is_in(StrongScenario::Rollbacks) {
             self.run_rollbacks();
             (self.replicas(), self.check_strong())
+        } else if self.is_in(StrongScenario::RangeRollbacks) {
+            self.run_range_rollbacks();
+            (self.replicas(), self.check_strong())
         } else {
             self.run_and_check()
         };

@@ -306,7 +306,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kvorum}
             exp_annotations:
-              summary: "Partitions of kvorum have lost every copy."
+              summary: "Partitions of kvorum have lost data."
               runbook_url: docs/alerts.md#kvorumdatalost
 
   - name: health reports journal_blocked, in a second cluster only briefly

@@ -47,6 +47,8 @@ fn write(client: &mut Raw, args: &[&str]) -> bool {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn no_reader_sees_half_of_a_script_in_either_direction() {
+    const WRITERS: usize = 6;
+    const TRANSFERS: usize = 40;
     let cluster = CLUSTER.get();
     let [mut auditor, ..] = open(&cluster, 0);
     assert_eq!(auditor.run("MSET ada 0 ian 0 zoe 0"), Value::ok());
@@ -61,10 +63,11 @@ fn no_reader_sees_half_of_a_script_in_either_direction() {
     let in_doubt = &AtomicI64::new(0);
     thread::scope(|scope| {
         let mut writers = Vec::new();
-        for writer in 0..6 {
+        for writer in 0..WRITERS {
             let mut client = connect(&cluster, writer % 3, 0);
             let pick = |step: usize, side: usize| random((writer, step, side)) as usize % 3;
-            let transfers: Vec<_> = (0..40).map(|step| (pick(step, 0), pick(step, 1))).collect();
+            let transfers: Vec<_> =
+                (0..TRANSFERS).map(|step| (pick(step, 0), pick(step, 1))).collect();
             for &(from, to) in &transfers {
                 expected[from] -= 7;
                 expected[to] += 7;
@@ -83,6 +86,9 @@ fn no_reader_sees_half_of_a_script_in_either_direction() {
             audit();
         }
     });
+    // A busy machine lets a few time out. With many, the balances would prove nothing.
+    let succeeded = WRITERS * TRANSFERS - in_doubt.load(Ordering::Relaxed) as usize / 7;
+    assert!(succeeded >= WRITERS * TRANSFERS * 95 / 100, "only {succeeded} transfers succeeded");
     expected.reverse();
     for (balance, expected) in audit().into_iter().zip(expected) {
         assert!((balance - expected).abs() <= in_doubt.load(Ordering::Relaxed), "{balance}");

@@ -25,6 +25,7 @@ pub(crate) enum HistoryCommand {
   kvctl history list
 
 split, torn  the journal rejects requests; see kvctl history keep --help
+incomplete   so does this one; see kvctl cluster accept-data-loss --help
 diverged     replicas differ in old values, and none has a majority
 foreign      it is being set aside, or waits for disk space
 abandoned    it is set aside, and may have writes that no other node has
@@ -193,6 +194,7 @@ async fn keep(
 ) -> Result<(), Failure> {
     let name = quoted(node.as_bytes());
     let own = copies.iter().filter(|copy| copy.id.is_none() && copy.node == node);
+    let own = own.filter(|copy| copy.state != "incomplete");
     let count = own.filter(|copy| only.is_none_or(|only| only == copy.keyspace)).count();
     if count == 0 {
         let message = format!("{name} has no such copy in dispute; see `kvctl history list`");

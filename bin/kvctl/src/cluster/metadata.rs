@@ -38,7 +38,8 @@ changes that only the lost voters had are lost.")]
 If all replicas of a partition have corrupt blocks or return with empty data
 directories, it rejects requests. If a volume was only not mounted, restart its
 node on the old directory instead. The keys of a corrupt block vanish, or revert
-to older values. Afterwards, kvctl restore --missing refills the partitions.")]
+to older values. Afterwards, kvctl restore --missing refills the partitions.
+It also accepts a move or a transaction of which a rollback has left one side.")]
     AcceptDataLoss {
         /// Do not ask for confirmation
         #[arg(short, long)]
@@ -80,13 +81,13 @@ pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), 
 async fn accept_data_loss(target: &Target, is_confirmed: bool) -> Result<(), Failure> {
     let failure = |error| Failure::of("accept the data loss", &error);
     let health = target.client.admin().health().await.map_err(failure)?;
-    let Some(loss) = health.problems.iter().find(|problem| problem.kind == "data_lost") else {
+    if health.problems.iter().all(|problem| problem.kind != "data_lost") {
         let message = format!("no partition has lost its data, as seen by {}", health.answered_by);
         return Err(Failure::new(Exit::Nothing, message));
-    };
+    }
     if !is_confirmed {
-        KVCTL.complain(&loss.message);
-        for problem in health.problems.iter().filter(|problem| problem.kind == "corrupt") {
+        let kinds = ["data_lost", "corrupt"];
+        for problem in health.problems.iter().filter(|problem| kinds.contains(&&*problem.kind)) {
             KVCTL.complain(&problem.message);
         }
     }

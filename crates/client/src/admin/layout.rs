@@ -250,14 +250,15 @@ impl Client {
     }
 
     /// Lets the partitions that have no complete copy, after lost disks or corruption, go on with
-    /// the keys that are left. Until then they reject requests. It does nothing if there are none.
+    /// the keys that are left. So do the journals that a rollback has left with one side of a move
+    /// or of a transaction. Until then they reject requests. It does nothing if there are none.
     ///
     /// # Errors
     /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
     pub async fn accept_data_loss(&self) -> Result<(), Error> {
         let change = Some(v1::change_nodes_request::Change::AcceptDataLoss(true));
         self.change_layout(v1::ChangeNodesRequest { change, ..Default::default() }).await?;
-        Ok(())
+        self.admin().accept_incomplete_journals().await
     }
 
     async fn ask_for_nodes(

@@ -43,6 +43,8 @@ pub enum CopyState {
     Split,
     /// The leader lacks entries that were committed. The journal rejects requests.
     Torn,
+    /// It has only one side of a move or of a transaction across ranges, and rejects requests.
+    Incomplete,
     /// It differs from another in a register that repair may not copy, and neither has a majority.
     Diverged,
     /// It is being set aside, or waits for the room to be.
@@ -60,6 +62,7 @@ impl CopyState {
         match self {
             Self::Split => "split",
             Self::Torn => "torn",
+            Self::Incomplete => "incomplete",
             Self::Diverged => "diverged",
             Self::Foreign => "foreign",
             Self::Abandoned => "abandoned",

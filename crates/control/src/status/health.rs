@@ -82,7 +82,8 @@ pub enum ProblemKind {
     Diverged,
     /// A journal is split or torn, and rejects requests until an operator chooses a history.
     JournalBlocked,
-    /// Partitions have lost every copy, and reject requests. It comes before all other problems.
+    /// Partitions have lost every copy, which comes before all other problems. Or a journal has
+    /// only one side of a move or of a transaction. Either rejects requests.
     DataLost,
     /// A member has corrupt data that it cannot replace from other replicas.
     Corrupt,

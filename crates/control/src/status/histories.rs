@@ -8,7 +8,27 @@ use crate::{Problem, ProblemKind};
 impl Inspector<'_> {
     pub(super) fn blocked_journals(&self) -> Vec<Problem> {
         let live = self.topo.remaining().filter(|(member, _)| member.state().is_live());
-        live.filter_map(|(member, _)| self.blocked_on(*member.id())).collect()
+        let live = live.map(|(member, _)| *member.id());
+        live.flat_map(|id| [self.blocked_on(id), self.incomplete_on(id)]).flatten().collect()
+    }
+
+    fn incomplete_on(&self, id: NodeId) -> Option<Problem> {
+        let journals = self.topo.members.incomplete_journals(id)?;
+        let storage_id = KeyspaceId(journals.storage_id.try_into().ok()?);
+        let keyspace = &self.topo.current()?.catalog.by_storage_id(storage_id)?.name;
+        let name = self.topo.members.name_of(id);
+        let others = match journals.count {
+            0 | 1 => String::new(),
+            count => format!(" (one of {count} such journals on {name})"),
+        };
+        let message = format!(
+            "keyspace {keyspace} rejects requests in partition {}{others}: after a rollback, its \
+             journal has only one side of a move or of a transaction across ranges. A range whose \
+             source still has it is recovered. If this lasts, restore a backup, or run `kvctl \
+             cluster accept-data-loss` to go on with the keys that are left",
+            journals.partition
+        );
+        Some(Problem::new(ProblemKind::DataLost, Some(&name), message))
     }
 
     fn blocked_on(&self, id: NodeId) -> Option<Problem> {

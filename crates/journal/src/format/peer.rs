@@ -2,7 +2,7 @@
 //! the moves of ranges. `journal/across.rs` explains the protocol and its terms.
 
 use bytes::Bytes;
-use kvorum_commit::{Mode, Requester, Resolution, TransactionId, Vote};
+use kvorum_commit::{Mode, Requester, Resolution, Statement, TransactionId, Vote};
 use prost::{Message, Oneof};
 
 use super::Change;
@@ -14,7 +14,7 @@ use crate::{Cursor, Page, PageRow, Range, Watch};
 /// protobuf message, and may be delivered several times.
 #[derive(Clone, PartialEq, Message)]
 pub struct PeerRequest {
-    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 17")]
+    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 17")]
     pub(crate) body: Option<Body>,
 }
 
@@ -64,6 +64,31 @@ pub(crate) enum Body {
     /// Asks for the [`Sizes`](crate::Sizes) of the keys in a range.
     #[prost(message, tag = "8")]
     Measure(Range),
+    /// Exchanges statements, to find the transactions that a rollback has left on only one side.
+    #[prost(message, tag = "9")]
+    Compare(Box<Comparison>),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Comparison {
+    /// The sender.
+    #[prost(uint32, tag = "1")]
+    pub(crate) journal: u32,
+    #[prost(message, required, tag = "2")]
+    pub(crate) statement: Statement,
+    /// Whether the response should also have the ranges of both journals, and name the others.
+    #[prost(bool, tag = "3")]
+    pub(crate) is_for_round: bool,
+}
+
+/// A leader of the source of a move.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Term {
+    #[prost(uint64, tag = "1")]
+    pub(crate) epoch: u64,
+    /// The end of its commits, as its successor has found them; `None` while it leads.
+    #[prost(message, optional, tag = "2")]
+    pub(crate) end: Option<Cursor>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -223,6 +248,14 @@ pub(crate) struct PeerResponse {
     /// For a [`CopyRequest`].
     #[prost(message, optional, tag = "5")]
     pub(crate) page: Option<Page>,
+    /// For a [`Comparison`]: the responder's statement, and the other journals that it knows.
+    #[prost(message, optional, tag = "6")]
+    pub(crate) statement: Option<Statement>,
+    #[prost(uint32, repeated, tag = "7")]
+    pub(crate) journals: Vec<u32>,
+    /// With the page or the lock for a move: the source's last leaders.
+    #[prost(message, repeated, tag = "8")]
+    pub(crate) terms: Vec<Term>,
 }
 
 /// The data that was [`Wanted`]. It stays valid as long as the locks are held.

@@ -29,11 +29,17 @@
 //! | `staging` | stores the rows and pages of that range |
 //! | `holds` | delays a handover while clients copy pages |
 //! | `leftovers` | deletes stray rows |
+//! | `comparison` | finds the transactions and moves that a rollback has left on only one side |
+//! | `loss` | rejects requests after that, and recovers ranges |
+//! | `continuity` | ends a move whose source was rolled back |
 
+mod comparison;
+mod continuity;
 mod coordinate;
 mod holds;
 mod incoming;
 mod leftovers;
+mod loss;
 mod optional;
 mod ownership;
 mod participate;
@@ -55,10 +61,13 @@ use crate::format::{Kind, decode};
 use crate::range::report::{Calls, Sampler};
 use crate::transaction::foreign::{Access, Foreign, Site};
 use crate::{Io, PeerRequest, Portion, Range, RangeMap, Ticket};
+use comparison::Comparisons;
+use continuity::Terms;
 use coordinate::Unsent;
 use holds::Holds;
 use incoming::{Incoming, Question};
 use leftovers::Leftovers;
+use loss::Losses;
 use records::Records;
 use wounds::Wounds;
 
@@ -137,6 +146,13 @@ pub(super) struct Across<C> {
     /// The journals that have lately copied rows from this one, each with the time of its last
     /// read.
     targets: BTreeMap<u32, Duration>,
+    /// Tells this leader from all others; 0 during its recovery.
+    epoch: u64,
+    terms: Terms,
+    comparisons: Comparisons,
+    losses: Losses,
+    /// Whether the next batch has to store the range map.
+    is_ownership_unstored: bool,
 }
 
 /// The state of a job that has stepped aside, to wait for a lock or for another journal.
@@ -192,6 +208,8 @@ pub(super) enum Asked {
     Inquiry,
     /// A request to the source of the range that this journal is taking over.
     Source(Question),
+    /// An exchange of statements, in the round with this number.
+    Comparison(u64),
 }
 
 impl<C> Across<C> {
@@ -215,6 +233,8 @@ impl<C> Across<C> {
             && !self.records.has_transactions()
             && self.incoming.is_none()
             && self.leftovers.ranges.is_empty()
+            && self.comparisons.is_at_rest()
+            && !self.losses.is_any()
     }
 }
 
@@ -245,6 +265,8 @@ impl<C> Journal<C> {
     pub fn share_keys(&mut self, number: u32, ranges: Arc<RangeMap>) {
         assert!(self.stage == super::Stage::Recovering, "recovery has to find the locks");
         let mutant = self.config.mutant();
+        let comparisons =
+            if self.has_slept { Comparisons::already_done() } else { Comparisons::default() };
         self.across = Some(Box::new(Across {
             site: Site { number, ranges, locks: Participant::default(), mutant },
             coordinator: Coordinator::default(),
@@ -267,6 +289,11 @@ impl<C> Journal<C> {
             leftovers: Leftovers::default(),
             holds: Holds::default(),
             targets: BTreeMap::new(),
+            epoch: 0,
+            terms: Terms::default(),
+            comparisons,
+            losses: Losses::default(),
+            is_ownership_unstored: false,
         }));
     }
 
@@ -295,6 +322,9 @@ impl<C> Journal<C> {
             }
             (Asked::Resolution(id), response) => self.on_resolved(id, journal, response.is_some()),
             (Asked::Inquiry, response) => self.on_inquired(journal, response.unwrap_or_default()),
+            (Asked::Comparison(round), response) => {
+                self.on_compared(journal, round, response.unwrap_or_default());
+            }
             (Asked::Release | Asked::Wound | Asked::Source(_), _) => {}
         }
         None
@@ -327,6 +357,8 @@ impl<C> Journal<C> {
         self.inquire();
         self.start_settling();
         self.queue_move();
+        self.send_comparisons();
+        self.queue_loss_chore();
     }
 
     /// Starts the next reads for moves: of stray rows to delete, and from the source of an incoming

@@ -123,6 +123,7 @@ impl<C> Journal<C> {
         // two batches may be the only one without any.
         self.start_flush();
         self.append_segments();
+        let has_records = self.store_changed_records();
         let Batch { written, commit, replies, is_opaque, loaded, .. } = self.batch.take();
         if let Some(discard) = self.config.discard_for(loaded.len()).filter(|_| is_opaque) {
             discard(Box::new(loaded));
@@ -139,7 +140,8 @@ impl<C> Journal<C> {
         // Even the replies to reads wait for the entry, because those reads may have seen its
         // writes. A batch without writes needs no entry, but a quorum must confirm the term.
         // Otherwise a deposed leader would return rows that its successor has already changed.
-        if self.stage == Stage::Recovered || self.state.version > self.applied.state.version {
+        let has_writes = has_records || self.state.version > self.applied.state.version;
+        if self.stage == Stage::Recovered || has_writes {
             self.sent.phase = Phase::Sealing;
             self.seal();
         } else if self.sent.replies.is_empty() || self.config.omits(Mutant::NoTermCheck) {

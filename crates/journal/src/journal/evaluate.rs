@@ -93,9 +93,18 @@ impl<C> Journal<C> {
                     self.delete_leftovers(&job);
                     None
                 }
+                Chore::Loss => {
+                    self.run_loss_chore(job);
+                    None
+                }
+                Chore::Discard => {
+                    self.discard_outdated(&job);
+                    None
+                }
             };
             return unfinished.map(|job| (job, Need::Rows(Vec::new())));
         }
+        let job = self.reject_if_lost(job)?;
         let job = self.await_writers(job)?;
         let job = self.admit_peer(job)?;
         let job = self.admit(job)?;

@@ -27,6 +27,7 @@ impl<C> Journal<C> {
     pub fn wake(config: Config, sleep: Sleep) -> Self {
         let mut journal = Self::new(config);
         journal.sweep.due_ms = sleep.expiry_ms;
+        journal.has_slept = true;
         journal
     }
 

@@ -7,6 +7,9 @@ use prost::Message;
 
 use crate::{Page, Range};
 
+/// The owner of the keys about which a map says nothing. Any other owner wins a merge.
+pub(crate) const NOBODY: u32 = u32::MAX;
+
 /// Divides all keys into ranges, and names the journal that owns each range by its number.
 ///
 /// Each range has the version of the last move that brought it, or a neighbour that it was joined
@@ -26,6 +29,14 @@ pub(crate) struct Assignment {
     journal: u32,
     #[prost(uint64, tag = "3")]
     version: u64,
+}
+
+/// A range, with the owner and the version that some map gives it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Holding {
+    pub(crate) range: Range,
+    pub(crate) journal: u32,
+    pub(crate) version: u64,
 }
 
 /// The first part of a [`Range`], in its direction, up to the next boundary in a [`RangeMap`]. One
@@ -139,7 +150,9 @@ impl RangeMap {
         for start in starts {
             let mut newest = &self.ranges[self.index_of(start)];
             let others = &other.ranges[other.index_of(start)];
-            if others.version > newest.version {
+            if others.version > newest.version
+                || newest.journal == NOBODY && others.journal != NOBODY
+            {
                 newest = others;
                 has_news = true;
             }
@@ -160,6 +173,7 @@ impl RangeMap {
         for start in starts {
             let mut hint = other.ranges[other.index_of(start)].clone();
             if hint.journal == journal || self.owner(start) == journal {
+                hint.journal = NOBODY;
                 hint.version = 0;
             }
             hints.ranges.push(Assignment { start: start.clone(), ..hint });
@@ -167,9 +181,47 @@ impl RangeMap {
         self.merged(&hints).unwrap_or_else(|| self.clone())
     }
 
+    /// This map with only the ranges whose owner and version pass a test. [`NOBODY`] has the rest.
+    pub(crate) fn retaining(&self, is_kept: impl Fn(u32, u64) -> bool) -> Self {
+        let mut ranges = self.ranges.clone();
+        for range in ranges.iter_mut().filter(|range| !is_kept(range.journal, range.version)) {
+            range.journal = NOBODY;
+            range.version = 0;
+        }
+        ranges.dedup_by(|next, last| next.journal == NOBODY && last.journal == NOBODY);
+        Self { ranges }
+    }
+
+    pub(crate) fn holdings_of(&self, journal: u32) -> impl Iterator<Item = Holding> {
+        let own = (0..self.ranges.len()).filter(move |at| self.ranges[*at].journal == journal);
+        own.map(move |at| Holding {
+            range: self.bounds(at),
+            journal,
+            version: self.ranges[at].version,
+        })
+    }
+
+    /// The ranges that `journal` has gained or lost in the map `newer`, as that assigns them. Each
+    /// lies within one range of both maps.
+    pub(crate) fn changes_for(&self, journal: u32, newer: &Self) -> Vec<Holding> {
+        let starts: BTreeSet<&Bytes> =
+            self.ranges.iter().chain(&newer.ranges).map(|range| &range.start).collect();
+        let mut starts = starts.into_iter().peekable();
+        let mut changes = Vec::new();
+        while let Some(start) = starts.next() {
+            let after = &newer.ranges[newer.index_of(start)];
+            if (self.owner(start) == journal) != (after.journal == journal) {
+                let end = starts.peek().map(|next| Bytes::clone(next));
+                let range = Range { start: start.clone(), end, ..Range::default() };
+                changes.push(Holding { range, journal: after.journal, version: after.version });
+            }
+        }
+        changes
+    }
+
     /// This map after the range `moved` has gone to `journal` at `version`.
     pub(crate) fn with_move(&self, moved: &Range, journal: u32, version: u64) -> Self {
-        let unknown = |start| Assignment { start, journal, version: 0 };
+        let unknown = |start| Assignment { start, journal: NOBODY, version: 0 };
         let mut ranges = Vec::new();
         if !moved.start.is_empty() {
             ranges.push(unknown(Bytes::new()));
@@ -224,6 +276,18 @@ impl RangeMap {
     fn bounds(&self, index: usize) -> Range {
         let end = self.ranges.get(index + 1).map(|next| next.start.clone());
         Range { start: self.ranges[index].start.clone(), end, ..Range::default() }
+    }
+}
+
+impl Holding {
+    /// The part that lies within `bounds`, if there is one.
+    pub(crate) fn within(&self, bounds: &Range) -> Option<Self> {
+        if !self.range.overlaps(bounds) {
+            return None;
+        }
+        let start = core::cmp::max(&self.range.start, &bounds.start).clone();
+        let end = self.range.end.iter().chain(&bounds.end).min().cloned();
+        Some(Self { range: Range { start, end, ..Range::default() }, ..*self })
     }
 }
 

@@ -51,6 +51,12 @@ pub struct RangeReport {
     /// a new journal owns nothing before its first handover.
     #[prost(uint32, repeated, tag = "8")]
     pub targets: Vec<u32>,
+    /// Whether the journal has a [loss](crate::Journal::has_loss).
+    #[prost(bool, tag = "9")]
+    pub has_loss: bool,
+    /// Whether the journal may still find one, because some others have yet to respond to it.
+    #[prost(bool, tag = "10")]
+    pub is_comparing: bool,
 }
 
 /// A move in progress.

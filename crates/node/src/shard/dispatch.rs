@@ -142,6 +142,9 @@ impl Shard {
                 self.repair.advance(&mut self.parts.repair());
             }
             ShardInput::View(view) => self.adopt(&view),
+            ShardInput::History(HistoryChoice::AcceptLoss) => {
+                journals::accept_losses(&mut self.parts.leader());
+            }
             ShardInput::History(choice) => {
                 histories::choose(&mut self.parts.histories(), choice);
                 if let HistoryChoice::Drop(id) = choice

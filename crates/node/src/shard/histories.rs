@@ -192,6 +192,8 @@ pub(crate) fn choose(env: &mut Env<'_>, choice: HistoryChoice) {
         HistoryChoice::Drop(id) => {
             return update_copy(env.cx, env.store, id, |copy| copy.is_dropped = true);
         }
+        // The journals' leaders take this.
+        HistoryChoice::AcceptLoss => return,
     };
     let is_meant = |name: &Name| only.is_none_or(|storage_id| storage_id == name.1);
     for (name, torn) in &mut env.store.histories.torn {

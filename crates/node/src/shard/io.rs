@@ -426,6 +426,9 @@ pub struct ShardConfig {
     pub discard: fn(Box<dyn Send>),
     /// The memory in which all shards of this node together note the keys that are in use: 1 MiB.
     pub sketch_bytes: u64,
+    /// Whether the store is empty after each start. A journal that has lost a range or a part of a
+    /// transaction then goes on without an operator. By default false.
+    pub is_volatile: bool,
 }
 
 impl ShardConfig {
@@ -465,6 +468,7 @@ impl ShardConfig {
             paged_bytes: |_| 0,
             discard: drop,
             sketch_bytes: 1 << 20,
+            is_volatile: false,
         }
     }
 

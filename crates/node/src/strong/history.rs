@@ -26,6 +26,8 @@ pub enum HistoryChoice {
     Keep(NodeId, Option<KeyspaceId>),
     /// Deletes the copy with this id, and ends its adoption.
     Drop(u64),
+    /// Lets the journals go on that have only one side of a move or of a transaction across ranges.
+    AcceptLoss,
 }
 
 /// A register of a copy that is set aside.

@@ -135,6 +135,8 @@ pub(crate) struct NodeHandle {
     pub(crate) compactor: Compactor,
     pub(crate) monitor: Monitor,
     pub(crate) stopped: watch::Receiver<bool>,
+    /// Whether the keyspaces with placement `range` have been found whole since the node's start.
+    pub(crate) are_ranges_compared: watch::Sender<bool>,
     /// The setting `redis-placement`, which imports follow even without a Redis port.
     pub(crate) database_placement: Option<Placement>,
     pub(crate) busy_threads: std::sync::Mutex<kvorum_split::BusyThreads>,

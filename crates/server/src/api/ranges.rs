@@ -3,6 +3,7 @@
 //! starts new ones.
 
 mod journals;
+mod rollbacks;
 mod threads;
 
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use super::admin::NodeHandle;
 use crate::runtime::monitor::labels::Announcer;
 
 pub(crate) use journals::{Journals, MoveState};
+pub(crate) use rollbacks::{await_comparisons, unfinished_comparison};
 pub(crate) use threads::watch_thread;
 
 const INTERVAL: Duration = Duration::from_secs(1);

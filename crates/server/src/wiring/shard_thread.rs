@@ -125,6 +125,7 @@ async fn run_services(index: ShardIndex, services: Services, connections: Connec
     if index == ShardIndex(0) {
         tokio::spawn(quotas::keep_within_limits(Arc::clone(&node)));
         tokio::spawn(ranges::keep_spread(Arc::clone(&node)));
+        tokio::spawn(ranges::await_comparisons(Arc::clone(&node)));
     }
     tokio::spawn(ranges::watch_thread(Arc::clone(&node), index));
     let guests = protocols.iter().filter_map(|running| running.service.http2_guest()).collect();

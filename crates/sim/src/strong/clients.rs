@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kvorum_cluster::View;
 use kvorum_journal::{PeerRequest, Range, RangeMap, RangeReport, Sizes};
 use kvorum_node::request::Scan;
-use kvorum_node::strong::ClientAnchor;
+use kvorum_node::strong::{ClientAnchor, Transaction};
 use kvorum_node::{ClientOperation, ClientRef, ClientRequest, RangeRead};
 use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Partitions, Placement};
@@ -73,6 +73,8 @@ pub(crate) struct StrongClients {
     pub(crate) reports: BTreeMap<(KeyspaceId, PartitionId), RangeReport>,
     /// The sizes that a journal has answered, by the session that has asked.
     pub(crate) sizes: BTreeMap<usize, Sizes>,
+    /// The number of rows that a successful [transaction](Self::transact) has found, by session.
+    pub(crate) found_rows: BTreeMap<usize, usize>,
     /// Its clients are the last of those that loop.
     pub(crate) bank: Option<Bank>,
     pub(crate) shares: Shares,
@@ -164,6 +166,8 @@ enum Query {
     Redis(RedisRequest),
     Visit(Visit),
     Meeting(Meeting),
+    /// A transaction that is sent once, and that no history checks.
+    Unchecked(Transaction),
     Fill(PartitionId),
     Cut(KeyspaceId, PartitionId),
     Count(KeyspaceId, PartitionId),
@@ -200,6 +204,7 @@ impl StrongClients {
             counts: BTreeMap::new(),
             reports: BTreeMap::new(),
             sizes: BTreeMap::new(),
+            found_rows: BTreeMap::new(),
             bank,
             shares: Shares::default(),
             redis: RedisClients::new(config.seed, habits),
@@ -297,6 +302,20 @@ impl StrongClients {
         self.sessions.push(Session::default());
         let query = Query::Measure(journal, PeerRequest::measure(range));
         self.begin(session, host, query, timeout, env);
+        session
+    }
+
+    /// The same for a transaction whose caller checks the result.
+    pub(crate) fn transact(
+        &mut self,
+        host: HostIndex,
+        transaction: Transaction,
+        timeout: Duration,
+        env: &mut Environment,
+    ) -> usize {
+        let session = self.sessions.len();
+        self.sessions.push(Session::default());
+        self.begin(session, host, Query::Unchecked(transaction), timeout, env);
         session
     }
 
@@ -523,6 +542,7 @@ impl StrongClients {
             Query::Edit(edit) => edit.operation(),
             Query::Visit(visit) => visit.operation(),
             Query::Meeting(meeting) => meeting.operation(),
+            Query::Unchecked(steps) => ClientOperation::transaction(steps.clone(), None),
             Query::Fill(partition) => self.shares.operation(self.keyspace, *partition),
             Query::Cut(storage_id, partition) => ClientOperation::cut(*storage_id, *partition),
             Query::Count(storage_id, partition) => ClientOperation::count(*storage_id, *partition),

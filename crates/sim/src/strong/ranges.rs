@@ -108,7 +108,7 @@ impl SimConfig {
 
 impl StrongScenario {
     /// Whether it can run with placement `range`, which cannot be converted, needs several
-    /// partitions, and promises nothing after a rollback.
+    /// partitions, and has its own scenario for rollbacks.
     #[must_use]
     pub fn allows_ranges(self) -> bool {
         !matches!(self, Self::Conversions | Self::SlowLeaderDisk | Self::Rollbacks)

@@ -37,6 +37,8 @@ pub enum StrongViolationKind {
     WrongMessages,
     /// A write from after a rollback was undone, or a copy was disputed without any rollback.
     WrongHistory,
+    /// A rollback has torn a transaction or lost a range without a report, or the report is wrong.
+    SilentLoss,
     /// A journal keeps an intent, or transactions deadlock, long after the faults have ended.
     LockStays,
     /// The split policy does not come to rest, or leaves a journal too large without a reason.
@@ -57,6 +59,7 @@ impl StrongViolationKind {
             Self::WrongRows => "rows",
             Self::WrongMessages => "messages",
             Self::WrongHistory => "histories",
+            Self::SilentLoss => "losses",
             Self::LockStays => "locks",
             Self::Unsplit => "splits",
         }
@@ -71,6 +74,7 @@ impl fmt::Display for StrongViolation {
                 | StrongViolationKind::WrongRows
                 | StrongViolationKind::WrongMessages
                 | StrongViolationKind::WrongHistory
+                | StrongViolationKind::SilentLoss
                 | StrongViolationKind::LockStays
                 | StrongViolationKind::Unsplit
         ) {

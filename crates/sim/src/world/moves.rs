@@ -1,5 +1,6 @@
 //! An operator who moves random ranges, and records their moves in the catalog only after a while.
 
+mod rollbacks;
 pub(super) mod splits;
 
 use core::time::Duration;

@@ -22,14 +22,19 @@ const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The value of a register with a record.
 #[derive(Message)]
 struct Record {
-    /// Set for the map, which a journal keeps after its first move.
+    /// One of these is set for the records that stay: the map, a tally, and a source's terms.
     #[prost(message, optional, tag = "4")]
     ownership: Option<()>,
+    #[prost(uint32, optional, tag = "6")]
+    tally: Option<u32>,
+    #[prost(message, optional, tag = "8")]
+    terms: Option<()>,
 }
 
 fn is_temporary(register: &[u8], row: &Row) -> bool {
-    register[0] == RECORD
-        && !Record::decode(&row.value[..]).is_ok_and(|record| record.ownership.is_some())
+    let stays =
+        |record: Record| record.ownership.or(record.terms).is_some() || record.tally.is_some();
+    register[0] == RECORD && !Record::decode(&row.value[..]).is_ok_and(stays)
 }
 
 impl World {

@@ -346,8 +346,10 @@ impl World {
             return Vec::new();
         };
         let mut history = clients.history;
-        if self.env.coverage.history_alarms > 0 && !self.is_in(StrongScenario::Rollbacks) {
-            let account = "a copy was disputed, although no majority has lost data".to_owned();
+        let has_rollbacks =
+            self.is_in(StrongScenario::Rollbacks) || self.is_in(StrongScenario::RangeRollbacks);
+        if self.env.coverage.history_alarms > 0 && !has_rollbacks {
+            let account = "a copy was reported, although no majority has lost data".to_owned();
             history.report(StrongViolationKind::WrongHistory, 0, account);
         }
         for account in self.env.messages.violations.drain(..) {

@@ -31,7 +31,7 @@ pub struct JournalCopies {
 pub struct JournalCopy {
     /// `None` unless it is set aside.
     pub id: Option<u64>,
-    /// `split`, `torn`, `diverged`, `foreign`, `abandoned` or `adopted`.
+    /// `split`, `torn`, `incomplete`, `diverged`, `foreign`, `abandoned` or `adopted`.
     pub state: String,
     /// The name of the node that has it.
     pub node: String,
@@ -144,6 +144,19 @@ impl Admin<'_> {
     pub async fn drop_copy(self, id: u64) -> Result<Vec<Unanswered>, Error> {
         self.choose(v1::ChooseHistoryRequest { choice: Some(Choice::Drop(id)), keyspace: None })
             .await
+    }
+
+    /// Lets the journals go on that are `incomplete`. Fails unless their leaders take that.
+    pub(crate) async fn accept_incomplete_journals(self) -> Result<(), Error> {
+        let mut copies = self.journal_copies().await?.copies;
+        copies.retain(|copy| copy.state == "incomplete");
+        if copies.is_empty() {
+            return Ok(());
+        }
+        let choice = Some(Choice::AcceptLoss(true));
+        let unanswered = self.choose(v1::ChooseHistoryRequest { choice, keyspace: None }).await?;
+        let leads_one = |member: &Unanswered| copies.iter().any(|copy| copy.node == member.name);
+        unanswered.into_iter().find(leads_one).map_or(Ok(()), |member| Err(member.error))
     }
 
     async fn choose(self, request: v1::ChooseHistoryRequest) -> Result<Vec<Unanswered>, Error> {

@@ -249,8 +249,9 @@ impl<C> Journal<C> {
         shares: BTreeMap<u32, Bytes>,
         version: u64,
     ) {
+        let serials = self.issue_serials(shares.keys().copied(), version);
         let across = self.across();
-        let decision = across.coordinator.commit(id, shares);
+        let decision = across.coordinator.commit_with_serials(id, shares, &serials);
         across.site.locks.release(id);
         if let Some(record) = decision.record {
             across.unsent.push_back(Unsent { id, version, position: None });

@@ -13,6 +13,7 @@ use kvorum_commit::{Claim, Mode, TransactionId};
 use prost::Message;
 
 use super::Asked;
+use super::continuity::Seen;
 use super::records::Subject;
 use super::staging::{Step, steps_of_changes, steps_of_pages, steps_of_rows};
 use crate::capacity::Totals;
@@ -52,6 +53,8 @@ pub(super) struct Progress {
     pub(super) unfinished: Vec<Unfinished>,
     #[prost(message, required, tag = "6")]
     pub(super) totals: Totals,
+    #[prost(message, optional, tag = "7")]
+    seen: Option<Seen>,
 }
 
 /// A copied row whose pages have not all been copied yet.
@@ -79,6 +82,8 @@ pub(super) struct Incoming {
     retry_at: Duration,
     /// The bytes that were read since the caller last asked. Reads of the feed do not count.
     copied_bytes: u64,
+    /// Whether a read of the feed has failed, perhaps because the source has another leader.
+    needs_terms: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,6 +129,7 @@ impl Incoming {
             lock: None,
             retry_at: Duration::ZERO,
             copied_bytes: 0,
+            needs_terms: false,
         }
     }
 
@@ -141,17 +147,25 @@ impl Incoming {
     /// order of priority. `None` if the copy is close enough for the lock or, under the lock,
     /// exact.
     fn next_read(&self, target: u32, max_rows: u32) -> Option<(Question, Body)> {
-        let Progress { range, next_key, cursor, unfinished, .. } = &self.progress;
+        let Progress { range, next_key, cursor, unfinished, seen, .. } = &self.progress;
         let read = |part| {
             let part = Range { limit: (max_rows < u32::MAX).then_some(max_rows), ..part };
             Body::Read(Box::new(CopyRequest { moving: range.clone(), part, target }))
         };
+        let position = || {
+            let nothing = Range { end: Some(range.start.clone()), ..range.clone() };
+            (Question::Position, read(nothing))
+        };
+        if self.needs_terms {
+            return Some(position());
+        }
         if cursor.is_some_and(|cursor| cursor < self.read_at) && unfinished.len() < MAX_UNFINISHED {
             let watch = Watch {
                 from: *cursor,
                 keys: Range { end: next_key.clone().or(range.end.clone()), ..range.clone() },
                 pages: Some(Bytes::new()),
                 is_for_move: true,
+                epoch: seen.map(|seen| seen.epoch),
                 ..Watch::default()
             };
             return Some((Question::Changes, Body::Follow(Box::new(watch))));
@@ -168,8 +182,7 @@ impl Incoming {
             return Some((Question::Rows, read(Range { start, ..range.clone() })));
         }
         if self.lock.is_none() && self.polls > CLOSE_POLLS {
-            let nothing = Range { end: Some(range.start.clone()), ..range.clone() };
-            return Some((Question::Position, read(nothing)));
+            return Some(position());
         }
         None
     }
@@ -177,6 +190,14 @@ impl Incoming {
     fn note_read(&mut self, at: Cursor) {
         self.read_at = self.read_at.max(at);
         self.polls = 0;
+        self.needs_terms = false;
+        self.note_seen(at);
+    }
+
+    fn note_seen(&mut self, at: Cursor) {
+        if let Some(seen) = &mut self.progress.seen {
+            seen.cursor = seen.cursor.max(at);
+        }
     }
 }
 
@@ -283,6 +304,9 @@ impl<C> Journal<C> {
         if let Question::Lock(transaction) = question {
             self.abort(transaction);
         }
+        let incoming = self.incoming();
+        incoming.needs_terms |=
+            matches!(question, Question::Changes) && incoming.progress.seen.is_some();
         self.retry_later();
     }
 
@@ -296,12 +320,18 @@ impl<C> Journal<C> {
             let changes: Changes = decode(response).ok()?;
             let incoming = self.incoming();
             incoming.polls = incoming.polls.saturating_add(1);
+            incoming.note_seen(changes.next);
             incoming.steps = steps_of_changes(changes);
             return Some(Phase::Due(Task::Store));
         }
         let response_bytes = response.len() as u64;
-        let PeerResponse { locked, ranges, page, .. } = decode(response).ok()?;
-        if self.learn(ranges) {
+        let PeerResponse { locked, ranges, page, terms, .. } = decode(response).ok()?;
+        // Give up if the source was rolled back behind what the copy has. Its feed would not bring
+        // the changes that have replaced the lost ones.
+        let is_rolled_back = (locked.is_some() || page.is_some())
+            && self.incoming().progress.seen.is_some_and(|seen| !seen.is_within(&terms))
+            && !self.config.omits(Mutant::CopyAcrossRollback);
+        if self.learn(ranges) || is_rolled_back {
             if let Question::Lock(transaction) = question {
                 self.abort(transaction);
             }
@@ -310,6 +340,9 @@ impl<C> Journal<C> {
         let across = self.across();
         let incoming = across.incoming.as_mut().expect("a move ends only in its own chore");
         incoming.copied_bytes += response_bytes;
+        if let Some(current) = terms.last() {
+            incoming.progress.seen.get_or_insert_default().epoch = current.epoch;
+        }
         match question {
             Question::Lock(transaction) => {
                 let locked = locked?;
@@ -415,7 +448,7 @@ impl<C> Journal<C> {
         // The move's version must exceed all versions at the source, so that the versions of each
         // key keep rising. It must also exceed those of earlier moves, so that it wins when maps
         // merge.
-        let after_moves = self.map().versions().max().map_or(0, |version| version + 1);
+        let after_moves = self.after_all_moves();
         let version = self.next_version().max(lock.summary.next_version).max(after_moves);
         self.state.version = version;
         if !self.config.omits(Mutant::ForgetTotals) {
@@ -436,10 +469,13 @@ impl<C> Journal<C> {
     ///
     /// A neighbour under an exclusive range lock is left out, because it may be moving away.
     /// Joining would raise its version, perhaps above that of its move, and merged maps would lose
-    /// that move.
+    /// that move. For the same reason, nothing is joined while the owner of a range is in dispute.
     fn with_own_neighbours(&mut self, range: &Range) -> Range {
-        let site = &self.across().site;
         let mut joined = range.clone();
+        if self.across().losses.has_disputes() {
+            return joined;
+        }
+        let site = &self.across().site;
         for (own, journal) in site.ranges.ranges() {
             if journal != site.number || site.locks.has_exclusive_span(&own.span()) {
                 continue;

@@ -14,7 +14,7 @@ use crate::{Mutant, PageRow, Range, Row};
 
 /// The version at which a leftover is deleted. It is below that of any transaction, so a search for
 /// recent deletes, as by `WATCH`, does not take this cleanup for a client's delete.
-const UNNOTICED_VERSION: u64 = 1;
+pub(super) const UNNOTICED_VERSION: u64 = 1;
 
 #[derive(Debug, Default)]
 pub(super) struct Leftovers {

@@ -1,8 +1,8 @@
 //! Keeps a journal's range map, and redirects requests for keys that other journals own.
 //!
-//! The map is exact for the journal's own ranges, because those change only with its own commits,
-//! unless a rollback has lost some of these commits. For all other ranges it is a *hint*: the
-//! journal that it names may answer with a newer map.
+//! The map is exact for the journal's own ranges, because those change only with its own commits.
+//! If a rollback has lost some of these commits, `loss` deals with the difference. For all other
+//! ranges the map is a *hint*: the journal that it names may answer with a newer map.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -49,27 +49,57 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn adopt_hints(&mut self) {
+        let trusts_maps = self.trusts_maps();
         let across = self.across();
         let Some(hints) = across.hints.take() else { return };
-        let site = &across.site;
-        let Some(merged) = site.ranges.merged(&hints) else { return };
-        let changes_own = site.ranges.ranges().chain(merged.ranges()).any(|(range, journal)| {
-            journal == site.number
-                && !(site.ranges.owns_all(journal, &range) && merged.owns_all(journal, &range))
+        let site = &mut across.site;
+        let Some(merged) = site.ranges.merged(&hints) else {
+            return self.set_disputes(Vec::new());
+        };
+        let mut changes = site.ranges.changes_for(site.number, &merged);
+        if changes.is_empty() || trusts_maps && !site.locks.has_exclusive_span(&Span::default()) {
+            site.ranges = Arc::new(merged);
+            if !changes.is_empty() {
+                self.invalidate_reads();
+            }
+            return self.set_disputes(Vec::new());
+        }
+        // The hints say that this journal's own ranges have changed, so merge only those about
+        // other journals. A range that is locked for a handover waits for the resolution, which
+        // also brings the counts to subtract. Any other change is a move that a rollback has taken
+        // from this log. Believing it would serve a range without its rows, or abandon rows that
+        // the new owner may need.
+        site.ranges = Arc::new(site.ranges.with_hints_for_others(site.number, &merged));
+        changes.retain(|change| {
+            let is_awaited = change.journal != site.number
+                && site.locks.has_exclusive_span(&change.range.span());
+            !is_awaited && !trusts_maps
         });
-        // The hints say that this journal's own ranges have changed. If a range is locked for a
-        // handover, wait for the resolution, which also brings the counts to subtract, and merge
-        // only the hints about other journals. Without such a lock, this journal must have lost
-        // commits in a rollback, and accepts what the others know.
-        if changes_own && site.locks.has_exclusive_span(&Span::default()) {
-            across.site.ranges = Arc::new(site.ranges.with_hints_for_others(site.number, &merged));
-            across.hints = Some(hints);
+        across.hints = Some(hints);
+        self.set_disputes(changes);
+    }
+
+    fn trusts_maps(&self) -> bool {
+        !self.conditions.detects_rollbacks || self.config.omits(Mutant::TrustMaps)
+    }
+
+    /// For a new leader that finds no stored map. This log has then taken no range over, so of its
+    /// ranges in the caller's map it has only those that have never moved.
+    pub(super) fn keep_first_ranges(&mut self) {
+        if self.trusts_maps() {
             return;
         }
-        across.site.ranges = Arc::new(merged);
-        if changes_own {
-            self.invalidate_reads();
-        }
+        let site = &mut self.across().site;
+        let own = site.ranges.retaining(|journal, version| journal != site.number || version == 0);
+        let given = core::mem::replace(&mut site.ranges, Arc::new(own));
+        self.learn_ranges(&given);
+    }
+
+    /// A version above those of all moves that this journal has heard of.
+    pub(super) fn after_all_moves(&mut self) -> u64 {
+        let across = self.across();
+        let maps = across.hints.iter().chain([&across.site.ranges]);
+        maps.flat_map(|map| map.versions()).max().map_or(0, |version| version + 1)
     }
 
     pub(super) fn map(&self) -> &RangeMap {
@@ -218,9 +248,14 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn store_ownership(&mut self) {
+        let record = self.ownership_record();
+        self.store_record(Subject::Ownership(()), &record);
+    }
+
+    pub(super) fn ownership_record(&mut self) -> Bytes {
         let ranges = self.map().assignments();
         let leftovers = self.across().leftovers.ranges.clone();
-        self.store_record(Subject::Ownership(()), &encode(&OwnershipRecord { ranges, leftovers }));
+        encode(&OwnershipRecord { ranges, leftovers })
     }
 
     pub(super) fn restore_ownership(&mut self, record: Bytes) -> Result<(), Corrupt> {
@@ -237,7 +272,9 @@ impl<C> Journal<C> {
 
     /// Builds the journal's report. If the request asks for a move, starts that first.
     pub(super) fn report(&mut self, request: &ReportRequest) -> RangeReport {
-        if let Some(range) = &request.pull {
+        // A journal with a loss would reject the requests for that range too.
+        let has_loss = self.across().losses.is_any();
+        if let Some(range) = request.pull.as_ref().filter(|_| !has_loss) {
             self.begin_move(range, request.source);
         }
         let mut report = RangeReport {
@@ -245,6 +282,8 @@ impl<C> Journal<C> {
             keys: self.state.keys,
             bytes: self.fill().filter(|fill| fill.is_complete).map(|fill| fill.bytes),
             has_leftovers: self.has_leftovers(),
+            has_loss,
+            is_comparing: self.is_comparing(),
             ..RangeReport::default()
         };
         let now = self.conditions.now;

@@ -49,8 +49,15 @@ impl<C> Journal<C> {
         let mut range = None;
         match &body {
             Body::AwaitNotices(()) => return self.await_announcements(call),
+            // Another leader may have other changes at the same positions. The target of the move
+            // has to check this leader's terms first.
+            Body::Follow(watch)
+                if watch.epoch.is_some_and(|epoch| epoch != self.across().epoch) =>
+            {
+                return self.reply(Some(call), Reply::Unknown);
+            }
             Body::Follow(watch) => return self.watch(call, Watch::clone(watch)),
-            Body::Inquire(_) | Body::Wound(_) => {}
+            Body::Inquire(_) | Body::Wound(_) | Body::Compare(_) => {}
             Body::Report(request) => job.awaits_writers = request.awaits_writers,
             Body::Read(request) => range = Some(request.part.clone()),
             Body::Measure(measured) => range = Some(measured.clone()),
@@ -106,8 +113,10 @@ impl<C> Journal<C> {
                 if response.has_stood && !resolution.writes.is_empty() {
                     return Some(job);
                 }
+                self.expect_resolved(resolution);
                 self.unlock(resolution.transaction);
             }
+            Some(Body::Compare(request)) => response = self.answer_comparison(request),
             Some(Body::Lock(request)) if !self.owns_wanted(&request.wanted) => {
                 response.ranges = self.map().assignments();
             }
@@ -117,6 +126,7 @@ impl<C> Journal<C> {
                 if request.wanted.handover.as_ref().is_some_and(|range| self.is_held(range)) => {}
             Some(Body::Read(request)) if self.owns_all(&request.moving) => {
                 response.page = Some(Page { cursor: self.cursor(), ..self.page(&job) });
+                response.terms = self.terms_for_target();
                 let now = self.conditions.now;
                 self.across().targets.insert(request.target, now);
             }
@@ -154,7 +164,11 @@ impl<C> Journal<C> {
         if let Some(record) = grant.record {
             self.store_record(Subject::Transaction(request.transaction), &record);
         }
+        let mut terms = Vec::new();
         if request.wanted.handover.is_some() {
+            terms = self.terms_for_target();
+            // After a rollback, this journal's map can have versions that it has never issued.
+            locked.summary.next_version = locked.summary.next_version.max(self.after_all_moves());
             // Store the current map with the intent. Once the target commits, a successor could be
             // opened with a map that names the new owner. It must keep to the stored map until the
             // resolution arrives, or it would give up the range without its counts and rows.
@@ -166,7 +180,7 @@ impl<C> Journal<C> {
             && self.sent.commit.notices.is_empty()
             && self.batch.commit.notices.is_empty());
         let mut response =
-            PeerResponse { locked: Some(Box::new(locked)), ..PeerResponse::default() };
+            PeerResponse { locked: Some(Box::new(locked)), terms, ..PeerResponse::default() };
         if request.wanted.is_whole {
             response.ranges = self.map().assignments();
         }
@@ -176,6 +190,7 @@ impl<C> Journal<C> {
     /// Releases the locks of a resolution whose writes are in the open batch, and returns the
     /// response.
     pub(in crate::journal) fn end_resolution(&mut self, resolution: &Resolution) -> Reply {
+        self.count_resolution(resolution);
         self.unlock(resolution.transaction);
         Reply::Response(encode(&PeerResponse { has_stood: true, ..PeerResponse::default() }))
     }
@@ -233,6 +248,8 @@ impl<C> Journal<C> {
         for id in core::mem::take(&mut self.across().finished) {
             self.unlock(id);
         }
+        // If the lock of a handover is gone, and a newer map has that move, no request may run.
+        self.adopt_hints();
     }
 }
 

@@ -14,10 +14,13 @@ use super::Unsent;
 use super::incoming::Progress;
 use super::ownership::OwnershipRecord;
 use crate::format::{Change, Kind, decode, encode};
-use crate::journal::{Journal, Pending};
+use crate::journal::{Journal, Pending, Stage};
 use crate::log::Reader;
 use crate::range::successor;
 use crate::{Corrupt, Found, Io, Mutant, Range, Row};
+
+/// The number of an epoch's low bits that come from the clock.
+const EPOCH_CLOCK_BITS: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Records {
@@ -39,12 +42,21 @@ pub(super) enum Subject {
     /// The progress of the incoming move.
     #[prost(message, tag = "5")]
     Incoming(()),
+    /// The tally of the resolutions to and from the journal with this number.
+    #[prost(uint32, tag = "6")]
+    Tally(u32),
+    /// What a rollback has left on only one side.
+    #[prost(message, tag = "7")]
+    Loss(()),
+    /// The last leaders that have served a move.
+    #[prost(message, tag = "8")]
+    Terms(()),
 }
 
 /// The value of a record's register. A large record is split into several parts.
 #[derive(Message)]
 struct Part {
-    #[prost(oneof = "Subject", tags = "1, 4, 5")]
+    #[prost(oneof = "Subject", tags = "1, 4, 5, 6, 7, 8")]
     subject: Option<Subject>,
     #[prost(uint32, tag = "2")]
     index: u32,
@@ -63,6 +75,10 @@ pub(in crate::journal) struct Recovery {
 impl Records {
     pub(super) fn has_transactions(&self) -> bool {
         matches!(self.numbers.keys().next(), Some(Subject::Transaction(_)))
+    }
+
+    fn has_ownership(&self) -> bool {
+        self.numbers.contains_key(&Subject::Ownership(()))
     }
 
     fn allocate(&mut self) -> u32 {
@@ -98,26 +114,61 @@ pub(crate) fn stray_ranges(registers: Vec<Row>) -> Result<Vec<Range>, Corrupt> {
 impl<C> Journal<C> {
     /// Adds a record to the open batch, replacing any earlier one with the same subject.
     pub(super) fn store_record(&mut self, subject: Subject, record: &Bytes) {
-        self.delete_record(subject);
         self.begin_chore();
+        self.replace_record(subject, record);
+    }
+
+    /// The same without raising the journal's version. An empty record deletes the earlier one.
+    pub(super) fn replace_record(&mut self, subject: Subject, record: &Bytes) {
+        let mut old = self.across().records.numbers.remove(&subject).unwrap_or_default();
         let mut numbers = Vec::new();
         for (chunk, index) in record.chunks(self.config.entry_bytes).zip(0..) {
-            let number = self.across().records.allocate();
+            let number = old.pop().unwrap_or_else(|| self.across().records.allocate());
             let part = Part { subject: Some(subject), index, bytes: record.slice_ref(chunk) };
             let row = Some(Box::new(Row::new(encode(&part))));
             self.record(false, Change { key: register(number), row, ..Change::default() });
             numbers.push(number);
         }
-        self.across().records.numbers.insert(subject, numbers);
-    }
-
-    pub(super) fn delete_record(&mut self, subject: Subject) {
-        let Some(numbers) = self.across().records.numbers.remove(&subject) else { return };
-        self.begin_chore();
-        for number in numbers {
+        for number in old {
             self.across().records.free.insert(number);
             self.record(true, Change { key: register(number), ..Change::default() });
         }
+        if !numbers.is_empty() {
+            self.across().records.numbers.insert(subject, numbers);
+        }
+    }
+
+    pub(super) fn delete_record(&mut self, subject: Subject) {
+        if self.across().records.numbers.contains_key(&subject) {
+            self.store_record(subject, &Bytes::new());
+        }
+    }
+
+    /// Adds the records that are stored once for a whole batch, just before that is sent. Returns
+    /// whether there were any. They leave the version alone, so that a journal without writes can
+    /// still adopt a copy from another history.
+    pub(in crate::journal) fn store_changed_records(&mut self) -> bool {
+        if self.across.is_none() {
+            return false;
+        }
+        let count = self.batch.commit.changes.len();
+        self.store_terms();
+        // Only one slot is reserved for the opening entry, so that gets nothing that can wait.
+        if self.stage != Stage::Recovered {
+            self.store_tallies();
+            self.store_losses();
+            // Store the map no later than the first row. After a rollback, it tells which ranges
+            // those rows belong to, while the caller's map may have moves that this log has lost.
+            let detects_rollbacks = self.conditions.detects_rollbacks;
+            let across = self.across();
+            if core::mem::take(&mut across.is_ownership_unstored)
+                || detects_rollbacks && !across.records.has_ownership()
+            {
+                let record = self.ownership_record();
+                self.replace_record(Subject::Ownership(()), &record);
+            }
+        }
+        self.batch.commit.changes.len() > count
     }
 
     /// Continues recovery after the replay: reads the records if the journal has ranges, and then
@@ -151,16 +202,19 @@ impl<C> Journal<C> {
                 None => stored.remove(register),
             };
         }
-        // The next log position is this leader's *epoch*, which makes its transaction ids and votes
-        // unique. A leader serves only once it has committed an entry at that position, so no two
-        // leaders that serve can have the same epoch.
-        self.restore(reader.next, stored)?;
+        // This leader's *epoch* makes its transaction ids and votes unique. It begins with the next
+        // log position. A leader serves only once it has committed an entry at that position, so no
+        // two leaders that serve can have the same. Only a rollback repeats positions, and for that
+        // case the epoch ends with some bits of the clock.
+        let clock = self.conditions.unix_ms % (1 << EPOCH_CLOCK_BITS);
+        self.restore((reader.next << EPOCH_CLOCK_BITS) | clock, stored)?;
         self.end_replay(reader);
         Ok(())
     }
 
     fn restore(&mut self, epoch: u64, stored: BTreeMap<Bytes, Row>) -> Result<(), Corrupt> {
         let across = self.across();
+        across.epoch = epoch;
         across.site.locks = Participant::new(epoch);
         across.coordinator = Coordinator::new(across.site.number, epoch);
 
@@ -183,7 +237,13 @@ impl<C> Journal<C> {
                 Subject::Transaction(id) => self.restore_transaction(id, record.into())?,
                 Subject::Ownership(()) => self.restore_ownership(record.into())?,
                 Subject::Incoming(()) => self.restore_incoming(record.into())?,
+                Subject::Tally(journal) => self.restore_tally(journal, record.into())?,
+                Subject::Loss(()) => self.restore_losses(record.into())?,
+                Subject::Terms(()) => self.restore_terms(record.into())?,
             }
+        }
+        if !self.across().records.has_ownership() {
+            self.keep_first_ranges();
         }
         Ok(())
     }

@@ -25,6 +25,9 @@ pub(super) fn send_if_changed(env: &mut Env<'_>) {
             report.copies.extend(in_place(env, *name, CopyState::Torn));
         }
     }
+    for name in &histories.incomplete {
+        report.copies.extend(in_place(env, *name, CopyState::Incomplete));
+    }
     for copy in histories.abandoned().values() {
         let (partition, storage_id) = copy.name();
         if copy.phase() == Phase::Moved {

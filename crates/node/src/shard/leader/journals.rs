@@ -14,6 +14,7 @@ mod capacity;
 mod evaluate;
 mod limits;
 mod link;
+mod loss;
 mod peer;
 mod quorum;
 mod timeouts;
@@ -52,6 +53,7 @@ use link::Chain;
 use peer::AskJournal;
 use quorum::{Fastest, Quorum};
 
+pub(crate) use loss::accept_losses;
 pub(super) use timeouts::timed_out;
 pub(crate) use upkeep::{adopt_view, tick};
 
@@ -272,6 +274,7 @@ fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
     let Some(opened) = env.state.journals.open.remove(&name) else { return };
     account(&mut env.state.journals.stats.usage, opened.usage, Usage::default());
     env.state.journals.unfinished.remove(&name);
+    loss::report(env, name);
     env.state.journals.sweepers.retain(|other| *other != name);
     assert!(
         !env.state.journals.open.is_empty() || env.state.journals.stats.usage == Usage::default(),
@@ -358,6 +361,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.limits = limits(env, usage, spare_bytes, evaluator.has_space);
     conditions.logs_splices = true;
     conditions.queues_transactions = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
+    conditions.detects_rollbacks = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.flushes_lazily = true;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
@@ -451,6 +455,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
             other => unreachable!("unknown journal effect {other:?}"),
         }
     }
+    loss::report(env, name);
     if let Some(next) = next_sweeper {
         schedule(env, next);
     }

@@ -5,7 +5,7 @@ pub(crate) mod format;
 pub(crate) mod stamps;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_record::NodeId;
 use kvorum_ring::PartitionId;
@@ -31,6 +31,8 @@ pub(crate) struct Histories {
     pub(crate) lacks: BTreeMap<Name, Vec<Lack>>,
     /// The journals that this node has failed to recover, as their leader.
     pub(crate) torn: BTreeMap<Name, Torn>,
+    /// The journals that this node leads, and that have one side of a move or of a transaction.
+    pub(crate) incomplete: BTreeSet<Name>,
     /// Whether any of this has changed since the layer `histories` last looked.
     pub(crate) has_news: bool,
 }

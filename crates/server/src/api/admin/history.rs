@@ -66,6 +66,14 @@ impl Admin {
         .await
     }
 
+    pub(crate) async fn accept_loss(&self) -> Result<(), AdminError> {
+        let event = |reply| ControlEvent::ChooseHistory(HistoryChoice::AcceptLoss, reply);
+        self.administer(Action::new("history.accept_loss", Right::Admin), async |node| {
+            node.ask(event).await
+        })
+        .await
+    }
+
     pub(crate) async fn drop_copy(&self, id: u64) -> Result<(), AdminError> {
         let event = |reply| ControlEvent::ChooseHistory(HistoryChoice::Drop(id), reply);
         self.administer(Action::new("history.drop", Right::Admin), async |node| {

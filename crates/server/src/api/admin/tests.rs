@@ -63,6 +63,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         clock: Clock::start(),
         warnings: vec![],
         certificate: None,
+        are_ranges_compared: watch::Sender::new(true),
         last_event,
         compactor: Compactor::new(
             std::sync::Weak::<kvorum_engine::MemoryEngine>::new(),

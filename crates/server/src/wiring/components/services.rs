@@ -84,6 +84,7 @@ fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
             Arc::clone(&parts.store.savepoints),
         ),
         stopped: parts.stopping.subscribe(),
+        are_ranges_compared: tokio::sync::watch::Sender::new(false),
         database_placement: parts.settings.database_placement(),
         busy_threads: std::sync::Mutex::default(),
         services: OnceLock::new(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_config::{Config, VerifySettings, default_hints};
-use kvorum_engine::Shares;
+use kvorum_engine::{EngineKind, Shares};
 use kvorum_frontend::{Protocol, ShardAccess};
 use kvorum_node::{HintsConfig, Limits, Shard, ShardConfig, ShardInput};
 use kvorum_record::{Record, ShardIndex, StoredKey};
@@ -145,6 +145,7 @@ fn shard_options(
     let options = |index: ShardIndex| {
         let mut options = process.shard_config(index, config.shards, limits)?;
         options.discard = discard;
+        options.is_volatile = config.engine == EngineKind::Memory;
         options.sketch_bytes = config.memory / SKETCH_DIVISOR;
         options.version_cache_bytes = version_bytes / config.shards;
         options.openings.clone_from(&store.openings);

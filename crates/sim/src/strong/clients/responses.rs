@@ -85,6 +85,12 @@ impl StrongClients {
                 self.judge(verdict.map_err(|why| format!("at {:?}, {why}", env.now)));
                 return self.finish(session, true, env);
             }
+            (Some(response), Query::Unchecked(_)) => {
+                let rows = response.into_transacted().ok().map(|transacted| transacted.rows);
+                let found = rows.map(|rows| rows.into_iter().flatten().count());
+                self.found_rows.extend(found.map(|found| (session, found)));
+                return self.finish(session, found.is_some(), env);
+            }
             (Some(response), Query::Fill(partition)) => {
                 let fill = response.into_fill().expect("it has not failed");
                 self.shares.fills.insert(*partition, fill);

@@ -65,6 +65,28 @@ fn a_split_policy_that_leaves_a_journal_too_large_is_detected() {
     assert_exposed(100, splitting, SimConfig::with_split_sabotage, mutant, &["splits"]);
 }
 
+fn rolling_back(seed: u64) -> SimConfig {
+    with_ranges(StrongScenario::RangeRollbacks, seed)
+}
+
+#[test]
+fn every_loss_after_the_rollback_of_single_journals_is_reported_or_recovered() {
+    let runs: Vec<_> = (0..8).map(|seed| clean_outcome(rolling_back(seed)).coverage).collect();
+    assert!(runs.iter().any(|run| run.reported_losses > 0));
+    assert_covers(rolling_back, |run| run.recovered_losses > 0);
+}
+
+#[test]
+fn a_missed_loss_and_a_false_alarm_are_detected() {
+    let inject = SimConfig::with_journal_sabotage;
+    for mutant in [Mutant::TrustMaps, Mutant::IgnoreStatements] {
+        assert_exposed(200, rolling_back, inject, mutant, &["losses"]);
+    }
+    for mutant in Mutant::OF_FALSE_LOSSES {
+        assert_exposed(100, pairs, inject, *mutant, &["histories"]);
+    }
+}
+
 /// Two replicas in one site outbid each other for as long as the others were a second away.
 #[test]
 fn neighbours_elect_a_leader_although_the_majority_is_far_away() {

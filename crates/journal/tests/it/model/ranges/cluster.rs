@@ -2,6 +2,7 @@
 
 mod contention;
 mod moves;
+mod rollbacks;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -18,12 +19,14 @@ use super::super::{Random, Verdict, check};
 use super::operation::{Counted, LEASE, Observed, Operation, RANGES, counter};
 use super::order::{Finished, Places, check_cuts, serialize};
 use moves::Moves;
+use rollbacks::Rollbacks;
 
 const JOURNALS: u32 = 3;
 const CLIENTS: usize = 5;
 /// A step takes a millisecond. After the faulty ones, all must end within the calm ones.
 const FAULTY_STEPS: u64 = 2500;
 const CALM_STEPS: u64 = 20_000;
+const FALSE_ALARM: &str = "a loss is reported without a rollback";
 
 #[derive(Clone, Debug)]
 enum Call {
@@ -108,6 +111,7 @@ pub(super) struct Cluster {
     is_lease_expired: bool,
     changes: Option<kvorum_journal::Changes>,
     moves: Option<Moves>,
+    rollbacks: Option<Rollbacks>,
 }
 
 impl Cluster {
@@ -139,6 +143,7 @@ impl Cluster {
             is_lease_expired: false,
             changes: None,
             moves: None,
+            rollbacks: None,
         };
         for number in 0..JOURNALS {
             cluster.sites.push(Site {
@@ -236,18 +241,24 @@ impl Cluster {
             running.is_sent = false;
         }
         if self.random.below(10_000) < self.crashes {
-            let successor = self.open(number);
             let site = &mut self.sites[number as usize];
             // The write in flight may have reached a quorum.
             if let Some((_, io)) = site.io.pop_front().filter(|_| self.random.percent(50)) {
                 site.perform(io);
             }
-            site.io.clear();
-            site.announcements.clear();
-            site.term += 1;
-            for (call, reply) in std::mem::replace(&mut site.journal, successor).close() {
-                self.on_reply(call, reply, true)?;
-            }
+            self.change_leader(number)?;
+        }
+        Ok(())
+    }
+
+    fn change_leader(&mut self, number: u32) -> Verdict {
+        let successor = self.open(number);
+        let site = &mut self.sites[number as usize];
+        site.io.clear();
+        site.announcements.clear();
+        site.term += 1;
+        for (call, reply) in std::mem::replace(&mut site.journal, successor).close() {
+            self.on_reply(call, reply, true)?;
         }
         Ok(())
     }
@@ -277,6 +288,8 @@ impl Cluster {
                     other => unreachable!("{other:?}"),
                 }
             }
+            let has_loss = self.sites[number as usize].journal.has_loss();
+            check(!has_loss || self.rollbacks.is_some(), FALSE_ALARM)?;
         }
         Ok(())
     }
@@ -409,6 +422,12 @@ impl Cluster {
                 running.route = Route::Redirected(journal);
                 return Ok(());
             }
+            (Call::Client { client, observed, .. }, reply)
+                if self.rollbacks.is_some() && !matches!(reply, Reply::StaleAnchor(_)) =>
+            {
+                return self.on_reply_beside_rollbacks(client, &observed, &reply);
+            }
+            (_, Reply::Incomplete) => return Err(FALSE_ALARM),
             (Call::Client { client, .. }, Reply::Unknown) if self.moves.is_some() => {
                 let running = self.clients[client].as_mut().expect("it waits for this reply");
                 running.is_sent = false;
@@ -482,6 +501,7 @@ impl Site {
         conditions.min_version = (step + 500 * u64::from(number)) << 8;
         conditions.announces_expiry = true;
         conditions.queues_transactions = self.queues_transactions;
+        conditions.detects_rollbacks = true;
         conditions.move_rows = [u32::MAX, 3, u32::from(step % 16 < 4)][number as usize];
         // The sizes are counted, and have to move with their ranges.
         conditions.capacity.max_bytes = Some(u64::MAX);

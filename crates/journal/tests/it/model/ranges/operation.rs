@@ -23,6 +23,11 @@ pub(super) fn shelf(range: u32) -> Bytes {
     [&counter(range)[..], b"-shelf"].concat().into()
 }
 
+/// The key that the transaction with this id marks a range with.
+pub(super) fn mark(range: u32, id: u64) -> Bytes {
+    [&counter(range)[..], b"-mark", &id.to_be_bytes()].concat().into()
+}
+
 #[derive(Clone, Debug)]
 pub(super) enum Operation {
     Create,
@@ -53,6 +58,14 @@ pub(super) enum Operation {
     },
     Renew {
         from: u32,
+    },
+    /// Writes a new key into two ranges, or into one.
+    Mark {
+        ranges: [u32; 2],
+    },
+    /// Checks that a counter exists.
+    Probe {
+        range: u32,
     },
 }
 
@@ -116,6 +129,8 @@ impl Operation {
     pub(super) fn first_key(&self) -> Bytes {
         counter(match self {
             Self::Create => 0,
+            Self::Mark { ranges } => ranges[0],
+            Self::Probe { range } => *range,
             Self::Update { ranges, .. } | Self::Pipeline { ranges } => ranges[0],
             Self::Move { to } => *to,
             Self::Scan { from, .. }
@@ -132,6 +147,7 @@ impl Operation {
                 | Self::Scan { .. }
                 | Self::Count { .. }
                 | Self::Cut { .. }
+                | Self::Probe { .. }
         )
     }
 
@@ -182,6 +198,14 @@ impl Operation {
                 observed.has_wrong_count = rows.count_keys()? != u64::from(RANGES) + 1 + leases;
             }
             Self::Cut { .. } => observed.cut = rows.cut()?,
+            Self::Mark { ranges } => {
+                for range in ranges {
+                    rows.put(mark(*range, id), Row::new("mark"));
+                }
+            }
+            Self::Probe { range } => {
+                observed.has_broken_value = rows.get(&counter(*range))?.is_none();
+            }
             Self::Renew { .. } => {
                 observed.has_lease = rows.get(&LEASE)?.is_some();
                 if observed.has_lease {

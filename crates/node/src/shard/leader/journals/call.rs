@@ -213,6 +213,7 @@ impl JournalCall {
                 FailureKind::Invalid,
                 "the stored values of the transaction's keys exceed 16 MiB; split it",
             )),
+            (Reply::Incomplete, _) => Err(super::loss::rejection(cx)),
             (Reply::Full, _) => Err(super::capacity::full(cx, storage_id)),
             (Reply::Changes(changes), _) => {
                 Ok(Receipt::new(Status::Applied, changes.encode_to_vec()).into_outcome(0))

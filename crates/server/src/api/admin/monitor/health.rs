@@ -9,6 +9,7 @@ use kvorum_node::{FailureKind, RequestError};
 
 use crate::api::Action;
 use crate::api::admin::{Admin, AdminError, NodeHandle};
+use crate::api::ranges::unfinished_comparison;
 use crate::report::{Content, Topic};
 use crate::runtime::control_loop::ControlEvent;
 use crate::runtime::monitor::{held_up, long_locks};
@@ -26,6 +27,9 @@ impl Admin {
     pub(crate) async fn health(&self) -> Result<Health, AdminError> {
         let node = self.authorize(Action::new("health", Right::Monitor))?;
         let mut health = node.health().await?;
+        if health.problems.is_empty() {
+            health.problems.extend(unfinished_comparison(node).await);
+        }
         health.warnings.extend(held_up::warnings(&node.view()));
         health.warnings.extend(long_locks::warnings(&node.view()));
         health.warnings.extend(kvorum_split::warnings(&node.view()));

@@ -52,8 +52,10 @@ pub(super) async fn choose(
     match request.choice {
         Some(Choice::Keep(name)) => admin.keep_history(&name, request.keyspace.as_deref()).await?,
         Some(Choice::Drop(id)) => admin.drop_copy(id).await?,
-        None => {
-            return Err(Status::invalid_argument("the request has no choice; set keep or drop"));
+        Some(Choice::AcceptLoss(true)) => admin.accept_loss().await?,
+        Some(Choice::AcceptLoss(false)) | None => {
+            let why = "the request has no choice; set keep, drop or accept_loss";
+            return Err(Status::invalid_argument(why));
         }
     }
     Ok(v1::ChooseHistoryResponse {})

@@ -99,18 +99,23 @@ impl Cluster {
         Ok(())
     }
 
+    /// Asks a journal of a calm cluster for its report.
+    pub(super) fn report_of(&mut self, number: u32) -> Result<RangeReport, &'static str> {
+        self.moves.as_mut().expect("it has moves").reports.clear();
+        self.sites[number as usize].journal.receive(Call::Report, PeerRequest::report(false));
+        self.settle()?;
+        let report = self.moves.as_mut().and_then(|moves| moves.reports.pop());
+        report.ok_or("a journal does not report")
+    }
+
     /// Checks that each key is stored once, where it is counted, and that no page is left.
     pub(super) fn check_moves(&mut self) -> Verdict {
         for _ in 0..CLEANUP_STEPS {
             self.advance(false)?;
         }
-        self.moves.as_mut().expect("it has moves").reports.clear();
         let mut pages = 0;
         for number in 0..JOURNALS {
-            self.sites[number as usize].journal.receive(Call::Report, PeerRequest::report(false));
-            self.settle()?;
-            let report = self.moves.as_mut().and_then(|moves| moves.reports.pop());
-            let report = report.ok_or("a journal does not report")?;
+            let report = self.report_of(number)?;
             check(report.incoming.is_none(), "a move never ends")?;
             let ranges = report.ranges().ok_or("a map is malformed")?;
             let mut keys = 0;
