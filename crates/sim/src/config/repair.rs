@@ -5,6 +5,7 @@ use core::time::Duration;
 use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
 use crate::random::Random;
+use crate::strong::StrongScenario;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RepairConfig {
@@ -43,12 +44,21 @@ impl RepairConfig {
         let seed = config.seed;
         let interval = random.millis(5_000, 40_000);
         let rate: u64 = [0, 4 << 10, 4 << 10, 8 << 10, 32 << 10, 4 << 20][random.index(6)];
+        let resume_bytes = [1, 8 << 10][random.index(2)];
+        let mut page_bytes = [1 << 10, 8 << 10, u32::MAX][random.index(3)];
+        // A journal's new leader replays its entries page by page, each with a round trip. With
+        // pages of 1 KiB, that takes twenty where a real node needs one, and so exceeds the bound
+        // on progress.
+        let scenario = config.strong.and_then(|strong| strong.scenario);
+        if scenario == Some(StrongScenario::WideArea) && config.has_journals() {
+            page_bytes = u32::MAX;
+        }
         Self {
             // A saturated run waits for the verification of all partitions.
             verify_rate: if config.saturates { rate.max(32 << 10) } else { rate },
             verify_interval: if verifies { interval } else { Self::DIRECTED.verify_interval },
-            resume_bytes: [1, 8 << 10][random.index(2)],
-            page_bytes: [1 << 10, 8 << 10, u32::MAX][random.index(3)],
+            resume_bytes,
+            page_bytes,
             clean_stops_permille: 500,
             window_bytes: [1 << 10, 8 << 10, 4 << 20][(seed % 3) as usize],
             // Without savepoints, as in a small store, the trees are rebuilt after a crash.
