@@ -57,9 +57,9 @@ impl Cluster {
     fn for_rollbacks(seed: u64, mutant: Option<Mutant>) -> Result<Self, &'static str> {
         let mut cluster = Self::new(seed, mutant).with_moves();
         cluster.rollbacks = Some(Rollbacks::default());
-        cluster.finish(Operation::Create)?;
+        cluster.run_alone(Operation::Create)?;
         for range in 0..RANGES {
-            cluster.finish(Operation::Mark { ranges: [range; 2] })?;
+            cluster.run_alone(Operation::Mark { ranges: [range; 2] })?;
         }
         Ok(cluster)
     }
@@ -127,7 +127,7 @@ impl Cluster {
     }
 
     /// Runs an operation without faults, until it has succeeded or failed.
-    fn finish(&mut self, operation: Operation) -> Verdict {
+    fn run_alone(&mut self, operation: Operation) -> Verdict {
         self.begin_beside_rollbacks(0, operation);
         for _ in 0..super::CALM_STEPS {
             if self.clients[0].is_none() {
@@ -213,7 +213,7 @@ impl Cluster {
             self.change_leader(number)?;
         }
         for range in 0..RANGES {
-            self.finish(Operation::Mark { ranges: [range, (range + 1) % RANGES] })?;
+            self.run_alone(Operation::Mark { ranges: [range, (range + 1) % RANGES] })?;
             let id = self.last_id;
             check(self.rollbacks().marks[&id].must_stay, "a range is not served")?;
         }
@@ -266,7 +266,7 @@ fn after_a_lost_move(restored: &[u32], mutant: Option<Mutant>) -> Result<Cluster
     for (number, registers) in restored.iter().zip(snapshots) {
         cluster.restore(*number, registers)?;
     }
-    cluster.finish(Operation::Probe { range: 1 })?;
+    cluster.run_alone(Operation::Probe { range: 1 })?;
     Ok(cluster)
 }
 
@@ -294,7 +294,7 @@ fn a_move_that_one_side_has_lost_is_reported_there_until_it_is_accepted() {
 fn roll_back_a_source(steps: u64, mutant: Option<Mutant>) -> Result<Ending, &'static str> {
     let mut cluster = Cluster::for_rollbacks(0, mutant)?;
     let write = |cluster: &mut Cluster, count| {
-        (0..count).try_for_each(|_| cluster.finish(Operation::Mark { ranges: [1; 2] }))
+        (0..count).try_for_each(|_| cluster.run_alone(Operation::Mark { ranges: [1; 2] }))
     };
     cluster.calm_down()?;
     let snapshot = cluster.take_snapshot(1);
