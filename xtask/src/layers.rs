@@ -261,10 +261,17 @@ const TABLE: &[(&str, &[&str])] = &[
         &["kvorum-cli", "kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
     ),
     // Dump files, bulk operations on a cluster, backups, and the autoscaling policy.
-    ("kvorum-dump", &["kvorum-redis", "kvorum-textfile"]),
+    ("kvorum-dump", &["kvorum-rdb", "kvorum-redis", "kvorum-textfile"]),
     (
         "kvorum-bulk",
-        &["kvorum-client", "kvorum-dump", "kvorum-journal", "kvorum-redis", "kvorum-tls"],
+        &[
+            "kvorum-client",
+            "kvorum-dump",
+            "kvorum-journal",
+            "kvorum-rdb",
+            "kvorum-redis",
+            "kvorum-tls",
+        ],
     ),
     (
         "kvorum-backup",

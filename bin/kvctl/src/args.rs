@@ -18,8 +18,8 @@ use kvorum_cli::{CredentialArgs, duration, endpoint};
 use kvorum_client::{Bytes, Retry};
 
 pub(crate) use options::{
-    CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, RangeArgs, ScanArgs,
-    StatusArgs,
+    CountArgs, DelArgs, ExportArgs, ExportFormat, GetArgs, ImportArgs, PutArgs, QuorumArgs,
+    RangeArgs, ScanArgs, StatusArgs,
 };
 pub(crate) use strong::{CasArgs, IncrArgs, LockArgs, TxnArgs, WatchArgs};
 
@@ -238,6 +238,7 @@ Counting scans every matching key, without its value.")]
   kvctl import customers.csv --key id --value name
   kvctl import carts.csv --columns user,item,count --key '{user}/{item}'
   kvctl import dump.tsv --from-line 40001      resume an interrupted import
+  kvctl import dump.rdb                        load a snapshot of Redis
   kvctl import redis://10.0.0.5:6379/0         copy a Redis database to db0
   kvctl import redis://10.0.0.5/2 -k sessions  copy it to another keyspace
   KVORUM_REDIS_PASSWORD=... kvctl import rediss://ada@cache.example:6380/0
@@ -251,6 +252,9 @@ means no expiry. An object with unknown fields needs --accept-loss.
 csv: the header names the columns. Without a header or --columns, the two
 columns are key and value. cqlsh: the same, with the escapes of COPY TO.
 etcd, consul: the output of `etcdctl get -w json` and of `consul kv export`.
+rdb: a snapshot of Redis or Valkey. Database N goes to dbN, unless -k names a
+keyspace for the only database or for that of --database. Keys are treated as
+with redis://. A damaged file is refused at once, but a pipe only at its end.
 
 gzip, zstd and byte-order marks, also of UTF-16, are detected; --encoding bytes
 disables decoding. If the encoding, separator or header is ambiguous, nothing is
@@ -272,12 +276,14 @@ Existing keys are overwritten, and none is deleted. The copy is not a snapshot:
 stop the writers first. Of the flags for files, only --ttl and --no-ttl apply,
 and -w in an lww keyspace. Without --ttl, a key that has no TTL gets none.")]
     Import(ImportArgs),
-    /// Export all key-value pairs to a file or to standard output
+    /// Export all key-value pairs to a file, to standard output, or to a running Redis
     #[command(after_help = "Examples:
   kvctl export dump.jsonl
   kvctl export | kvctl import - -k copy
   kvctl export --format tsv > pairs.tsv        only keys and their newest values
   kvctl export dump.jsonl --resume             resume an interrupted export
+  kvctl export dump.rdb                        db0 to db15, as a snapshot for Redis
+  kvctl export redis://10.0.0.5:6379/2         copy db2 to a running Redis
 
 The output is written to FILE.partial, and renamed to FILE when it is complete.
 FILE, or a file that is standard output, gets mode 600. Keys are ordered by
@@ -286,7 +292,13 @@ may not be included.
 
 jsonl keeps everything, and import restores it. tsv omits expiry times, siblings
 and memcached flags, and stops at the first Redis collection or stream. One
-above 1 MiB passes through a file in TMPDIR, and takes several lines.")]
+above 1 MiB passes through a file in TMPDIR, and takes several lines.
+
+rdb and redis://[USER:PASSWORD@]HOST[:PORT][/DB] (rediss:// for TLS) keep types,
+TTLs and consumer groups, but no siblings or memcached flags, and cannot be
+resumed. -k selects one keyspace instead of the default. In Redis, existing keys
+are overwritten, and none is deleted. Keys that it refuses are listed, and the
+exit code is 4. KVORUM_REDIS_PASSWORD can hold its password.")]
     Export(ExportArgs),
     /// Create, list, verify, prune and export backups, in a directory or an S3 bucket
     #[command(after_help = "Examples:
@@ -637,8 +649,16 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
     {
         args.global.keyspace = format!("db{}", url.database());
     }
+    if let Command::Export(export) = &args.command
+        && let Some(Ok(url)) = export.redis_url()
+        && matches.value_source("keyspace") == Some(ValueSource::DefaultValue)
+    {
+        args.global.keyspace = format!("db{}", url.database());
+    }
     if matches.value_source("keyspace") != Some(ValueSource::DefaultValue) {
         match &mut args.command {
+            Command::Import(ImportArgs { has_keyspace, .. })
+            | Command::Export(ExportArgs { has_keyspace, .. }) => *has_keyspace = true,
             Command::Hotkeys(hotkeys) => hotkeys.is_filtered = true,
             Command::Bigkeys(BigkeysArgs { only_keyspace, .. })
             | Command::Disk(DiskArgs { only_keyspace, .. }) => {

@@ -2,8 +2,10 @@
 
 pub(crate) mod copies;
 mod error;
+pub(crate) mod rdb;
 pub(crate) mod roots;
 mod sink;
+mod values;
 mod writer;
 
 use std::collections::VecDeque;
@@ -55,6 +57,10 @@ pub struct ExportSummary {
     pub siblings_lost: u64,
     /// The same for memcached's flags.
     pub flags_lost: u64,
+    /// The number of streams in an RDB file that have counters, and so need Redis 7 or Valkey.
+    pub streams_for_redis_7: u64,
+    /// The number of keys that a running Redis has not taken.
+    pub skipped: u64,
 }
 
 /// Converts a scanned string to a dump record. If the keyspace has a default TTL, values without an

@@ -3,6 +3,7 @@
 mod builder;
 mod input;
 mod pipeline;
+pub(crate) mod rdb;
 pub(crate) mod redis;
 mod repeats;
 mod store;

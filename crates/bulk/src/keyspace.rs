@@ -21,7 +21,23 @@ pub async fn find_keyspace(client: &Client) -> Result<Option<Keyspace>, Error> {
 /// Whether the Redis port serves the keyspace with this name: `db0` to `db15`.
 #[must_use]
 pub fn is_database(keyspace: &str) -> bool {
-    (0..DATABASES).any(|number| keyspace == format!("db{number}"))
+    database_number(keyspace).is_some()
+}
+
+pub(crate) fn database_number(keyspace: &str) -> Option<u8> {
+    (0..DATABASES).find(|number| keyspace == format!("db{number}"))
+}
+
+/// Returns the keyspaces that the Redis port serves, in the order of their numbers.
+///
+/// # Errors
+/// As [`find_keyspace`].
+pub async fn find_databases(client: &Client) -> Result<Vec<Keyspace>, Error> {
+    let all = Retries::within(client.timeout()).run(|| client.admin().keyspaces()).await?;
+    let mut databases = all.keyspaces;
+    databases.retain(|keyspace| is_database(&keyspace.name) && keyspace.is_strong());
+    databases.sort_by_key(|keyspace| database_number(&keyspace.name));
+    Ok(databases)
 }
 
 /// Like [`find_keyspace`], with the size limit. A missing [database](is_database) is created as the

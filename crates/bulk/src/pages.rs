@@ -149,7 +149,7 @@ fn write_at(file: &mut SpooledTempFile, offset: u64, bytes: &[u8]) -> io::Result
     file.seek(SeekFrom::Start(offset)).and_then(|_| file.write_all(bytes)).map_err(explained)
 }
 
-fn explained(error: io::Error) -> io::Error {
+pub(crate) fn explained(error: io::Error) -> io::Error {
     let why = format!("cannot use a temporary file: {error}; set TMPDIR to a directory with room");
     io::Error::new(error.kind(), why)
 }

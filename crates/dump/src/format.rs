@@ -21,6 +21,8 @@ pub enum Format {
     Etcd,
     /// The output of `consul kv export`.
     Consul,
+    /// A snapshot of Redis. It has no lines: see [`Reader::into_rdb`](crate::Reader::into_rdb).
+    Rdb,
 }
 
 /// A format that can be written.
@@ -51,6 +53,7 @@ impl fmt::Display for Format {
             Format::Cqlsh => "cqlsh",
             Format::Etcd => "etcd",
             Format::Consul => "consul",
+            Format::Rdb => "rdb",
         })
     }
 }

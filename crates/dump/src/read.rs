@@ -3,9 +3,11 @@
 use std::path::Path;
 use std::{fmt, io};
 
+use kvorum_rdb::{SIGNATURE_BYTES, is_rdb};
 use kvorum_textfile::{Encoding, Position, TextFile, has_old_line_ends};
 
 use crate::csv::CsvReader;
+use crate::error::malformed;
 use crate::format::content::{HEAD, looks_like, mentions_expiry};
 use crate::jsonl::{JsonReader, foreign};
 use crate::limits::shortened;
@@ -64,6 +66,8 @@ pub struct BadLine(pub(crate) String);
 /// lines and ends after the first error.
 pub struct Reader {
     parser: Option<Box<dyn Parser>>,
+    /// The input, if it is an RDB file.
+    rdb: Option<TextFile>,
     from_line: u64,
     format: Format,
     looks_like: Option<Format>,
@@ -137,6 +141,16 @@ impl Reader {
         self.position.clone()
     }
 
+    /// The decompressed bytes of an RDB file, for `kvorum_rdb::Reader`. Such a file has several
+    /// databases, so iterating over it is an error. For any other format, there are no bytes.
+    #[must_use]
+    pub fn into_rdb(self) -> Box<dyn io::Read + Send> {
+        match self.rdb {
+            Some(bytes) => Box::new(bytes),
+            None => Box::new(io::empty()),
+        }
+    }
+
     /// `named` is the format that the input's name implies.
     fn start(
         mut text: TextFile,
@@ -147,7 +161,14 @@ impl Reader {
             || options.value_column.is_some()
             || options.column_names.is_some()
             || options.separator.is_some();
+        let has_line = |head: &[u8]| head.contains(&b'\n');
+        let is_rdb = is_rdb(&text.head_until(SIGNATURE_BYTES, has_line).map_err(Error::reading)?);
+        // Read as text, such a file would give keys of debris wherever it has a tab.
+        if let Some(expected) = options.format.filter(|format| is_rdb && *format != Format::Rdb) {
+            return Err(Error::FormatMismatch { expected, found: Format::Rdb });
+        }
         let mut format = match options.format.or(named) {
+            _ if is_rdb => Format::Rdb,
             Some(format) => format,
             None if describes_table => Format::Csv,
             None => detect(&mut text).map_err(Error::reading)?,
@@ -172,10 +193,17 @@ impl Reader {
         let from_line = options.from_line.max(1);
         let length = text.length();
         let position = text.position();
-        let parser = parser(format, text, &head, &options).map_err(Error::reading)?;
+        let mut rdb = None;
+        let parser = if format == Format::Rdb {
+            rdb = Some(text);
+            Box::new(NoLines)
+        } else {
+            parser(format, text, &head, &options).map_err(Error::reading)?
+        };
         let has_expiries = format == Format::Jsonl && mentions_expiry(&head);
         Ok(Reader {
             parser: Some(parser),
+            rdb,
             from_line,
             format,
             looks_like,
@@ -247,7 +275,17 @@ pub(crate) fn parser(
         Format::Etcd | Format::Consul => {
             Box::new(JsonReader::foreign(text, &head, format, options.ignore_unknown_fields)?)
         }
+        Format::Rdb => Box::new(NoLines),
     })
+}
+
+/// The parser of an RDB file, for callers that expect lines.
+struct NoLines;
+
+impl Parser for NoLines {
+    fn next(&mut self) -> io::Result<Option<Entry>> {
+        Err(malformed("it is an RDB file, which has no lines; load it with import_rdb".to_owned()))
+    }
 }
 
 #[cfg(test)]
@@ -266,6 +304,23 @@ mod tests {
             assert_eq!(reader.format(), format, "{input}");
             assert_eq!(reader.next().unwrap().unwrap().record.unwrap().key, key);
         }
+    }
+
+    #[test]
+    fn an_rdb_file_is_never_read_as_text() {
+        let file = &b"REDIS0011\xfa\x01a\x05b\nc\td\n"[..];
+        let mut reader = Reader::new(file, ReadOptions::default()).unwrap();
+        assert_eq!(reader.format(), Format::Rdb);
+        assert!(matches!(reader.next(), Some(Err(Error::Malformed(_)))));
+        let mut bytes = Vec::new();
+        io::copy(&mut reader.into_rdb(), &mut bytes).unwrap();
+        assert_eq!(bytes, file);
+
+        let as_tsv = ReadOptions { format: Some(Format::Tsv), ..Default::default() };
+        let refused = Reader::new(file, as_tsv);
+        assert!(matches!(refused, Err(Error::FormatMismatch { found: Format::Rdb, .. })));
+        let text = Reader::new(&b"REDIS0011\tv\n"[..], ReadOptions::default()).unwrap();
+        assert_eq!(text.format(), Format::Tsv);
     }
 
     #[test]

@@ -26,6 +26,8 @@ mod convert;
 mod encoding;
 mod hash;
 mod list;
+#[doc(hidden)]
+pub mod rdb;
 mod sample;
 mod scan;
 mod set;

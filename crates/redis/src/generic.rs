@@ -1,5 +1,6 @@
 //! Commands on keys of any type.
 
+pub(crate) mod dump;
 pub(crate) mod expiry;
 pub(crate) mod object;
 #[cfg(test)]

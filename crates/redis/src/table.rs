@@ -35,6 +35,7 @@ const GROUPS: &[(Group, &[Command])] = &[
     (Group::Generic, generic::COMMANDS),
     (Group::Generic, generic::object::COMMANDS),
     (Group::Generic, generic::expiry::COMMANDS),
+    (Group::Generic, generic::dump::COMMANDS),
     (Group::Generic, front_end::KEYSPACE),
     (Group::Generic, collections::SORTING),
     (Group::Hash, collections::HASHES),

@@ -33,13 +33,15 @@ impl Case {
         if since[..2] > [7, 2][..] || case["tags"] == "cluster" || case["skipped"] == true {
             return None;
         }
-        // Only the cases of unsupported commands use escapes.
+        let is_binary = case["command_binary"] == true;
         let split = |line| {
             let line = text(line);
             let words = line.split('"').enumerate().flat_map(|(index, part)| {
                 if index % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
             });
-            words.map(|word| word.to_owned().into()).collect()
+            words
+                .map(|word| if is_binary { unescaped(word) } else { word.to_owned().into() })
+                .collect()
         };
         let commands = case["command"].as_array().unwrap().iter().map(split);
         Some(Self {
@@ -76,6 +78,18 @@ impl Case {
             (!is_equal).then(|| format!("{}: {args:?} gave {reply}, not {expected}", self.name))
         })
     }
+}
+
+/// Decodes the escapes that the suite's payloads have: `\a`, and `\x` with two digits.
+fn unescaped(word: &str) -> Bytes {
+    let word = word.replace("\\a", "\\x07");
+    let mut parts = word.split("\\x");
+    let mut bytes = parts.next().unwrap().as_bytes().to_vec();
+    for part in parts {
+        bytes.push(u8::from_str_radix(&part[..2], 16).unwrap());
+        bytes.extend_from_slice(&part.as_bytes()[2..]);
+    }
+    bytes.into()
 }
 
 fn to_json(value: &Value) -> Json {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kvorum_bulk::{BadRedisUrl, RedisUrl};
 use kvorum_cli::duration;
 use kvorum_client::{Bytes, Consistency, Level};
-use kvorum_dump::{Encoding, Format, OutputFormat, Separator};
+use kvorum_dump::{Encoding, Format, Separator};
 
 use crate::data::token;
 
@@ -213,6 +213,12 @@ pub(crate) struct ImportArgs {
         value_parser = clap::value_parser!(u64).range(1..)
     )]
     pub(crate) from_line: u64,
+    /// rdb: import only this database [default: each database N, into the keyspace dbN]
+    #[arg(long, value_name = "N")]
+    pub(crate) database: Option<u32>,
+    /// Whether the user has selected a keyspace.
+    #[arg(skip)]
+    pub(crate) has_keyspace: bool,
     /// redis://: copy only this node's share of a Redis Cluster; repeat it for every primary
     #[arg(long)]
     pub(crate) cluster_node: bool,
@@ -237,17 +243,37 @@ impl ImportArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ExportArgs {
-    /// File to write; - or no argument writes to standard output
+    /// File to write, or redis://HOST:PORT/DB; - or no argument writes to standard output
     pub(crate) file: Option<PathBuf>,
     /// Read consistency level for each partition
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// Output format [default: tsv for a file named .tsv, otherwise jsonl]
+    /// Output format [default: tsv or rdb for a file named so, otherwise jsonl]
     #[arg(long, value_enum, ignore_case = true)]
     pub(crate) format: Option<ExportFormat>,
     /// Resume an interrupted export to the same file, if there is one
     #[arg(long, requires = "file")]
     pub(crate) resume: bool,
+    /// rediss://: trust the certificates in this PEM file [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) target_tls_ca: Option<PathBuf>,
+    /// rediss://: present this client certificate
+    #[arg(long, value_name = "FILE")]
+    pub(crate) target_tls_cert: Option<PathBuf>,
+    /// rediss://: private key of --target-tls-cert, if it is not in the same file
+    #[arg(long, value_name = "FILE", requires = "target_tls_cert")]
+    pub(crate) target_tls_key: Option<PathBuf>,
+    /// Whether the user has selected a keyspace.
+    #[arg(skip)]
+    pub(crate) has_keyspace: bool,
+}
+
+impl ExportArgs {
+    /// The destination, if it is meant as a Redis URL and not as a file.
+    pub(crate) fn redis_url(&self) -> Option<Result<RedisUrl, BadRedisUrl>> {
+        let text = self.file.as_ref()?.to_string_lossy();
+        RedisUrl::is_meant(&text).then(|| text.parse())
+    }
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -259,12 +285,14 @@ pub(crate) enum ImportFormat {
     Cqlsh,
     Etcd,
     Consul,
+    Rdb,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub(crate) enum ExportFormat {
     Tsv,
     Jsonl,
+    Rdb,
 }
 
 impl From<ImportFormat> for Format {
@@ -276,15 +304,7 @@ impl From<ImportFormat> for Format {
             ImportFormat::Cqlsh => Format::Cqlsh,
             ImportFormat::Etcd => Format::Etcd,
             ImportFormat::Consul => Format::Consul,
-        }
-    }
-}
-
-impl From<ExportFormat> for OutputFormat {
-    fn from(format: ExportFormat) -> OutputFormat {
-        match format {
-            ExportFormat::Tsv => OutputFormat::Tsv,
-            ExportFormat::Jsonl => OutputFormat::Jsonl,
+            ImportFormat::Rdb => Format::Rdb,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `kvctl import`: opens the input, runs the import, and prints its result.
 
+mod rdb;
 mod redis;
 
 use std::io;
@@ -7,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use kvorum_bulk::{ImportEvent, ImportOptions, Ttl, import};
 use kvorum_cli::{Exit, Failure};
-use kvorum_dump::{Error, ReadOptions, Reader};
+use kvorum_dump::{Error, Format, ReadOptions, Reader};
 use kvorum_inspect::internal::transfer::import::report::{Report, as_json, as_text, format_notes};
 use kvorum_inspect::internal::transfer::import::{failure, unreadable};
 
@@ -17,7 +18,11 @@ use crate::args::ImportArgs;
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure> {
+    let needless_database = || Failure::new(Exit::Usage, "--database needs an RDB file; remove it");
     if let Some(url) = args.redis_url() {
+        if args.database.is_some() {
+            return Err(needless_database());
+        }
         let unusable = |error| Failure::new(Exit::Usage, format!("cannot import: {error}"));
         return redis::run(target, url.map_err(unusable)?, &args).await;
     }
@@ -33,7 +38,14 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
         file.as_ref().map_or_else(|| "standard input".into(), |file| file.display().to_string());
     let opening = async {
         let reader = open(file, &args).await.map_err(|error| unreadable(&name, error))?;
-        Ok::<_, Failure>((reader, target.keyspace(&format!("import {name}")).await?))
+        // An RDB file decides which keyspaces are needed.
+        if reader.format() == Format::Rdb {
+            return Ok((reader, None));
+        }
+        if args.database.is_some() {
+            return Err(needless_database());
+        }
+        Ok((reader, Some(target.keyspace(&format!("import {name}")).await?)))
     };
     let (reader, keyspace) = tokio::select! {
         opened = opening => opened?,
@@ -42,6 +54,9 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
             let message = format!("stopped before the first entry: resume with --from-line {line}");
             return Err(Failure::other(message));
         }
+    };
+    let Some(keyspace) = keyspace else {
+        return rdb::run(target, reader, &name, &args, stop).await;
     };
     let options = options(&args);
     let progress = Progress::new(reader.file_size());

@@ -43,6 +43,9 @@ pub enum ExportError {
         /// The format. TSV holds no collections, and JSON Lines those of known types.
         format: OutputFormat,
     },
+    /// The Redis that is the destination has failed.
+    #[error("cannot write to Redis")]
+    Redis(#[from] crate::RedisError),
     /// A stop was requested.
     #[error("stopped before the end of the keyspace")]
     Stopped {

@@ -7,6 +7,7 @@ mod field_ttls;
 mod large;
 mod nested;
 mod source;
+pub(crate) mod target;
 #[cfg(test)]
 mod tests;
 mod url;

@@ -30,7 +30,7 @@ pub(crate) fn looks_like(head: &[u8], format: Format) -> Option<Format> {
         Format::Jsonl if all_have(b"\t") => Some(Format::Tsv),
         Format::Jsonl => (lines.len() > 1 && all_have(b",;")).then_some(Format::Csv),
         Format::Csv | Format::Cqlsh => is_json.then_some(Format::Jsonl),
-        Format::Etcd | Format::Consul => None,
+        Format::Etcd | Format::Consul | Format::Rdb => None,
     }
 }
 

@@ -8,10 +8,10 @@ use crate::Error;
 /// Extensions of compressed files.
 const COMPRESSED: [&str; 4] = ["gz", "gzip", "zst", "zstd"];
 
-/// Extensions of formats that an export cannot write.
-const UNWRITABLE: [&str; 16] = [
-    "bz2", "csv", "db", "gz", "gzip", "json", "ods", "parquet", "sql", "sqlite", "xls", "xlsx",
-    "xz", "zip", "zst", "zstd",
+/// Extensions of formats that an [`OutputFormat`] cannot write.
+const UNWRITABLE: [&str; 17] = [
+    "bz2", "csv", "db", "gz", "gzip", "json", "ods", "parquet", "rdb", "sql", "sqlite", "xls",
+    "xlsx", "xz", "zip", "zst", "zstd",
 ];
 
 impl Format {
@@ -21,6 +21,7 @@ impl Format {
             "jsonl" | "ndjson" | "json" => Some(Format::Jsonl),
             "csv" => Some(Format::Csv),
             "tsv" => Some(Format::Tsv),
+            "rdb" => Some(Format::Rdb),
             _ => None,
         }
     }
@@ -96,7 +97,7 @@ mod tests {
             assert_eq!(of(None, name), Ok(dump), "{name}");
         }
         assert_eq!(OutputFormat::choose(None, None).unwrap(), OutputFormat::Jsonl);
-        for name in ["a.csv", "a.XLSX", "a.json", "a.jsonl.gz"] {
+        for name in ["a.csv", "a.rdb", "a.XLSX", "a.json", "a.jsonl.gz"] {
             assert!(of(None, name).is_err(), "{name}");
         }
         assert_eq!(of(Some(OutputFormat::Jsonl), "a.json"), Ok(OutputFormat::Jsonl));

@@ -2,5 +2,7 @@
 
 pub mod export;
 pub mod import;
+pub mod rdb;
 pub mod redis;
+pub mod redis_export;
 pub mod summary;

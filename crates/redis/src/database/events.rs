@@ -30,6 +30,10 @@ impl Database<'_> {
                 self.notify(Class::New, "new", destination);
                 self.notify(Class::Generic, "copy_to", destination);
             }
+            ("restore" | "restore-asking", [key]) if self.slots.get(key).entry().is_some() => {
+                self.notify(Class::New, "new", key);
+                self.notify(Class::Generic, "restore", key);
+            }
             ("lmove" | "blmove" | "rpoplpush" | "brpoplpush", [source, destination]) => {
                 let pops_head = args.len() > 4 && is(&args[3], "left");
                 let pushes_tail = args.len() > 4 && is(&args[4], "right");

@@ -1,3 +1,4 @@
+mod dump;
 mod geo;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,8 +4,8 @@ use super::{Action, Command, Group};
 
 /// The reason that a server without channels gives for refusing them.
 pub const NO_PUB_SUB: &str = "Kvorum has no publish/subscribe; use a message broker";
-const DUMP: &str =
-    "Kvorum does not use Redis's dump format; copy data with kvctl import and export";
+const MIGRATE: &str =
+    "a node does not connect to other servers; use DUMP and RESTORE, or kvctl export redis://HOST";
 const DATABASES: &str = "each database is a separate keyspace; read the keys and write them again";
 
 /// A group, the reason, and the names.
@@ -13,7 +13,7 @@ const UNSUPPORTED: &[(Group, &str, &str)] = &[
     (Group::HyperLogLog, "it tests the internals of Redis; use PFCOUNT", "pfdebug pfselftest"),
     (Group::Scripting, "Kvorum has no functions; use EVAL", "fcall fcall_ro function"),
     (Group::Scripting, "Kvorum has no script debugger; debug the script on Redis", "script|debug"),
-    (Group::Generic, DUMP, "dump migrate restore restore-asking"),
+    (Group::Generic, MIGRATE, "migrate"),
     (Group::Generic, DATABASES, "swapdb"),
     (
         Group::Cluster,
@@ -23,7 +23,12 @@ const UNSUPPORTED: &[(Group, &str, &str)] = &[
     (
         Group::Server,
         "Kvorum replicates and fails over by itself; manage the nodes with kvctl",
-        "client|pause client|unpause failover psync replconf replicaof slaveof sync",
+        "client|pause client|unpause failover psync replconf sync",
+    ),
+    (
+        Group::Server,
+        "to copy from a running Redis, run kvctl import redis://HOST:PORT --follow",
+        "replicaof slaveof",
     ),
     (
         Group::Server,

@@ -21,9 +21,14 @@ impl RedisServer {
 
     /// Like [`Self::start`], with additional flags.
     pub(crate) fn start_with(flags: &[&str]) -> Self {
-        require_tool("redis-server");
+        Self::start_program("redis-server", flags)
+    }
+
+    /// Like [`Self::start_with`], for another build of Redis or for Valkey.
+    pub(crate) fn start_program(program: &str, flags: &[&str]) -> Self {
+        require_tool(program);
         let (directory, port) = (tempfile::tempdir().unwrap(), free_port().to_string());
-        let mut command = Command::new("redis-server");
+        let mut command = Command::new(program);
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]).args(flags);
         // The locale decides the order of `SORT ALPHA`.
         command.current_dir(directory.path()).env("LC_ALL", "C");

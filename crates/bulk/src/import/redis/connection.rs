@@ -85,6 +85,11 @@ impl Connection {
         (sending, replies)
     }
 
+    /// Both directions, for a server that sends without being asked.
+    pub(super) fn halves(&mut self) -> (&mut (dyn AsyncWrite + Send + Unpin), &mut Replies) {
+        (&mut *self.requests, &mut self.replies)
+    }
+
     /// Runs one command, and keeps a reply of up to `budget` bytes.
     pub(super) async fn call(
         &mut self,

@@ -90,6 +90,12 @@ pub enum SkipReason {
     /// The key and its value exceed the keyspace's size limit, which is this many bytes.
     #[error("the key and its value exceed the keyspace's limit of {0} bytes")]
     TooLarge(usize),
+    /// One element of the collection exceeds the keyspace's size limit, which is this many bytes.
+    #[error("one of its elements exceeds the keyspace's limit of {0} bytes for an element")]
+    ElementTooLarge(usize),
+    /// The source replied with this error, or in a form that is not understood.
+    #[error("the source cannot return its value: {0}")]
+    Unreadable(String),
     /// The key changed each time that it was read: its type, or if it is read in parts, its value.
     #[error("it keeps changing while it is read; stop its writers")]
     Unstable,
@@ -122,7 +128,8 @@ impl SkipReason {
             SkipReason::UnsupportedType(_) => "unsupported_type",
             SkipReason::EmptyKey => "empty_key",
             SkipReason::KeyTooLong(_) => "key_too_long",
-            SkipReason::TooLarge(_) => "too_large",
+            SkipReason::TooLarge(_) | SkipReason::ElementTooLarge(_) => "too_large",
+            SkipReason::Unreadable(_) => "unreadable",
             SkipReason::Unstable => "unstable",
             SkipReason::Forbidden => "forbidden",
             SkipReason::FieldTtl => "field_ttl",

@@ -20,7 +20,7 @@ const MAX_HELLO_WORD_BYTES: usize = 16;
 
 /// A connection to the database that [`import_redis`](crate::import_redis) copies.
 pub struct RedisSource {
-    connection: Connection,
+    pub(super) connection: Connection,
     database: u32,
     info: RedisInfo,
     field_ttls: FieldTtls,

@@ -25,8 +25,8 @@ pub fn as_json(summary: &Summary, name: String) -> impl Serialize {
     Exported { exported: summary.pairs, bytes: summary.bytes, seconds: summary.seconds, file: name }
 }
 
-/// A warning for each kind of information that the format has lost.
-pub fn losses(done: &ExportSummary) -> Vec<String> {
+/// A warning for each kind of information that `format` has lost.
+pub fn losses(done: &ExportSummary, format: &str) -> Vec<String> {
     let losses = [
         (done.expiries_lost, "expiry"),
         (done.siblings_lost, "siblings"),
@@ -36,8 +36,16 @@ pub fn losses(done: &ExportSummary) -> Vec<String> {
     for (count, what) in losses {
         if count > 0 {
             let keys = number_of_keys(count);
-            warnings.push(format!("tsv cannot represent the {what} of {keys}; use --format jsonl"));
+            let loss = format!("{format} cannot represent the {what} of {keys}");
+            warnings.push(format!("{loss}; use --format jsonl"));
         }
+    }
+    if done.streams_for_redis_7 > 0 {
+        warnings.push(format!(
+            "note: the file needs Redis 7 or later, or Valkey, because of the counters of streams \
+             ({}); for an older server, export to redis://HOST:PORT",
+            number_of_keys(done.streams_for_redis_7)
+        ));
     }
     warnings
 }
@@ -46,8 +54,8 @@ pub fn losses(done: &ExportSummary) -> Vec<String> {
 pub fn unwritable(name: &str, error: &kvorum_dump::Error) -> Failure {
     let why = match error {
         kvorum_dump::Error::UnsupportedExtension(ending) => format!(
-            "an export is tsv or jsonl, not {ending}; name the file .tsv or .jsonl, or convert \
-             standard output"
+            "an export is tsv, jsonl or rdb, not {ending}; name the file .tsv, .jsonl or .rdb, or \
+             convert standard output"
         ),
         other => other.to_string(),
     };

@@ -148,7 +148,7 @@ impl Progress {
     }
 
     /// The number of entries up to an id. `counted` holds unless there is a gap from there on.
-    fn read_up_to(&self, id: StreamId, counted: Option<u64>) -> Option<u64> {
+    pub(super) fn read_up_to(&self, id: StreamId, counted: Option<u64>) -> Option<u64> {
         let Metadata { last_id, max_deleted_id, entries_added } = self.metadata;
         let has_gap = self.len > 0 && max_deleted_id >= self.first_id;
         if entries_added == 0 {

@@ -70,6 +70,20 @@ impl StreamId {
     }
 }
 
+#[doc(hidden)]
+impl From<kvorum_rdb::StreamId> for StreamId {
+    fn from(id: kvorum_rdb::StreamId) -> Self {
+        Self::new(id.ms, id.sequence)
+    }
+}
+
+#[doc(hidden)]
+impl From<StreamId> for kvorum_rdb::StreamId {
+    fn from(id: StreamId) -> Self {
+        Self { ms: id.ms(), sequence: id.0 as u64 }
+    }
+}
+
 impl fmt::Display for StreamId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}-{}", self.ms(), self.0 as u64)

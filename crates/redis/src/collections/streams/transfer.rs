@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::record::{CONSUMER, METADATA, OWNED, key};
+use super::groups::Progress;
+use super::record::{CONSUMER, GROUP, METADATA, OWNED, key};
 use super::record::{Consumer, Group, Metadata, Pending, Record};
 use super::{Stream, StreamPart};
 use crate::Error;
@@ -35,8 +36,27 @@ impl Stream<'_> {
         }
         self.flush()?;
         self.metadata.last_id = self.metadata.last_id.max(self.top_id()?);
+        let has_metadata = parts.iter().any(|part| matches!(part, StreamPart::Metadata { .. }));
+        let lacks_counters = has_metadata && self.metadata.entries_added < self.len();
         self.metadata.entries_added = self.metadata.entries_added.max(self.len());
+        if lacks_counters {
+            self.estimate_entries_read()?;
+        }
         Ok(())
+    }
+
+    /// Redis 6.2 does not count the entries that a group has read. A group that has caught up must
+    /// get its count now, because after the next `XADD` its lag could no longer be derived.
+    fn estimate_entries_read(&mut self) -> Result<(), Error> {
+        let progress = Progress::of(self)?;
+        let groups = self.all(GROUP, &[])?;
+        for mut group in self.list::<Group>(&groups)? {
+            if group.entries_read.is_none() {
+                group.entries_read = progress.read_up_to(group.last_delivered_id, None);
+                self.set_group(&group)?;
+            }
+        }
+        self.flush()
     }
 
     pub(crate) fn flatten(&mut self) -> Result<Bytes, Error> {

@@ -1,0 +1,129 @@
+//! Copies a keyspace to a running Redis, with one `RESTORE` for each key.
+
+use kvorum_client::{Bytes, Client, Level};
+use kvorum_rdb::Writer;
+
+use super::encoded::{Encoded, PIECE_BYTES};
+use crate::export::values::Values;
+use crate::import::redis::target::Restored;
+use crate::{ExportError, ExportSummary, RedisTarget, StopSignal, Totals};
+
+/// The most commands that are sent together.
+const BATCH_KEYS: usize = 256;
+
+/// Progress and diagnostics of an export to Redis.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum RedisExportEvent<'a> {
+    /// Another key was stored.
+    Stored(Totals),
+    /// The target does not take a key.
+    Skipped {
+        /// The key.
+        key: &'a [u8],
+        /// Why not.
+        reason: &'a str,
+    },
+}
+
+/// Copies every key of the client's keyspace to `target`, with its type and expiry. Of siblings,
+/// only the newest is kept. Before Redis 7, a stream loses the counters that those servers lack.
+///
+/// Each value is from one instant, and replaces its key in one step. No key is deleted, so the
+/// export can be repeated.
+///
+/// # Errors
+/// If a value cannot be read, the target fails, or a stop is requested. A value that the target
+/// refuses is an event, not an error.
+pub async fn export_redis(
+    client: &Client,
+    level: Option<Level>,
+    target: RedisTarget,
+    mut stop: StopSignal,
+    on_event: impl FnMut(RedisExportEvent<'_>),
+) -> Result<ExportSummary, ExportError> {
+    let summary = ExportSummary::default();
+    let restoring = Restoring { target, queued: Vec::new(), queued_bytes: 0, summary, on_event };
+    tokio::select! {
+        result = restoring.run(Values::new(client, level)) => result,
+        () = stop.requested() => Err(ExportError::Stopped { partial: None }),
+    }
+}
+
+struct Restoring<F> {
+    target: RedisTarget,
+    /// The keys whose commands wait in `target`, with their sizes.
+    queued: Vec<(Bytes, usize)>,
+    queued_bytes: usize,
+    summary: ExportSummary,
+    on_event: F,
+}
+
+impl<F: FnMut(RedisExportEvent<'_>)> Restoring<F> {
+    async fn run(mut self, mut values: Values) -> Result<ExportSummary, ExportError> {
+        let has_counters = self.target.has_stream_counters();
+        while let Some((key, parts)) = values.next().await? {
+            let value = Encoded::new(key, parts, has_counters, &mut self.summary).await?;
+            self.restore(value).await?;
+        }
+        self.flush().await?;
+        Ok(self.summary)
+    }
+
+    async fn restore(&mut self, mut value: Encoded) -> Result<(), ExportError> {
+        let mut writer = Writer::payload(value.head);
+        let payload_bytes = writer.unwritten_bytes() + value.body_bytes;
+        let limit = self.target.max_payload_bytes();
+        // Redis would close the connection.
+        if payload_bytes > limit {
+            let reason = format!(
+                "its {payload_bytes} bytes exceed the target's limit of {limit}; raise \
+                 proto-max-bulk-len and client-query-buffer-limit there, or export to a file"
+            );
+            self.settle(&value.key, value.size(), Restored::Refused(reason));
+            return Ok(());
+        }
+        if value.body_bytes <= PIECE_BYTES {
+            writer.body(&value.next_piece()?.unwrap_or_default());
+            self.target.queue(&value.key, value.expires_at_ms, &writer.finish());
+            self.queued_bytes += value.size();
+            self.queued.push((value.key.clone(), value.size()));
+            if self.queued.len() >= BATCH_KEYS || self.queued_bytes >= PIECE_BYTES {
+                self.flush().await?;
+            }
+            return Ok(());
+        }
+        self.target.begin_large(&value.key, value.expires_at_ms, payload_bytes).await?;
+        while let Some(piece) = value.next_piece()? {
+            writer.body(&piece);
+            self.target.write(&writer.take()).await?;
+        }
+        self.target.write(&writer.finish()).await?;
+        let restored = self.target.end_large(payload_bytes).await?;
+        self.settle(&value.key, value.size(), restored);
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), ExportError> {
+        let queued = std::mem::take(&mut self.queued);
+        self.queued_bytes = 0;
+        let results = self.target.send_queued(queued.len()).await?;
+        for ((key, size), restored) in queued.into_iter().zip(results) {
+            self.settle(&key, size, restored);
+        }
+        Ok(())
+    }
+
+    fn settle(&mut self, key: &[u8], size: usize, restored: Restored) {
+        match restored {
+            Restored::Stored => {
+                self.summary.totals.count(size);
+                (self.on_event)(RedisExportEvent::Stored(self.summary.totals));
+            }
+            Restored::Refused(reason) => {
+                self.summary.skipped += 1;
+                (self.on_event)(RedisExportEvent::Skipped { key, reason: &reason });
+            }
+        }
+    }
+}
