@@ -59,6 +59,9 @@ pub struct ExportSummary {
     pub flags_lost: u64,
     /// The number of streams in an RDB file that have counters, and so need Redis 7 or Valkey.
     pub streams_for_redis_7: u64,
+    /// The number of streams in an RDB file that Redis 8.8 and Valkey 9.1 would misread, because
+    /// they encode a string of exactly 16,378 bytes differently than earlier servers do.
+    pub streams_with_disputed_sizes: u64,
     /// The number of keys that a running Redis has not taken.
     pub skipped: u64,
 }

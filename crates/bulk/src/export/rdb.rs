@@ -7,6 +7,7 @@ use kvorum_client::{Client, Keyspace, Level};
 use kvorum_rdb::Writer;
 
 use super::values::Values;
+use crate::import::redis::target::Dialect;
 use crate::keyspace::database_number;
 use crate::{Destination, DumpWriter, ExportError, ExportSummary, StopSignal, Totals};
 use encoded::{Encoded, PIECE_BYTES};
@@ -44,7 +45,7 @@ pub async fn export_rdb(
             writer.select(database.into());
             let mut values = Values::new(&client.in_keyspace(keyspace.name.clone()), level);
             while let Some((key, parts)) = values.next().await? {
-                let mut value = Encoded::new(key, parts, true, &mut summary).await?;
+                let mut value = Encoded::new(key, parts, Dialect::default(), &mut summary).await?;
                 writer.key(&value.key, value.expires_at_ms, value.head);
                 while let Some(piece) = value.next_piece()? {
                     writer.body(&piece);
@@ -57,6 +58,7 @@ pub async fn export_rdb(
                     output.write(writer.take()).await.map_err(write_failed)?;
                 }
                 summary.streams_for_redis_7 += u64::from(value.head.needs_redis_7());
+                summary.streams_with_disputed_sizes += u64::from(value.head.has_disputed_size());
                 summary.totals.count(value.size());
                 progress(summary.totals);
             }

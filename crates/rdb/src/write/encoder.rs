@@ -20,6 +20,7 @@ pub struct Encoder {
 pub struct Head {
     pub(super) code: u8,
     pub(super) count: u64,
+    pub(super) has_disputed_size: bool,
 }
 
 impl Encoder {
@@ -34,6 +35,14 @@ impl Encoder {
     #[must_use]
     pub fn without_counters(mut self) -> Self {
         self.stream.omits_counters = true;
+        self
+    }
+
+    /// Writes a [disputed size](Head::has_disputed_size) as Redis 8.8 and Valkey 9.1 do, and not as
+    /// Redis 7.4 and earlier do.
+    #[must_use]
+    pub fn with_short_sizes(mut self) -> Self {
+        self.stream.has_short_sizes = true;
         self
     }
 
@@ -74,11 +83,18 @@ impl Encoder {
             Kind::SortedSet => code::SORTED_SET,
             Kind::Hash => code::HASH,
         };
-        Head { code, count: self.count }
+        Head { code, count: self.count, has_disputed_size: false }
     }
 }
 
 impl Head {
+    /// Whether the value is a stream with a string of exactly 16,378, 2,097,146 or 268,435,450
+    /// bytes. Older and newer servers encode those differently, and misread each other's form.
+    #[must_use]
+    pub fn has_disputed_size(self) -> bool {
+        self.has_disputed_size
+    }
+
     /// Whether the value is a stream with counters, which only Redis 7 or later and Valkey load.
     #[must_use]
     pub fn needs_redis_7(self) -> bool {

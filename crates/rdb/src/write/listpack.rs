@@ -4,15 +4,24 @@ use super::primitives::put_length;
 
 const HEADER_BYTES: usize = 6;
 const TERMINATOR: u8 = 0xff;
+/// The sizes of items that older servers state in one more byte than newer ones do. Neither kind of
+/// server reads the other's form, and no form fits both.
+const DISPUTED_SIZES: [usize; 3] = [(1 << 14) - 1, (1 << 21) - 1, (1 << 28) - 1];
 
 /// Consecutive items.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Items {
     bytes: Vec<u8>,
     count: usize,
+    has_short_sizes: bool,
+    pub(super) has_disputed_size: bool,
 }
 
 impl Items {
+    pub(super) fn new(has_short_sizes: bool) -> Self {
+        Self { bytes: Vec::new(), count: 0, has_short_sizes, has_disputed_size: false }
+    }
+
     pub(super) fn size(&self) -> usize {
         self.bytes.len()
     }
@@ -46,16 +55,12 @@ impl Items {
         self.end_item(start);
     }
 
-    /// Appends the item's size in groups of 7 bits. The boundaries are those of Redis.
+    /// Appends the item's size in groups of 7 bits.
     fn end_item(&mut self, start: usize) {
         let size = self.bytes.len() - start;
-        let groups = match size {
-            0..=127 => 1,
-            128..16_383 => 2,
-            16_383..2_097_151 => 3,
-            2_097_151..268_435_455 => 4,
-            _ => 5,
-        };
+        let is_disputed = DISPUTED_SIZES.contains(&size);
+        self.has_disputed_size |= is_disputed;
+        let groups = size.ilog2() / 7 + 1 + u32::from(is_disputed && !self.has_short_sizes);
         self.bytes.push((size >> (7 * (groups - 1))) as u8);
         for group in (0..groups - 1).rev() {
             self.bytes.push((size >> (7 * group)) as u8 | 0x80);

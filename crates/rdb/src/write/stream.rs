@@ -17,6 +17,8 @@ const NODE_BYTES: usize = 4096;
 #[derive(Debug, Default)]
 pub(super) struct Stream {
     pub(super) omits_counters: bool,
+    pub(super) has_short_sizes: bool,
+    has_disputed_size: bool,
     /// The node that is being filled.
     node: Option<Node>,
     written_nodes: u64,
@@ -105,7 +107,7 @@ impl Stream {
             group.write_consumers(body);
         }
         let code = if has_counters { code::STREAM_COUNTERS } else { code::STREAM };
-        Head { code, count: self.written_nodes }
+        Head { code, count: self.written_nodes, has_disputed_size: self.has_disputed_size }
     }
 
     /// Whether a server would derive other counters from the encoding that lacks them.
@@ -133,7 +135,7 @@ impl Stream {
             master_id: id,
             master_fields: fields.iter().map(|(name, _)| name.clone()).collect(),
             count: 0,
-            entries: Items::default(),
+            entries: Items::new(self.has_short_sizes),
         });
         node.push(id, fields);
         if node.count == NODE_ENTRIES || node.entries.size() >= NODE_BYTES {
@@ -143,7 +145,7 @@ impl Stream {
 
     fn write_node(&mut self, body: &mut Vec<u8>) {
         let Some(node) = self.node.take() else { return };
-        let mut master = Items::default();
+        let mut master = Items::new(self.has_short_sizes);
         master.integer(node.count);
         // The number of deleted entries.
         master.integer(0);
@@ -154,6 +156,7 @@ impl Stream {
         master.integer(0);
         put_string(body, &node.master_id.to_raw());
         put_listpack(body, &[&master, &node.entries]);
+        self.has_disputed_size |= master.has_disputed_size || node.entries.has_disputed_size;
         self.written_nodes += 1;
     }
 }

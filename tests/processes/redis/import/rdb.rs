@@ -54,9 +54,16 @@ fn round_trip(program: &str, counters: Counters) -> Cluster {
     fill_small(source);
     fill_journalled(source);
     database(&real.address, 3).run("SET elsewhere 3");
+    // Older and newer servers encode a field of this size differently.
+    let disputed = &mut database(&real.address, 4);
+    write(disputed, "XADD disputed 1-1 field", ["x".repeat(16_378)]);
 
     let report = parsed(run(&cluster, &format!("import {} -o json", save(source))));
-    assert_eq!(report["keyspaces"], json!(["db0", "db3"]));
+    assert_eq!(report["keyspaces"], json!(["db0", "db3", "db4"]));
+    run(&cluster, &format!("export redis://{}/5 -k db4", real.address));
+    assert_same(&mut database(&real.address, 5), disputed, counters);
+    assert_fails(&kvctl(&cluster, "export --format rdb -k db4"), 0, "exactly 16378 bytes (1 key)");
+    ours(4).run("DEL disputed");
     assert_same(&mut ours(0), source, counters);
 
     let path = cluster.path("out.rdb").display().to_string();
@@ -146,7 +153,7 @@ fn odd_keys_are_named_and_a_file_that_cannot_be_loaded_stores_nothing() {
         (format!("{intact} --format tsv"), 4, "use --format rdb"),
         (format!("{intact} -k db2"), 4, "it has keys in databases 2 and 5"),
         (format!("{intact} -k missing --database 2"), 4, "`missing` does not exist"),
-        (format!("{} --database 2", file("a.tsv", b"key\tvalue\n")), 2, "needs an RDB file"),
+        (format!("{} --database 2", file("a.tsv", b"a\tb\n")), 2, "needs an RDB file"),
     ] {
         assert_fails(&kvctl(&cluster, &format!("import {arguments}")), code, why);
     }

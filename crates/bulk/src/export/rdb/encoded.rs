@@ -11,6 +11,7 @@ use kvorum_redis::collections::rdb::{encode, rdb_kind};
 use tempfile::SpooledTempFile;
 
 use crate::export::values::{Parts, value_failed};
+use crate::import::redis::target::Dialect;
 use crate::pages::explained;
 use crate::{ExportError, ExportSummary};
 
@@ -30,17 +31,17 @@ impl Encoded {
     pub(super) async fn new(
         key: Bytes,
         parts: Parts,
-        has_counters: bool,
+        dialect: Dialect,
         summary: &mut ExportSummary,
     ) -> Result<Encoded, ExportError> {
-        let result = Encoded::encode(key.clone(), parts, has_counters, summary).await;
+        let result = Encoded::encode(key.clone(), parts, dialect, summary).await;
         result.map_err(|source| value_failed(key, source))
     }
 
     async fn encode(
         key: Bytes,
         parts: Parts,
-        has_counters: bool,
+        dialect: Dialect,
         summary: &mut ExportSummary,
     ) -> io::Result<Encoded> {
         let mut body = SpooledTempFile::new(PIECE_BYTES);
@@ -56,8 +57,14 @@ impl Encoded {
                 summary.flags_lost += u64::from(value.flags != 0);
             }
             let encoder = started.get_or_insert_with(|| {
-                let encoder = Encoder::new(rdb_kind(kind));
-                if has_counters { encoder } else { encoder.without_counters() }
+                let mut encoder = Encoder::new(rdb_kind(kind));
+                if dialect.lacks_counters {
+                    encoder = encoder.without_counters();
+                }
+                if dialect.has_short_sizes == Some(true) {
+                    encoder = encoder.with_short_sizes();
+                }
+                encoder
             });
             if kind == Kind::String {
                 encoder.push(Element::Piece(value.bytes.clone()), &mut bytes);

@@ -61,9 +61,9 @@ struct Restoring<F> {
 
 impl<F: FnMut(RedisExportEvent<'_>)> Restoring<F> {
     async fn run(mut self, mut values: Values) -> Result<ExportSummary, ExportError> {
-        let has_counters = self.target.has_stream_counters();
+        let dialect = self.target.dialect();
         while let Some((key, parts)) = values.next().await? {
-            let value = Encoded::new(key, parts, has_counters, &mut self.summary).await?;
+            let value = Encoded::new(key, parts, dialect, &mut self.summary).await?;
             self.restore(value).await?;
         }
         self.flush().await?;
@@ -71,6 +71,13 @@ impl<F: FnMut(RedisExportEvent<'_>)> Restoring<F> {
     }
 
     async fn restore(&mut self, mut value: Encoded) -> Result<(), ExportError> {
+        // By default, Redis does not check a payload, and would crash when it reads the wrong form.
+        if value.head.has_disputed_size() && self.target.dialect().has_short_sizes.is_none() {
+            let reason = "it has a field whose encoding depends on the server; allow the target's \
+                          user XADD, DUMP and DEL, with which the export finds that out";
+            self.settle(&value.key, value.size(), Restored::Refused(reason.to_owned()));
+            return Ok(());
+        }
         let mut writer = Writer::payload(value.head);
         let payload_bytes = writer.unwritten_bytes() + value.body_bytes;
         let limit = self.target.max_payload_bytes();

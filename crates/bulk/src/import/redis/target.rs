@@ -1,5 +1,6 @@
 //! The connection over which an export sends `RESTORE` to a running Redis.
 
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 use std::{fmt, io, mem};
 
@@ -18,15 +19,26 @@ const DEFAULT_PAYLOAD_BYTES: usize = 512 << 20;
 const COMMAND_BYTES: usize = 2048;
 /// The server replies once it has decoded a payload. It gets one more timeout for each such size.
 const BYTES_PER_TIMEOUT: usize = 8 << 20;
+/// The length of a string in a stream that servers encode in two ways.
+const DISPUTED_BYTES: usize = 16_378;
 
 /// A connection to the database that [`export_redis`](crate::export_redis) fills.
 pub struct RedisTarget {
     connection: Connection,
     info: RedisInfo,
     patience: Duration,
-    has_stream_counters: bool,
+    dialect: Dialect,
     max_payload_bytes: usize,
     queued: Commands,
+}
+
+/// How a server encodes streams.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Dialect {
+    /// Whether it is older than Redis 7.
+    pub(crate) lacks_counters: bool,
+    /// See [`kvorum_rdb::Encoder::with_short_sizes`]. `None` if that is unknown.
+    pub(crate) has_short_sizes: Option<bool>,
 }
 
 /// The result of one `RESTORE`.
@@ -50,22 +62,17 @@ impl RedisTarget {
         let source = RedisSource::connect(url, tls, patience).await?;
         let info = source.info().clone();
         let mut connection = source.connection;
-        let has_stream_counters =
-            major_version(&mut connection).await?.is_none_or(|major| major >= 7);
+        let dialect = Dialect {
+            lacks_counters: major_version(&mut connection).await?.is_some_and(|major| major < 7),
+            has_short_sizes: has_short_sizes(&mut connection).await?,
+        };
         let argument_bytes = setting(&mut connection, "proto-max-bulk-len").await?;
         let buffer_bytes = setting(&mut connection, "client-query-buffer-limit").await?;
         let max_payload_bytes = argument_bytes
             .unwrap_or(DEFAULT_PAYLOAD_BYTES)
             .min(buffer_bytes.unwrap_or(usize::MAX).saturating_sub(COMMAND_BYTES));
         let queued = Commands::default();
-        Ok(RedisTarget {
-            connection,
-            info,
-            patience,
-            has_stream_counters,
-            max_payload_bytes,
-            queued,
-        })
+        Ok(RedisTarget { connection, info, patience, dialect, max_payload_bytes, queued })
     }
 
     /// What the server has reported about itself.
@@ -74,8 +81,8 @@ impl RedisTarget {
         &self.info
     }
 
-    pub(crate) fn has_stream_counters(&self) -> bool {
-        self.has_stream_counters
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.dialect
     }
 
     pub(crate) fn max_payload_bytes(&self) -> usize {
@@ -170,4 +177,26 @@ async fn setting(connection: &mut Connection, name: &str) -> Result<Option<usize
     let reply = connection.call(&[b"CONFIG", b"GET", name.as_bytes()], MAX_REPLY_BYTES).await?;
     let Reply::Strings(pair) = reply else { return Ok(None) };
     Ok(pair.get(1).and_then(|value| usize::try_from(parse_integer(value).ok()?).ok()))
+}
+
+/// Has the server encode a stream with a disputed size, under a random key that is deleted at once.
+/// Its version would not tell, because the change can come with any patch release.
+async fn has_short_sizes(connection: &mut Connection) -> Result<Option<bool>, RedisError> {
+    let random = RandomState::new();
+    let key = format!("kvorum-probe:{:016x}", random.hash_one("key"));
+    // The server leaves random bytes uncompressed.
+    let value: Vec<u8> = (0..DISPUTED_BYTES).map(|index| random.hash_one(index) as u8).collect();
+    let mut commands = Commands::default();
+    commands.push(&[b"XADD", key.as_bytes(), b"1-1", b"field", &value]);
+    commands.push(&[b"DUMP", key.as_bytes()]);
+    commands.push(&[b"DEL", key.as_bytes()]);
+    let (sending, replies) = connection.send(commands);
+    sending.await?;
+    replies.next(MAX_REPLY_BYTES).await?;
+    let dumped = replies.next(MAX_REPLY_BYTES).await?;
+    replies.next(0).await?;
+    let Reply::String(payload) = dumped else { return Ok(None) };
+    // The size follows the value. Its longer form starts with a zero.
+    let found = payload.windows(DISPUTED_BYTES + 1).find(|window| window.starts_with(&value));
+    Ok(found.map(|window| window[DISPUTED_BYTES] != 0))
 }

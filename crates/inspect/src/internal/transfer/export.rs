@@ -47,6 +47,13 @@ pub fn losses(done: &ExportSummary, format: &str) -> Vec<String> {
             number_of_keys(done.streams_for_redis_7)
         ));
     }
+    if done.streams_with_disputed_sizes > 0 {
+        warnings.push(format!(
+            "do not load the file into Redis 8.8, Valkey 9.1 or later, which misread a stream's \
+             field of exactly 16378 bytes ({}); for those, export to redis://HOST:PORT",
+            number_of_keys(done.streams_with_disputed_sizes)
+        ));
+    }
     warnings
 }
 

@@ -66,7 +66,8 @@ pub(super) fn fill_journalled(server: &mut Raw) {
         let entry = format!("XADD stream:jobs {}-{} {name}", number * 1000, 300 - number);
         write(server, &entry, [format!("{number:5000}")]);
     }
-    for length in LENGTHS {
+    // No encoding of a field with the omitted length fits all servers.
+    for length in LENGTHS.into_iter().filter(|length| *length != 16_378) {
         write(server, "XADD stream:lengths * field", [noise(length)]);
     }
     for command in [
