@@ -1,8 +1,10 @@
 //! Tests of keyspace changes: proposing through any node, propagation, and outcomes after failures.
 
-use kvorum_cluster::{KeyspaceChange, KeyspaceOptions, Mode, Settings};
-use kvorum_record::KeyspaceId;
-use kvorum_ring::Placement;
+use kvorum_cluster::{
+    ConversionReport, HighestVersion, KeyspaceChange, KeyspaceOptions, Mode, Progress, Settings,
+};
+use kvorum_record::{KeyspaceId, ShardIndex};
+use kvorum_ring::{PartitionId, Placement};
 
 use super::super::*;
 use super::bench::*;
@@ -504,5 +506,31 @@ fn a_truncation_is_confirmed_without_waiting_for_gossip_rounds() {
         bench.change_keyspaces(n, 1, KeyspaceChange::Truncate { names: vec!["default".into()] });
         let version = outcome(&mut bench, n, 1).expect("no time needs to pass").unwrap().version;
         assert!(bench.at(n).view().members.values().all(|member| member.catalog == version));
+    }
+}
+
+#[test]
+fn the_truncation_of_ranges_ends_without_waiting_for_a_gossip_round() {
+    let mut bench = bootstrapped();
+    let placement = Placement::Range(PartitionId(0));
+    ask(&mut bench, 2, 1, KeyspaceChange::create("db0", Mode::Strong, placement));
+    bench.run(seconds(2));
+    ask(&mut bench, 2, 2, KeyspaceChange::Truncate { names: vec!["db0".into()] });
+    for n in 1..=3 {
+        let view = bench.at(n).view();
+        let highest = HighestVersion::wanted(&view.catalog, view.layout.as_ref().unwrap());
+        assert!(highest.is_some(), "node {n} knows of the truncation");
+        if n == 1 {
+            // The other two make a majority, and must tell the proposer.
+            continue;
+        }
+        for shard in [0, 1].map(ShardIndex) {
+            let progress = Progress::default();
+            let report = ConversionReport { shard, of: None, progress, highest };
+            bench.input(n, ControlInput::ConversionReport(report));
+        }
+    }
+    for n in 1..=3 {
+        assert_eq!(bench.at(n).view().catalog.last_pending_truncation(), None, "node {n}");
     }
 }

@@ -55,6 +55,13 @@ fn the_same_name_in_another_database_is_another_key() {
 }
 
 #[test]
+fn a_sequence_has_longer_batches_that_run_one_after_another() {
+    let sequence = vec![Access::Sequence(key("group")); MAX_SEQUENCE_COMMANDS + 1];
+    let first = Vec::from_iter(0..MAX_SEQUENCE_COMMANDS);
+    assert_eq!(rounds(pipeline(sequence)), [[first], [vec![MAX_SEQUENCE_COMMANDS]]]);
+}
+
+#[test]
 fn nothing_crosses_a_barrier() {
     for middle in [barrier("lock"), Access::Alone] {
         let pipeline = pipeline([blind("data"), middle, blind("data")]);
