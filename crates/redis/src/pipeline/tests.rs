@@ -163,6 +163,7 @@ impl Model {
         match &self.accesses[command] {
             Access::Concurrent(key)
             | Access::Barrier(key)
+            | Access::Sequence(key)
             | Access::Expiry(key)
             | Access::Conditional(key)
             | Access::Removal(key)
