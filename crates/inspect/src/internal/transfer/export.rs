@@ -61,7 +61,7 @@ pub fn losses(done: &ExportSummary, format: &str) -> Vec<String> {
 pub fn unwritable(name: &str, error: &kvorum_dump::Error) -> Failure {
     let why = match error {
         kvorum_dump::Error::UnsupportedExtension(ending) => format!(
-            "an export is tsv, jsonl or rdb, not {ending}; name the file .tsv, .jsonl or .rdb, or \
+            "an export is rdb, tsv or jsonl, not {ending}; name the file .tsv, .jsonl or .rdb, or \
              convert standard output"
         ),
         other => other.to_string(),
