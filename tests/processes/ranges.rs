@@ -5,6 +5,7 @@ mod admin;
 mod backup;
 mod boundaries;
 mod contention;
+mod bystanders;
 mod load;
 mod moves;
 mod reads;

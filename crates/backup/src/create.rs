@@ -9,7 +9,7 @@
 //! | `state` | what is finished, and what is stored |
 //! | `partition` | the difference of one partition |
 //! | `feed` | the changes of a journal during its scan |
-//! | `page_merge` | the pages of several journals in one order |
+//! | `roots` | the pages of values whose ranges can move |
 //! | `compaction` | which runs to merge |
 //! | `repack` | emptying packs that are mostly unused |
 
@@ -18,9 +18,9 @@ mod cluster;
 mod compaction;
 mod feed;
 mod job;
-mod page_merge;
 mod partition;
 mod repack;
+mod roots;
 mod source;
 mod state;
 #[cfg(test)]

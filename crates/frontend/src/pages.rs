@@ -60,6 +60,7 @@ impl Transfer<'_> {
         let end = extent.count.min(start + PAGES_PER_REQUEST as u32);
         let mut read = RangeRead {
             of_pages: true,
+            pages_of: Some(self.key.clone()),
             start: key_of(start),
             end: Some(key_of(end)),
             partition: self.host.with_view(|view| {

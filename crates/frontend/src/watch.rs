@@ -29,6 +29,8 @@ pub struct WatchRequest {
     pub keys_only: bool,
     /// Asks for roots, and for the pages with this prefix.
     pub pages: Option<Bytes>,
+    /// With `pages`: whether to go on when a move gives the pages new ids.
+    pub by_lineage: bool,
     pub encode: Encoder,
 }
 

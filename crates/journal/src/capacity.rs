@@ -1,5 +1,6 @@
 //! The limit on a journal's size: the settings that the caller gives, and the sizes that it gets.
 
+mod ages;
 mod ledger;
 mod quota;
 mod sketch;
@@ -9,6 +10,7 @@ use core::time::Duration;
 use prost::Message;
 
 use crate::Transaction;
+pub(crate) use ages::Ages;
 pub(crate) use ledger::{Item, Ledger, Segment, Totals, Weighed, segment_key};
 pub use quota::Quota;
 pub(crate) use sketch::Sketch;
@@ -74,8 +76,8 @@ pub struct Capacity {
     /// What happens at the limit. After a change of the policy, the journal counts all rows again.
     pub eviction: Eviction,
     /// A number that must rise whenever `max_bytes` or `eviction` changes. The journal stores it
-    /// when the policy changes or the limit is set or removed, but not when only the limit's size
-    /// changes. A leader whose settings have a lower version than the stored one evicts nothing.
+    /// with such a change. A leader whose settings have a lower version than the stored one evicts
+    /// nothing.
     pub version: u64,
     /// Roughly how many bytes of rows one step of eviction may load; by default 2 MiB.
     pub step_bytes: usize,
@@ -106,6 +108,11 @@ pub struct Fill {
     pub(crate) evictable_keys: u64,
     #[prost(uint64, tag = "6")]
     pub(crate) evictable_bytes: u64,
+    /// About how long ago the least recently used key was used; `None` if that is unknown. A caller
+    /// should clear this in the last fill of a journal that has stopped responding, so that no more
+    /// than an even share of the eviction waits for that journal.
+    #[prost(uint64, optional, tag = "7")]
+    pub oldest_age_ms: Option<u64>,
 }
 
 impl Fill {

@@ -17,6 +17,9 @@ use crate::{Miss, Row, Transaction};
 /// The tag of a hidden row that holds staged pages. A sweep removes the tag when it begins to free
 /// them, so all pages of a row with this tag still exist.
 const STAGED: u32 = 1;
+/// An odd constant that mixes the high half of an extent's id into its lineage. Clients compute
+/// lineages too, so it must never change.
+const LINEAGE_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The pages of one large value: a unique id, and the number of pages. They are numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -42,6 +45,19 @@ impl Extent {
     #[must_use]
     pub fn id(self) -> u128 {
         u128::from(self.id_high) << 64 | u128::from(self.id_low)
+    }
+
+    /// A hash of the id that stays the same when a [traced](crate::Conditions::traces_moves) move
+    /// gives the pages a new id.
+    #[must_use]
+    pub fn lineage(self) -> u64 {
+        self.id_high.wrapping_mul(LINEAGE_MULTIPLIER) ^ self.id_low
+    }
+
+    /// The extent with the same lineage whose id begins with `id_high`.
+    pub(crate) fn renewed(self, id_high: u64) -> Self {
+        let id_low = self.lineage() ^ id_high.wrapping_mul(LINEAGE_MULTIPLIER);
+        Self { id_high, id_low, ..self }
     }
 
     /// A hidden row that owns these pages and has already expired, so that sweeps free them.

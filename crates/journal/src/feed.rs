@@ -1,6 +1,9 @@
 //! The *feed*: a journal's committed changes in order, as a watcher reads them (change data
 //! capture).
 
+mod follower;
+pub(crate) mod moves;
+
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
@@ -11,6 +14,9 @@ use crate::format::{Commit, Kind};
 use crate::log::Logged;
 use crate::table::weight;
 use crate::{Config, Mutant, Range, RangeMap, Row};
+use moves::Moves;
+
+pub use follower::{Follower, Plan};
 
 /// A position in the feed, between two changes. Later positions compare greater. One position can
 /// have several cursors, such as the end of one entry and the start of the next.
@@ -66,6 +72,13 @@ pub struct Watch {
     /// For the target of a move: the epoch of the only leader that may respond.
     #[prost(uint64, optional, tag = "9")]
     pub(crate) epoch: Option<u64>,
+    /// Whether the feed [stops](Changes::is_at_move) at a move of some of the keys, for a
+    /// [`Follower`]. Otherwise the cursor expires there.
+    #[prost(bool, tag = "25")]
+    pub stops_at_moves: bool,
+    /// Without `from`: whether the reply has the journal's recent moves of the keys.
+    #[prost(bool, tag = "26")]
+    pub(crate) wants_moves: bool,
 }
 
 impl Watch {
@@ -107,6 +120,12 @@ pub struct Changes {
     /// The cursor for the next request.
     #[prost(message, required, tag = "2")]
     pub next: Cursor,
+    /// Whether some of the watched keys move to or from the journal just after `next`. Only a
+    /// [`Follower`] can tell when and where to go on.
+    #[prost(bool, tag = "19")]
+    pub is_at_move: bool,
+    #[prost(message, optional, boxed, tag = "20")]
+    pub(crate) moves: Option<Box<Moves>>,
 }
 
 /// One transaction's change of one key. The events of a transaction are in key order.
@@ -149,7 +168,7 @@ pub(crate) struct Collected {
 impl Collected {
     /// Collects the watched changes after `from`, and stops once it has examined about
     /// [`Config::entry_bytes`]. Returns `None` if some watched keys have moved to or from this
-    /// journal.
+    /// journal, unless the watch stops at moves.
     pub(crate) fn new<'a>(
         commits: impl Iterator<Item = &'a Logged>,
         from: Cursor,
@@ -171,13 +190,16 @@ impl Collected {
                 if change.moved.as_ref().is_some_and(|moved| moved.overlaps(keys))
                     && !config.omits(Mutant::FeedSurvivesMove)
                 {
-                    return None;
+                    let next = Cursor::new(*first, offset - 1);
+                    let changes = Changes { events, next, is_at_move: true, moves: None };
+                    return watch.stops_at_moves.then_some(Self { changes, spliced });
                 }
                 let cursor = Cursor::new(*first, offset);
                 let key = change.key.get(1..).unwrap_or_default();
                 let is_page = Kind::Page.holds(&change.key);
                 let is_wanted = if is_page {
                     change.row.is_some()
+                        && !change.is_stray
                         && pages.as_ref().is_some_and(|prefix| key.starts_with(prefix))
                         && extents.as_ref().is_none_or(|extents| {
                             id_of_page(&change.key).is_some_and(|id| extents.contains(&id))
@@ -206,7 +228,10 @@ impl Collected {
                     cursor,
                 }));
                 if bytes >= limit_bytes && !change.has_more && pages.is_none() {
-                    return Some(Self { changes: Changes { events, next: cursor }, spliced });
+                    return Some(Self {
+                        changes: Changes { events, next: cursor, ..Changes::default() },
+                        spliced,
+                    });
                 }
             }
             next = Cursor::new(last + 1, 0);
@@ -214,6 +239,6 @@ impl Collected {
                 break;
             }
         }
-        Some(Self { changes: Changes { events, next }, spliced })
+        Some(Self { changes: Changes { events, next, ..Changes::default() }, spliced })
     }
 }

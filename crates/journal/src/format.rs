@@ -107,6 +107,9 @@ pub struct Row {
     /// queues the key without changing this. An item of the queue with another number is stale.
     #[prost(fixed64, tag = "7")]
     pub(crate) queued: u64,
+    /// In a row that a move has copied: the Unix time of its last use at the source, or 0.
+    #[prost(uint64, tag = "24")]
+    pub(crate) used_ms: u64,
 }
 
 impl Row {
@@ -244,11 +247,11 @@ pub(crate) struct Change {
     #[prost(bool, tag = "8")]
     pub(crate) is_eviction: bool,
     /// Whether the row is *stray*: its key is outside the journal's ranges, as during a move. A
-    /// stray row is in no count and no feed.
+    /// stray row is in no count and no feed, and neither are the pages that are copied for it.
     #[prost(bool, tag = "9")]
     pub(crate) is_stray: bool,
     /// Set, with an empty `key`, if this range has moved to or from the journal. Feeds that cover
-    /// some of its keys end at this change.
+    /// some of its keys stop or end at this change.
     #[prost(message, optional, boxed, tag = "10")]
     pub(crate) moved: Option<Box<Range>>,
 }

@@ -39,6 +39,9 @@ pub struct Config {
     /// Returns the size of the data in a row's pages, which counts towards the [`Capacity`]; by
     /// default 0. It must be the same function for all leaders.
     pub paged_bytes: fn(&Row) -> u64,
+    /// Returns the Unix time in milliseconds at which a version was issued; by default 0. It gives
+    /// eviction the age of the rows that were written before a limit or a move.
+    pub time_of_version: fn(u64) -> u64,
     /// Roughly the most rows of a large commit that one call handles, where each KiB that is copied
     /// counts as another row. An [`Io::Yield`] follows each such *slice*, so that the thread can do
     /// other work. By default there is no limit, and the journal never yields.
@@ -61,6 +64,7 @@ impl Default for Config {
             retention: Duration::from_secs(300),
             adds_link: false,
             paged_bytes: |_| 0,
+            time_of_version: |_| 0,
             slice_rows: usize::MAX,
             discard: drop,
             mutant: None,
@@ -137,6 +141,13 @@ pub struct Conditions {
     /// has left on only one side. No later leader of any of them may then run a version of this
     /// crate that lacks this field. Their first map must have no versions.
     pub detects_rollbacks: bool,
+    /// Whether the eviction queue records when each key was last used, so that eviction can go by
+    /// age. No later leader may then run a version of this crate that lacks this field.
+    pub records_ages: bool,
+    /// Whether a move that begins now is *traced*: [followers](crate::Follower) continue across it,
+    /// and pages keep their [lineage](crate::Extent::lineage). No later leader of any of the
+    /// journals may then run a version of this crate that lacks this field.
+    pub traces_moves: bool,
     /// The limits on memory and disk space. A flush starts at half of `unflushed_bytes`, or when
     /// the commits that must stay in memory take a quarter of it. Writes wait at the limit.
     pub limits: Usage,
@@ -175,6 +186,8 @@ impl Conditions {
             logs_splices: false,
             queues_transactions: false,
             detects_rollbacks: false,
+            records_ages: false,
+            traces_moves: false,
             capacity: Capacity::default(),
             flush_bytes: 1 << 20,
             may_move: true,

@@ -45,7 +45,7 @@ mod writes;
 
 pub use capacity::{Activity, Capacity, Eviction, Fill, Quota};
 pub use extent::Extent;
-pub use feed::{Changes, Cursor, Event, Watch};
+pub use feed::{Changes, Cursor, Event, Follower, Plan, Watch};
 pub use format::peer::PeerRequest;
 pub use format::{Corrupt, ENTRY_PREFIX, Notice, Row};
 pub use io::{Cache, Conditions, Config, Effect, Found, Io, Ticket, Usage, Wait};

@@ -216,6 +216,19 @@ pub enum Mutant {
     ExpectUnconfirmed,
     /// A new leader ignores the stored tallies.
     ForgetTallies,
+    /// A follower reads the changes of a range at its new owner before the last ones at the old.
+    FollowAheadOfSource,
+    /// A follower joins a journal at the move that it has just met, although it has yet to meet an
+    /// earlier one to that journal.
+    JoinFeedLate,
+    /// A new leader does not know its journal's recent moves.
+    ForgetMoves,
+    /// A move carries only the last few deletes of its range.
+    CopyWithoutDeletes,
+    /// A move does not tell its target when the rows were last read.
+    CopyWithoutUses,
+    /// Eviction takes any unused key at the front of the queue, however young.
+    EvictYoungKeys,
     /// A batch leaves before all changes of its large transaction are recorded.
     SendUnrecordedBatch,
     /// A journal that is closed while it applies a commit replies that its requests have not run.
@@ -293,6 +306,9 @@ impl Mutant {
         Self::ForgetOwnership,
         Self::StrayEvents,
         Self::FeedSurvivesMove,
+        Self::FollowAheadOfSource,
+        Self::JoinFeedLate,
+        Self::ForgetMoves,
     ];
 
     /// The mutants that miss a loss after a rollback of some of the journals that share their keys.

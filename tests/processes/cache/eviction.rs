@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{Text, connect, info, noise, start};
-use crate::harness::{has_random_moves, wait_for};
+use crate::harness::wait_for;
 use crate::journal::leader;
 use crate::redis::harness::{Raw, Value, words};
 
@@ -46,8 +46,7 @@ fn a_cache_stays_within_its_limit_and_spares_a_queue_through_a_failover() {
     wait_until_within(&mut client, 100_000);
     assert_eq!(client.run("LLEN jobs"), Value::Integer(2));
     let accounted = info(&mut client, "evicted_keys") as i64 + client.run("DBSIZE").integer();
-    // `INFO` leaves out the evictions of a journal that has no range left.
-    assert!(accounted == 601 || has_random_moves() && accounted < 601, "{accounted}");
+    assert_eq!(accounted, 601);
 
     wait_for("status shows the cache", || {
         let status = cluster.json(survivor, &["status"]);
@@ -58,6 +57,43 @@ fn a_cache_stays_within_its_limit_and_spares_a_queue_through_a_failover() {
     let mut later = connect(cluster.node(survivor), 5);
     fill(&mut later, 0..1, "");
     assert_eq!(info(&mut later, "maxmemory"), 100_000, "the limit is the default of all databases");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn ranges_keep_their_hot_keys_and_their_counters() {
+    const LIMIT: u64 = 600_000;
+    let cluster = start(1, &["--partitions", "8"]);
+    let flags = "--mode strong --placement range --split-at i --eviction lru";
+    cluster.run("n1", &words(&format!("keyspace create db0 {flags} --max-size {LIMIT}")));
+    let mut client = connect(cluster.node("n1"), 0);
+    let hot = Vec::from_iter((0..100).map(|number| format!("hot:{number}")));
+    client.pipeline(&Vec::from_iter(hot.iter().map(|key| format!("SET {key} {}", noise(930, 0)))));
+    client.run("SET unused v PX 1");
+    let reads = Vec::from_iter(hot.iter().map(|key| format!("GET {key}")));
+    for round in 0..12 {
+        assert!(!client.pipeline(&reads).iter().any(Value::is_null), "round {round}");
+        fill(&mut client, 100 * round..100 * (round + 1), "");
+        wait_for("eviction has made room", || {
+            client.pipeline(&reads);
+            Some(()).filter(|()| info(&mut client, "used_memory") <= LIMIT + 2000)
+        });
+    }
+
+    // The last eviction may be under way.
+    cluster.run("n1", &words("keyspace alter db0 --max-size 1GB"));
+    let counters = |client: &mut Raw| {
+        let text = client.run("INFO stats").text();
+        let lines = text.lines().filter(|line| line.contains("ed_keys:"));
+        lines.map(str::to_owned).collect::<Vec<_>>()
+    };
+    let evicted = 1300 - client.run("DBSIZE").integer();
+    let expected = ["expired_keys:1".to_owned(), format!("evicted_keys:{evicted}")];
+    assert_eq!(counters(&mut client), expected);
+    cluster.run("n1", &words("keyspace merge db0 i"));
+    assert_eq!(counters(&mut client), expected);
+    assert_eq!(client.run("FLUSHDB"), Value::ok());
+    assert_eq!(counters(&mut client), expected);
 }
 
 #[test]

@@ -82,23 +82,41 @@ fn clients_do_not_notice_a_conversion_a_split_and_a_merge() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_move_expires_only_the_watches_of_its_keys() {
+fn watches_and_their_cursors_survive_a_split_and_a_merge() {
     let cluster = CLUSTER.get();
     run(&cluster, "keyspace create watched --mode strong --placement range");
     block_on(async {
         let client = client(&cluster, &["n2"]).in_keyspace("watched");
         client.put("zoe", "old").await.unwrap();
         let mut of_all = client.watch(WatchOptions::new()).await.unwrap();
+        let start = of_all.cursor().clone();
+        let partial = WatchOptions::new().from(start.clone()).partial();
+        let mut of_partition = client.watch(partial).await.unwrap();
         let mut of_rest = client.watch(WatchOptions::new().prefix("a")).await.unwrap();
         client.admin().split_range("watched", "m", |_| {}).await.unwrap();
         let mut of_moved = client.watch(WatchOptions::new().prefix("z")).await.unwrap();
         client.put("zoe", "new").await.unwrap();
         client.put("ada", "new").await.unwrap();
 
-        let error = of_all.next_event().await.unwrap_err();
+        let error = of_partition.next_event().await.unwrap_err();
         assert!(matches!(error, WatchError::Expired { .. }), "{error}");
         assert_eq!(of_rest.next_event().await.unwrap().key, "ada");
         assert_eq!(of_moved.next_event().await.unwrap().value.unwrap().value, "new");
+
+        client.admin().merge_range("watched", "m", |_| {}).await.unwrap();
+        client.put("zoe", "last").await.unwrap();
+        assert_eq!(of_moved.next_event().await.unwrap().value.unwrap().value, "last");
+        let mut resumed = client.watch(WatchOptions::new().from(start)).await.unwrap();
+        for watch in [&mut of_all, &mut resumed] {
+            let mut values = Vec::new();
+            for _ in 0..3 {
+                let event = watch.next_event().await.unwrap();
+                if event.key == "zoe" {
+                    values.push(event.value.unwrap().value);
+                }
+            }
+            assert_eq!(values, ["new", "last"]);
+        }
     });
 }
 

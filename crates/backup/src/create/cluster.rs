@@ -93,7 +93,7 @@ async fn check_rights(client: &Client) -> Result<(), Error> {
     }
 }
 
-pub(super) fn journals_of(keyspace: &kvorum_client::Keyspace) -> Vec<Journal> {
+fn journals_of(keyspace: &kvorum_client::Keyspace) -> Vec<Journal> {
     let ranges = keyspace.ranges.iter();
     let starts: BTreeMap<_, _> = ranges.map(|range| (range.partition, &range.from)).collect();
     starts.into_iter().map(|(partition, key)| Journal { partition, key: key.clone() }).collect()

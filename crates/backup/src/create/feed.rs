@@ -9,7 +9,8 @@ use tokio::sync::watch;
 
 use super::compaction::stacked;
 use super::partition::{Context, Finished};
-use super::source::{Changes, Row, Source};
+use super::roots::Roots;
+use super::source::{Changes, Part, Row, Source};
 use crate::Error;
 use crate::format::index::IndexEntry;
 use crate::format::manifest::{Partition, Totals};
@@ -27,13 +28,19 @@ pub(super) struct Span<P> {
 pub(super) struct Feed {
     rows: Sorter,
     pages: Sorter,
+    /// With placement `range`: the paged values among the changes.
+    roots: Option<Roots>,
     highest_version: u64,
 }
 
 impl Feed {
     fn new<S>(context: &Context<'_, S>) -> Feed {
         let sorter = || Sorter::new(context.repository, context.packs.backup);
-        Feed { rows: sorter(), pages: sorter(), highest_version: 0 }
+        Feed { rows: sorter(), pages: sorter(), roots: None, highest_version: 0 }
+    }
+
+    fn of_ranges<S>(context: &Context<'_, S>) -> Feed {
+        Feed { roots: Some(Roots::new(context)), ..Feed::new(context) }
     }
 
     /// Collects changes until the scan has closed `span`, and they cover it. Unless the partition
@@ -72,16 +79,17 @@ impl Feed {
         }
     }
 
-    /// Collects the changes of several journals, from before the scan up to a cut after it.
+    /// Collects the changes of several journals, from before the scan up to a cut after it. Also
+    /// returns the position of that cut.
     pub(super) async fn follow_to_cut<S: Source>(
         context: &Context<'_, S>,
         keyspace: u32,
         partition: u32,
         mut span: watch::Receiver<Option<Span<S::Position>>>,
         mut position: S::Position,
-    ) -> Result<Feed, Error> {
+    ) -> Result<(Feed, S::Position), Error> {
         let source = context.source;
-        let mut feed = Feed::new(context);
+        let mut feed = Feed::of_ranges(context);
         let mut watch = None;
         loop {
             let scan_ended = async { while span.changed().await.is_ok() {} };
@@ -93,20 +101,38 @@ impl Feed {
             };
             position = feed.add(changes).await?;
         }
+        drop(watch);
+        let cut = feed.add_until_cut(source, keyspace, partition, position).await?;
+        Ok((feed, cut))
+    }
+
+    /// Takes a new cut, and adds the changes from `position` up to there.
+    async fn add_until_cut<S: Source>(
+        &mut self,
+        source: &S,
+        keyspace: u32,
+        partition: u32,
+        mut position: S::Position,
+    ) -> Result<S::Position, Error> {
         // All that was read so far has committed before the cut. A change after it could be half of
         // a transaction, so the rest comes from a new watch that ends there.
-        watch = None;
+        let mut watch = None;
         let cut = source.cut(keyspace).await?;
         while !S::has_reached(&position, &cut) {
             let next = source.changes(keyspace, partition, &position, Some(&cut), &mut watch);
-            position = feed.add(next.await?).await?;
+            position = self.add(next.await?).await?;
         }
-        Ok(feed)
+        Ok(position)
     }
 
     /// Returns the position after the changes.
     async fn add<P>(&mut self, changes: Changes<P>) -> Result<P, Error> {
         self.highest_version = self.highest_version.max(changes.highest_version);
+        if let Some(roots) = &mut self.roots {
+            for row in &changes.rows {
+                roots.note(row).await?;
+            }
+        }
         insert(&mut self.rows, changes.rows).await?;
         insert(&mut self.pages, changes.pages).await?;
         Ok(changes.next)
@@ -118,14 +144,39 @@ impl Feed {
         context: &Context<'_, S>,
         base: &Partition,
         [rows, pages]: [Finished; 2],
-    ) -> Result<Finished, Error> {
-        let rows = add_missed(context, self.rows, base, rows).await?;
+    ) -> Result<[Finished; 2], Error> {
+        let mut rows = add_missed(context, self.rows, base, rows).await?;
         let pages = add_missed(context, self.pages, &base.pages(), pages).await?;
-        Ok(Finished {
-            partition: rows.partition.with_pages(pages.partition),
-            highest_timestamp: rows.highest_timestamp.max(self.highest_version),
-            ..rows
-        })
+        rows.highest_timestamp = rows.highest_timestamp.max(self.highest_version);
+        Ok([rows, pages])
+    }
+
+    /// The same for a feed that has ended at `cut`. If a value then lacks pages, reads them, and
+    /// goes on to a later cut. Only values from before the backup can, so this comes to an end.
+    pub(super) async fn apply_and_complete<S: Source>(
+        mut self,
+        context: &Context<'_, S>,
+        pages_part: Part,
+        base: &Partition,
+        mut parts: [Finished; 2],
+        mut cut: S::Position,
+    ) -> Result<[Finished; 2], Error> {
+        let Part { keyspace, partition, .. } = pages_part;
+        loop {
+            let roots = self.roots.take().expect("a feed up to a cut lists its roots");
+            parts = self.apply(context, base, parts).await?;
+            let incomplete = roots.incomplete_in(context, &parts[1].partition).await?;
+            if incomplete.is_empty() {
+                return Ok(parts);
+            }
+            // The pages come first, so that the changes since the last cut replace them.
+            self = Feed::of_ranges(context);
+            let mut reader = incomplete.into_reader().await?;
+            while let Some(pages) = reader.next(context.source, pages_part).await? {
+                insert(&mut self.pages, pages).await?;
+            }
+            cut = self.add_until_cut(context.source, keyspace, partition, cut).await?;
+        }
     }
 }
 

@@ -6,11 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use kvorum_bulk::is_transient;
 use tokio::sync::watch;
 
 use super::compaction::stacked;
 use super::feed::{Feed, Span};
-use super::source::{Part, Row, Source};
+use super::roots::{PageReader, Roots};
+use super::source::{Page, Part, Row, Source};
 use super::state::State;
 use crate::format::index::{IndexEntry, digest};
 use crate::format::manifest::{Partition, Totals};
@@ -29,7 +31,7 @@ const CONCURRENT_GETS: usize = 16;
 const DENSE_CHANGES: usize = 16;
 /// An unfinished partition is saved after this many blocks, because it may be a whole keyspace.
 const UNSAVED_BLOCKS: u64 = 64;
-/// How often a partition starts again because its cursor has expired.
+/// How often a partition starts again because its cursor has expired, or after a conversion.
 const MAX_RESTARTS: u32 = 3;
 
 /// What the partitions of one backup share.
@@ -74,6 +76,9 @@ struct Walk<'a, S: Source> {
     increment: RunWriter<'a>,
     finished: Finished,
     span: &'a watch::Sender<Option<Span<S::Position>>>,
+    /// With placement `range`, a walk of rows lists their roots, and one of pages reads by those.
+    roots: &'a mut Option<Roots>,
+    reader: Option<PageReader>,
 }
 
 /// # Errors
@@ -86,36 +91,70 @@ pub(super) async fn back_up<S: Source>(
 ) -> Result<Finished, Error> {
     let mut restarts = 0;
     loop {
-        let (sender, receiver) = watch::channel(None);
-        let start = Box::pin(context.source.start_of_ranges(keyspace)).await?;
-        let is_busy = restarts > 0;
-        let feed = async move {
-            match start {
-                Some(start) => {
-                    Feed::follow_to_cut(context, keyspace, number, receiver, start).await
-                }
-                None => Feed::follow(context, keyspace, number, receiver, is_busy).await,
+        let part = Part { keyspace, partition: number, is_pages: false };
+        let error = match Box::pin(attempt(context, part, base, restarts > 0)).await {
+            Ok([rows, pages]) => {
+                return Ok(Finished {
+                    partition: rows.partition.with_pages(pages.partition),
+                    ..rows
+                });
             }
+            Err(error) => error,
         };
-        let scanned = Box::pin(async move {
-            let part = Part { keyspace, partition: number, is_pages: false };
-            let base_pages = base.pages();
-            let rows = scan(context, part, base, &base_pages, &sender).await?;
-            // Only a journal has pages. Their scan needs no gets, so its snapshots cover all reads.
-            let has_pages = sender.borrow().is_some() && !sender.is_closed();
-            if !has_pages {
-                return Ok([rows, Finished::default()]);
+        let may_succeed = match &error {
+            _ if restarts == MAX_RESTARTS => false,
+            Error::FellBehind { .. } => true,
+            Error::Cluster { source, .. } if !is_transient(source) => {
+                context.source.is_converted(keyspace).await
             }
-            let part = Part { is_pages: true, ..part };
-            let pages = scan(context, part, &base_pages, &rows.partition, &sender).await?;
-            Ok::<_, Error>([rows, pages])
-        });
-        // A failed feed must not cancel the scan, which may be uploading a shared pack.
-        let both = tokio::try_join!(scanned, Box::pin(feed).map(Ok::<_, Error>));
-        match both.and_then(|(scanned, feed)| Ok((scanned, feed?))) {
-            Err(Error::FellBehind { .. }) if restarts < MAX_RESTARTS => restarts += 1,
-            Err(error) => return Err(error),
-            Ok((scanned, feed)) => return Box::pin(feed.apply(context, base, scanned)).await,
+            _ => false,
+        };
+        if !may_succeed {
+            return Err(error);
+        }
+        restarts += 1;
+    }
+}
+
+/// Returns the rows of `part` and their pages, as they were at one instant if it has a journal.
+async fn attempt<S: Source>(
+    context: &Context<'_, S>,
+    part: Part,
+    base: &Partition,
+    is_busy: bool,
+) -> Result<[Finished; 2], Error> {
+    let Part { keyspace, partition, .. } = part;
+    let pages_part = Part { is_pages: true, ..part };
+    let (sender, receiver) = watch::channel(None);
+    let start = Box::pin(context.source.start_of_ranges(keyspace)).await?;
+    let mut roots = start.is_some().then(|| Roots::new(context));
+    let feed = async move {
+        let Some(start) = start else {
+            let feed = Feed::follow(context, keyspace, partition, receiver, is_busy).await?;
+            return Ok((feed, None));
+        };
+        let (feed, cut) =
+            Feed::follow_to_cut(context, keyspace, partition, receiver, start).await?;
+        Ok::<_, Error>((feed, Some(cut)))
+    };
+    let scanned = Box::pin(async move {
+        let base_pages = base.pages();
+        let rows = scan(context, part, base, &base_pages, &sender, &mut roots).await?;
+        // Only a journal has pages. Their scan needs no gets, so its snapshots cover all reads.
+        let has_pages = sender.borrow().is_some() && !sender.is_closed();
+        if !has_pages {
+            return Ok([rows, Finished::default()]);
+        }
+        let pages =
+            scan(context, pages_part, &base_pages, &rows.partition, &sender, &mut roots).await?;
+        Ok::<_, Error>([rows, pages])
+    });
+    // A failed feed must not cancel the scan, which may be uploading a shared pack.
+    let (scanned, feed) = tokio::try_join!(scanned, Box::pin(feed).map(Ok::<_, Error>))?;
+    match feed? {
+        (feed, None) => Box::pin(feed.apply(context, base, scanned)).await,
+        (feed, Some(cut)) => {
+            Box::pin(feed.apply_and_complete(context, pages_part, base, scanned, cut)).await
         }
     }
 }
@@ -128,7 +167,12 @@ async fn scan<S: Source>(
     base: &Partition,
     other: &Partition,
     span: &watch::Sender<Option<Span<S::Position>>>,
+    roots: &mut Option<Roots>,
 ) -> Result<Finished, Error> {
+    let reader = match roots.take_if(|_| part.is_pages) {
+        Some(listed) => Some(listed.into_reader().await?),
+        None => None,
+    };
     let mut walk = Walk {
         context,
         part,
@@ -138,6 +182,8 @@ async fn scan<S: Source>(
         increment: RunWriter::new(context.packs),
         finished: Finished::default(),
         span,
+        roots,
+        reader,
     };
     walk.base.advance_to_live().await?;
     let mut after = None;
@@ -187,12 +233,23 @@ impl<S: Source> Walk<'_, S> {
         let Context { source, is_dense, .. } = self.context;
         let with_values =
             self.needs_values || self.base.entry().is_none() || is_dense.load(Relaxed);
-        let page = source.page(self.part, after, with_values).await?;
+        let page = match &mut self.reader {
+            None => source.page(self.part, after, with_values).await?,
+            Some(reader) => {
+                let rows = Box::pin(reader.next(*source, self.part)).await?;
+                // The reader knows where to go on, so any key will do.
+                let next = rows.is_some().then(Bytes::new);
+                Page { rows: rows.unwrap_or_default(), next, snapshot: None }
+            }
+        };
         let (rows, changed_before) = (page.rows.len(), self.finished.changed);
         self.extend_span(page.snapshot);
         for row in page.rows {
             self.delete_before(Some(&row.key)).await?;
             self.finished.note_versions(&row);
+            if let Some(roots) = self.roots.as_mut().filter(|_| with_values) {
+                roots.note(&row).await?;
+            }
             let known = self.base.entry().filter(|entry| entry.key == row.key);
             let is_known = known.is_some();
             match known.filter(|entry| entry.digest == digest(row.value_type, &row.versions)) {
@@ -258,7 +315,13 @@ impl<S: Source> Walk<'_, S> {
         for pending in self.pending.drain(..) {
             let row = match pending {
                 Pending::Read(row) => row,
-                Pending::Unread(_) => read.next().expect("every unread key was read"),
+                Pending::Unread(_) => {
+                    let row = read.next().expect("every unread key was read");
+                    if let Some(roots) = self.roots.as_mut() {
+                        roots.note(&row).await?;
+                    }
+                    row
+                }
             };
             self.finished.note_versions(&row);
             let entry = IndexEntry::of(row.key, row.value_type, &row.versions);

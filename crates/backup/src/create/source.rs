@@ -9,22 +9,24 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kvorum_bulk::is_transient;
 use kvorum_client::{
-    Client, Consistency, Cursor, GetOptions, Level, ScanOptions, TypedRow, ValueType, Version,
-    Watch, WatchCursor, WatchError, WatchEvent, WatchEventKind, WatchOptions,
+    Client, Consistency, Cursor, GetOptions, Level, Root, ScanOptions, TypedRow, ValueType,
+    Version, Watch, WatchCursor, WatchError, WatchEvent, WatchEventKind, WatchOptions,
 };
 use kvorum_ring::Placement;
 
 use super::cluster::{self, Described, Journal};
-use super::page_merge::PageMerge;
 use crate::format::keyspace::Keyspace;
 use crate::retry::retrying;
 use crate::{Error, lock, placement};
 
 /// Limits of the search for all partitions without a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-const LISTING_TRIES: u32 = 50;
-const LISTING_PAUSE: Duration = Duration::from_millis(100);
 const CONCURRENT_PROBES: usize = 32;
+/// The node that lists the keyspaces may learn of a conversion a moment after the one that reads.
+const LISTING_TRIES: u32 = 10;
+const LISTING_PAUSE: Duration = Duration::from_millis(100);
+/// How often a value may move between the reads of its root and of its next pages.
+const MAX_MOVES: u32 = 100;
 
 /// The data to back up. Tests replace the cluster with a model.
 pub(super) trait Source {
@@ -45,7 +47,12 @@ pub(super) trait Source {
     /// Reads one key with its values. It has no versions if it does not exist.
     async fn get(&self, part: Part, key: Bytes) -> Result<Row, Error>;
 
-    /// The present positions of all journals, if the keyspace has placement `range`.
+    /// With placement `range`: some pages of a value, from the number `first` on. There are none
+    /// if its key has another value by now.
+    async fn pages_of(&self, part: Part, value: &PagedKey, first: u32) -> Result<Vec<Row>, Error>;
+
+    /// Begins an attempt at a partition. Returns the present positions of all journals, if the
+    /// keyspace has placement `range` now.
     async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<Self::Position>, Error>;
 
     /// The positions of those journals at one instant, with no transaction on both sides.
@@ -61,6 +68,9 @@ pub(super) trait Source {
         until: Option<&Self::Position>,
         watch: &mut Option<Self::Watch>,
     ) -> Result<Changes<Self::Position>, Error>;
+
+    /// Whether a keyspace has changed between `single` and `range` since its attempt began.
+    async fn is_converted(&self, keyspace: u32) -> bool;
 
     /// The names of the keyspaces by id, if the cluster state is newer than at the start.
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error>;
@@ -104,7 +114,49 @@ pub(super) struct Row {
     pub(super) versions: Vec<Version>,
 }
 
+/// A key whose value has pages.
+#[derive(Debug)]
+pub(super) struct PagedKey {
+    pub(super) key: Bytes,
+    pub(super) id: u128,
+    pub(super) count: u32,
+}
+
+impl PagedKey {
+    pub(super) fn page_key(&self, number: u32) -> Bytes {
+        page_key(self.id, number)
+    }
+}
+
+fn page_key(id: u128, number: u32) -> Bytes {
+    [&id.to_be_bytes()[..], &number.to_be_bytes()].concat().into()
+}
+
+pub(super) fn page_number(key: &[u8]) -> u32 {
+    key.last_chunk().map_or(u32::MAX, |number| u32::from_be_bytes(*number))
+}
+
+/// Replaces the id at the start of a root, or of a page's key, by its lineage. A move changes the
+/// ids of pages, so a root and its pages would not fit if they were read on both sides of one.
+fn with_stable_id(bytes: &Bytes) -> Bytes {
+    let Some((id, rest)) = bytes.split_first_chunk() else { return bytes.clone() };
+    let lineage = u128::from(Root::lineage_of(u128::from_be_bytes(*id)));
+    [&lineage.to_be_bytes()[..], rest].concat().into()
+}
+
 impl Row {
+    fn stabilise_root(&mut self) {
+        if self.value_type.is_root() {
+            for version in &mut self.versions {
+                version.value = with_stable_id(&version.value);
+            }
+        }
+    }
+
+    fn stabilise_page(&mut self) {
+        self.key = with_stable_id(&self.key);
+    }
+
     pub(super) fn absent(key: Bytes) -> Row {
         Row { key, value_type: ValueType::STRING, versions: Vec::new() }
     }
@@ -117,9 +169,11 @@ pub(super) struct Cluster {
     version: u64,
     /// By keyspace id. A strong keyspace has no level.
     keyspaces: BTreeMap<u32, (Client, Option<Level>, Placement)>,
-    /// These two by the id of a keyspace with placement `range`.
-    journals: Mutex<BTreeMap<u32, Vec<Journal>>>,
-    page_merges: Mutex<BTreeMap<u32, PageMerge>>,
+    /// By the id of a keyspace with placement `range`.
+    journals: BTreeMap<u32, Vec<Journal>>,
+    /// The placements of keyspaces with `single` or `range` when their last attempts began. A
+    /// backup stores both alike, so the manifest keeps the placement from the start.
+    current: Mutex<BTreeMap<u32, Placement>>,
 }
 
 impl Cluster {
@@ -135,38 +189,37 @@ impl Cluster {
             client: client.clone(),
             version: described.version,
             keyspaces,
-            journals: Mutex::new(described.journals.clone()),
-            page_merges: Mutex::default(),
+            journals: described.journals.clone(),
+            current: Mutex::default(),
         }
     }
 
-    /// Reads the pages of all journals, as if they were in one.
-    async fn merged_pages(
-        &self,
-        part: Part,
-        journals: &[Journal],
-        after: Option<Bytes>,
-    ) -> Result<Page<WatchCursor>, Error> {
-        // A scan that starts again must not use what was read before its feed began.
-        let running = lock(&self.page_merges).remove(&part.keyspace).filter(|_| after.is_some());
-        let mut merge = running.unwrap_or_else(|| PageMerge::new(journals, after.as_ref()));
-        let read = async |key: Bytes, after| {
-            let journal = journals.iter().find(|journal| journal.key == key);
-            let expected = journal.map(|journal| journal.partition);
-            let page = self.scan(part, after, ScanOptions::new().pages_of(key)).await?;
-            // The key has moved, and has led to the pages of another journal.
-            if page.snapshot.as_ref().is_some_and(|at| !at.partitions().eq(expected)) {
-                return Err(self.fell_behind(part.keyspace));
-            }
-            Ok(page)
-        };
-        let page = merge.next(read).await?;
-        lock(&self.page_merges).insert(part.keyspace, merge);
-        Ok(page)
+    fn placement(&self, keyspace: u32) -> Placement {
+        lock(&self.current).get(&keyspace).copied().unwrap_or(self.keyspaces[&keyspace].2)
     }
 
-    fn journals_of(&self, keyspace: u32) -> Option<Vec<Journal>> {
-        lock(&self.journals).get(&keyspace).cloned()
+    fn has_ranges(&self, keyspace: u32) -> bool {
+        matches!(self.placement(keyspace), Placement::Range(_))
+    }
+
+    /// The placement of a keyspace, if it was `single` or `range` at the start, and still is one of
+    /// those.
+    async fn listed_placement(&self, keyspace: u32) -> Result<Option<Placement>, Error> {
+        let (_, _, at_start) = &self.keyspaces[&keyspace];
+        if at_start.first_partition().is_none() {
+            return Ok(None);
+        }
+        let listed = cluster::keyspaces(&self.client).await?.keyspaces;
+        let found = listed.iter().find(|found| found.id == keyspace).map(|found| found.placement);
+        Ok(found.filter(|placement| placement.first_partition().is_some()))
+    }
+
+    /// Reads a key with a scan, since only that returns a root.
+    async fn row_with_root(&self, part: Part, key: Bytes) -> Result<Row, Error> {
+        let part = Part { is_pages: false, ..part };
+        let page = self.scan(part, None, ScanOptions::new().prefix(key.clone()).limit(1)).await?;
+        let found = page.rows.into_iter().find(|row| row.key == key);
+        Ok(found.unwrap_or_else(|| Row::absent(key)))
     }
 
     fn fell_behind(&self, keyspace: u32) -> Error {
@@ -198,8 +251,10 @@ impl Cluster {
         after: Option<Bytes>,
         options: ScanOptions,
     ) -> Result<Page<WatchCursor>, Error> {
-        let (client, level, placement) = &self.keyspaces[&keyspace];
-        let cursor = Cursor::new(*placement, partition, after);
+        let (client, level, _) = &self.keyspaces[&keyspace];
+        let placement = self.placement(keyspace);
+        let partition = placement::nth(placement, partition);
+        let cursor = Cursor::new(placement, partition, after);
         let options = options.level(*level).from(cursor.clone());
         let options = match placement {
             // After a conversion, the backup would have roots without their pages.
@@ -216,7 +271,7 @@ impl Cluster {
         let page = page.expect("a new scan has a first page");
         // Only a journal has snapshots. Its transactions span the partitions of placement `key`,
         // which this backup reads at different instants.
-        if *placement == Placement::Key && page.snapshot.is_some() {
+        if placement == Placement::Key && page.snapshot.is_some() {
             return Err(Error::Converted { keyspace: client.keyspace_name().into() });
         }
         let row = |TypedRow { row, value_type, .. }| Row {
@@ -250,23 +305,23 @@ impl Source for Cluster {
         after: Option<Bytes>,
         with_values: bool,
     ) -> Result<Page<Self::Position>, Error> {
-        if part.is_pages
-            && let Some(journals) = self.journals_of(part.keyspace)
-        {
-            return Box::pin(self.merged_pages(part, &journals, after)).await;
-        }
         let options = ScanOptions::new();
-        self.scan(part, after, if with_values { options } else { options.keys_only() }).await
+        let options = if with_values { options } else { options.keys_only() };
+        let mut page = self.scan(part, after, options).await?;
+        if self.has_ranges(part.keyspace) {
+            page.rows.iter_mut().for_each(Row::stabilise_root);
+        }
+        Ok(page)
     }
 
     async fn get(&self, part: Part, key: Bytes) -> Result<Row, Error> {
         let (client, level, placement) = &self.keyspaces[&part.keyspace];
         if level.is_none() && *placement != Placement::Key {
-            // Only a scan returns a root.
-            let page =
-                self.scan(part, None, ScanOptions::new().prefix(key.clone()).limit(1)).await?;
-            let found = page.rows.into_iter().find(|row| row.key == key);
-            return Ok(found.unwrap_or_else(|| Row::absent(key)));
+            let mut row = self.row_with_root(part, key).await?;
+            if self.has_ranges(part.keyspace) {
+                row.stabilise_root();
+            }
+            return Ok(row);
         }
         // A strict read would also need a write quorum, which may be all replicas.
         let options =
@@ -286,22 +341,35 @@ impl Source for Cluster {
         Ok(Row { key, value_type: read.value_type, versions: read.got.versions })
     }
 
-    async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<WatchCursor>, Error> {
-        let (_, _, Placement::Range(_)) = &self.keyspaces[&keyspace] else { return Ok(None) };
-        // A later move ends the feed. The pages have to come from the same journals as that, which
-        // the node that lists them may learn a moment later.
-        for _ in 0..LISTING_TRIES {
-            let start = self.start_of(keyspace, WatchOptions::new().keys_only()).await?;
-            let listed = cluster::keyspaces(&self.client).await?.keyspaces;
-            let own = listed.iter().find(|description| description.id == keyspace);
-            let journals = own.map(cluster::journals_of).unwrap_or_default();
-            if start.partitions().eq(journals.iter().map(|journal| journal.partition)) {
-                lock(&self.journals).insert(keyspace, journals);
-                return Ok(Some(start));
+    async fn pages_of(&self, part: Part, value: &PagedKey, first: u32) -> Result<Vec<Row>, Error> {
+        for _ in 0..MAX_MOVES {
+            let row = self.row_with_root(part, value.key.clone()).await?;
+            let version = row.versions.first();
+            let root = version.and_then(|version| Root::parse(row.value_type, &version.value));
+            let Some(root) = root.filter(|root| u128::from(Root::lineage_of(root.id)) == value.id)
+            else {
+                return Ok(Vec::new());
+            };
+            let after = first.checked_sub(1).map(|last| page_key(root.id, last));
+            let options = ScanOptions::new().pages_of(value.key.clone()).prefix(root.page_prefix());
+            let mut pages = self.scan(part, after, options).await?.rows;
+            // Without any, the value was replaced or has moved since its root was read.
+            if !pages.is_empty() {
+                pages.iter_mut().for_each(Row::stabilise_page);
+                return Ok(pages);
             }
-            tokio::time::sleep(LISTING_PAUSE).await;
         }
-        Err(self.fell_behind(keyspace))
+        Err(self.fell_behind(part.keyspace))
+    }
+
+    async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<WatchCursor>, Error> {
+        if let Some(placement) = self.listed_placement(keyspace).await? {
+            lock(&self.current).insert(keyspace, placement);
+        }
+        if !self.has_ranges(keyspace) {
+            return Ok(None);
+        }
+        self.start_of(keyspace, WatchOptions::new().keys_only()).await.map(Some)
     }
 
     async fn cut(&self, keyspace: u32) -> Result<WatchCursor, Error> {
@@ -318,7 +386,12 @@ impl Source for Cluster {
     ) -> Result<Changes<WatchCursor>, Error> {
         let (client, ..) = &self.keyspaces[&keyspace];
         let name = client.keyspace_name();
-        let batch = retrying(|| next_batch(client, from, until, watch.take())).await;
+        let has_ranges = self.has_ranges(keyspace);
+        let options = || {
+            let options = WatchOptions::new().from(from.clone()).until(until.cloned()).pages("");
+            if has_ranges { options.by_lineage() } else { options.partial() }
+        };
+        let batch = retrying(|| next_batch(client, options(), watch.take())).await;
         let batch = batch.map_err(|error| {
             Error::cluster(format!("watch partition {partition} of keyspace `{name}`"), error)
         })?;
@@ -332,9 +405,25 @@ impl Source for Cluster {
         };
         let highest_version = events.iter().map(|event| event.version).max().unwrap_or(0);
         let pages = events.extract_if(.., |event| event.kind == WatchEventKind::Page);
-        let pages = pages.map(row).collect();
-        let rows = events.into_iter().map(row).collect();
+        let mut pages: Vec<_> = pages.map(row).collect();
+        let mut rows: Vec<_> = events.into_iter().map(row).collect();
+        if has_ranges {
+            pages.iter_mut().for_each(Row::stabilise_page);
+            rows.iter_mut().for_each(Row::stabilise_root);
+        }
         Ok(Changes { rows, pages, highest_version, next: watch.insert(open).cursor().clone() })
+    }
+
+    async fn is_converted(&self, keyspace: u32) -> bool {
+        for _ in 0..LISTING_TRIES {
+            match self.listed_placement(keyspace).await {
+                Ok(Some(listed)) if listed == self.placement(keyspace) => {}
+                Ok(Some(_)) => return true,
+                Ok(None) | Err(_) => return false,
+            }
+            tokio::time::sleep(LISTING_PAUSE).await;
+        }
+        false
     }
 
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {
@@ -350,8 +439,7 @@ impl Source for Cluster {
         if !is_transient(&source) {
             return Error::Cluster { action, source };
         }
-        let journals = self.journals_of(keyspace);
-        let journals = journals.as_ref();
+        let journals = self.journals.get(&keyspace);
         let probe = |index| async move {
             let mut partition = placement::nth(*placement, index);
             let options = ScanOptions::new().level(*level).keys_only().timeout(PROBE_TIMEOUT);
@@ -380,20 +468,16 @@ impl Source for Cluster {
     }
 }
 
-/// Continues a watch that is at `from`, or opens one. `None` if that cursor has expired.
+/// Continues a watch, or opens one with these options. `None` if its cursor has expired.
 async fn next_batch(
     client: &Client,
-    from: &WatchCursor,
-    until: Option<&WatchCursor>,
+    options: WatchOptions,
     open: Option<Watch>,
 ) -> Result<Option<(Watch, Vec<WatchEvent>)>, kvorum_client::Error> {
     let batch = async {
         let mut watch = match open {
             Some(watch) => watch,
-            None => {
-                let options = WatchOptions::new().from(from.clone()).until(until.cloned());
-                client.watch(options.partial().pages("")).await?
-            }
+            None => client.watch(options).await?,
         };
         let events = watch.next_batch().await?;
         Ok::<_, WatchError>((watch, events))

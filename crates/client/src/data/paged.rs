@@ -52,6 +52,12 @@ impl Root {
         })
     }
 
+    /// A hash of an [`id`](Self::id) that stays the same when the move of a range changes the id.
+    #[must_use]
+    pub fn lineage_of(id: u128) -> u64 {
+        ((id >> 64) as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ id as u64
+    }
+
     /// In a scan or a watch, the key of a page is this and its number, as a big-endian `u32`.
     #[must_use]
     pub fn page_prefix(&self) -> Bytes {

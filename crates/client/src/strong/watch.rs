@@ -127,7 +127,8 @@ impl WatchOptions {
         self
     }
 
-    /// Follows only the partitions in which the cursor has a position.
+    /// Follows only the partitions in which the cursor has a position, and expires when some of the
+    /// keys move to or from those.
     pub fn partial(mut self) -> WatchOptions {
         self.0.partial = true;
         self
@@ -137,6 +138,13 @@ impl WatchOptions {
     /// pages with this prefix. They are consistent only after a whole [batch](Watch::next_batch).
     pub fn pages(mut self, prefix: impl Into<Bytes>) -> WatchOptions {
         self.0.pages = Some(prefix.into());
+        self
+    }
+
+    /// With [`pages`](Self::pages): goes on when a range moves, instead of expiring. Its pages then
+    /// get new ids without an event, so identify them by their [lineage](crate::Root::lineage_of).
+    pub fn by_lineage(mut self) -> WatchOptions {
+        self.0.by_lineage = true;
         self
     }
 
@@ -150,7 +158,8 @@ impl WatchOptions {
 impl Client {
     /// Starts a watch, which sees every change that commits after this call returns. The keyspace
     /// must be `strong`, with placement `tag`, `single` or `range`. With `range`, the order holds
-    /// within each partition, so the parts of a transaction can come in different batches.
+    /// for each key, also when it moves, and the parts of a transaction can come in different
+    /// batches.
     ///
     /// ```no_run
     /// # use kvorum_client::{Client, WatchError, WatchOptions};

@@ -45,6 +45,7 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Answer, ApiError> {
         is_partial: false,
         keys_only,
         pages: None,
+        by_lineage: false,
         encode: Arc::new(move |batch| encode(batch, keys_only)),
     };
     let events = EventStream::new(call.principal.watch(request).await?, limit);

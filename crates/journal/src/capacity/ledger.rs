@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::{Eviction, Fill};
+use super::{Ages, Eviction, Fill};
 use crate::Row;
 use crate::format::Kind;
 
@@ -53,6 +53,9 @@ pub(crate) struct Ledger {
     /// The number of items that were appended since `tick` last advanced.
     #[prost(uint64, tag = "10")]
     pub(crate) items_in_tick: u64,
+    /// Covers the items that were appended after `since`.
+    #[prost(message, optional, tag = "11")]
+    pub(crate) ages: Option<Ages>,
 }
 
 /// A part of the eviction queue. It is stored as the value of a row, whose version is that of the
@@ -73,6 +76,10 @@ pub(crate) struct Item {
     /// there, the key was deleted or queued again since, and this item is stale.
     #[prost(fixed64, tag = "2")]
     pub(crate) queued: u64,
+    /// The Unix time of the key's last use before the item was appended. `None` unless the leader
+    /// [recorded ages](crate::Conditions::records_ages).
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) used_ms: Option<u64>,
 }
 
 /// The size of a row, and the other facts about it that the ledger needs.
@@ -176,10 +183,18 @@ impl Ledger {
         self.fill.evictable_bytes = self.fill.evictable_bytes.saturating_sub(bytes);
     }
 
-    /// Accounts for a new segment with this many items, and returns the register to store it in.
-    pub(crate) fn append(&mut self, items: u64) -> Bytes {
-        self.items += items;
-        self.items_in_tick += items;
+    /// The ages of the queued keys, unless most of them have none.
+    pub(crate) fn known_ages(&self) -> Option<Ages> {
+        self.ages.filter(|ages| 2 * ages.items > self.fill.evictable_keys)
+    }
+
+    /// Accounts for a new segment with these items, and returns the register to store it in.
+    pub(crate) fn append(&mut self, items: &[Item]) -> Bytes {
+        for used_ms in items.iter().filter_map(|item| item.used_ms) {
+            self.ages.get_or_insert_default().add(used_ms);
+        }
+        self.items += items.len() as u64;
+        self.items_in_tick += items.len() as u64;
         if self.items_in_tick * TICKS_PER_LAP >= self.fill.evictable_keys {
             self.tick += 1;
             self.items_in_tick = 0;

@@ -101,6 +101,9 @@ pub(crate) struct CopyRequest {
     pub(crate) part: Range,
     #[prost(uint32, tag = "3")]
     pub(crate) target: u32,
+    /// Whether the target wants the last uses of the rows, and the recent deletes among their keys.
+    #[prost(bool, tag = "20")]
+    pub(crate) is_traced: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -226,6 +229,9 @@ pub(crate) struct Handover {
     pub(crate) range: Range,
     #[prost(message, required, tag = "2")]
     pub(crate) totals: Totals,
+    /// For a traced move: the position in the source's feed at which it has locked the range.
+    #[prost(message, optional, tag = "19")]
+    pub(crate) locked_at: Option<Cursor>,
 }
 
 /// The response to a [`PeerRequest`]. Which fields are set depends on the kind of request.
@@ -256,6 +262,10 @@ pub(crate) struct PeerResponse {
     /// With the page or the lock for a move: the source's last leaders.
     #[prost(message, repeated, tag = "8")]
     pub(crate) terms: Vec<Term>,
+    /// For a [`CopyRequest`]: the recent deletes of the keys that `page` covers. Only `key` and
+    /// `version` of each are set.
+    #[prost(message, repeated, tag = "22")]
+    pub(crate) deletes: Vec<Change>,
 }
 
 /// The data that was [`Wanted`]. It stays valid as long as the locks are held.

@@ -27,7 +27,9 @@
 //! | `ownership` | keeps the range map, and redirects requests for the keys of other journals |
 //! | `incoming` | takes a range over from another journal |
 //! | `staging` | stores the rows and pages of that range |
-//! | `holds` | delays a handover while clients copy pages |
+//! | `outgoing` | sends the rows of a range to the journal that takes it over |
+//! | `holds` | delays a handover while clients upload pages |
+//! | `recent_moves` | remembers moves for the watchers that follow keys across them |
 //! | `leftovers` | deletes stray rows |
 //! | `comparison` | finds the transactions and moves that a rollback has left on only one side |
 //! | `loss` | rejects requests after that, and recovers ranges |
@@ -41,8 +43,10 @@ mod incoming;
 mod leftovers;
 mod loss;
 mod optional;
+mod outgoing;
 mod ownership;
 mod participate;
+mod recent_moves;
 mod records;
 mod staging;
 mod waiting;
@@ -56,6 +60,7 @@ use bytes::Bytes;
 use kvorum_commit::{Claim, Coordinator, Mode, Participant, TransactionId, Waiter};
 
 use super::{BatchJob, Journal, Pending};
+use crate::feed::moves::Move;
 use crate::format::peer::{Body, PeerResponse, Wanted};
 use crate::format::{Kind, decode};
 use crate::range::report::{Calls, Sampler};
@@ -143,6 +148,8 @@ pub(super) struct Across<C> {
     incoming: Option<Incoming>,
     leftovers: Leftovers,
     holds: Holds,
+    /// The latest traced moves to and from this journal, oldest first.
+    recent_moves: VecDeque<Move>,
     /// The journals that have lately copied rows from this one, each with the time of its last
     /// read.
     targets: BTreeMap<u32, Duration>,
@@ -268,7 +275,7 @@ impl<C> Journal<C> {
         let comparisons =
             if self.has_slept { Comparisons::already_done() } else { Comparisons::default() };
         self.across = Some(Box::new(Across {
-            site: Site { number, ranges, locks: Participant::default(), mutant },
+            site: Site { number, ranges, locks: Participant::default(), mutant, draining: None },
             coordinator: Coordinator::default(),
             records: Records::default(),
             waiting: BTreeMap::new(),
@@ -288,6 +295,7 @@ impl<C> Journal<C> {
             incoming: None,
             leftovers: Leftovers::default(),
             holds: Holds::default(),
+            recent_moves: VecDeque::new(),
             targets: BTreeMap::new(),
             epoch: 0,
             terms: Terms::default(),
@@ -349,6 +357,7 @@ impl<C> Journal<C> {
         }
         self.adopt_hints();
         self.review_waits();
+        self.end_overdue_drain();
         // Woken jobs go to the back here. The job at the front may be running on another thread,
         // and no job may overtake it.
         let ready = self.take_ready();

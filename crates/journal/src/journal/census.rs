@@ -29,6 +29,8 @@ pub(super) struct Census {
     /// The same key as of the last commit.
     pub(super) committed_key: Bytes,
     is_running: bool,
+    /// The size limit when this leader last applied current settings.
+    max_bytes: Option<u64>,
 }
 
 impl<C> Journal<C> {
@@ -45,19 +47,25 @@ impl<C> Journal<C> {
             self.sketch = Sketch::default();
         } else {
             self.sketch.advance(ledger.tick, self.conditions.now);
-            self.sketch.fit(ledger.fill.evictable_keys, self.conditions.limits.sketch_bytes);
+            // A sketch that grew with a census would spread each early use over many cells.
+            let keys =
+                if ledger.needs_census() { self.state.keys } else { ledger.fill.evictable_keys };
+            self.sketch.fit(keys, self.conditions.limits.sketch_bytes);
         }
-        // Ignore settings that are older than the stored policy. Otherwise: an operator switches
-        // eviction off, a new leader has not heard of that yet, and it evicts keys that the
-        // operator now expects to stay.
+        // Ignore settings that are older than the stored ones. Otherwise: an operator switches
+        // eviction off or raises the limit, a new leader has not heard of that yet, and it evicts
+        // keys that the operator now expects to stay.
         let is_outdated =
             capacity.version < ledger.settings_version && !self.config.omits(Mutant::RevertPolicy);
-        if ledger.policy == policy || is_outdated {
+        if is_outdated || ledger.policy == policy && self.census.max_bytes == capacity.max_bytes {
             return;
         }
-        ledger.policy = policy;
+        self.census.max_bytes = capacity.max_bytes;
         ledger.settings_version = capacity.version;
-        self.restart_census();
+        if ledger.policy != policy {
+            ledger.policy = policy;
+            self.restart_census();
+        }
     }
 
     /// Adds the rows of a range that this journal has taken over to its counts.
@@ -89,6 +97,7 @@ impl<C> Journal<C> {
     fn restart_census(&mut self) {
         let ledger = self.state.ledger.as_mut().expect("a census has a ledger");
         ledger.since = self.state.version;
+        ledger.ages = None;
         ledger.fill = Fill {
             is_complete: self.state.keys == 0,
             evicted_keys: ledger.fill.evicted_keys,
@@ -145,8 +154,26 @@ impl<C> Journal<C> {
             self.sketch.touch(key);
         } else {
             row.queued = self.state.version;
-            self.batch.queued.push(Item { register: register.clone(), queued: row.queued });
+            let item = self.item(register.clone(), row.queued, self.conditions.unix_ms);
+            self.batch.queued.push(item);
         }
+    }
+
+    pub(super) fn item(&self, register: Bytes, queued: u64, used_ms: u64) -> Item {
+        Item { register, queued, used_ms: self.conditions.records_ages.then_some(used_ms) }
+    }
+
+    /// The Unix time of the last use of a key that this leader has seen, if it remembers one.
+    pub(super) fn noted_use_ms(&self, key: &[u8]) -> Option<u64> {
+        let idle_ms = u64::try_from(self.sketch.idle_time(key).as_millis()).ok()?;
+        Some(self.conditions.unix_ms.saturating_sub(idle_ms))
+    }
+
+    /// The Unix time of a key's last write, or of a later use here or before a move.
+    fn last_use_ms(&self, key: &[u8], row: &Row) -> u64 {
+        let stored_ms = (self.config.time_of_version)(row.version).max(row.used_ms);
+        // A version can be ahead of the clock.
+        stored_ms.max(self.noted_use_ms(key).unwrap_or(0)).min(self.conditions.unix_ms)
     }
 
     /// Adds the items that the open batch has queued for eviction to its commit, as new segments.
@@ -164,7 +191,7 @@ impl<C> Journal<C> {
             }
             let ledger = self.state.ledger.as_mut().expect("only a ledger queues keys");
             let segment = Segment { tick: ledger.tick, items };
-            let key = ledger.append(segment.items.len() as u64);
+            let key = ledger.append(&segment.items);
             let row = Row { version: self.state.version, ..Row::new(encode(&segment)) };
             self.record(false, Change { key, row: Some(Box::new(row)), ..Change::default() });
         }
@@ -192,7 +219,7 @@ impl<C> Journal<C> {
         let mut page = self.page(job);
         page.rows.retain(|found| self.owns(&found.key));
         self.begin_chore();
-        let ledger = self.state.ledger.as_mut().expect("a census has a ledger");
+        let mut ledger = self.state.ledger.expect("a census has a ledger");
         for PageRow { key, row } in page.rows {
             let weighed = Weighed::of(&key, &row, self.config.paged_bytes);
             ledger.add(weighed);
@@ -203,10 +230,12 @@ impl<C> Journal<C> {
                 && row.queued <= ledger.since
                 && !self.config.omits(Mutant::CensusQueuesNothing)
             {
-                self.batch.queued.push(Item { register: Row::register(&key), queued: row.queued });
+                let item = self.item(Row::register(&key), row.queued, self.last_use_ms(&key, &row));
+                self.batch.queued.push(item);
             }
         }
         ledger.fill.is_complete = page.resume_after.is_none();
+        self.state.ledger = Some(ledger);
         self.census.next_key = page.resume_after.as_deref().map(successor).unwrap_or_default();
     }
 }

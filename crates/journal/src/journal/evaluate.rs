@@ -51,7 +51,8 @@ impl<C> Journal<C> {
         if let Some(watch) = &job.watch {
             let next = watch.from.unwrap_or(self.cursor());
             let reply = if next <= self.cursor() && self.is_covered(watch) {
-                Reply::Changes(Changes { events: Vec::new(), next })
+                let moves = watch.wants_moves.then(|| Box::new(self.moves_of(&watch.keys)));
+                Reply::Changes(Changes { next, moves, ..Changes::default() })
             } else {
                 Reply::CursorExpired
             };

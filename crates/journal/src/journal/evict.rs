@@ -1,6 +1,7 @@
 //! Evicts keys with the CLOCK algorithm. Each *step* takes the oldest items of the eviction queue.
 //! As a rule, a key that has been used since it was queued gets a second chance at the end of the
-//! queue, and any other is deleted.
+//! queue, and any other is deleted. A key that is younger than the [debt](Debt) allows also goes to
+//! the end, but keeps its age.
 //!
 //! Steps also run when nothing has to be evicted, if the queue has too many stale items. They then
 //! drop those items, and delete no key.
@@ -146,7 +147,7 @@ impl<C> Journal<C> {
             if items.is_empty() {
                 // The segment is missing or corrupt. Give it one stale item, so that the step
                 // consumes the segment instead of stopping at it forever.
-                items.push(Item { register: Row::register(&[]), queued: u64::MAX });
+                items.push(Item { register: Row::register(&[]), queued: u64::MAX, used_ms: None });
             }
             let last = items.len() - 1;
             for (index, item) in items.into_iter().enumerate() {
@@ -189,7 +190,7 @@ impl<C> Journal<C> {
     }
 
     fn recency(&self, ledger: &Ledger, candidate: &Candidate) -> Recency {
-        let Item { register, queued } = &candidate.item;
+        let Item { register, queued, .. } = &candidate.item;
         let Some(row) = lookup(self.layers(), register).flatten() else { return Recency::Void };
         if self.is_stray(register) {
             return Recency::Void;
@@ -203,11 +204,31 @@ impl<C> Journal<C> {
         if !is_valid && !self.config.omits(Mutant::EvictByOldItem) {
             return Recency::Void;
         }
-        match self.sketch.last_use(&register[1..]) {
-            Some(tick) if tick > candidate.tick => Recency::Used(tick),
+        let key = &register[1..];
+        // Ticks stand still in a journal without writes. A use within the item's own tick counts
+        // if that tick has lasted for most of the item's life.
+        let is_late = || {
+            let half_age = self.age_ms(&candidate.item).unwrap_or(0) / 2;
+            self.sketch.idle_time(key).as_millis() < half_age.into()
+        };
+        match self.sketch.last_use(key) {
+            Some(tick) if tick > candidate.tick || tick == candidate.tick && is_late() => {
+                Recency::Used(tick)
+            }
             _ if row.version > candidate.version => Recency::Used(candidate.tick),
             _ => Recency::Unused,
         }
+    }
+
+    fn age_ms(&self, item: &Item) -> Option<u64> {
+        Some(self.conditions.unix_ms.abs_diff(item.used_ms?))
+    }
+
+    /// Whether writers have waited through so many second chances that keys in use have to go.
+    fn is_forced(&self, ledger: &Ledger, debt: Debt) -> bool {
+        debt.is_urgent
+            && !debt.may_fall_short
+            && self.evictor.spared >= ledger.fill.evictable_keys.min(MAX_SPARED)
     }
 
     /// Rates each candidate. If second chances cannot be relied on to free space, also marks the
@@ -223,7 +244,7 @@ impl<C> Journal<C> {
             // With more keys than cells, collisions in the sketch make nearly all keys look used.
             // Displace the older half.
             live.len() / 2
-        } else if debt.is_urgent && self.evictor.spared >= keys.min(MAX_SPARED) {
+        } else if self.is_forced(&ledger, debt) {
             live.len().div_ceil(FORCED_DIVISOR)
         } else {
             return recencies;
@@ -240,28 +261,47 @@ impl<C> Journal<C> {
     fn consume(&mut self, candidates: Vec<Candidate>) {
         let debt = self.debt();
         let recencies = self.judge(&candidates, debt);
+        let ledger = *self.ledger();
+        let unix_ms = self.conditions.unix_ms;
+        let ignores_age = debt.bytes == 0
+            || self.is_forced(&ledger, debt)
+            || self.config.omits(Mutant::EvictYoungKeys);
+        let min_age_ms = if ignores_age { 0 } else { debt.min_age_ms };
+        let has_older = ledger.ages.unwrap_or_default().mean_ms(unix_ms) >= min_age_ms;
         self.begin_chore();
         let max_batch_bytes = self.batch.bytes + self.config.entry_bytes / 2;
         let mut freed_bytes = 0;
         for (candidate, recency) in candidates.into_iter().zip(recencies) {
-            let Candidate { item, ends_segment, .. } = candidate;
+            let item = &candidate.item;
+            let is_young = self.age_ms(item).is_some_and(|age_ms| age_ms < min_age_ms);
+            let is_locked = self.is_locked(&item.register);
             match recency {
                 Recency::Void => {}
+                // The journal has no more keys that are old enough for its quota.
+                _ if is_young && !has_older => {
+                    if let (Some(ages), Some(used_ms)) = (&mut self.ledger().ages, item.used_ms) {
+                        ages.head_ms = used_ms;
+                    }
+                    break;
+                }
                 Recency::Unused | Recency::Displaced
-                    if debt.bytes > 0 && !self.is_locked(&item.register) =>
+                    if debt.bytes > 0 && !is_young && !is_locked =>
                 {
                     if recency == Recency::Unused {
                         self.evictor.spared = 0;
                     }
-                    freed_bytes += self.evict_row(item.register);
+                    freed_bytes += self.evict_row(item.register.clone());
                 }
                 _ => {
                     self.evictor.spared += u64::from(debt.bytes > 0);
                     self.batch.bytes += item.register.len();
-                    self.batch.queued.push(item);
+                    let is_unused = recency == Recency::Unused && !is_locked;
+                    let used_ms = item.used_ms.filter(|_| is_unused).unwrap_or(unix_ms);
+                    let again = self.item(item.register.clone(), item.queued, used_ms);
+                    self.batch.queued.push(again);
                 }
             }
-            self.pop_item(ends_segment);
+            self.pop_item(&candidate);
             if debt.bytes > 0 && freed_bytes >= debt.bytes || self.batch.bytes >= max_batch_bytes {
                 break;
             }
@@ -269,11 +309,20 @@ impl<C> Journal<C> {
         self.credit_writers(freed_bytes);
     }
 
-    fn pop_item(&mut self, ends_segment: bool) {
+    fn pop_item(&mut self, candidate: &Candidate) {
         let ledger = self.ledger();
+        if let (Some(ages), Some(used_ms)) = (&mut ledger.ages, candidate.item.used_ms)
+            && candidate.version > ledger.since
+        {
+            ages.remove(used_ms);
+        }
         ledger.items = ledger.items.saturating_sub(1);
         ledger.offset += 1;
-        if ends_segment {
+        if ledger.items == 0 {
+            // A corrupt segment takes its items' times with it, which must not stay in the sum.
+            ledger.ages = None;
+        }
+        if candidate.ends_segment {
             let key = segment_key(ledger.start);
             ledger.start += 1;
             ledger.offset = 0;

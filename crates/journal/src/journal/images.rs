@@ -25,13 +25,8 @@ pub(super) struct Images {
 
 impl<C> Journal<C> {
     /// Tells the journal that a feed with pages is likely to start at its current position. For a
-    /// while from `now`, it logs whole pages instead of splices, and delays the handover of ranges.
+    /// while from `now`, it logs whole pages instead of splices.
     pub fn expect_page_watcher(&mut self, now: Duration) {
-        self.log_images(now);
-        self.hold_moves(now);
-    }
-
-    pub(super) fn log_images(&mut self, now: Duration) {
         self.images_until = now + self.config.retention / RETENTION_DIVISOR;
     }
 
@@ -53,7 +48,10 @@ impl<C> Journal<C> {
         for index in spliced {
             pages.insert(Kind::Page.key(&changes.events[*index].key), None);
         }
-        let reader = Reader::new(start + 1, changes.next.position - 1);
+        // A feed that has stopped at a move ends within a commit, whose last entry is unknown here.
+        let last =
+            if changes.is_at_move { self.applied.position } else { changes.next.position - 1 };
+        let reader = Reader::new(start + 1, last);
         let io = self.read_entries(&reader);
         self.start(io, Pending::Images(call, Box::new(Images { collected, reader, pages })));
     }

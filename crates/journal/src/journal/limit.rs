@@ -14,6 +14,8 @@ const QUOTA_LIFETIME: Duration = Duration::from_secs(5);
 /// an eviction: the limit divided by [`SLACK_DIVISOR`], but at most this.
 const MAX_SLACK_BYTES: u64 = 128 << 10;
 const SLACK_DIVISOR: u64 = 256;
+/// A quota that spares only keys younger than this shows that all journals find their keys in use.
+const ALL_IN_USE_MS: u64 = 250;
 
 #[derive(Debug, Default)]
 pub(super) struct Limit {
@@ -37,6 +39,10 @@ pub(super) enum Admission {
 pub(super) struct Debt {
     pub(super) bytes: u64,
     pub(super) is_urgent: bool,
+    /// The keys that were used within this time stay.
+    pub(super) min_age_ms: u64,
+    /// Whether other journals have older keys, so that this one need never evict keys in use.
+    pub(super) may_fall_short: bool,
 }
 
 impl<C> Journal<C> {
@@ -44,7 +50,9 @@ impl<C> Journal<C> {
     /// recovery.
     #[must_use]
     pub fn fill(&self) -> Option<Fill> {
-        self.state.fill()
+        let ages = self.state.ledger.as_ref()?.known_ages();
+        let oldest_age_ms = ages.map(|ages| ages.span_ms(self.conditions.unix_ms));
+        Some(Fill { oldest_age_ms, ..self.state.fill()? })
     }
 
     /// Returns the counts since the last call.
@@ -86,7 +94,12 @@ impl<C> Journal<C> {
             return Debt::default();
         }
         let quota = self.quota(max_bytes);
-        let owed = quota.evicted_bytes.saturating_sub(fill.evicted_bytes);
+        let unix_ms = self.conditions.unix_ms;
+        let ages = ledger.ages.unwrap_or_default();
+        let mut owed = quota.evicted_bytes.saturating_sub(fill.evicted_bytes);
+        if !ages.reach(quota.min_age_ms, unix_ms) {
+            owed = 0;
+        }
         let mut excess = fill.bytes.saturating_sub(max_bytes);
         if excess > 0 {
             excess += (max_bytes / SLACK_DIVISOR).min(MAX_SLACK_BYTES);
@@ -94,6 +107,9 @@ impl<C> Journal<C> {
         Debt {
             bytes: owed.max(excess),
             is_urgent: Quota::is_urgent(fill.bytes, max_bytes) || quota.is_urgent && owed > 0,
+            // A census queues the keys in key order. With the mean age, the older half goes first.
+            min_age_ms: if excess > 0 { ages.mean_ms(unix_ms) } else { quota.min_age_ms },
+            may_fall_short: excess == 0 && quota.min_age_ms >= ALL_IN_USE_MS,
         }
     }
 

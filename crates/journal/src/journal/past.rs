@@ -32,9 +32,7 @@ impl<C> Journal<C> {
     }
 
     fn serve(&mut self, mut watcher: Watcher<C>) {
-        if watcher.watch.is_for_move {
-            self.log_images(self.conditions.now);
-        } else if watcher.watch.pages.is_some() {
+        if watcher.watch.pages.is_some() {
             self.expect_page_watcher(self.conditions.now);
         }
         if !self.is_covered(&watcher.watch) {
@@ -82,7 +80,7 @@ impl<C> Journal<C> {
                 return self.reply(Some(watcher.call), Reply::CursorExpired);
             };
             let changes = &collected.changes;
-            if !changes.events.is_empty() || changes.next.position < end {
+            if !changes.events.is_empty() || changes.next.position < end || changes.is_at_move {
                 return self.send_changes(watcher.call, collected);
             }
             watcher.watch.from = Some(changes.next);

@@ -58,6 +58,15 @@ impl Transaction<'_> {
         self.earlier.access.is_none_or(|access| access.site.ranges.owner(key) == access.site.number)
     }
 
+    /// Whether a move of this key only waits for uploads to end. The evaluator should then refuse
+    /// to [stage](Self::stage) the first pages of another value, and have the client try again.
+    /// That state lasts for two seconds at most.
+    #[must_use]
+    pub fn is_about_to_move(&self, key: &[u8]) -> bool {
+        let draining = self.earlier.access.and_then(|access| access.site.draining.as_ref());
+        draining.is_some_and(|range| range.contains(key))
+    }
+
     /// Makes sure that these keys can be read: no other transaction may be writing them, and those
     /// of other journals are locked, all in one round.
     ///

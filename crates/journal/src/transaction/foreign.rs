@@ -24,6 +24,8 @@ pub(crate) struct Site {
     pub(crate) ranges: Arc<RangeMap>,
     pub(crate) locks: Participant,
     pub(crate) mutant: Option<Mutant>,
+    /// A range whose handover waits for the running uploads, so that no new one should begin.
+    pub(crate) draining: Option<Range>,
 }
 
 /// The data that one run of a transaction has read from other journals. The run's locks there keep

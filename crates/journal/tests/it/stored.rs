@@ -1,5 +1,6 @@
 //! A journal on a single set of registers, whose I/O the tests count or hold back.
 
+mod ages;
 mod background;
 mod eviction;
 mod moves;
@@ -60,6 +61,8 @@ enum Call {
     Count,
     /// Checks that a range read does not find this key.
     CheckNotListed(u32),
+    /// Stages a page of the extent with this id, after as many others.
+    Stage(u32, u32),
     /// The request of another journal.
     Peer(Ticket),
 }
@@ -95,6 +98,8 @@ impl Stored {
             done: Vec::new(),
             keys: 0,
         };
+        stored.conditions.records_ages = true;
+        stored.conditions.traces_moves = true;
         stored.call(Call::Nothing);
         stored
     }
@@ -266,6 +271,13 @@ fn evaluate(call: Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
                 |version| rows.deleted_since(version).find(|(deleted, _)| *deleted == key);
             let (_, version) = delete_since(1).expect("the delete is remembered");
             assert!(delete_since(version - 1).is_some());
+        }
+        Call::Stage(id, before) => {
+            // As a node does, it refuses an upload to a range that is being drained.
+            if before > 0 || !rows.is_about_to_move(&id.to_be_bytes()) {
+                let staged = Extent::new(id.into(), before);
+                assert!(rows.stage(staged, &["page".into()], u64::MAX)?);
+            }
         }
         Call::Count => assert!(rows.count_keys()? > 0),
         Call::CheckNotListed(key) => {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kvorum_frontend::memory::Cost;
 use kvorum_frontend::pages::{MAX_UNSTAGED_BYTES, TRANSFER_BYTES, Transfer};
 use kvorum_frontend::{Failure, Retry, Right};
-use kvorum_journal::Row;
+use kvorum_journal::{Extent, Row};
 use kvorum_redis::paged::StringRoot;
 
 use super::{Client, Results, acquire};
@@ -65,7 +65,8 @@ impl Client {
             let _memory = self.account.hold(outcome.length as usize);
             let current = self.run_group(&again, false).await.all.swap_remove(0)?;
             // Whoever changes a page also changes the cas value, so the pages belong together.
-            let is_same = current.root.as_ref().is_some_and(|now| now.extent == root.extent);
+            let lineage = |root: &Row| root.extent.map(Extent::lineage);
+            let is_same = current.root.as_ref().is_some_and(|now| lineage(now) == lineage(&root));
             if let Some(value) = value.filter(|_| is_same && current.cas == outcome.cas) {
                 return Ok(Outcome { value, ..outcome });
             }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kvorum_frontend::memory::{Cost, Reservation};
 use kvorum_frontend::pages::{MAX_UNSTAGED_BYTES, TRANSFER_BYTES, Transfer};
-use kvorum_journal::Row;
+use kvorum_journal::{Extent, Row};
 use kvorum_redis::paged::{Metadata, StringRoot};
 use kvorum_redis::{Attribute, Command, Reason};
 
@@ -12,9 +12,19 @@ use crate::fault::{Fault, malformed};
 
 /// A string as it was, unless its root has changed while its pages were read.
 pub(super) struct Unconfirmed {
-    pub(super) root: Box<Row>,
+    root: Box<Row>,
     pub(super) value: Bytes,
     _memory: Reservation,
+}
+
+impl Unconfirmed {
+    /// Whether `root` is the one that was read, even if a move has given its pages another id.
+    pub(super) fn is_of(&self, root: &Row) -> bool {
+        let lineage = |root: &Row| root.extent.map(Extent::lineage);
+        self.root.version == root.version
+            && self.root.value == root.value
+            && lineage(&self.root) == lineage(root)
+    }
 }
 
 /// The position of a value that should be staged.

@@ -166,7 +166,7 @@ pub(crate) async fn run(
             Some(Verdict::LargeString(root)) => {
                 // Each write of a page also writes the root. Under the same root, the pages that
                 // were read before are those of this instant.
-                if let Some(read) = unconfirmed.take().filter(|read| read.root == root) {
+                if let Some(read) = unconfirmed.take().filter(|read| read.is_of(&root)) {
                     note_footprint(db, &steps[..1], output.footprint, None);
                     return Ok(Some(vec![Reply::Bulk(read.value)]));
                 }

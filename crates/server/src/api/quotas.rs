@@ -92,7 +92,7 @@ async fn balance(max_bytes: u64, shares: &mut [Share]) -> bool {
 }
 
 /// Sends each journal its quota, and notes its fill. One that is silent, or is still recovering or
-/// counting, stays as it was last heard of.
+/// counting, keeps the size that was last heard of.
 async fn exchange(shares: Vec<&mut Share>) {
     let ask = async |share: &mut Share| {
         let Feed { keyspace, storage_id, partition } = share.feed;
@@ -101,6 +101,9 @@ async fn exchange(shares: Vec<&mut Share>) {
             && fill.is_complete
         {
             share.fill = fill;
+        } else {
+            // It evicts nothing now. If its keys were the oldest, no other journal would either.
+            share.fill.oldest_age_ms = None;
         }
     };
     let requests: Vec<_> = shares.into_iter().map(ask).collect();

@@ -6,6 +6,7 @@
 
 pub(crate) mod feed;
 mod loans;
+mod moves;
 pub(crate) mod positions;
 
 use std::cell::Cell;
@@ -17,18 +18,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kvorum_cluster::View;
+use kvorum_cluster::{SAFE_DEFAULTS_PROTOCOL, View};
 use kvorum_frontend::watch::{
     Batch, Chunks, Encoder, Keys, Parts, WatchCursor, WatchError, WatchRequest,
 };
 use kvorum_frontend::{ApiRequest, Feed, Right};
-use kvorum_journal::{Cursor, Event, Range};
+use kvorum_journal::{Changes, Cursor, Event, Range};
 use kvorum_node::strong::Outcome;
 use kvorum_node::{ClientOperation, ClientResponse, FailureKind, RequestError};
 use kvorum_record::KeyspaceId;
 use kvorum_redis::Kind;
 use kvorum_redis::paged::StringRoot;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -37,6 +38,7 @@ use super::{Action, Principal};
 use crate::api::request::action_of;
 use feed::Subscription;
 use loans::Loan;
+use moves::Course;
 
 /// The most watches of a shard thread, and the most partitions that they follow in sum.
 const MAX_WATCHES: usize = 4096;
@@ -58,6 +60,8 @@ thread_local! {
 }
 
 type Update = Result<Bytes, WatchError>;
+/// The journals to follow, each with the cursor to start from.
+type Starts = Vec<(Feed, Option<Cursor>)>;
 
 /// Starts a watch on this shard thread. Its first batch has no events, and an error ends it.
 pub(crate) async fn start(
@@ -112,11 +116,8 @@ async fn until_ended(principal: Principal, action: Action<'_>, id: KeyspaceId) -
     }
 }
 
-/// The journals to follow, at least one, each with the cursor to start from.
-fn feeds_of(
-    request: &WatchRequest,
-    view: &View,
-) -> Result<Vec<(Feed, Option<Cursor>)>, WatchError> {
+/// The journals that have the watched keys, as far as this node knows; at least one.
+fn owners_of(request: &WatchRequest, view: &View) -> Result<Vec<Feed>, WatchError> {
     let Some(layout) = &view.layout else {
         let why = format!("not ready: {}", view.not_ready_because());
         return Err(WatchError::new(FailureKind::Rejected, why));
@@ -143,11 +144,15 @@ fn feeds_of(
         .map_err(|why| WatchError::new(FailureKind::Precondition, why))?;
     let placement = catalog.placement(keyspace);
     let all = layout.partitions();
+    if request.from.iter().flat_map(|from| from.positions.keys()).any(|id| !all.contains(*id)) {
+        let why = "the cursor is not from this cluster; watch without it";
+        return Err(WatchError::new(FailureKind::Invalid, why));
+    }
     let only = match &request.keys {
         Keys::One(key) => Some(placement.partition_of(all, key)),
         Keys::Prefix(prefix) => placement.partition_of_range(all, prefix, &[], None),
     };
-    let partitions = match (catalog.ranges(keyspace), only) {
+    let partitions: Vec<_> = match (catalog.ranges(keyspace), only) {
         (Some(ranges), _) => {
             let journals = ranges.journals_of(&range_of(&request.keys));
             journals.into_iter().map(|journal| PartitionId(journal as u16)).collect()
@@ -155,30 +160,45 @@ fn feeds_of(
         (None, Some(only)) => vec![only],
         (None, None) => all.iter().collect(),
     };
-    let with_cursor = |partition| {
-        let from = request.from.as_ref().and_then(|from| from.positions.get(&partition));
-        (Feed { keyspace, storage_id, partition }, from.copied())
+    Ok(partitions.into_iter().map(|partition| Feed { keyspace, storage_id, partition }).collect())
+}
+
+/// The cursor to start from in each of the `owners`, for a watch that needs no other journals.
+fn starts_in(request: &WatchRequest, owners: &[Feed]) -> Result<Starts, WatchError> {
+    let start = |feed: &Feed| {
+        let from = request.from.as_ref().and_then(|from| from.positions.get(&feed.partition));
+        (*feed, from.copied())
     };
-    let mut feeds: Vec<_> = partitions.into_iter().map(with_cursor).collect();
+    let mut feeds: Vec<_> = owners.iter().map(start).collect();
     feeds.retain(|(_, from)| from.is_some() || !request.is_partial);
     if feeds.is_empty() || request.from.is_some() && feeds.iter().any(|(_, from)| from.is_none()) {
-        // The cursor may have covered the keys before they moved.
-        if catalog
-            .ranges(keyspace)
-            .is_some_and(|ranges| ranges.versions().any(|version| version > 0))
-        {
-            return Err(WatchError::Expired);
-        }
-        let why = if catalog.ranges(keyspace).is_some() {
-            "the cursor does not cover the watched keys; watch only the ranges that it came from, \
-             or pass the cursor of a scan of all these keys"
-        } else {
-            "the cursor does not cover the watched keys; watch a prefix with the {tag} that it \
-             came from, or pass the cursor of a scan of all these keys"
-        };
-        return Err(WatchError::new(FailureKind::Invalid, why));
+        return Err(uncovered(owners[0].keyspace));
     }
     Ok(feeds)
+}
+
+/// The error for a cursor that lacks the journals of some of the keys.
+fn uncovered(keyspace: KeyspaceId) -> WatchError {
+    let why = match data::with_view(|view| view.catalog.ranges(keyspace).cloned()) {
+        // The cursor may have covered the keys before they moved.
+        Some(ranges) if ranges.versions().any(|version| version > 0) => return WatchError::Expired,
+        Some(_) => {
+            "the cursor does not cover the watched keys; watch only the ranges that it came from, \
+             or pass the cursor of a scan of all these keys"
+        }
+        None => {
+            "the cursor does not cover the watched keys; watch a prefix with the {tag} that it \
+             came from, or pass the cursor of a scan of all these keys"
+        }
+    };
+    WatchError::new(FailureKind::Invalid, why)
+}
+
+/// Whether a watch goes on when its keys move. Otherwise it expires then.
+fn survives_moves(request: &WatchRequest) -> bool {
+    data::with_view(View::protocol) >= SAFE_DEFAULTS_PROTOCOL
+        && !request.is_partial
+        && (request.pages.is_none() || request.by_lineage)
 }
 
 fn range_of(keys: &Keys) -> Range {
@@ -190,11 +210,11 @@ fn range_of(keys: &Keys) -> Range {
 
 struct Watch {
     principal: Principal,
-    keys: Range,
+    /// The keys and pages, as a journal is asked for them.
+    wanted: kvorum_journal::Watch,
     keys_only: bool,
-    pages: Option<Bytes>,
-    /// Whether it asks idle journals for pages too, which keeps their ranges in place.
-    holds_moves: bool,
+    /// Set if the watch follows its keys when they move.
+    course: Option<Course>,
     encode: Encoder,
     cursor: WatchCursor,
     /// The positions at which partitions end.
@@ -224,13 +244,26 @@ impl Watch {
     }
 
     async fn try_open(principal: Principal, mut request: WatchRequest) -> Result<Self, WatchError> {
-        let mut feeds = data::with_view(|view| feeds_of(&request, view))?;
-        let (first, _) = feeds[0];
-        let has_ranges = data::with_view(|view| view.catalog.ranges(first.keyspace).is_some());
+        let mut owners = data::with_view(|view| owners_of(&request, view))?;
+        let first = owners[0];
+        let placement = data::with_view(|view| view.catalog.placement(first.keyspace));
+        let has_ranges = matches!(placement, Placement::Range(_));
         if request.from_cut && request.from.is_none() && has_ranges {
             request.from = Some(positions::cut(first).await?);
-            feeds = data::with_view(|view| feeds_of(&request, view))?;
+            owners = data::with_view(|view| owners_of(&request, view))?;
         }
+        let keys = range_of(&request.keys);
+        let survives_moves = survives_moves(&request) && placement.first_partition().is_some();
+        let mut course = None;
+        let feeds: Starts = if has_ranges && survives_moves {
+            let course = course.insert(Course::new(keys.clone(), &owners, request.from.as_ref()));
+            if !course.plan().await? {
+                return Err(uncovered(first.keyspace));
+            }
+            course.feeds().into_iter().map(|(feed, at)| (feed, Some(at))).collect()
+        } else {
+            starts_in(&request, &owners)?
+        };
         if WATCHES.get() >= MAX_WATCHES || SUBSCRIPTIONS.get() + feeds.len() > MAX_SUBSCRIPTIONS {
             let why = "too many watches on this node; close some, or use another node";
             return Err(WatchError::new(FailureKind::Overloaded, why));
@@ -239,16 +272,19 @@ impl Watch {
         SUBSCRIPTIONS.set(SUBSCRIPTIONS.get() + feeds.len());
         principal.gate().watches.fetch_add(1, Ordering::Relaxed);
         let mut check = kvorum_journal::Watch::default();
-        if has_ranges && !request.is_partial {
+        if has_ranges && !request.is_partial && !survives_moves {
             let journals = feeds.iter().map(|(feed, _)| feed.partition.0.into()).collect();
-            check.require_coverage(range_of(&request.keys), journals);
+            check.require_coverage(keys.clone(), journals);
         }
+        let mut wanted = kvorum_journal::Watch::default();
+        wanted.keys = keys.clone();
+        wanted.pages = request.pages;
+        wanted.stops_at_moves = survives_moves;
         let mut watch = Self {
             principal,
-            holds_moves: has_ranges && request.pages.is_some(),
-            keys: range_of(&request.keys),
+            wanted,
             keys_only: request.keys_only,
-            pages: request.pages,
+            course,
             encode: request.encode,
             cursor: WatchCursor { storage_id: feeds[0].0.storage_id, positions: BTreeMap::new() },
             until: request.until.map(|end| end.positions).unwrap_or_default(),
@@ -264,17 +300,53 @@ impl Watch {
                 watch.follow(subscription, true);
             }
         }
+        if survives_moves && !has_ranges {
+            // A keyspace with placement `single` can be converted and split during the watch.
+            watch.course = Some(Course::new(keys, &owners, Some(&watch.cursor)));
+        }
         Ok(watch)
     }
 
+    /// Changes the subscriptions after a move. Returns whether the cursor has changed.
+    async fn replan(&mut self) -> Result<bool, WatchError> {
+        let Some(course) = &mut self.course else { return Ok(false) };
+        if !course.plan().await? {
+            return Err(WatchError::Expired);
+        }
+        let feeds = course.feeds();
+        SUBSCRIPTIONS.set(SUBSCRIPTIONS.get() - self.partitions + feeds.len());
+        self.partitions = feeds.len();
+        let earlier = std::mem::take(&mut self.cursor.positions);
+        self.waiting.clear();
+        for (feed, cursor) in feeds {
+            self.follow(feed::join(feed, cursor), true);
+        }
+        Ok(self.cursor.positions != earlier)
+    }
+
+    /// The cursor for a batch without events.
+    fn idle_cursor(&self) -> WatchCursor {
+        let mut cursor = self.cursor.clone();
+        let has_ended = |(id, at)| self.until.get(id).is_some_and(|end| at >= end);
+        // A cut can name journals that had none of the keys, and so were never followed.
+        if self.course.is_some() && self.cursor.positions.iter().all(has_ended) {
+            for (partition, end) in &self.until {
+                cursor.positions.entry(*partition).or_insert(*end);
+            }
+        }
+        cursor
+    }
+
     fn follow(&mut self, subscription: Subscription, has_advanced: bool) {
-        self.cursor.positions.insert(subscription.feed.partition, subscription.cursor);
-        self.waiting.push(match self.until.get(&subscription.feed.partition) {
+        let partition = subscription.feed.partition;
+        let is_stopped = self.course.as_ref().is_some_and(|course| course.is_stopped(partition));
+        self.cursor.positions.insert(partition, subscription.cursor);
+        self.waiting.push(match self.until.get(&partition) {
+            _ if is_stopped => Box::pin(future::pending()),
             Some(end) if subscription.cursor >= *end => Box::pin(future::pending()),
             // The shared poll takes seconds to report entries without events. An end in the future
             // must wait for it nevertheless, or this would be a busy loop.
             Some(_) if has_advanced => Box::pin(future::ready(subscription)),
-            _ if self.holds_moves => Box::pin(subscription.ready_within(HEARTBEAT)),
             _ => Box::pin(subscription.ready()),
         });
     }
@@ -282,25 +354,36 @@ impl Watch {
     async fn send_batches(mut self, out: &mpsc::Sender<Update>) -> Result<(), WatchError> {
         let mut heartbeat = Instant::now();
         while out.reserve().await.is_ok() {
+            let plan_due = self.course.as_ref().and_then(|course| course.due);
             if Instant::now() >= heartbeat {
-                for part in (self.encode)(Batch { events: Vec::new(), cursor: self.cursor.clone() })
-                {
+                let cursor = self.idle_cursor();
+                for part in (self.encode)(Batch { events: Vec::new(), cursor }) {
                     let _ = out.send(Ok(part.into())).await;
                 }
                 heartbeat = Instant::now() + HEARTBEAT;
+            } else if plan_due.is_some_and(|due| Instant::now() >= due) {
+                // A client resumes from its last cursor with the position of its last event. So it
+                // needs the new cursor before any event of a journal that was not in the old one.
+                if self.replan().await? {
+                    heartbeat = Instant::now();
+                }
             } else if let Ok(Some(mut subscription)) =
-                timeout_at(heartbeat, self.waiting.next()).await
+                timeout_at(heartbeat.min(plan_due.unwrap_or(heartbeat)), self.waiting.next()).await
             {
-                let (mut events, mut next) =
-                    subscription.read(subscription.cursor, &self.keys, self.pages.as_ref()).await?;
+                let Changes { mut events, mut next, mut is_at_move, .. } =
+                    subscription.read(subscription.cursor, &self.wanted).await?;
                 if let Some(&end) = self.until.get(&subscription.feed.partition)
                     && next >= end
                 {
                     events.retain(|event| event.cursor <= end);
                     next = end;
+                    is_at_move = false;
                     heartbeat = Instant::now();
                 }
                 self.cursor.positions.insert(subscription.feed.partition, next);
+                if let Some(course) = &mut self.course {
+                    course.advance(subscription.feed.partition, next, is_at_move);
+                }
                 if !events.is_empty() {
                     self.send(&subscription, events, out).await?;
                     heartbeat = Instant::now() + HEARTBEAT;
@@ -370,7 +453,7 @@ impl Watch {
         let mut events = Vec::new();
         let mut from = subscription.cursor;
         while events.len() < count {
-            let (more, next) = subscription.read(from, &self.keys, self.pages.as_ref()).await?;
+            let Changes { events: more, next, .. } = subscription.read(from, &self.wanted).await?;
             if from >= end || next == from {
                 let why = "the changes could not be read a second time; resume the watch";
                 return Err(WatchError::new(FailureKind::Rejected, why));
@@ -388,7 +471,7 @@ impl Watch {
             if self.keys_only {
                 row.value = Bytes::new();
                 row.extent = None;
-            } else if let Some(extent) = row.extent.filter(|_| self.pages.is_none()) {
+            } else if let Some(extent) = row.extent.filter(|_| self.wanted.pages.is_none()) {
                 let mut shown = Some(Bytes::new());
                 if row.tag == u32::from(Kind::String.tag()) {
                     // A string with pages stays a root, because an empty value would be valid.

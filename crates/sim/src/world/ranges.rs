@@ -22,18 +22,21 @@ const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The value of a register with a record.
 #[derive(Message)]
 struct Record {
-    /// One of these is set for the records that stay: the map, a tally, and a source's terms.
+    /// One of these is set for the records that stay: the map, a tally, a source's terms, and a
+    /// recent move.
     #[prost(message, optional, tag = "4")]
     ownership: Option<()>,
     #[prost(uint32, optional, tag = "6")]
     tally: Option<u32>,
     #[prost(message, optional, tag = "8")]
     terms: Option<()>,
+    #[prost(message, optional, tag = "22")]
+    recent_move: Option<()>,
 }
 
 fn is_temporary(register: &[u8], row: &Row) -> bool {
     let stays =
-        |record: Record| record.ownership.or(record.terms).is_some() || record.tally.is_some();
+        |record: Record| record.ownership.or(record.terms).or(record.recent_move).is_some() || record.tally.is_some();
     register[0] == RECORD && !Record::decode(&row.value[..]).is_ok_and(stays)
 }
 

@@ -616,7 +616,7 @@ class TransactResult(_message.Message):
     def __init__(self, value: _Optional[_Union[Version, _Mapping]] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("keyspace", "key", "prefix", "cursor", "partial", "keys_only", "pages", "split", "from_cut", "until")
+    __slots__ = ("keyspace", "key", "prefix", "cursor", "partial", "keys_only", "pages", "split", "from_cut", "until", "by_lineage")
     KEYSPACE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
@@ -627,6 +627,7 @@ class WatchRequest(_message.Message):
     SPLIT_FIELD_NUMBER: _ClassVar[int]
     FROM_CUT_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
+    BY_LINEAGE_FIELD_NUMBER: _ClassVar[int]
     keyspace: str
     key: bytes
     prefix: bytes
@@ -637,7 +638,8 @@ class WatchRequest(_message.Message):
     split: bool
     from_cut: bool
     until: WatchCursor
-    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[WatchCursor, _Mapping]] = ..., partial: bool = ..., keys_only: bool = ..., pages: _Optional[bytes] = ..., split: bool = ..., from_cut: bool = ..., until: _Optional[_Union[WatchCursor, _Mapping]] = ...) -> None: ...
+    by_lineage: bool
+    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[WatchCursor, _Mapping]] = ..., partial: bool = ..., keys_only: bool = ..., pages: _Optional[bytes] = ..., split: bool = ..., from_cut: bool = ..., until: _Optional[_Union[WatchCursor, _Mapping]] = ..., by_lineage: bool = ...) -> None: ...
 
 class WatchCursor(_message.Message):
     __slots__ = ("storage_id", "positions")

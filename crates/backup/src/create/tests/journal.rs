@@ -43,32 +43,45 @@ async fn every_backup_is_one_instant_despite_transfers_restarts_and_kills() {
     assert_eq!(repository.verify(&VerifyOptions::default(), |_| {}).await.unwrap().problems, []);
 }
 
+/// Makes a backup, and checks that it has the model's roots with their pages.
+async fn back_up_pages(repository: &Repository, model: &Model, round: u32) {
+    let created = create(repository, model).await.unwrap();
+    assert_eq!(created.warnings, []);
+    repository.prune(&keep_last(1)).await.unwrap();
+    let mut expected = model.content();
+    assert_eq!(created.info.keys, expected.len() as u64);
+    let backup = repository.open(&Selector::Latest).await.unwrap();
+    let mut values = backup.paged_values(backup.paged_partitions("first")[0], b"").await.unwrap();
+    while let Some(mut value) = values.next().await.unwrap() {
+        let versions = expected.remove(&("first".into(), value.entry.key)).unwrap().1;
+        assert_eq!(value.stored, versions[0].0, "round {round}");
+        for _ in 0..value.pages.root.count {
+            assert_eq!(value.pages.next().await.unwrap().unwrap(), value.stored, "round {round}");
+        }
+        assert_eq!(value.pages.next().await.unwrap(), None);
+    }
+    assert!(expected.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_ranges_a_value_that_is_renamed_during_the_backup_keeps_its_pages() {
+    let repository = Repository::new(Storage::in_memory(), None);
+    let model = bank(true);
+    model.placement.set(Placement::Range(PartitionId(2)));
+    for round in 0..4 {
+        model.journal.borrow_mut().is_busy = round % 2 == 1;
+        // The first reads of all values miss them, and so do some of the second.
+        model.journal.borrow_mut().renames = 70;
+        back_up_pages(&repository, &model, round).await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn roots_and_pages_are_of_one_instant_and_pages_are_no_keys() {
     let repository = Repository::new(Storage::in_memory(), None);
     let model = bank(true);
     for round in 0..10 {
-        let created = create(&repository, &model).await.unwrap();
-        assert_eq!(created.warnings, []);
-        repository.prune(&keep_last(1)).await.unwrap();
-        let mut expected = model.content();
-        assert_eq!(created.info.keys, expected.len() as u64);
-        let backup = repository.open(&Selector::Latest).await.unwrap();
-        let mut values =
-            backup.paged_values(backup.paged_partitions("first")[0], b"").await.unwrap();
-        while let Some(mut value) = values.next().await.unwrap() {
-            let versions = expected.remove(&("first".into(), value.entry.key)).unwrap().1;
-            assert_eq!(value.stored, versions[0].0, "round {round}");
-            for _ in 0..value.pages.root.count {
-                assert_eq!(
-                    value.pages.next().await.unwrap().unwrap(),
-                    value.stored,
-                    "round {round}"
-                );
-            }
-            assert_eq!(value.pages.next().await.unwrap(), None);
-        }
-        assert!(expected.is_empty());
+        back_up_pages(&repository, &model, round).await;
     }
     model.journal.borrow_mut().is_busy = false;
     // This one drops the pages that were freed during the last.

@@ -1,7 +1,7 @@
 //! A cluster as a map, with random changes.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use kvorum_client::{Root, Timestamp, ValueType, Version};
 use kvorum_ring::{Partitions, Placement};
 
 use crate::create::cluster::Described;
-use crate::create::source::{Changes, Page, Part, Row, Source};
+use crate::create::source::{Changes, Page, PagedKey, Part, Row, Source};
 use crate::format::keyspace::Keyspace;
 use crate::{Error, unix_ms};
 
@@ -44,6 +44,11 @@ pub(super) struct Journal {
     pub(super) is_busy: bool,
     /// The number of polls for changes that will find their cursor expired.
     pub(super) expiries: u32,
+    /// The number of reads of a value's pages that will miss it, because it has another key for a
+    /// moment.
+    pub(super) renames: u32,
+    /// The indexes of the commits of those renames, which write no pages.
+    renamed: BTreeSet<usize>,
     random: Rng,
 }
 
@@ -59,6 +64,8 @@ impl Model {
                 is_paged: false,
                 is_busy: false,
                 expiries: 0,
+                renames: 0,
+                renamed: BTreeSet::new(),
                 random: Rng::with_seed(0),
             }),
         }
@@ -250,6 +257,21 @@ impl Source for Model {
         Ok(row.unwrap_or(Row::absent(key)))
     }
 
+    async fn pages_of(&self, _: Part, value: &PagedKey, first: u32) -> Result<Vec<Row>, Error> {
+        self.transfer(Some(&value.key));
+        let Some(row) = self.keyspaces.borrow()[0].1.get(&value.key).cloned() else {
+            return Ok(Vec::new());
+        };
+        let journal = &mut *self.journal.borrow_mut();
+        if journal.renames > 0 {
+            journal.renames -= 1;
+            journal.renamed.insert(journal.commits.len());
+            journal.commits.push([Row::absent(row.key.clone()), row]);
+            return Ok(Vec::new());
+        }
+        Ok(pages_of(&row).into_iter().skip(first as usize).take(2).collect())
+    }
+
     async fn start_of_ranges(&self, keyspace: u32) -> Result<Option<usize>, Error> {
         if self.has_journal(keyspace) && matches!(self.placement.get(), Placement::Range(_)) {
             return Ok(Some(self.journal.borrow().commits.len()));
@@ -278,14 +300,19 @@ impl Source for Model {
             tokio::time::sleep(self.latency / 3).await;
             if let Some(rows) = self.journal.borrow().commits.get(*from) {
                 let next = from + 1;
+                let has_pages = !self.journal.borrow().renamed.contains(from);
                 return Ok(Changes {
                     rows: rows.to_vec(),
-                    pages: rows.iter().flat_map(pages_of).collect(),
+                    pages: rows.iter().filter(|_| has_pages).flat_map(pages_of).collect(),
                     highest_version: next as u64,
                     next,
                 });
             }
         }
+    }
+
+    async fn is_converted(&self, _: u32) -> bool {
+        false
     }
 
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {

@@ -18,6 +18,7 @@ use super::records::Subject;
 use super::staging::{Step, steps_of_changes, steps_of_pages, steps_of_rows};
 use crate::capacity::Totals;
 use crate::extent::page_key;
+use crate::feed::moves::Move;
 use crate::format::peer::{
     Body, CopyRequest, Handover, LockRequest, PeerResponse, Resolved, Summary, Wanted,
 };
@@ -55,6 +56,9 @@ pub(super) struct Progress {
     pub(super) totals: Totals,
     #[prost(message, optional, tag = "7")]
     seen: Option<Seen>,
+    /// The value of [`Conditions::traces_moves`] when the move began.
+    #[prost(bool, tag = "23")]
+    pub(super) is_traced: bool,
 }
 
 /// A copied row whose pages have not all been copied yet.
@@ -150,7 +154,8 @@ impl Incoming {
         let Progress { range, next_key, cursor, unfinished, seen, .. } = &self.progress;
         let read = |part| {
             let part = Range { limit: (max_rows < u32::MAX).then_some(max_rows), ..part };
-            Body::Read(Box::new(CopyRequest { moving: range.clone(), part, target }))
+            let is_traced = self.progress.is_traced;
+            Body::Read(Box::new(CopyRequest { moving: range.clone(), part, target, is_traced }))
         };
         let position = || {
             let nothing = Range { end: Some(range.start.clone()), ..range.clone() };
@@ -208,6 +213,7 @@ impl<C> Journal<C> {
         let mut bounds = range.end.iter().chain([&range.start]);
         let is_valid =
             range.contains(&range.start) && bounds.all(|key| key.len() <= RangeMap::MAX_KEY_BYTES);
+        let is_traced = self.conditions.traces_moves;
         let across = self.across();
         let number = across.site.number;
         let owns_some = across.site.ranges.journals_of(range).contains(&number);
@@ -215,7 +221,8 @@ impl<C> Journal<C> {
             return;
         }
         let next_key = Some(range.start.clone());
-        let progress = Progress { range: range.clone(), source, next_key, ..Progress::default() };
+        let progress =
+            Progress { range: range.clone(), source, next_key, is_traced, ..Progress::default() };
         across.incoming = Some(Incoming::new(progress));
         // First delete all rows that this journal still stores in the range, from an earlier
         // ownership or a failed move. They would bring back keys that the source has deleted since.
@@ -271,7 +278,6 @@ impl<C> Journal<C> {
             (Some(_), None) if !may_move => return,
             (Some((Question::Rows | Question::Pages, _)), None) if move_rows == 0 => return,
             (Some(read), _) => read,
-            (None, None) if now < across.holds.until => return,
             (None, None) => self.lock_request(),
             (None, Some(_)) => (Question::Notices, Body::AwaitNotices(())),
         };
@@ -325,7 +331,7 @@ impl<C> Journal<C> {
             return Some(Phase::Due(Task::Store));
         }
         let response_bytes = response.len() as u64;
-        let PeerResponse { locked, ranges, page, terms, .. } = decode(response).ok()?;
+        let PeerResponse { locked, ranges, page, terms, deletes, .. } = decode(response).ok()?;
         // Give up if the source was rolled back behind what the copy has. Its feed would not bring
         // the changes that have replaced the lost ones.
         let is_rolled_back = (locked.is_some() || page.is_some())
@@ -359,7 +365,8 @@ impl<C> Journal<C> {
                 let page = page?;
                 incoming.note_read(page.cursor);
                 incoming.progress.cursor.get_or_insert(page.cursor);
-                incoming.steps = steps_of_rows(page);
+                incoming.steps = deletes.into_iter().map(Step::Deleted).collect();
+                incoming.steps.extend(steps_of_rows(page));
             }
             Question::Pages => {
                 let page = page?;
@@ -444,7 +451,7 @@ impl<C> Journal<C> {
         {
             return self.retry_later();
         }
-        let Progress { range, source, totals, .. } = self.end_move();
+        let Progress { range, source, totals, is_traced, .. } = self.end_move();
         // The move's version must exceed all versions at the source, so that the versions of each
         // key keep rising. It must also exceed those of earlier moves, so that it wins when maps
         // merge.
@@ -454,13 +461,17 @@ impl<C> Journal<C> {
         if !self.config.omits(Mutant::ForgetTotals) {
             self.add_range(totals);
         }
-        let handover = Some(Box::new(Handover { range: range.clone(), totals }));
+        let locked_at = is_traced.then_some(lock.summary.cursor);
+        let handover = Some(Box::new(Handover { range: range.clone(), totals, locked_at }));
         let resolved = encode(&Resolved { version, changes: Vec::new(), handover });
         self.log_decision(lock.transaction, [(source, resolved)].into(), version);
         let number = self.across().site.number;
         let joined = self.with_own_neighbours(&range);
         let ranges = self.map().with_move(&joined, number, version);
-        self.change_owner(range, ranges);
+        let marker = self.change_owner(range.clone(), ranges);
+        if is_traced {
+            self.note_move(Move::arrival(range, version, marker));
+        }
         self.across().stats.moves += 1;
     }
 

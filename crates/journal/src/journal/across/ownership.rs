@@ -12,11 +12,12 @@ use kvorum_commit::{Claim, Mode, Span};
 use prost::Message;
 
 use super::records::Subject;
+use crate::feed::moves::Move;
 use crate::format::peer::{Handover, ReportRequest, Wanted};
 use crate::format::{Change, Kind, decode, encode};
 use crate::journal::{BatchJob, Journal};
 use crate::range::map::Assignment;
-use crate::{Corrupt, Mutant, Range, RangeMap, RangeReport, Reply, Watch};
+use crate::{Corrupt, Cursor, Mutant, Range, RangeMap, RangeReport, Reply, Watch};
 
 /// A report lists a journal as the target of a move for this long after its last read.
 const TARGET_MEMORY: Duration = Duration::from_secs(10);
@@ -223,7 +224,7 @@ impl<C> Journal<C> {
     /// the range's owner. The range's rows are subtracted from this journal's counts, and become
     /// leftovers.
     pub(in crate::journal) fn give_away(&mut self, handover: Handover, target: u32, version: u64) {
-        let Handover { range, totals } = handover;
+        let Handover { range, totals, locked_at } = handover;
         self.begin_chore();
         self.state.version = self.state.version.max(version);
         if !self.config.omits(Mutant::ForgetTotals) {
@@ -234,17 +235,26 @@ impl<C> Journal<C> {
         if self.config.omits(Mutant::KeepGivenRange) {
             ranges = self.map().clone();
         }
-        self.change_owner(range, ranges);
+        let marker = self.change_owner(range.clone(), ranges);
+        if let Some(locked_at) = locked_at {
+            self.note_move(Move::departure(range, version, marker, locked_at, target));
+        }
     }
 
-    /// Adds a new map to the open batch, and ends the feeds of the range that has moved.
-    pub(super) fn change_owner(&mut self, moved: Range, ranges: RangeMap) {
+    /// Adds a new map to the open batch, and a *marker* at which the feeds of the moved range stop.
+    /// Returns the position just before the marker.
+    pub(super) fn change_owner(&mut self, moved: Range, ranges: RangeMap) -> Cursor {
+        let marker = self.cursor();
+        // A commit keeps only the last image of each page. With later writes in it, a feed that
+        // stops at the marker would show roots without their pages.
+        self.batch.is_closed = true;
         self.across().site.ranges = Arc::new(ranges);
         self.batch
             .commit
             .changes
             .push(Change { moved: Some(Box::new(moved)), ..Change::default() });
         self.store_ownership();
+        marker
     }
 
     pub(super) fn store_ownership(&mut self) {

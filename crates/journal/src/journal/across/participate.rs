@@ -14,7 +14,7 @@ use crate::format::peer::{
 };
 use crate::format::{Change, Kind, decode, encode};
 use crate::journal::{BatchJob, Chore, Journal};
-use crate::{Miss, Mutant, Page, PageRow, PeerRequest, Reply, Row, Sizes, Transaction, Watch};
+use crate::{Miss, Mutant, PageRow, PeerRequest, Reply, Row, Sizes, Transaction, Watch};
 
 /// A participant asks the coordinator about an intent that is this old, and then again at each
 /// [`INQUIRY_INTERVAL`]. The times affect only how soon a failed transaction's keys are unlocked.
@@ -23,7 +23,8 @@ const INQUIRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Confirmed decisions, and intents that their coordinators report as over, are deleted in one
 /// chore, at most this often.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
-/// A handover carries at most this many of the range's recent deletes, so that it stays short.
+/// A handover carries at most this many of the range's recent deletes, so that it stays short. The
+/// target has had all of them before, but a long copy may have displaced them from its memory.
 const MAX_MOVED_DELETES: usize = 256;
 
 /// A request for locks that conflicts with no other transaction, and the data for its response.
@@ -120,12 +121,15 @@ impl<C> Journal<C> {
             Some(Body::Lock(request)) if !self.owns_wanted(&request.wanted) => {
                 response.ranges = self.map().assignments();
             }
-            // Refuse the lock for a handover while clients copy pages. The empty response makes the
-            // target of the move try again later.
+            // Refuse the lock for a handover while clients upload pages. The empty response makes
+            // the target of the move try again later.
             Some(Body::Lock(request))
-                if request.wanted.handover.as_ref().is_some_and(|range| self.is_held(range)) => {}
+                if request.wanted.handover.as_ref().is_some_and(|range| self.is_held(range)) =>
+            {
+                self.drain_uploads(request.wanted.handover.clone());
+            }
             Some(Body::Read(request)) if self.owns_all(&request.moving) => {
-                response.page = Some(Page { cursor: self.cursor(), ..self.page(&job) });
+                response = self.read_for_target(request, &job);
                 response.terms = self.terms_for_target();
                 let now = self.conditions.now;
                 self.across().targets.insert(request.target, now);

@@ -17,7 +17,7 @@ use crate::format::{Change, Kind, decode, encode};
 use crate::journal::{Journal, Pending, Stage};
 use crate::log::Reader;
 use crate::range::successor;
-use crate::{Corrupt, Found, Io, Mutant, Range, Row};
+use crate::{Corrupt, Cursor, Found, Io, Mutant, Range, Row};
 
 /// The number of an epoch's low bits that come from the clock.
 const EPOCH_CLOCK_BITS: u32 = 16;
@@ -51,12 +51,15 @@ pub(super) enum Subject {
     /// The last leaders that have served a move.
     #[prost(message, tag = "8")]
     Terms(()),
+    /// A recent move to or from this journal, by the position of its marker in the feed.
+    #[prost(message, tag = "22")]
+    Move(Cursor),
 }
 
 /// The value of a record's register. A large record is split into several parts.
 #[derive(Message)]
 struct Part {
-    #[prost(oneof = "Subject", tags = "1, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Subject", tags = "1, 4, 5, 6, 7, 8, 22")]
     subject: Option<Subject>,
     #[prost(uint32, tag = "2")]
     index: u32,
@@ -240,6 +243,7 @@ impl<C> Journal<C> {
                 Subject::Tally(journal) => self.restore_tally(journal, record.into())?,
                 Subject::Loss(()) => self.restore_losses(record.into())?,
                 Subject::Terms(()) => self.restore_terms(record.into())?,
+                Subject::Move(_) => self.restore_move(record.into())?,
             }
         }
         if !self.across().records.has_ownership() {

@@ -20,8 +20,6 @@ use crate::{Changes, Cursor, Event, Extent, Mutant, Page, PageRow, Row};
 
 /// One load asks for the existing copies of at most this many rows, since each may be large.
 const LOAD_ROWS: usize = 64;
-/// An odd constant that mixes the high half of an extent's id into its [`fingerprint`].
-const ID_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// One piece of a response from the source. A commit may end between any two steps.
 #[derive(Debug)]
@@ -135,12 +133,6 @@ pub(super) fn steps_of_changes(changes: Changes) -> VecDeque<Step> {
     steps
 }
 
-/// A hash of a source extent's id. It becomes the high half of the id of the copy, so the target
-/// can tell which extent a copy came from.
-fn fingerprint(id: u128) -> u64 {
-    ((id >> 64) as u64).wrapping_mul(ID_MULTIPLIER) ^ id as u64
-}
-
 impl<C> Journal<C> {
     /// Adds the waiting steps to the open batch, until that is full. If a step needs a row that is
     /// not loaded, stops there and returns the registers to load.
@@ -193,10 +185,8 @@ impl<C> Journal<C> {
                 {
                     self.begin_chore();
                     let row = Some(Box::new(page));
-                    self.record(
-                        false,
-                        Change { key: page_key(copy.id(), number), row, ..Change::default() },
-                    );
+                    let key = page_key(copy.id(), number);
+                    self.record(false, Change { key, row, is_stray: true, ..Change::default() });
                 }
             }
             Step::EndOfPages(read) => {
@@ -264,15 +254,31 @@ impl<C> Journal<C> {
 
     /// A new id for the copy of the extent `source`. The source's id cannot be kept: the value may
     /// have been in this journal before, and a sweep may still be freeing its pages under that id.
+    ///
+    /// The new id has the journal's version, which makes it unique, and the source's lineage, which
+    /// tells where the copy came from.
     fn new_id_for(&self, source: u128) -> u128 {
+        let extent = Extent::new(source, 0);
         if self.config.omits(Mutant::KeepPageIds) {
-            return source;
+            source
+        } else if self.is_move_traced() {
+            extent.renewed(self.state.version).id()
+        } else {
+            u128::from(extent.lineage()) << 64 | u128::from(self.state.version)
         }
-        u128::from(fingerprint(source)) << 64 | u128::from(self.state.version)
     }
 
     fn is_copy_of(&self, copy: Extent, source: u128) -> bool {
-        copy.id() >> 64 == self.new_id_for(source) >> 64
+        if self.is_move_traced() {
+            copy.lineage() == Extent::new(source, 0).lineage()
+        } else {
+            copy.id() >> 64 == self.new_id_for(source) >> 64
+        }
+    }
+
+    fn is_move_traced(&self) -> bool {
+        let incoming = self.across.as_ref().and_then(|across| across.incoming.as_ref());
+        incoming.is_some_and(|incoming| incoming.progress.is_traced)
     }
 }
 
@@ -307,7 +313,8 @@ mod tests {
                 gets_value(last_key, 5),
                 page_written(1, 5),
             ];
-            let steps = steps_of_changes(Changes { events, next: Cursor::new(6, 0) });
+            let steps =
+                steps_of_changes(Changes { events, next: Cursor::new(6, 0), ..Changes::default() });
             let pages: Vec<_> = (steps.into_iter())
                 .filter_map(|step| match step {
                     Step::Page { key, number, .. } => Some((key, number)),

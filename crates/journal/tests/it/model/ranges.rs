@@ -53,6 +53,18 @@ pub(super) fn catches_every_broken_rule() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_watch_that_mishandles_a_move_is_caught() {
+    use Mutant::{FeedSurvivesMove, FollowAheadOfSource, ForgetMoves, JoinFeedLate};
+
+    for mutant in [FeedSurvivesMove, FollowAheadOfSource, ForgetMoves, JoinFeedLate] {
+        let run = |seed| Some((seed, Cluster::new(seed, Some(mutant)).with_moves().run().err()?));
+        let (seed, why) = (0..300).find_map(run).unwrap_or_else(|| panic!("{mutant:?} survives"));
+        println!("{mutant:?}, seed {seed}: {why}");
+    }
+}
+
+#[test]
 fn a_journal_that_has_not_heard_of_its_ranges_fails_the_request_of_another() {
     let mut journal = Journal::new(Config::default());
     journal.receive((), PeerRequest::report(false));

@@ -9,7 +9,7 @@ use prost::Message;
 use super::{Call, Stored};
 
 /// What a row with a value of 100 bytes counts.
-const ROW_BYTES: u64 = 4 + 100 + 64;
+pub(super) const ROW_BYTES: u64 = 4 + 100 + 64;
 const FAR_MS: u64 = 1 << 50;
 
 fn random(seed: impl Hash) -> u64 {
@@ -27,13 +27,13 @@ fn sabotaged(mutant: Option<Mutant>) -> Config {
 }
 
 impl Stored {
-    fn with_limit(rows: u64, eviction: Eviction) -> Self {
+    pub(super) fn with_limit(rows: u64, eviction: Eviction) -> Self {
         let mut stored = Self::new(Config::default());
         stored.limit(rows * ROW_BYTES, eviction);
         stored
     }
 
-    fn limit(&mut self, max_bytes: u64, eviction: Eviction) {
+    pub(super) fn limit(&mut self, max_bytes: u64, eviction: Eviction) {
         let capacity = &mut self.conditions.capacity;
         capacity.max_bytes = Some(max_bytes);
         capacity.eviction = eviction;
@@ -51,7 +51,7 @@ impl Stored {
         self.journal.fill().expect("it has a limit").bytes
     }
 
-    fn rows(&mut self) -> BTreeMap<u32, Row> {
+    pub(super) fn rows(&mut self) -> BTreeMap<u32, Row> {
         self.flush();
         let mut rows = BTreeMap::new();
         for (register, value) in &self.registers {
@@ -158,6 +158,17 @@ fn a_leader_with_outdated_settings_evicts_nothing() {
     };
     assert_eq!(keys_left(None), 100);
     assert!(keys_left(Some(Mutant::RevertPolicy)) <= 10);
+}
+
+#[test]
+fn a_leader_that_has_not_heard_of_a_higher_limit_evicts_nothing() {
+    let mut stored = Stored::with_limit(10, Eviction::Lru);
+    let outdated = stored.conditions.capacity;
+    stored.limit(100 * ROW_BYTES, Eviction::Lru);
+    stored.call(Call::Put(100, 100));
+    stored.conditions.capacity = outdated;
+    stored.fail_over(Config::default());
+    assert_eq!(stored.count_keys(), 100);
 }
 
 /// Writes, expiries and failovers, which begin while the rows are being counted.

@@ -1,5 +1,7 @@
 //! Moves between two journals, with one disturbance after each possible number of steps.
 
+mod unnoticed;
+
 use core::time::Duration;
 use std::sync::Arc;
 
@@ -167,7 +169,8 @@ fn a_recent_delete_is_noticed_after_a_move() {
         pair.commit(Call::Delete(key));
     }
     pair.pull(1, &numbered(10, 50));
-    pair.run(STEPS);
+    // The deletes come with the rows, and again with the lock.
+    pair.run(2 * STEPS);
     for key in 10..50 {
         pair.check(1, Call::CheckDeleted(key));
     }

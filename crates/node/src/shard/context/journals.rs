@@ -3,6 +3,7 @@
 use kvorum_journal::{Config, Mutant};
 use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
+use kvorum_vclock::Timestamp;
 
 use super::Context;
 
@@ -28,6 +29,7 @@ pub(crate) fn config(cx: &Context, name @ (_, storage_id): Name) -> Config {
     // No pull takes their chains, so a floor would pass their links.
     config.adds_link = is_stamped(cx, name);
     config.paged_bytes = cx.config().paged_bytes;
+    config.time_of_version = |version| Timestamp::from_bits(version).millis();
     config.discard = cx.config().discard;
     config
 }

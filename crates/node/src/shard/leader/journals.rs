@@ -364,6 +364,8 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.detects_rollbacks = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.flushes_lazily = true;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
+    conditions.records_ages = env.cx.view().protocol() >= kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
+    conditions.traces_moves = conditions.records_ages;
     conditions.announces_expiry = evaluator.input.notifications != 0;
     conditions.capacity = capacity::capacity(env.cx, storage_id);
     conditions.may_move = evaluator.has_space;

@@ -11,7 +11,7 @@ use kvorum_frontend::Feed;
 use kvorum_journal::{Changes, Cursor, Event, Range, Watch};
 use kvorum_node::{ClientOperation, FailureKind};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::WatchError;
 use crate::api::data;
@@ -52,6 +52,11 @@ pub(super) async fn subscribe(
     // An empty range has no events, and no move ends its feed.
     check.keys.end = Some(Bytes::new());
     let checked = send(feed, check).await?;
+    Ok(join(feed, from.unwrap_or(checked.next)))
+}
+
+/// Follows the changes after a cursor that came from the journal itself.
+pub(super) fn join(feed: Feed, cursor: Cursor) -> Subscription {
     let buffer = SHARED.with_borrow_mut(|shared| {
         let sender = shared.entry(feed).or_insert_with(|| {
             let sender = watch::Sender::new(Buffer::default());
@@ -60,7 +65,7 @@ pub(super) async fn subscribe(
         });
         sender.subscribe()
     });
-    Ok(Subscription { feed, cursor: from.unwrap_or(checked.next), buffer })
+    Subscription { feed, cursor, buffer }
 }
 
 /// Runs the shared poll. It is never abandoned, so short watches cannot pile polls up.
@@ -79,7 +84,8 @@ async fn fill(feed: Feed, sender: watch::Sender<Buffer>) {
                     previous != from
                 });
             }
-            // Each subscriber finds out whether its own cursor has expired too.
+            // Any move ends this feed. Each subscriber finds out whether its own keys have moved, or
+            // its own cursor has expired too.
             Err(WatchError::Expired) if from.is_some() => from = None,
             Err(error) => {
                 sender.send_modify(|buffer| buffer.error = Some(error));
@@ -120,7 +126,7 @@ pub(crate) async fn poll_pages(
     send(feed, request).await
 }
 
-async fn send(feed: Feed, request: Watch) -> Result<Changes, WatchError> {
+pub(super) async fn send(feed: Feed, request: Watch) -> Result<Changes, WatchError> {
     let own_polls = OWN_POLLS.with(Arc::clone);
     let give_up = Instant::now() + RETRY_TIME;
     loop {
@@ -164,27 +170,19 @@ impl Subscription {
         self
     }
 
-    /// The same, but for no longer than `patience`.
-    pub(super) async fn ready_within(self, patience: Duration) -> Self {
-        let copy = Self { buffer: self.buffer.clone(), ..self };
-        timeout(patience, copy.ready()).await.unwrap_or(self)
-    }
-
-    /// The next events, and the cursor after them.
-    pub(super) async fn read(
-        &self,
-        from: Cursor,
-        keys: &Range,
-        pages: Option<&Bytes>,
-    ) -> Result<(Vec<Event>, Cursor), WatchError> {
-        let buffered = self.buffer.borrow().read(from, keys)?;
-        let changes = match (pages, buffered) {
-            // The buffer has no pages.
-            (Some(prefix), _) => poll_pages(self.feed, from, keys, prefix).await?,
-            (None, Some(buffered)) => return Ok(buffered),
-            (None, None) => poll(self.feed, Some(from), keys, 0, false).await?,
-        };
-        Ok((changes.events, changes.next))
+    /// The next changes that `wanted` selects.
+    pub(super) async fn read(&self, from: Cursor, wanted: &Watch) -> Result<Changes, WatchError> {
+        let buffered = self.buffer.borrow().read(from, &wanted.keys)?;
+        // The buffer has no pages.
+        if let Some((events, next)) = buffered.filter(|_| wanted.pages.is_none()) {
+            let mut changes = Changes::default();
+            changes.events = events;
+            changes.next = next;
+            return Ok(changes);
+        }
+        let mut request = wanted.clone();
+        request.from = Some(from);
+        send(self.feed, request).await
     }
 }
 

@@ -144,6 +144,7 @@ pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest,
         is_partial: request.partial,
         keys_only: request.keys_only,
         pages: request.pages,
+        by_lineage: request.by_lineage,
     })
 }
 

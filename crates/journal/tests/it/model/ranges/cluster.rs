@@ -1,6 +1,7 @@
 //! The journals, the network between them, and their clients.
 
 mod contention;
+mod following;
 mod moves;
 mod rollbacks;
 
@@ -18,6 +19,7 @@ use prost::Message;
 use super::super::{Random, Verdict, check};
 use super::operation::{Counted, LEASE, Observed, Operation, RANGES, counter};
 use super::order::{Finished, Places, check_cuts, serialize};
+use following::Following;
 use moves::Moves;
 use rollbacks::Rollbacks;
 
@@ -44,6 +46,12 @@ enum Call {
     /// From the operator of moves, and from its watcher of a journal.
     Report,
     Follow(u32),
+    /// From the watcher with this index, which follows its keys across moves.
+    Follower {
+        index: usize,
+        journal: u32,
+        is_question: bool,
+    },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -112,6 +120,7 @@ pub(super) struct Cluster {
     changes: Option<kvorum_journal::Changes>,
     moves: Option<Moves>,
     rollbacks: Option<Rollbacks>,
+    following: Vec<Following>,
 }
 
 impl Cluster {
@@ -144,6 +153,7 @@ impl Cluster {
             changes: None,
             moves: None,
             rollbacks: None,
+            following: Vec::new(),
         };
         for number in 0..JOURNALS {
             cluster.sites.push(Site {
@@ -162,6 +172,9 @@ impl Cluster {
     pub(super) fn run(mut self) -> Verdict {
         self.begin(0, Operation::Create);
         self.settle()?;
+        if self.moves.is_some() {
+            self.start_following();
+        }
         for _ in 0..FAULTY_STEPS {
             let client = self.random.below(CLIENTS as u64) as usize;
             if self.clients[client].is_none() {
@@ -170,6 +183,7 @@ impl Cluster {
             }
             self.inject_fault()?;
             self.operate_moves();
+            self.follow(5)?;
             self.advance(true)?;
         }
         self.settle()?;
@@ -180,6 +194,7 @@ impl Cluster {
         let counters = serialize(&self.history)?;
         check(counters == self.announced, "a message is lost")?;
         if self.moves.is_some() {
+            self.check_following(&counters)?;
             return self.check_moves();
         }
         let places = self.read_feeds()?;
@@ -413,6 +428,9 @@ impl Cluster {
                 self.counts.push((journal, reply));
                 return Ok(());
             }
+            (Call::Follower { index, journal, is_question }, reply) => {
+                return self.on_follower_reply(index, journal, is_question, reply);
+            }
             (Call::Report, reply) => return self.on_report(reply),
             (Call::Follow(journal), reply) => return self.on_feed(journal, reply),
             (Call::Client { client, .. }, Reply::Moved(journal)) => {
@@ -502,6 +520,7 @@ impl Site {
         conditions.announces_expiry = true;
         conditions.queues_transactions = self.queues_transactions;
         conditions.detects_rollbacks = true;
+        conditions.traces_moves = true;
         conditions.move_rows = [u32::MAX, 3, u32::from(step % 16 < 4)][number as usize];
         // The sizes are counted, and have to move with their ranges.
         conditions.capacity.max_bytes = Some(u64::MAX);

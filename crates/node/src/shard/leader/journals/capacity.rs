@@ -11,8 +11,8 @@ use crate::shard::context::Context;
 use crate::strong::CacheStats;
 use crate::{Cause, FailureKind, RequestError};
 
-/// The most that one step of eviction loads if a keyspace has several journals (placement `tag` or
-/// `range`). It is small because many of them may evict at once.
+/// The most that one step of eviction loads with placement `tag`, and the least with `range`. It is
+/// small because many journals may evict at once.
 const TAG_STEP_BYTES: usize = 64 << 10;
 
 pub(super) fn has_limit(cx: &Context, id: KeyspaceId) -> bool {
@@ -40,10 +40,11 @@ pub(super) fn capacity(cx: &Context, storage_id: KeyspaceId) -> Capacity {
     if catalog.conversion_of(storage_id).is_some() {
         capacity.max_bytes = Some(u64::MAX);
     }
-    if catalog.placement_of_storage(storage_id) == Placement::Tag
-        || catalog.ranges(storage_id).is_some_and(|ranges| ranges.journals().len() > 1)
-    {
+    if catalog.placement_of_storage(storage_id) == Placement::Tag {
         capacity.step_bytes = TAG_STEP_BYTES;
+    } else if let Some(ranges) = catalog.ranges(storage_id) {
+        // The journal with the oldest keys may have to make room for the writes to all others.
+        capacity.step_bytes = TAG_STEP_BYTES.max(capacity.step_bytes / ranges.journals().len());
     }
     capacity
 }

@@ -179,6 +179,12 @@ impl<'a> Evaluator<'a> {
             return Ok(Receipt::new(Status::Applied, procedure.run(rows, self.input)?));
         }
         match (job.command.update(), job.command.action()) {
+            (Some(Update::Stage(staging)), _)
+                if staging.staged.count == 0 && rows.is_about_to_move(key) =>
+            {
+                let why = "the key's range is about to move, so no upload can begin; try again";
+                Err(RequestError::new(FailureKind::Overloaded, why).into())
+            }
             (Some(Update::Stage(staging)), _) => self.stage(staging, rows),
             (Some(update), _) => {
                 rows.note_call([&*key]);
