@@ -2,6 +2,7 @@
 
 mod ranges;
 mod recent;
+mod removals;
 
 use std::time::Duration;
 

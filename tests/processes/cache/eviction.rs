@@ -89,9 +89,9 @@ fn ranges_keep_their_hot_keys_and_their_counters() {
     };
     let evicted = 1300 - client.run("DBSIZE").integer();
     let expected = ["expired_keys:1".to_owned(), format!("evicted_keys:{evicted}")];
-    assert_eq!(counters(&mut client), expected);
+    // This node has not asked the journal that gives its range away for its last counts.
     cluster.run("n1", &words("keyspace merge db0 i"));
-    assert_eq!(counters(&mut client), expected);
+    wait_for("INFO has all counts", || Some(()).filter(|()| counters(&mut client) == expected));
     assert_eq!(client.run("FLUSHDB"), Value::ok());
     assert_eq!(counters(&mut client), expected);
 }

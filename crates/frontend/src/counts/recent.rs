@@ -10,6 +10,7 @@ use kvorum_journal::Counts;
 use kvorum_node::ClientOperation;
 use tokio::time::{Instant, timeout};
 
+use super::removals::RemovalsByJournal;
 use super::{CONCURRENT_JOURNALS, add};
 use crate::{DEFAULT_TIMEOUT, Failure, Feed, Host, Retry, lock};
 
@@ -22,7 +23,10 @@ const SHORT_PATIENCE_LASTS: Duration = Duration::from_secs(5);
 
 /// The counts of one keyspace.
 #[derive(Default)]
-pub struct RecentCounts(Mutex<BTreeMap<Feed, Known>>);
+pub struct RecentCounts {
+    journals: Mutex<BTreeMap<Feed, Known>>,
+    removals: Mutex<RemovalsByJournal>,
+}
 
 #[derive(Default)]
 struct Known {
@@ -38,11 +42,16 @@ impl Known {
 }
 
 impl RecentCounts {
-    /// The sum of the last known counts.
+    /// The sum of the last known counts. The numbers of expired and evicted keys never fall.
     pub fn total(&self) -> Counts {
         let mut total = Counts::default();
-        for known in lock(&self.0).values() {
+        for known in lock(&self.journals).values() {
             add(&mut total, known.counts);
+        }
+        let removals = lock(&self.removals).total();
+        total.expired = removals.expired;
+        if removals.evicted > 0 {
+            total.fill.get_or_insert_default().evicted_keys = removals.evicted;
         }
         total
     }
@@ -50,9 +59,18 @@ impl RecentCounts {
     /// Asks all journals of the keyspace. Each response counts, even if this future is dropped
     /// before the others arrive.
     pub async fn refresh(&self, host: &dyn Host, keyspace: &str) {
-        let journals = host.with_view(|view| Feed::all_of(view, keyspace));
+        let (mut journals, former) = host.with_view(|view| {
+            let present = Feed::all_of(view, keyspace);
+            let former = lock(&self.removals).update(&view.catalog, &present);
+            (present, former)
+        });
+        for journal in &former {
+            // Its keys are counted where they have gone.
+            lock(&self.journals).entry(*journal).or_default().counts = Counts::default();
+        }
+        journals.extend(&former);
         let mut pending: BTreeSet<_> = journals.iter().copied().collect();
-        lock(&self.0).retain(|journal, _| pending.contains(journal));
+        lock(&self.journals).retain(|journal, _| pending.contains(journal));
         let is_alone = journals.len() == 1;
         let requests = stream::iter(journals).map(|journal| ask(host, journal));
         let mut responses = requests.buffer_unordered(CONCURRENT_JOURNALS);
@@ -63,10 +81,12 @@ impl RecentCounts {
             };
             if let Ok(counts) = result {
                 pending.remove(&journal);
-                lock(&self.0).insert(journal, Known { counts, missed_at: None });
+                lock(&self.removals).note(journal, counts);
+                let counts = if former.contains(&journal) { Counts::default() } else { counts };
+                lock(&self.journals).insert(journal, Known { counts, missed_at: None });
             }
         }
-        let mut all = lock(&self.0);
+        let mut all = lock(&self.journals);
         for journal in pending {
             let known = all.entry(journal).or_default();
             if !known.is_unresponsive() {
@@ -76,7 +96,7 @@ impl RecentCounts {
     }
 
     fn patience_for(&self, pending: &BTreeSet<Feed>) -> Duration {
-        let all = lock(&self.0);
+        let all = lock(&self.journals);
         if pending.iter().all(|journal| all.get(journal).is_some_and(Known::is_unresponsive)) {
             SHORT_PATIENCE
         } else {

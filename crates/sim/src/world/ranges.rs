@@ -35,8 +35,9 @@ struct Record {
 }
 
 fn is_temporary(register: &[u8], row: &Row) -> bool {
-    let stays =
-        |record: Record| record.ownership.or(record.terms).or(record.recent_move).is_some() || record.tally.is_some();
+    let stays = |record: Record| {
+        record.ownership.or(record.terms).or(record.recent_move).is_some() || record.tally.is_some()
+    };
     register[0] == RECORD && !Record::decode(&row.value[..]).is_ok_and(stays)
 }
 

@@ -84,8 +84,8 @@ async fn fill(feed: Feed, sender: watch::Sender<Buffer>) {
                     previous != from
                 });
             }
-            // Any move ends this feed. Each subscriber finds out whether its own keys have moved, or
-            // its own cursor has expired too.
+            // Any move ends this feed. Each subscriber finds out whether its own keys have moved,
+            // or its own cursor has expired too.
             Err(WatchError::Expired) if from.is_some() => from = None,
             Err(error) => {
                 sender.send_modify(|buffer| buffer.error = Some(error));
