@@ -318,7 +318,9 @@ fn a_move_copies_from_only_one_history_of_its_source() {
     }
     let mutant = Some(Mutant::CopyAcrossRollback);
     let mut verdicts = all_steps().map(|steps| roll_back_a_source(steps, mutant));
-    assert!(verdicts.any(|verdict| verdict == Err("an acknowledged write is lost unnoticed")));
+    // Unless the copy misses exactly as many keys as it has kept, the counts show the loss first.
+    let signs = ["an acknowledged write is lost unnoticed", "a journal miscounts"];
+    assert!(verdicts.any(|verdict| verdict.is_err_and(|why| signs.contains(&why))));
 }
 
 fn run(seed: u64, mutant: Option<Mutant>) -> Result<Vec<Ending>, &'static str> {
