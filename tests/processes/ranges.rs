@@ -7,6 +7,7 @@ mod boundaries;
 mod bystanders;
 mod contention;
 mod load;
+mod merges;
 mod moves;
 mod reads;
 mod redis;

@@ -81,7 +81,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-vclock",
         ],
     ),
-    ("kvorum-split", &["kvorum-cluster", "kvorum-journal", "kvorum-record"]),
+    ("kvorum-split", &["kvorum-cluster", "kvorum-journal", "kvorum-record", "kvorum-ring"]),
     (
         "kvorum-node",
         &[

@@ -5,6 +5,7 @@ mod cache;
 mod change;
 mod notifications;
 mod options;
+mod pins;
 mod placement;
 mod ranges;
 mod settings;
@@ -102,6 +103,7 @@ pub struct Keyspace {
     split_bytes: Option<u64>,
     pending_truncation: Option<u64>,
     claims: Option<BTreeSet<PartitionId>>,
+    pins: Option<Arc<BTreeSet<bytes::Bytes>>>,
     context_id: Option<KeyspaceId>,
     expired_ms: u64,
     /// `None` if the default for its name applies.
@@ -125,6 +127,7 @@ impl Keyspace {
             split_bytes: None,
             pending_truncation: None,
             claims: None,
+            pins: None,
             context_id: None,
             expired_ms: 0,
             notifications: None,
@@ -333,8 +336,9 @@ impl Catalog {
     /// The catalog after recovery from the loss of a majority of voters. Skips `jump` ids, which
     /// the lost voters may have assigned.
     pub fn recovered(&self, jump: u32, secret: Secret) -> Self {
-        // The lost decisions may have claimed partitions, or recorded losses.
-        let unclaimed = |keyspace: &Keyspace| Keyspace { claims: None, ..keyspace.clone() };
+        // The lost decisions may have claimed partitions, pinned boundaries, or recorded losses.
+        let unclaimed =
+            |keyspace: &Keyspace| Keyspace { claims: None, pins: None, ..keyspace.clone() };
         Self {
             keyspaces: self.keyspaces.iter().map(unclaimed).collect(),
             absence: AbsenceRules { intact_since: None, excused: None, ..self.absence },

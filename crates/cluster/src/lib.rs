@@ -240,6 +240,18 @@ impl Cluster {
         next
     }
 
+    /// Starts the record of [pins](Catalog::pins) for the keyspaces that have none, within this
+    /// version. Before the switch to [`SAFE_DEFAULTS_PROTOCOL`], an older node would drop it.
+    #[must_use]
+    pub fn with_pins_recorded(mut self) -> Self {
+        if self.protocol >= SAFE_DEFAULTS_PROTOCOL
+            && let Some(catalog) = self.catalog.with_unmarked_boundaries_pinned()
+        {
+            self.catalog = Arc::new(catalog);
+        }
+        self
+    }
+
     /// The keyspaces whose unnamed levels are local until the switch to [`SAFE_DEFAULTS_PROTOCOL`].
     pub fn keyspaces_that_must_name_levels(&self) -> impl Iterator<Item = &Keyspace> {
         let members = self.members();

@@ -219,7 +219,7 @@ impl Consensus {
                     let reports_loss = identity.data_loss_mut().is_unrecorded();
                     let next = self.next_state(members, identity, cx)?;
                     let topo = Topology::new(members, &self.state, cx);
-                    let next = truncation::begin_claims(topo, next);
+                    let next = truncation::begin_claims(topo, next).with_pins_recorded();
                     let next = absence::keep_current(topo, next, reports_loss);
                     Some(Arc::new(peer_tls::keep_closed(topo, leaders::keep_even(topo, next))))
                 };

@@ -52,7 +52,7 @@ pub use io::{Cache, Conditions, Config, Effect, Found, Io, Ticket, Usage, Wait};
 pub use journal::{CommitStats, Intent, Journal, Sleep};
 pub use mutant::Mutant;
 pub use range::map::{Portion, RangeMap};
-pub use range::report::{Bucket, IncomingMove, RangeReport, Sample, Sizes};
+pub use range::report::{Bucket, IncomingMove, MoveWait, RangeReport, Sample, Sizes};
 pub use range::tally::Tally;
 pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};

@@ -200,6 +200,8 @@ pub enum Mutant {
     ForgetTotals,
     /// A handover commits while a count of all keys, or a cut, has locked its target.
     MovePastCount,
+    /// The cancellation of a move is not stored, so a new leader goes on with the move.
+    ForgetCancellation,
     /// A new leader ignores the stored map.
     ForgetOwnership,
     /// Watchers get events for the rows that a move copies or cleans up.

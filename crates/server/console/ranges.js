@@ -20,6 +20,7 @@ const MOVE_COLUMNS = [
   { title: "To partition", class: "number", cell: ({ target }) => String(target) },
   { title: "Keys copied", class: "number", cell: (move) => count(move.keys) },
   { title: "Copied", class: "number", cell: (move) => bytes(move.bytes) },
+  { title: "Waits because", cell: ({ obstacle }) => obstacle ?? "" },
 ];
 
 export const ranges = { path: "ranges", title: "Ranges", source: "ranges", view };

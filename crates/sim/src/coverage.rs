@@ -100,6 +100,8 @@ pub struct Coverage {
     pub transaction_restarts: u64,
     /// The ranges that have changed their journal.
     pub range_moves: u64,
+    /// The journals that the split policy has left without a range.
+    pub journals_merged: u64,
     /// Cuts through all journals at which the accounts were checked.
     pub cuts: u64,
     /// Keys that a cache has evicted before the faults ended.

@@ -1,7 +1,7 @@
 //! Chooses the partition to which a range moves: one whose nodes have the least of its keyspace, so
 //! that new nodes fill first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_cluster::{MAX_RANGE_JOURNALS, View, ViewMember};
 
@@ -10,7 +10,8 @@ use crate::threads;
 
 /// A whole range leaves a node that has this many times its share of the data.
 const UNEVEN: f64 = 1.2;
-/// That is not worth it for a range below this part of the split size.
+/// That is not worth it for a range below this part of the split size. For another leader alone, a
+/// range must be twice as large.
 const SMALL_DIVISOR: u64 = 8;
 
 /// How one keyspace is spread over the members of the layout, as it will be after rebalancing.
@@ -99,7 +100,26 @@ impl Nodes {
     }
 
     pub(crate) fn has_free_partition(&self) -> bool {
-        self.journals().count() < MAX_RANGE_JOURNALS.min(self.partitions.len())
+        self.journals().count() < self.max_journals()
+    }
+
+    /// Whether over three quarters of the possible journals are in use.
+    pub(crate) fn is_crowded(&self) -> bool {
+        4 * self.journals().count() > 3 * self.max_journals()
+    }
+
+    pub(crate) fn max_journals(&self) -> usize {
+        MAX_RANGE_JOURNALS.min(self.partitions.len())
+    }
+
+    /// Whether all replicas of a partition can take data.
+    pub(crate) fn can_receive(&self, partition: u32) -> bool {
+        let Some(partition) = self.partitions.get(&partition) else { return false };
+        partition.replicas.iter().all(|node| self.nodes[*node].can_receive)
+    }
+
+    pub(crate) fn is_on_busy_thread(&self, journal: u32) -> bool {
+        self.busy_thread_of(journal).is_some()
     }
 
     /// A new journal for data.
@@ -119,23 +139,30 @@ impl Nodes {
 
     /// Takes a whole range from the fullest node, if that has far more than its share. After the
     /// cluster has grown, rebalancing has moved partitions without regard to their sizes.
-    pub(crate) fn evening_move(&self, survey: &Survey, split_bytes: u64) -> Option<Move> {
+    /// Once the data is even, does the same for the node that leads the most of it.
+    pub(crate) fn evening_move(
+        &self,
+        survey: &Survey,
+        limit_bytes: u64,
+        engaged: &BTreeSet<u32>,
+    ) -> Option<Move> {
         // The other ranges of a journal may be used together with the one that would move.
-        let is_movable = |journal| survey.ranges_of(journal).len() == 1;
-        let (source, target) = self.evening(split_bytes / SMALL_DIVISOR, is_movable)?;
+        let is_movable =
+            |journal| !engaged.contains(&journal) && survey.ranges_of(journal).len() == 1;
+        // The nodes of a silent journal would seem emptier than they are.
+        if survey.ranges.journals().iter().any(|journal| survey.bytes_of(*journal).is_none()) {
+            return None;
+        }
+        let least_bytes = limit_bytes / SMALL_DIVISOR;
+        let (source, target) = self
+            .evening(least_bytes, is_movable)
+            .or_else(|| self.leader_evening(2 * least_bytes, is_movable))?;
         Some(Move::new(survey.ranges_of(source).pop()?, source, target))
     }
 
     fn evening(&self, least_bytes: u64, is_movable: impl Fn(u32) -> bool) -> Option<(u32, u32)> {
         let stored = self.sum_by_node(|usage, _| usage.bytes);
-        let weights: f64 = self.nodes.iter().map(|node| node.weight).sum();
-        let all: f64 =
-            stored.iter().zip(&self.nodes).map(|(bytes, node)| bytes * node.weight).sum();
-        let (fullest, most) =
-            stored.iter().enumerate().max_by(|left, right| left.1.total_cmp(right.1))?;
-        if self.is_rebalancing || *most <= UNEVEN * all / weights {
-            return None;
-        }
+        let fullest = self.overloaded(&stored)?;
         for (source, usage) in self.journals() {
             let replicas = &self.partitions[&source].replicas;
             if usage.bytes < least_bytes || !replicas.contains(&fullest) || !is_movable(source) {
@@ -144,7 +171,8 @@ impl Nodes {
             // No node may become nearly as full, or the range would move back and forth.
             let has_room = |node: &usize| {
                 let added = 1.5 * usage.bytes as f64 / self.nodes[*node].weight;
-                *node != fullest && (replicas.contains(node) || stored[*node] + added < *most)
+                *node != fullest
+                    && (replicas.contains(node) || stored[*node] + added < stored[fullest])
             };
             let roomy = self.free().filter(|id| self.partitions[id].replicas.iter().all(has_room));
             if let Some(target) = self.lightest(roomy) {
@@ -154,16 +182,52 @@ impl Nodes {
         None
     }
 
+    /// A journal of the node that leads the most data, and a partition of the same nodes with
+    /// another leader. No node then stores more, so this never undoes [`Self::evening`].
+    fn leader_evening(
+        &self,
+        least_bytes: u64,
+        is_movable: impl Fn(u32) -> bool,
+    ) -> Option<(u32, u32)> {
+        let led = self.sum_by_node(|usage, is_leader| if is_leader { usage.bytes } else { 0 });
+        let busiest = self.overloaded(&led)?;
+        for (source, usage) in self.journals() {
+            if usage.bytes < least_bytes || self.leader_of(source) != busiest || !is_movable(source)
+            {
+                continue;
+            }
+            let replicas = &self.partitions[&source].replicas;
+            let is_better = |id: &u32| {
+                let leader = self.leader_of(*id);
+                let added = 1.5 * usage.bytes as f64 / self.nodes[leader].weight;
+                self.partitions[id].replicas.iter().all(|node| replicas.contains(node))
+                    && self.busy_thread_of(*id).is_none()
+                    && led[leader] + added < led[busiest]
+            };
+            if let Some(target) = self.lightest(self.free().filter(is_better)) {
+                return Some((source, target));
+            }
+        }
+        None
+    }
+
+    /// The node with the highest of these sums, if that is far above its share.
+    fn overloaded(&self, sums: &[f64]) -> Option<usize> {
+        let weights: f64 = self.nodes.iter().map(|node| node.weight).sum();
+        let all: f64 = sums.iter().zip(&self.nodes).map(|(sum, node)| sum * node.weight).sum();
+        let (highest, most) =
+            sums.iter().enumerate().max_by(|left, right| left.1.total_cmp(right.1))?;
+        if self.is_rebalancing || *most <= UNEVEN * all / weights { None } else { Some(highest) }
+    }
+
     fn journals(&self) -> impl Iterator<Item = (u32, Usage)> {
         self.partitions.iter().filter_map(|(id, partition)| Some((*id, partition.journal?)))
     }
 
     /// The partitions without a journal whose replicas can all take data.
     fn free(&self) -> impl Iterator<Item = u32> {
-        self.preferred.iter().copied().filter(|id| {
-            let Partition { replicas, journal } = &self.partitions[id];
-            journal.is_none() && replicas.iter().all(|node| self.nodes[*node].can_receive)
-        })
+        let ids = self.preferred.iter().copied();
+        ids.filter(|id| self.partitions[id].journal.is_none() && self.can_receive(*id))
     }
 
     /// The leader weighs most, because it runs the commands. An empty journal counts a little.

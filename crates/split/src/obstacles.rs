@@ -41,9 +41,7 @@ pub(crate) fn label(stuck: impl Iterator<Item = (KeyspaceId, u32, Obstacle)>) ->
     stuck.take(MAX_JOURNALS).map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// The obstacles that any live member has gossiped, for `health` and `status`.
-#[must_use]
-pub fn warnings(view: &View) -> Vec<String> {
+pub(crate) fn warnings(view: &View) -> Vec<String> {
     let words = view.label_words(UNSPLIT_LABEL);
     let mut warnings: Vec<_> = words.filter_map(|word| warning(view, word)).collect();
     warnings.dedup();
@@ -68,7 +66,8 @@ fn warning(view: &View, word: &str) -> Option<String> {
         Obstacle::Limit => {
             return Some(format!(
                 "{keyspace} has journals that are too large or too busy, but has reached the limit \
-                 of journals or ranges; merge small ranges, or raise its `--split-size`"
+                 of journals or ranges; let small ranges merge with `kvctl keyspace unpin \
+                 {keyspace} --all`, or raise its `--split-size`"
             ));
         }
     };

@@ -1,7 +1,6 @@
 //! Plans the move that relieves one journal. Its load is divided by its samples alone. To divide
 //! its data, ever more of the journal is measured, until an interval of the wanted size is found.
 
-use kvorum_cluster::MAX_RANGE_JOURNALS;
 use kvorum_journal::{Range, RangeReport, Sizes};
 
 use crate::interval::{self, Weight};
@@ -51,7 +50,7 @@ pub(crate) fn plan(
     journal: u32,
     report: RangeReport,
     excess: Excess,
-    split_bytes: u64,
+    limit_bytes: u64,
 ) -> Relief {
     let bytes = report.bytes.unwrap_or(0);
     let owned = survey.ranges_of(journal);
@@ -67,25 +66,23 @@ pub(crate) fn plan(
         }
     }
     // A busy queue must not keep the sessions beside it from spreading.
-    if bytes > split_bytes
+    if bytes > limit_bytes
         && let Some(target) = nodes.for_data()
         && let Some(first) = owned.first().cloned()
     {
-        // Most bytes then move only once, and the journals suffice for all of them.
-        let all_bytes: u64 = survey.reports.values().filter_map(|report| report.bytes).sum();
-        let piece = (split_bytes / 4 * 3).max(all_bytes / (MAX_RANGE_JOURNALS as u64 / 4 * 3));
-        let wanted_bytes = piece.min(bytes / 2);
-        let limit_bytes = wanted_bytes + wanted_bytes / 2;
+        // Most bytes then move only once.
+        let wanted_bytes = (limit_bytes / 4 * 3).min(bytes / 2);
+        let read_bytes = wanted_bytes + wanted_bytes / 2;
         let search = SizeSearch {
             journal,
             target,
             report,
             owned,
             wanted_bytes,
-            limit_bytes,
+            limit_bytes: read_bytes,
             measured: Vec::new(),
             is_complete: true,
-            measurement: Measurement::new(first.clone(), limit_bytes),
+            measurement: Measurement::new(first.clone(), read_bytes),
             load_obstacle,
         };
         return Relief::Measuring(Box::new(search), first);

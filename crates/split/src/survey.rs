@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvorum_journal::{Range, RangeMap, RangeReport, Sizes};
+use kvorum_cluster::Catalog;
+use kvorum_journal::{IncomingMove, MoveWait, Range, RangeMap, RangeReport, Sizes};
 use kvorum_record::KeyspaceId;
 
 /// The sizes of a large range are merged into about this many buckets.
@@ -39,6 +40,8 @@ pub struct Move {
     pub keys: u64,
     /// The bytes that are copied so far. A planned move has its expected size.
     pub bytes: u64,
+    /// Why a running move makes no progress.
+    pub wait: MoveWait,
 }
 
 /// The sizes at the start of a range, which are read in pages until they exceed a limit.
@@ -66,6 +69,19 @@ impl Survey {
         }
     }
 
+    /// Starts with all journals that a catalog names for a keyspace; `None` unless it has ranges.
+    ///
+    /// That includes the claimed targets of moves. A move into a new journal is in no map, and its
+    /// source forgets it while it waits.
+    #[must_use]
+    pub fn of(catalog: &Catalog, keyspace: KeyspaceId) -> Option<Self> {
+        let ranges = RangeMap::clone(catalog.ranges(keyspace)?);
+        let mut survey = Self::new(keyspace, catalog.storage_id(keyspace)?, ranges);
+        let claims = catalog.claims(keyspace).into_iter().flatten();
+        survey.named.extend(claims.map(|partition| u32::from(partition.0)));
+        Some(survey)
+    }
+
     /// The journals to ask next.
     #[must_use]
     pub fn unasked(&self) -> Vec<u32> {
@@ -84,9 +100,38 @@ impl Survey {
         self.reports.insert(journal, report);
     }
 
+    /// The journals that have not answered.
+    pub fn silent(&self) -> impl Iterator<Item = u32> {
+        self.asked.iter().copied().filter(|journal| !self.reports.contains_key(journal))
+    }
+
     /// The moves that are running.
     pub fn moves(&self) -> impl Iterator<Item = Move> {
         self.reports.iter().filter_map(|(journal, report)| Move::incoming(*journal, report))
+    }
+
+    /// The moves that an operator has lately cancelled.
+    pub fn cancelled(&self) -> impl Iterator<Item = Move> {
+        self.reports.iter().filter_map(|(journal, report)| Move::cancelled(*journal, report))
+    }
+
+    /// The size of a journal, if it has answered and has counted its rows.
+    pub(crate) fn bytes_of(&self, journal: u32) -> Option<u64> {
+        self.reports.get(&journal)?.bytes
+    }
+
+    pub(crate) fn calls_of(&self, journal: u32) -> u64 {
+        self.reports.get(&journal).map_or(0, |report| report.calls_per_second)
+    }
+
+    /// The journals whose reports still count a range that they have given away.
+    pub(crate) fn outdated(&self) -> impl Iterator<Item = u32> {
+        self.reports.iter().filter_map(|(journal, report)| {
+            let known = report.ranges()?;
+            let mut own = known.ranges().filter(|(_, owner)| owner == journal);
+            let has_left = |range: &Range| self.ranges.journals_of(range) != [*journal].into();
+            if own.any(|(range, _)| has_left(&range)) { Some(*journal) } else { None }
+        })
     }
 
     /// The ranges that a journal owns, in order.
@@ -99,7 +144,9 @@ impl Survey {
     /// The journal with the fewest bytes that can take a range.
     #[must_use]
     pub fn smallest_except(&self, source: u32) -> Option<u32> {
-        let others = self.reports.iter().filter(|(journal, _)| **journal != source);
+        let mut owners = self.ranges.journals();
+        owners.remove(&source);
+        let others = self.reports.iter().filter(|(journal, _)| owners.contains(journal));
         let free = others.filter(|(_, report)| report.incoming.is_none());
         free.min_by_key(|(_, report)| report.bytes).map(|(journal, _)| *journal)
     }
@@ -109,15 +156,24 @@ impl Move {
     /// A move of unknown size.
     #[must_use]
     pub fn new(range: Range, source: u32, target: u32) -> Self {
-        Self { range, source, target, keys: 0, bytes: 0 }
+        Self { range, source, target, keys: 0, bytes: 0, wait: MoveWait::Nothing }
     }
 
     /// The move that runs into the journal `target`, according to its report.
     #[must_use]
     pub fn incoming(target: u32, report: &RangeReport) -> Option<Self> {
-        let incoming = report.incoming.as_ref()?;
+        Some(Self::reported(target, report.incoming.as_ref()?))
+    }
+
+    /// The move into the journal `target` that was lately cancelled, according to its report.
+    #[must_use]
+    pub fn cancelled(target: u32, report: &RangeReport) -> Option<Self> {
+        Some(Self::reported(target, report.cancelled.as_ref()?))
+    }
+
+    fn reported(target: u32, incoming: &IncomingMove) -> Self {
         let begun = Self::new(incoming.range.clone(), incoming.source, target);
-        Some(Self { keys: incoming.keys, bytes: incoming.bytes, ..begun })
+        Self { keys: incoming.keys, bytes: incoming.bytes, wait: incoming.wait(), ..begun }
     }
 }
 

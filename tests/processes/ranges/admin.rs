@@ -93,7 +93,11 @@ fn mistakes_get_clear_errors() {
     assert_refused(&cluster, "keyspace ranges default", "has placement `key`");
 
     run(&cluster, &format!("keyspace create fixed {RANGE}"));
-    assert_refused(&cluster, "keyspace convert fixed --placement single --yes", "kvctl export");
+    assert_refused(
+        &cluster,
+        "keyspace convert fixed --placement tag --yes",
+        "only be converted to `single`",
+    );
     assert_refused(&cluster, "keyspace convert default --placement range --yes", "strong keyspace");
 }
 

@@ -12,19 +12,19 @@ use crate::redis::harness::{Raw, Value as Reply, random, start};
 
 static CLUSTER: SharedCluster = SharedCluster::new(|| start(3, &["--partitions", "8"]));
 
-fn connect(cluster: &Cluster, node: &str, database: u8) -> Raw {
+pub(super) fn connect(cluster: &Cluster, node: &str, database: u8) -> Raw {
     let mut client = Raw::connect(&cluster.node(node).redis);
     assert_eq!(client.run(&format!("SELECT {database}")), Reply::ok());
     client
 }
 
 /// Text that does not compress.
-fn noise(seed: usize, length: usize) -> String {
+pub(super) fn noise(seed: usize, length: usize) -> String {
     (0..length).map(|index| char::from(b'0' + (random((seed, index)) % 64) as u8)).collect()
 }
 
 /// Stores values of 1,000 bytes under `PREFIX000` and so on.
-fn fill(client: &mut Raw, prefix: &str, count: usize) {
+pub(super) fn fill(client: &mut Raw, prefix: &str, count: usize) {
     let set = |key| format!("SET {prefix}{key:03} {}", noise(key, 1000));
     let sets: Vec<_> = (0..count).map(set).collect();
     assert!(client.pipeline(&sets).iter().all(|reply| *reply == Reply::ok()));
@@ -73,7 +73,7 @@ fn clients_do_not_notice_a_conversion_a_split_and_a_merge() {
     client.run("RPUSH urgent job");
     assert_eq!(worker.read(), Reply::bulks(&["urgent", "job"]));
 
-    assert_refused(&cluster, "keyspace convert db0 --placement single --yes", "kvctl export");
+    assert_refused(&cluster, "keyspace convert db0 --placement key --yes", "--placement single");
     assert_refused(&cluster, "keyspace split default m", "has placement `key`");
     assert_refused(&cluster, "keyspace alter db0 --split-size 1kB", "64");
     assert_refused(&cluster, "keyspace alter default --split-size 1GB", "range");

@@ -10,7 +10,7 @@ const DIFFERENTIAL_TEST: &str = "redis::differential::long::a_single_database";
 const TOO_SLOW: [&str; 4] = ["acceptance::", "speed::", "::measure_", "long::"];
 /// These check what differs with `range`.
 const DIFFERENT: [&str; 18] = [
-    // It cannot be converted.
+    // It can only be converted to `single`, which the mover undoes.
     "a_full_keyspace_refuses_growth",
     "backups_exports_and_imports_carry_large_values",
     "a_redis_scan_misses_no_key_across_a_conversion",

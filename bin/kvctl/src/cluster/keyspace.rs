@@ -58,6 +58,8 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         KeyspaceCommand::Ranges { name } => ranges::run(target, &name).await,
         KeyspaceCommand::Split(args) => ranges::split(target, args).await,
         KeyspaceCommand::Merge(args) => ranges::merge(target, args).await,
+        KeyspaceCommand::Cancel { name, key } => ranges::cancel(target, &name, key).await,
+        KeyspaceCommand::Unpin { name, keys, .. } => ranges::unpin(target, &name, keys).await,
         KeyspaceCommand::Alter(alter) => {
             let is_sloppy = alter.settings.sloppy;
             let altered = target

@@ -32,6 +32,8 @@ pub struct KeyspaceInfo {
     pub placement: Placement,
     /// With placement `range`, the first key of each range but the first. Otherwise empty.
     pub boundaries: Vec<Bytes>,
+    /// Those of them that the nodes have chosen, and may remove by a merge.
+    pub automatic_boundaries: Vec<Bytes>,
     /// With placement `range`, the size at which its journals split; 0 if they do not.
     pub split_size_bytes: Option<u64>,
     /// The replication factor per data centre.
@@ -76,6 +78,9 @@ pub(crate) struct Keyspace {
     /// With placement `range`, the first key of each range but the first.
     #[serde(default, with = "boundaries", skip_serializing_if = "Vec::is_empty")]
     pub(crate) boundaries: Vec<Bytes>,
+    /// Those that are not pinned. Older versions ignore it, and never merge ranges.
+    #[serde(default, with = "boundaries", skip_serializing_if = "Vec::is_empty")]
+    pub(crate) automatic_boundaries: Vec<Bytes>,
     /// With placement `range`; 0 is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) split_size_bytes: Option<u64>,
@@ -109,7 +114,9 @@ pub(crate) struct Keyspace {
 impl Keyspace {
     /// The settings of a keyspace in a cluster, with no partitions yet.
     pub(crate) fn of_cluster(keyspace: kvorum_client::Keyspace) -> Keyspace {
+        let automatic = keyspace.ranges.iter().filter(|range| range.is_automatic);
         Keyspace {
+            automatic_boundaries: automatic.map(|range| range.from.clone()).collect(),
             name: keyspace.name,
             id: keyspace.id,
             mode: keyspace.mode,
@@ -184,6 +191,7 @@ impl KeyspaceInfo {
             mode: keyspace.mode.clone(),
             placement: keyspace.placement,
             boundaries: keyspace.boundaries.clone(),
+            automatic_boundaries: keyspace.automatic_boundaries.clone(),
             split_size_bytes: keyspace.split_size_bytes,
             replication: keyspace.replication.clone(),
             read: level(&keyspace.read),

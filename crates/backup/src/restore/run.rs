@@ -87,6 +87,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         for ((step, job), report) in steps.iter().zip(jobs).zip(&mut keyspaces) {
             report.counts = self.restore_keys(step, job, &window, &pacer).await?;
             report.skipped_keys = std::mem::take(&mut self.skipped_keys);
+            warnings.extend(step.unpin_boundaries().await);
             if options.mode != RestoreMode::Missing && report.counts.kept > 0 {
                 warnings.push(format!(
                     "keyspace `{}` differs from the backup, because other clients wrote to it \
@@ -184,6 +185,22 @@ impl Step {
         let actual = defined.placement;
         // The job's partitions suit only the planned kind, even after a conversion.
         Ok(if actual.name() == planned.name() { actual } else { planned })
+    }
+
+    /// Lets a new keyspace merge at the boundaries that were automatic in the backup. They stay
+    /// pinned until the keys are back, because the empty ranges would merge. Returns a warning.
+    async fn unpin_boundaries(&self) -> Option<String> {
+        let keys = &self.source.automatic_boundaries;
+        if self.current.is_some() || keys.is_empty() {
+            return None;
+        }
+        let (client, name) = (&self.job.client, self.job.target());
+        let unpin = || client.admin().unpin_boundaries(name, Some(keys.clone()));
+        let error = retrying(unpin).await.err()?;
+        Some(format!(
+            "the ranges of keyspace `{name}` will not merge, because its boundaries could not be \
+             unpinned: {error}; see `kvctl keyspace unpin --help`"
+        ))
     }
 
     /// Makes new versions of a strong keyspace exceed all that the source issued, also after the

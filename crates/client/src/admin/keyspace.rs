@@ -123,7 +123,7 @@ impl NewKeyspace {
     }
 
     /// With placement `range`, starts a further range at a key of 1 to 1,024 bytes. Up to 1,023
-    /// keys can be given, in any order.
+    /// keys can be given, in any order. No automatic merge removes these boundaries.
     ///
     /// ```
     /// use kvorum_client::NewKeyspace;
@@ -380,7 +380,7 @@ impl From<v1::Keyspace> for Keyspace {
             max_pair_bytes: keyspace.effective_max_pair_bytes,
             version_floor: keyspace.version_floor,
             placement: Placement::from_name(&keyspace.placement, single).unwrap_or_default(),
-            ranges: keyspace.ranges.as_ref().map(KeyspaceRange::all_of).unwrap_or_default(),
+            ranges: KeyspaceRange::all_of(&keyspace),
             split_size_bytes: keyspace.split_size_bytes,
             cache: CacheSettings::of(&keyspace),
             notifications: keyspace.notify_keyspace_events.clone(),

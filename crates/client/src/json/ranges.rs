@@ -23,6 +23,7 @@ struct Bounds<'a> {
 struct Status<'a> {
     #[serde(flatten)]
     range: &'a KeyspaceRange,
+    automatic: bool,
     leader: &'a Option<String>,
     keys: Option<u64>,
     bytes: Option<u64>,
@@ -36,6 +37,7 @@ struct Move<'a> {
     target: u32,
     keys: u64,
     bytes: u64,
+    obstacle: &'a Option<String>,
 }
 
 #[derive(Serialize)]
@@ -58,14 +60,15 @@ impl Serialize for KeyspaceRange {
 impl Serialize for RangeStatus {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { ref range, ref leader, keys, bytes, calls_per_second } = *self;
-        Status { range, leader, keys, bytes, calls_per_second }.serialize(serializer)
+        let automatic = range.is_automatic;
+        Status { range, automatic, leader, keys, bytes, calls_per_second }.serialize(serializer)
     }
 }
 
 impl Serialize for RangeMove {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { ref range, target, keys, bytes } = *self;
-        Move { range, target, keys, bytes }.serialize(serializer)
+        let Self { ref range, target, keys, bytes, ref obstacle } = *self;
+        Move { range, target, keys, bytes, obstacle }.serialize(serializer)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvorum_journal::RangeMap;
 use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
@@ -77,6 +78,21 @@ pub enum KeyspaceChange {
         storage_id: KeyspaceId,
         /// Its map.
         ranges: Arc<RangeMap>,
+    },
+    /// Keeps automatic merges from removing the boundary at a key, which need not exist yet. A
+    /// no-op if the key [is pinned](Catalog::is_pinned).
+    Pin {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// The first key of a range.
+        key: Bytes,
+    },
+    /// Lets automatic merges remove the boundaries at these keys.
+    Unpin {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// Those that are not pinned are ignored.
+        keys: Vec<Bytes>,
     },
     /// Starts a [`Conversion`](super::Conversion). A no-op if the keyspace has that kind of
     /// placement, or is getting it. One from `single` to `range` is complete at once.
@@ -162,6 +178,8 @@ impl Catalog {
             KeyspaceChange::RecordMoves { storage_id, ranges } => {
                 self.record_moves(*storage_id, ranges)
             }
+            KeyspaceChange::Pin { name, key } => self.pin(name, key),
+            KeyspaceChange::Unpin { name, keys } => self.unpin(name, keys),
             KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
             KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
         }

@@ -283,10 +283,19 @@ impl Catalog {
             return Ok((self.clone(), keyspace));
         }
 
-        if self.ranges(keyspace.id).is_some() {
-            let why = "placement `range` cannot be converted; `kvctl keyspace merge` joins its \
-                       ranges, and `kvctl export` and `kvctl import` copy its keys";
-            return Err(refusal(name, why));
+        if self.ranges(keyspace.id).is_some() && !matches!(placement, Placement::Single(_)) {
+            let why = if goal.is_some() {
+                format!(
+                    "`{name}` is being converted to `single`; wait for that, or run `kvctl \
+                     keyspace convert {name} --abort`"
+                )
+            } else {
+                format!(
+                    "placement `range` can only be converted to `single`; run `kvctl keyspace \
+                     convert {name} --placement single` first"
+                )
+            };
+            return Err(refusal(name, &why));
         }
         if let Placement::Range(_) = placement {
             return match self.placement(keyspace.id) {
@@ -352,6 +361,8 @@ impl Catalog {
             ConversionPhase::Copying | ConversionPhase::Sealing => {
                 let keyspace = &mut next.keyspaces[self.index_of_id(running.keyspace)?];
                 keyspace.placement = running.placement;
+                // The switch raises the version floor, which also ends a pending truncation.
+                keyspace.clear_ranges();
                 if running.placement == Placement::Key {
                     keyspace.notifications = None;
                     keyspace.cache = CacheSettings::default();

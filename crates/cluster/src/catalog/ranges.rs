@@ -26,10 +26,11 @@ const MAX_CATALOG_BOUNDARIES: usize = 16_384;
 const MAX_CATALOG_BOUNDARY_BYTES: usize = 1 << 20;
 
 impl Catalog {
-    /// The ranges of the keyspace with this id or storage id, if its placement is `range`.
+    /// The ranges of the keyspace with this id or storage id, if its placement is `range`. The
+    /// storage id that a conversion is filling has none.
     #[must_use]
     pub fn ranges(&self, id: KeyspaceId) -> Option<&Arc<RangeMap>> {
-        self.owner(id)?.ranges.as_ref()
+        self.owner(id)?.ranges.as_ref().filter(|_| !self.is_staged(id))
     }
 
     /// The size at which a journal of a keyspace with placement `range` gives a range away; `None`
@@ -223,7 +224,7 @@ impl Catalog {
         check_partitions(reported)?;
         let Some(merged) = ranges.merged(reported) else { return Ok((self.clone(), keyspace)) };
         let mut next = self.at(self.version + 1);
-        next.keyspaces[self.index_of(&keyspace.name)?].ranges = Some(Arc::new(merged));
+        next.keyspaces[self.index_of(&keyspace.name)?].set_ranges(merged);
         Ok((next, keyspace))
     }
 
@@ -248,10 +249,12 @@ impl Catalog {
     fn has_room_for_ranges(&self) -> bool {
         let mut boundaries = 0;
         let mut bytes = 0;
-        for ranges in self.keyspaces.iter().filter_map(|keyspace| keyspace.ranges.as_ref()) {
-            for (range, _) in ranges.ranges().skip(1) {
+        for keyspace in &self.keyspaces {
+            let Some(ranges) = &keyspace.ranges else { continue };
+            let starts = ranges.ranges().skip(1).map(|(range, _)| range.start);
+            for key in starts.chain(self.awaited_pins(keyspace.id)) {
                 boundaries += 1;
-                bytes += range.start.len();
+                bytes += key.len();
             }
         }
         boundaries <= MAX_CATALOG_BOUNDARIES && bytes <= MAX_CATALOG_BOUNDARY_BYTES
@@ -289,6 +292,15 @@ impl Keyspace {
         let has_moved = stored.versions().any(|version| version > 0);
         let bounds = |map: &RangeMap| map.ranges().map(|(range, _)| range).collect::<Vec<_>>();
         has_moved || bounds(stored) == bounds(requested)
+    }
+
+    /// Forgets all that only placement `range` has.
+    pub(super) fn clear_ranges(&mut self) {
+        self.ranges = None;
+        self.split_bytes = None;
+        self.pending_truncation = None;
+        self.claims = None;
+        self.pins = None;
     }
 
     pub(super) fn set_split_bytes(&mut self, bytes: u64) -> Result<(), CatalogError> {

@@ -230,6 +230,17 @@ pub(crate) fn check_members(
         && *next != *current.catalog
     {
         conversion::check_start(topo, current, name)?;
+        // An older node would copy each range many times, while its moves go on.
+        let has_ranges = |id| current.catalog.ranges(id).is_some();
+        if current.protocol < SAFE_DEFAULTS_PROTOCOL
+            && next.conversion().is_some_and(|running| has_ranges(running.keyspace))
+        {
+            return Err(ChangeError::refused(
+                "placement `range` can be converted once the cluster has finished its upgrade; \
+                 see `kvctl status`"
+                    .to_owned(),
+            ));
+        }
     }
     Ok(())
 }

@@ -118,6 +118,9 @@ pub(crate) struct ReportRequest {
     pub(crate) pull: Option<Range>,
     #[prost(uint32, tag = "3")]
     pub(crate) source: u32,
+    /// If set, the journal gives up its incoming move of this range.
+    #[prost(message, optional, tag = "16")]
+    pub(crate) cancel: Option<Range>,
 }
 
 impl Body {

@@ -70,7 +70,7 @@ use comparison::Comparisons;
 use continuity::Terms;
 use coordinate::Unsent;
 use holds::Holds;
-use incoming::{Incoming, Question};
+use incoming::{Cancellation, Incoming, Question};
 use leftovers::Leftovers;
 use loss::Losses;
 use records::Records;
@@ -146,6 +146,7 @@ pub(super) struct Across<C> {
     /// journal's own map.
     hints: Option<Arc<RangeMap>>,
     incoming: Option<Incoming>,
+    cancellation: Option<Cancellation>,
     leftovers: Leftovers,
     holds: Holds,
     /// The latest traced moves to and from this journal, oldest first.
@@ -293,6 +294,7 @@ impl<C> Journal<C> {
             sampler: Sampler::default(),
             hints: None,
             incoming: None,
+            cancellation: None,
             leftovers: Leftovers::default(),
             holds: Holds::default(),
             recent_moves: VecDeque::new(),

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use prost::Message;
+use prost::{Enumeration, Message};
 
 use crate::capacity::Weighed;
 use crate::format::peer::{Body, ReportRequest};
@@ -57,6 +57,10 @@ pub struct RangeReport {
     /// Whether the journal may still find one, because some others have yet to respond to it.
     #[prost(bool, tag = "10")]
     pub is_comparing: bool,
+    /// The move into the journal that was [cancelled](PeerRequest::cancel) in the last ten minutes,
+    /// unless another has begun since, or the leader has changed.
+    #[prost(message, optional, tag = "21")]
+    pub cancelled: Option<IncomingMove>,
 }
 
 /// A move in progress.
@@ -75,6 +79,32 @@ pub struct IncomingMove {
     /// The size of the copied rows.
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
+    /// Why the move has made no progress for some seconds.
+    #[prost(enumeration = "MoveWait", tag = "17")]
+    pub wait: i32,
+}
+
+/// What a move waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub enum MoveWait {
+    /// It makes progress.
+    Nothing = 0,
+    /// The source does not respond.
+    Source = 1,
+    /// The target does not respond. Only its caller can find that out.
+    Target = 2,
+    /// The target's caller [does not let it go on](crate::Conditions::may_move), as on a full disk.
+    Space = 3,
+    /// That caller [grants it no rows](crate::Conditions::move_rows).
+    Rate = 4,
+    /// The target is still deleting an older copy of the range.
+    Leftovers = 5,
+    /// Transactions hold locks that the handover needs.
+    Locks = 6,
+    /// The source has yet to deliver earlier notices.
+    Notices = 7,
+    /// The source changes faster than the target reads its feed.
+    Changes = 8,
 }
 
 /// Keys that one call has used together.
@@ -132,6 +162,14 @@ impl PeerRequest {
             Range { start: range.start.clone(), end: range.end.clone(), ..Range::default() };
         let request =
             ReportRequest { pull: Some(bounds), source: owner, ..ReportRequest::default() };
+        Self { body: Some(Body::Report(Box::new(request))) }
+    }
+
+    /// Like [`report`](Self::report), and also has the receiving journal give up its move of
+    /// exactly this range, and delete its copy. The report's map tells whether that came too late.
+    #[must_use]
+    pub fn cancel(range: &Range) -> Self {
+        let request = ReportRequest { cancel: Some(range.clone()), ..ReportRequest::default() };
         Self { body: Some(Body::Report(Box::new(request))) }
     }
 

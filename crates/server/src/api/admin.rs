@@ -45,7 +45,7 @@ pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
 pub(crate) use paged::PagedValue;
 pub(crate) use queues::Queue;
-pub(crate) use ranges::{Goal, RangeStatus};
+pub(crate) use ranges::{Goal, MoveRequest, RangeStatus};
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
 pub(crate) use viewer::{KeyPage, Reader, Viewer};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_cluster::{UNSPLIT_LABEL, View};
-use kvorum_split::{Move, Planner, Step, Survey};
+use kvorum_split::{Move, Planner, Step, Survey, WAITING_MOVES_LABEL, Waits};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -29,6 +29,7 @@ const WATCH_TIME: Duration = Duration::from_secs(600);
 struct Spreader {
     node: Arc<NodeHandle>,
     planner: Planner,
+    waits: Waits,
     /// The origin of the planner's times.
     started: Instant,
     watched: JoinSet<MoveState>,
@@ -37,15 +38,19 @@ struct Spreader {
 /// Runs on a shard thread, for as long as that does.
 pub(crate) async fn keep_spread(node: Arc<NodeHandle>) {
     let mut announcer = Announcer::new(node.control.clone(), UNSPLIT_LABEL);
+    let mut of_waits = Announcer::new(node.control.clone(), WAITING_MOVES_LABEL);
     let mut spreader = Spreader {
         node,
         planner: Planner::default(),
+        waits: Waits::default(),
         started: Instant::now(),
         watched: JoinSet::new(),
     };
     loop {
         spreader.pass().await;
         let _ = announcer.announce(spreader.planner.label()).await;
+        let waiting = spreader.waits.label(&spreader.node.view());
+        let _ = of_waits.announce(waiting).await;
         tokio::select! {
             Some(Ok(MoveState::Done)) = spreader.watched.join_next() => {}
             () = sleep(INTERVAL) => {}
@@ -56,17 +61,25 @@ pub(crate) async fn keep_spread(node: Arc<NodeHandle>) {
 impl Spreader {
     async fn pass(&mut self) {
         let view = self.node.view();
+        self.waits.start_pass(&view);
         if !self.planner.start_pass(&view) {
             return;
         }
         for keyspace in view.catalog.keyspaces() {
             let Some(journals) = Journals::of(&view, keyspace.id) else { continue };
             let survey = journals.survey(false, TIMEOUT).await;
+            self.waits.on_survey(&survey);
             if journals.publish(&self.node, &survey.ranges).await.is_ok()
                 && let Some(split_bytes) = view.catalog.split_bytes(keyspace.id)
             {
                 for planned in self.plan(&journals, &view, survey, split_bytes).await {
-                    self.start(&journals, planned).await;
+                    // An operator may have pinned a boundary, or stopped all moves, meanwhile.
+                    let current = Arc::clone(&self.node.view().catalog);
+                    if current.pins(keyspace.id) == view.catalog.pins(keyspace.id)
+                        && current.split_bytes(keyspace.id).is_some()
+                    {
+                        self.start(&journals, planned).await;
+                    }
                 }
             }
         }

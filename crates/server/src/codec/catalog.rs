@@ -14,7 +14,7 @@ use kvorum_record::{KeyspaceId, NodeId, Secret};
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::v1;
 
-use self::ranges::{ranges_from_wire, ranges_to_wire};
+use self::ranges::{pins_from_wire, pins_to_wire, ranges_from_wire, ranges_to_wire};
 use self::settings::{cache_from_wire, settings_from_wire, settings_to_wire};
 use crate::codec::backup::{backup_from_wire, backup_to_wire};
 use crate::codec::security::{security_from_wire, security_to_wire};
@@ -83,6 +83,7 @@ pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Ke
         placement: if placement == Placement::Key { String::new() } else { placement.to_string() },
         partition: placement.first_partition().map_or(0, |first| first.0.into()),
         ranges: catalog.ranges(*id).map(|ranges| ranges_to_wire(ranges)),
+        pins: pins_to_wire(catalog, *id),
         split_size_bytes: catalog.ranges(*id).map(|_| catalog.split_bytes(*id).unwrap_or(0)),
         ..settings_to_wire(name, settings)
     }
@@ -194,7 +195,9 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     for (id, keyspace) in all() {
         if keyspace.ranges.is_some() || matches!(decoded.placement(id), Placement::Range(_)) {
             let ranges = ranges_from_wire(keyspace.ranges.as_ref())?;
+            let pins = keyspace.pins.as_ref().map(|pins| pins_from_wire(pins, &ranges));
             decoded = decoded.with_ranges(id, ranges, keyspace.split_size_bytes)?;
+            decoded = decoded.with_pins(id, pins.transpose()?);
             let pending = Some(keyspace.pending_truncation).filter(|version| *version > 0);
             decoded = decoded.with_pending_truncation(id, pending);
             decoded = decoded.with_claims(id, claims_from_wire(&keyspace.claimed_partitions)?);
@@ -345,9 +348,14 @@ mod tests {
         let claims = Some([PartitionId(7), PartitionId(9)].into());
         let agreed = truncated.with_claims(split.id, claims).with_absence(absence);
         assert_eq!(catalog_from_wire(catalog_to_wire(&agreed)).unwrap(), agreed);
+        for pins in [BTreeSet::new(), ["p".into(), "awaited".into()].into()] {
+            let pinned = agreed.clone().with_pins(split.id, Some(pins));
+            assert_eq!(catalog_from_wire(catalog_to_wire(&pinned)).unwrap(), pinned);
+        }
 
         for spoil in [
             |wire: &mut v1::Keyspace| wire.ranges = None,
+            |wire: &mut v1::Keyspace| wire.pins = Some(v1::Pins::default()),
             |wire: &mut v1::Keyspace| wire.placement = "single".into(),
             |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().split_at.reverse(),
             |wire: &mut v1::Keyspace| wire.ranges.as_mut().unwrap().partitions.push(1),

@@ -107,11 +107,11 @@ impl SimConfig {
 }
 
 impl StrongScenario {
-    /// Whether it can run with placement `range`, which cannot be converted, needs several
-    /// partitions, and has its own scenario for rollbacks.
+    /// Whether it can run with placement `range`, which needs several partitions, and has its own
+    /// scenario for rollbacks.
     #[must_use]
     pub fn allows_ranges(self) -> bool {
-        !matches!(self, Self::Conversions | Self::SlowLeaderDisk | Self::Rollbacks)
+        !matches!(self, Self::SlowLeaderDisk | Self::Rollbacks)
     }
 }
 

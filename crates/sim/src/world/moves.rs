@@ -67,7 +67,7 @@ impl World {
 
     /// Waits until all moves have ended, and all nodes know the result.
     pub(super) fn finish_moves(&mut self) {
-        if self.has_splits() {
+        if self.has_splits() && self.newest_ranges().is_some() {
             self.expect_splits_done();
         }
         for _ in 0..PATIENCE {

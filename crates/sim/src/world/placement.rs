@@ -7,7 +7,7 @@ use core::time::Duration;
 use kvorum_cluster::{Conversion, KeyspaceChange, Layout};
 use kvorum_control::ClusterChange;
 use kvorum_record::{Record, StoredKey, Version, merge};
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 
 use super::heal::QUIET;
 use super::{Host, READY_TIMEOUT, World};
@@ -93,7 +93,12 @@ impl World {
 
     /// Asks for a random placement, and schedules the next request.
     pub(super) fn submit_conversion(&mut self) {
-        let placement = draw_placement(self.config.partitions, &mut self.placement.random);
+        let mut placement = draw_placement(self.config.partitions, &mut self.placement.random);
+        // The workload of ranges needs transactions over any keys.
+        if self.env.strong.is_some_and(|strong| strong.has_ranges) {
+            let partition = self.placement.random.below(self.config.partitions.into());
+            placement = Placement::Single(PartitionId(partition as u16));
+        }
         self.request_placement(placement);
         self.env.after(self.placement.random.millis(500, 12_000), Event::Convert);
     }
@@ -151,6 +156,9 @@ impl World {
             let placement = state.catalog.placement(running.keyspace);
             self.env.coverage.strong_conversions += u64::from(run.clients.placement != placement);
             run.clients.placement = placement;
+            if state.catalog.ranges(running.keyspace).is_none() {
+                run.clients.ranges = None;
+            }
         } else if state.catalog.storage_id(running.keyspace) != Some(self.storage_id)
             && let Some(before) = self.clients.placement.replace(running.placement)
         {

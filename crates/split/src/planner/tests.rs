@@ -1,3 +1,6 @@
+mod merges;
+mod model;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -80,7 +83,7 @@ impl Journal {
 fn a_large_journal_gives_a_piece_away_without_being_read_in_full() {
     let planner = &mut Planner::default();
     assert_eq!(Journal(vec![50; 20]).plan(planner, &view(4), Duration::ZERO), (Vec::new(), 0));
-    let (moves, pages) = Journal(vec![50; 80]).plan(planner, &view(4), Duration::ZERO);
+    let (moves, pages) = Journal(vec![50; 80]).plan(planner, &view(64), Duration::ZERO);
     let [planned] = &moves[..] else { panic!("{moves:?}") };
     assert_eq!((planned.source, planned.bytes), (0, SPLIT_BYTES / 4 * 3));
     assert!(planned.target != 0 && pages < 10, "{planned:?} after {pages} pages");
@@ -94,8 +97,6 @@ fn a_journal_that_cannot_be_split_has_an_obstacle_and_rests() {
     assert_eq!(one_large_key.plan(planner, &view(4), Duration::ZERO), (Vec::new(), 1));
     assert_eq!(obstacles(planner), [Obstacle::OneKey]);
     assert_eq!(one_large_key.plan(planner, &view(4), RETRY_AFTER / 2), (Vec::new(), 0));
-    assert_eq!(one_large_key.plan(planner, &view(1), RETRY_AFTER), (Vec::new(), 0));
-    assert_eq!(obstacles(planner), [Obstacle::Limit]);
     Journal(vec![1]).plan(planner, &view(4), RETRY_AFTER);
     assert_eq!(obstacles(planner), []);
 }

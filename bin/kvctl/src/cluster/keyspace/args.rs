@@ -82,8 +82,9 @@ Exits with 1 if the keyspace does not exist.")]
 
 A range has the keys from FROM up to, but not including, TO. LEADER is its first
 replica that is up. SIZE counts keys and values, and 64 bytes for each. It and
-KEYS can be unknown for large ranges that share a journal. Moves in progress
-follow the table. FROM and TO are hidden unless you may read the keyspace.
+KEYS can be unknown for large ranges that share a journal. No automatic merge
+removes a PINNED boundary at FROM. Moves in progress follow the table, with what
+they wait for. FROM and TO are hidden unless you may read the keyspace.
 
 Exits with 1 if the keyspace does not exist.")]
     Ranges {
@@ -97,7 +98,8 @@ Exits with 1 if the keyspace does not exist.")]
 
 Needs placement range. Requests go on, and those for these keys pause for a
 moment at the end. Shows the progress, and then lists the ranges. The nodes do
-the work, so Ctrl-C stops only the waiting: repeat the command to watch again.")]
+the work, so Ctrl-C stops only the waiting: repeat the command to watch again.
+No automatic merge removes the boundary, even if it existed already.")]
     Split(BoundaryArgs),
     /// Join the range that begins at KEY to the one before
     #[command(after_help = "Examples:
@@ -108,6 +110,35 @@ is split again.
 
 Exits with 1 if no range begins at KEY.")]
     Merge(BoundaryArgs),
+    /// Cancel the moves of ranges, whose keys then stay where they are
+    #[command(after_help = "Examples:
+  kvctl keyspace cancel db0
+  kvctl keyspace cancel db0 session:7 -o json
+
+For ten minutes, the nodes start no move of those journals by themselves. To
+stop that for good, set --split-size off. Exits with 1 if no such move runs.")]
+    Cancel {
+        /// Keyspace name
+        name: String,
+        /// Cancel only the move of the range that has this key
+        key: Option<OsString>,
+    },
+    /// Let the nodes merge ranges at boundaries that an operator has chosen
+    #[command(after_help = "Examples:
+  kvctl keyspace unpin db0 session:
+  kvctl keyspace unpin db0 --all
+
+Lists the ranges afterwards. kvctl keyspace split pins a boundary again.")]
+    Unpin {
+        /// Keyspace name
+        name: String,
+        /// The first keys of ranges
+        #[arg(required_unless_present = "all")]
+        keys: Vec<OsString>,
+        /// Unpin all boundaries
+        #[arg(long, conflicts_with = "keys")]
+        all: bool,
+    },
     /// Change the settings of a keyspace, except its mode and placement
     #[command(after_help = "Examples:
   kvctl keyspace alter sessions --ttl 1h
@@ -133,8 +164,8 @@ and --sloppy, see kvctl keyspace create --help.")]
   kvctl keyspace convert log --placement single --yes -o json
   kvctl keyspace convert posts --abort           keep the old placement
 
-From single to range, nothing is copied, and writes go on. There is no way
-back.
+From single to range, nothing is copied, and writes go on. From range, only
+single can be reached directly.
 
 Any other conversion copies the keyspace, and rejects its writes meanwhile.
 Reads go on. All nodes must be up, with disk space for a second copy. One
@@ -290,7 +321,7 @@ pub(crate) struct AlterSettings {
     #[arg(long, value_name = "SIZE|none", value_parser = size_or_none)]
     pub(crate) max_value: Option<u64>,
     /// With placement range, the size at which a journal gives a range away; `off` also ends splits
-    /// by load
+    /// by load, and merges
     #[arg(long, value_name = "SIZE|off", value_parser = size_or_off)]
     pub(crate) split_size: Option<u64>,
     /// Redis keyspace notifications, as in notify-keyspace-events; '' switches them off

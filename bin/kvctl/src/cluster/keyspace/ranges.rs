@@ -1,12 +1,13 @@
-//! `kvctl keyspace ranges`, `split` and `merge`.
+//! `kvctl keyspace ranges`, `split`, `merge`, `cancel` and `unpin`.
 
+use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
 use kvorum_cli::{Exit, Failure, ProgressLine};
 use kvorum_client::{RangeListing, RangeMove, RangeStatus};
 use kvorum_inspect::internal::keyspace::failure;
-use kvorum_inspect::internal::keyspace::ranges::{progress, text};
+use kvorum_inspect::internal::keyspace::ranges::{cancelled, progress, text};
 
 use super::args::BoundaryArgs;
 use crate::KVCTL;
@@ -52,6 +53,27 @@ pub(super) async fn merge(target: &Target, args: BoundaryArgs) -> Result<(), Fai
     line.clear();
     result.map_err(|error| failure("merge ranges of", &args.name, &error))?;
     run(target, &args.name).await
+}
+
+pub(super) async fn cancel(
+    target: &Target,
+    name: &str,
+    key: Option<OsString>,
+) -> Result<(), Failure> {
+    let moves = target.client.admin().cancel_moves(name, key.map(bytes)).await;
+    let moves = moves.map_err(|error| failure("cancel moves of", name, &error))?;
+    if moves.is_empty() {
+        return Err(Failure::new(Exit::Nothing, "no such move runs; see kvctl keyspace ranges"));
+    }
+    if target.wants_json() { print_json(&moves) } else { print(cancelled(&moves)) }
+}
+
+/// Without keys, clap has required `--all`.
+pub(super) async fn unpin(target: &Target, name: &str, keys: Vec<OsString>) -> Result<(), Failure> {
+    let keys = if keys.is_empty() { None } else { Some(keys.into_iter().map(bytes).collect()) };
+    let unpinned = target.client.admin().unpin_boundaries(name, keys).await;
+    unpinned.map_err(|error| failure("unpin boundaries of", name, &error))?;
+    run(target, name).await
 }
 
 async fn list(target: &Target, name: &str) -> Result<RangeListing, Failure> {

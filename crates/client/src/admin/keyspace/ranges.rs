@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvorum_wire::v1;
 use kvorum_wire::v1::keyspaces_client::KeyspacesClient;
 
-use crate::admin::calls;
+use crate::admin::{calls, change};
 use crate::convert::timeout_ms;
 use crate::transport::channel::Channel;
 use crate::{Admin, Error};
@@ -26,6 +26,9 @@ pub struct KeyspaceRange {
     pub partition: u32,
     /// Whether `from` and `to` are left out, because the user may not read the keyspace.
     pub is_hidden: bool,
+    /// Whether the nodes have chosen the boundary at `from`, and may remove it by a merge. False
+    /// for the first range, and in a [`RangeMove`].
+    pub is_automatic: bool,
 }
 
 /// A range with its leader and size.
@@ -57,6 +60,8 @@ pub struct RangeMove {
     pub keys: u64,
     /// Their size.
     pub bytes: u64,
+    /// Why it has made no progress for some seconds, with the remedy.
+    pub obstacle: Option<String>,
 }
 
 /// The ranges of a keyspace.
@@ -93,13 +98,15 @@ impl Admin<'_> {
     }
 
     /// Moves the keys from `key` to the end of their range to another journal, and waits for that.
-    /// Requests go on meanwhile. It does nothing if a range begins at `key` already.
+    /// Requests go on meanwhile. If a range begins at `key` already, nothing moves. Either way, the
+    /// boundary is *pinned*: no automatic merge removes it.
     ///
     /// `progress` is called every second or so, with `None` while the move waits for another one.
     /// If the future is dropped, the nodes finish a move that has begun.
     ///
     /// # Errors
-    /// As [`Admin::ranges`], but it needs the right `manage`. It can be repeated after any error.
+    /// As [`Admin::ranges`], but it needs the right `manage`. It also fails if the move is
+    /// [cancelled](Admin::cancel_moves). It can be repeated after any error.
     pub async fn split_range(
         self,
         keyspace: &str,
@@ -129,9 +136,56 @@ impl Admin<'_> {
             keyspace: keyspace.into(),
             key: key.into(),
             merge: true,
-            timeout_ms: 0,
+            ..Default::default()
         };
         self.move_range(request, progress).await
+    }
+
+    /// Cancels the moves of a keyspace: all, or those of the ranges that have `key`. Returns those
+    /// that had not ended yet. Their keys stay where they are, and for ten minutes the nodes start
+    /// no move of those journals by themselves.
+    ///
+    /// # Errors
+    /// As [`Admin::split_range`], and if the target of a move does not respond.
+    pub async fn cancel_moves(
+        self,
+        keyspace: &str,
+        key: Option<Bytes>,
+    ) -> Result<Vec<RangeMove>, Error> {
+        let core = self.client.core();
+        let request = v1::CancelMovesRequest { keyspace: keyspace.into(), key, timeout_ms: 0 };
+        let call = async move |mut node: KeyspacesClient<Channel>| {
+            node.cancel_moves(request.clone()).await
+        };
+        let timeout = core.config.timeout + 4 * POLL_TIMEOUT;
+        let (_, response) =
+            calls::ask_on(&core.routes, timeout, KeyspacesClient::new, call).await?;
+        Ok(response.cancelled.into_iter().map(RangeMove::from_wire).collect())
+    }
+
+    /// Lets automatic merges remove the boundaries at `keys`, or with `None` all boundaries. Keys
+    /// that are not pinned are ignored.
+    ///
+    /// # Errors
+    /// As [`Admin::split_range`].
+    pub async fn unpin_boundaries(
+        self,
+        keyspace: &str,
+        keys: Option<Vec<Bytes>>,
+    ) -> Result<(), Error> {
+        let core = self.client.core();
+        let request = v1::UnpinBoundariesRequest {
+            keyspace: keyspace.into(),
+            all: keys.is_none(),
+            keys: keys.unwrap_or_default(),
+            timeout_ms: 0,
+        };
+        let call = async move |mut node: KeyspacesClient<Channel>, timeout_ms| {
+            node.unpin_boundaries(v1::UnpinBoundariesRequest { timeout_ms, ..request.clone() })
+                .await
+        };
+        change::change(&core.routes, core.config.timeout, KeyspacesClient::new, call).await?;
+        Ok(())
     }
 
     async fn move_range(
@@ -143,15 +197,15 @@ impl Admin<'_> {
         request.timeout_ms = timeout_ms(POLL_TIMEOUT);
         let timeout = core.config.timeout + 4 * POLL_TIMEOUT;
         loop {
-            let request = request.clone();
-            let call = async move |mut node: KeyspacesClient<Channel>| {
-                node.move_range(request.clone()).await
-            };
+            let sent = request.clone();
+            let call =
+                async move |mut node: KeyspacesClient<Channel>| node.move_range(sent.clone()).await;
             let answer = calls::ask_on(&core.routes, timeout, KeyspacesClient::new, call).await;
             let (_, response) = answer?;
             if response.done {
                 return Ok(());
             }
+            request.has_begun |= response.progress.is_some();
             progress(response.progress.map(RangeMove::from_wire).as_ref());
         }
     }
@@ -159,30 +213,37 @@ impl Admin<'_> {
 
 impl RangeMove {
     fn from_wire(running: v1::RangeMove) -> Self {
-        let v1::RangeMove { start, end, bounds_hidden, source, target, keys, bytes } = running;
+        let v1::RangeMove { start, end, bounds_hidden, source, target, keys, bytes, obstacle } =
+            running;
         Self {
             range: KeyspaceRange {
                 from: start,
                 to: end,
                 partition: source,
                 is_hidden: bounds_hidden,
+                is_automatic: false,
             },
             target,
             keys,
             bytes,
+            obstacle,
         }
     }
 }
 
 impl KeyspaceRange {
-    pub(super) fn all_of(ranges: &v1::Ranges) -> Vec<Self> {
+    pub(super) fn all_of(keyspace: &v1::Keyspace) -> Vec<Self> {
         let mut all = Vec::new();
+        let Some(ranges) = &keyspace.ranges else { return all };
+        let mut is_automatic = false;
         let mut from = Bytes::new();
         for (index, &partition) in ranges.partitions.iter().enumerate() {
             let to = ranges.split_at.get(index).cloned();
-            all.push(Self { from, to: to.clone(), partition, is_hidden: false });
+            all.push(Self { from, to: to.clone(), partition, is_hidden: false, is_automatic });
             let Some(next) = to else { break };
             from = next;
+            let is_pinned = keyspace.pins.as_ref().and_then(|pins| pins.is_pinned.get(index));
+            is_automatic = is_pinned == Some(&false);
         }
         all
     }
@@ -199,9 +260,16 @@ impl RangeStatus {
             keys,
             bytes,
             calls_per_second,
+            is_automatic,
         } = status;
         Self {
-            range: KeyspaceRange { from: start, to: end, partition, is_hidden: bounds_hidden },
+            range: KeyspaceRange {
+                from: start,
+                to: end,
+                partition,
+                is_hidden: bounds_hidden,
+                is_automatic,
+            },
             leader,
             keys,
             bytes,

@@ -7,7 +7,7 @@ pub(super) fn of(description: &Keyspace, to: &str) -> Vec<&'static str> {
     if to == "range" {
         return vec![
             "a watch will be in order only within each range, and will expire when its keys move",
-            "placement range cannot be converted again",
+            "the way back to placement single copies all keys, and rejects writes meanwhile",
         ];
     }
     let from = description.placement;

@@ -1,6 +1,7 @@
-//! The text of `kvctl keyspace ranges`, `split` and `merge`.
+//! The text of `kvctl keyspace ranges`, `split`, `merge` and `cancel`.
 
 use kvorum_cli::internal::{Align, Cell, Table, quoted, size};
+use kvorum_cli::one_line;
 use kvorum_client::{KeyspaceRange, RangeListing, RangeMove, RangeStatus};
 
 use crate::internal::wording::number_of_keys;
@@ -16,16 +17,26 @@ pub fn text(listing: &RangeListing) -> String {
 
 /// The progress of a move, which is `None` while it waits for another.
 pub fn progress(running: Option<&RangeMove>) -> String {
-    let Some(RangeMove { range, target, keys, bytes, .. }) = running else {
-        return "waiting for another move of one of the journals".to_owned();
+    let Some(running) = running else {
+        return "waiting for one of the journals, which has another move or does not respond"
+            .into();
     };
+    let keys = number_of_keys(running.keys);
+    let mut text = format!("moving {}: {keys} ({}) copied", route(running), size(running.bytes));
+    if let Some(obstacle) = &running.obstacle {
+        text += &format!(", but {}", one_line(obstacle));
+    }
+    text
+}
+
+/// A line for each move that was cancelled.
+pub fn cancelled(moves: &[RangeMove]) -> String {
+    moves.iter().map(|ended| format!("cancelled the move of {}\n", route(ended))).collect()
+}
+
+fn route(RangeMove { range, target, .. }: &RangeMove) -> String {
     let [from, to] = bounds(range);
-    format!(
-        "moving {from} to {to} from partition {} to {target}: {} ({}) copied",
-        range.partition,
-        number_of_keys(*keys),
-        size(*bytes)
-    )
+    format!("{from} to {to} from partition {} to {target}", range.partition)
 }
 
 fn bounds(range: &KeyspaceRange) -> [String; 2] {
@@ -45,9 +56,12 @@ fn table(ranges: &[RangeStatus]) -> String {
         ("KEYS", Align::Right),
         ("SIZE", Align::Right),
         ("CALLS/S", Align::Right),
+        ("PINNED", Align::Left),
     ]);
     let or_dash = |text: Option<String>| Cell::from(text.unwrap_or_else(|| "-".to_owned()));
-    for RangeStatus { range, leader, keys, bytes, calls_per_second, .. } in ranges {
+    for (index, status) in ranges.iter().enumerate() {
+        let RangeStatus { range, leader, keys, bytes, calls_per_second, .. } = status;
+        let is_pinned = index > 0 && !range.is_automatic;
         let [from, to] = bounds(range);
         table.row([
             Cell::from(from),
@@ -57,6 +71,7 @@ fn table(ranges: &[RangeStatus]) -> String {
             or_dash(keys.map(|keys| keys.to_string())),
             or_dash(bytes.map(size)),
             or_dash(calls_per_second.map(|calls| calls.to_string())),
+            Cell::from(if is_pinned { "yes" } else { "no" }.to_owned()),
         ]);
     }
     table.render(false)

@@ -5,6 +5,9 @@
 //! next request. So no response can arrive out of order, and a new leader continues from the stored
 //! [`Progress`].
 
+mod cancel;
+mod waits;
+
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -25,8 +28,12 @@ use crate::format::peer::{
 use crate::format::{decode, encode};
 use crate::journal::{BatchJob, Chore, Journal};
 use crate::{
-    Changes, Conditions, Corrupt, Cursor, Extent, IncomingMove, Mutant, Range, RangeMap, Watch,
+    Changes, Conditions, Corrupt, Cursor, Extent, IncomingMove, MoveWait, Mutant, Range, RangeMap,
+    Watch,
 };
+use waits::Pace;
+
+pub(super) use cancel::Cancellation;
 
 /// The pause after a request has failed, or the handover was refused.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -59,6 +66,8 @@ pub(super) struct Progress {
     /// The value of [`Conditions::traces_moves`] when the move began.
     #[prost(bool, tag = "23")]
     pub(super) is_traced: bool,
+    #[prost(bool, tag = "19")]
+    is_cancelled: bool,
 }
 
 /// A copied row whose pages have not all been copied yet.
@@ -88,6 +97,7 @@ pub(super) struct Incoming {
     copied_bytes: u64,
     /// Whether a read of the feed has failed, perhaps because the source has another leader.
     needs_terms: bool,
+    pace: Pace,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +144,7 @@ impl Incoming {
             retry_at: Duration::ZERO,
             copied_bytes: 0,
             needs_terms: false,
+            pace: Pace::default(),
         }
     }
 
@@ -144,6 +155,7 @@ impl Incoming {
             source: *source,
             keys: totals.keys,
             bytes: totals.bytes,
+            wait: MoveWait::Nothing.into(),
         }
     }
 
@@ -224,6 +236,7 @@ impl<C> Journal<C> {
         let progress =
             Progress { range: range.clone(), source, next_key, is_traced, ..Progress::default() };
         across.incoming = Some(Incoming::new(progress));
+        across.cancellation = None;
         // First delete all rows that this journal still stores in the range, from an earlier
         // ownership or a failed move. They would bring back keys that the source has deleted since.
         self.add_leftovers(range.clone());
@@ -265,6 +278,10 @@ impl<C> Journal<C> {
         let has_leftovers = across.is_move_waiting_for_leftovers();
         let Some(incoming) = &mut across.incoming else { return };
         let source = incoming.progress.source;
+        incoming.pace.start(now);
+        if incoming.progress.is_cancelled {
+            return;
+        }
         if incoming.phase != Phase::Idle || now < incoming.retry_at || has_leftovers {
             return;
         }
@@ -282,6 +299,7 @@ impl<C> Journal<C> {
             (None, Some(_)) => (Question::Notices, Body::AwaitNotices(())),
         };
         self.incoming().phase = Phase::Asking;
+        self.incoming().note_question(question, now);
         self.send(source, body, Asked::Source(question));
     }
 
@@ -302,6 +320,8 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn on_source_response(&mut self, question: Question, response: Option<Bytes>) {
+        let now = self.conditions.now;
+        self.incoming().note_response(question, response.is_none(), now);
         let next = response.and_then(|response| self.take_response(question, response));
         if let Some(phase) = next {
             self.incoming().phase = phase;
@@ -391,6 +411,12 @@ impl<C> Journal<C> {
 
     pub(super) fn queue_move(&mut self) {
         if let Some(incoming) = &mut self.across().incoming
+            && incoming.progress.is_cancelled
+            && incoming.phase == Phase::Idle
+        {
+            incoming.phase = Phase::Due(Task::GiveUp);
+        }
+        if let Some(incoming) = &mut self.across().incoming
             && let Phase::Due(task) = incoming.phase
         {
             incoming.phase = Phase::Queued(task);
@@ -402,7 +428,8 @@ impl<C> Journal<C> {
     /// exact, or else gives the move up if the source cannot continue it. Returns the job if rows
     /// have to be loaded first.
     pub(in crate::journal) fn run_move(&mut self, mut job: BatchJob<C>) -> Option<BatchJob<C>> {
-        if self.incoming().phase == Phase::Queued(Task::GiveUp) {
+        let incoming = self.incoming();
+        if incoming.phase == Phase::Queued(Task::GiveUp) || incoming.progress.is_cancelled {
             self.retry_later();
             let range = self.end_move().range;
             self.add_leftovers(range);

@@ -287,7 +287,12 @@ impl<C> Journal<C> {
         if let Some(range) = request.pull.as_ref().filter(|_| !has_loss) {
             self.begin_move(range, request.source);
         }
+        if let Some(range) = &request.cancel {
+            self.cancel_move(range);
+        }
         let mut report = RangeReport {
+            incoming: self.running_move(),
+            cancelled: self.cancelled_move(),
             ranges: self.map().assignments(),
             keys: self.state.keys,
             bytes: self.fill().filter(|fill| fill.is_complete).map(|fill| fill.bytes),
@@ -301,7 +306,6 @@ impl<C> Journal<C> {
         report.calls_per_second = across.sampler.calls_per_second(now);
         across.targets.retain(|_, read_at| now < *read_at + TARGET_MEMORY);
         report.targets.extend(across.targets.keys());
-        report.incoming = across.incoming.as_ref().map(super::Incoming::describe);
         if request.wants_samples {
             report.samples.extend(across.sampler.samples.iter().cloned());
         }

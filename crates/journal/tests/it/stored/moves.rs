@@ -1,5 +1,6 @@
 //! Moves between two journals, with one disturbance after each possible number of steps.
 
+mod oversight;
 mod unnoticed;
 
 use core::time::Duration;

@@ -1,5 +1,6 @@
 //! Copies a keyspace that is being converted: from all replicas of the partitions in which this
-//! node comes first, to all replicas of each key's new partition.
+//! node comes first, to all replicas of each key's new partition. With placement `range`, one
+//! partition stands for all keys, and its copier reads the ranges in turn.
 //!
 //! Its position is a record in keyspace 0 of the source partition. Losing it costs only time.
 //!
@@ -128,10 +129,14 @@ fn outcome(response: Body) -> Option<Outcome> {
 impl Copier {
     pub(crate) fn new(cx: &Context, conversion: Conversion) -> Self {
         let is_first = |partition: &PartitionId| cx.place_of(*partition, cx.me().node) == Some(0);
+        let mut partitions: Vec<_> = cx.held().filter(is_first).collect();
+        if let Placement::Range(first) = cx.view().catalog.placement(conversion.keyspace) {
+            partitions.retain(|partition| *partition == first);
+        }
         Self {
             op: Op::UNNAMED,
             conversion,
-            partitions: cx.held().filter(is_first).collect(),
+            partitions,
             position: Position::default(),
             rows: Rows::new(),
             steps: VecDeque::new(),
@@ -172,6 +177,7 @@ impl Copier {
         let catalog = &env.cx.view().catalog;
         if let Some(id) = catalog.storage_id(keyspace).filter(|id| catalog.has_journals(*id)) {
             let range = range_after(&Bytes::new(), Some(&self.position.after), false);
+            let partition = catalog.owner_of_page(id, &range).unwrap_or(partition);
             let for_key_placement = self.conversion.placement == Placement::Key;
             let page = Action::Page(PageRequest {
                 range,
@@ -237,7 +243,7 @@ impl Copier {
         }
         let Self { op: parent, conversion, .. } = *self;
         let copiers = match view.catalog.placement(conversion.keyspace) {
-            Placement::Single(_) => 1,
+            Placement::Single(_) | Placement::Range(_) => 1,
             _ => layout.members().len() * env.cx.config().shards,
         };
         let own_slots = CLUSTER_SLOTS / u32::try_from(copiers).unwrap_or(u32::MAX);

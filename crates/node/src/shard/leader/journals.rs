@@ -368,7 +368,10 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.traces_moves = conditions.records_ages;
     conditions.announces_expiry = evaluator.input.notifications != 0;
     conditions.capacity = capacity::capacity(env.cx, storage_id);
-    conditions.may_move = evaluator.has_space;
+    // A conversion reads a value's pages after its root, and a move in between would give them new
+    // ids. The conversion has ended all terms, so no move holds the lock for its handover.
+    let is_converting = env.cx.view().catalog.conversion_of(storage_id).is_some();
+    conditions.may_move = evaluator.has_space && !is_converting;
     let Journals { open, stats, unfinished, sweepers, busy_until, activity, .. } =
         &mut env.state.journals;
     let Some(opened) = open.get_mut(&name) else { return };

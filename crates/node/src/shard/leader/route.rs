@@ -156,6 +156,11 @@ impl Route {
                 [Placement::Range(first), Placement::Single(first)]
                     .contains(&self.request.placement)
             }
+            // A node that still has a range map names the journal. After a conversion to `single`,
+            // any other partition would report the keys as absent.
+            _ if let Placement::Single(only) = catalog.placement(*keyspace) => {
+                self.request.placement == Placement::Single(only) && *partition == only
+            }
             _ => catalog.placement(*keyspace) == self.request.placement,
         };
         if is_in_place && (cx.owns(*partition) || catalog.ranges(storage_id).is_some()) {

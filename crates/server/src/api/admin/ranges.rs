@@ -1,5 +1,6 @@
-//! Chooses the journals of a new keyspace with placement `range`, reports on its ranges, and moves
-//! them for an operator.
+//! Chooses the journals of a new keyspace with placement `range`, and reports on its ranges.
+
+mod moves;
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -14,15 +15,14 @@ use kvorum_frontend::Right;
 use kvorum_journal::{Range, RangeMap, RangeReport};
 use kvorum_node::FailureKind;
 use kvorum_ring::{PartitionId, Placement};
-use kvorum_split::{Move, Nodes, Survey};
-use tokio::time::{Instant, sleep, timeout_at};
+use kvorum_split::{Move, Survey};
+use tokio::time::{Instant, timeout_at};
 
-use super::{Action, Admin, AdminError, NodeHandle, layout_of};
+use super::{Action, Admin, AdminError, layout_of};
 use crate::api::data;
-use crate::api::ranges::{Journals, MoveState};
+use crate::api::ranges::Journals;
 
-/// The pause before a move that could not begin is tried again.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) use moves::{Goal, MoveRequest};
 
 pub(crate) struct RangeListing {
     pub(crate) ranges: Vec<RangeStatus>,
@@ -33,17 +33,11 @@ pub(crate) struct RangeListing {
 pub(crate) struct RangeStatus {
     pub(crate) range: Range,
     pub(crate) partition: u32,
+    pub(crate) is_automatic: bool,
     pub(crate) leader: Option<String>,
     pub(crate) keys: Option<u64>,
     pub(crate) bytes: Option<u64>,
     pub(crate) calls_per_second: Option<u64>,
-}
-
-/// What an operator wants at a key.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Goal {
-    Split,
-    Merge,
 }
 
 impl Admin {
@@ -66,6 +60,12 @@ impl Admin {
     pub(crate) fn range_map(&self, name: &str) -> Option<Arc<RangeMap>> {
         let catalog = &self.view().catalog;
         catalog.ranges(catalog.by_name(name)?.id).cloned()
+    }
+
+    /// Why a move of a keyspace waits, if it does.
+    pub(crate) fn obstacle_of(&self, name: &str, running: &Move) -> Option<String> {
+        let view = self.view();
+        running.obstacle(&view, view.catalog.by_name(name)?.id)
     }
 
     /// Gives each range a journal of its own. If there are too few, they take turns.
@@ -97,87 +97,6 @@ impl Admin {
         let mut ranges: Vec<_> = join_all(described).await.into_iter().flatten().collect();
         ranges.sort_by(|left, right| left.range.start.cmp(&right.range.start));
         Ok(RangeListing { ranges, moves: survey.moves().collect() })
-    }
-
-    /// Begins or continues the move that a goal needs, and waits for it up to half the timeout.
-    pub(crate) async fn move_range(
-        &self,
-        name: &str,
-        goal: Goal,
-        key: Bytes,
-        timeout: Duration,
-    ) -> Result<MoveState, AdminError> {
-        let deadline = Instant::now() + timeout / 2;
-        let verb = if goal == Goal::Split { "keyspace.split" } else { "keyspace.merge" };
-        self.administer(Action::new(verb, Right::Manage).on_keyspace(name), async |node| {
-            if key.is_empty() || key.len() > RangeMap::MAX_KEY_BYTES {
-                let why = format!("a boundary has 1 to 1,024 bytes, and this has {}", key.len());
-                return Err(AdminError::invalid(why));
-            }
-            loop {
-                let state = node.pursue(name, goal, &key, deadline).await?;
-                if !matches!(state, MoveState::NotRunning) || Instant::now() >= deadline {
-                    return Ok(state);
-                }
-                sleep(RETRY_PAUSE).await;
-            }
-        })
-        .await
-    }
-}
-
-impl NodeHandle {
-    async fn pursue(
-        &self,
-        name: &str,
-        goal: Goal,
-        key: &Bytes,
-        deadline: Instant,
-    ) -> Result<MoveState, AdminError> {
-        let view = self.view();
-        let journals = journals_of(&view, name)?;
-        let survey = journals.survey(false, deadline - Instant::now()).await;
-        let mut moved = survey.ranges.range_of(key);
-        moved.start = key.clone();
-        let mut before = Range::default();
-        before.end = Some(key.clone());
-        before.reverse = true;
-        let previous = survey.ranges.first_portion(&before).journal;
-        let source = survey.ranges.owner(key);
-        if !survey.reports.contains_key(&source) {
-            let why = format!("partition {source} does not respond; see `kvctl status`");
-            return Err(AdminError::change(ChangeErrorKind::Refused, why));
-        }
-        if (source == previous) == (goal == Goal::Merge) {
-            journals.publish(self, &survey.ranges).await?;
-            return Ok(MoveState::Done);
-        }
-        let planned = match survey.moves().find(|running| running.source == source) {
-            Some(running) if running.range.start == *key => running,
-            Some(_) => return Ok(MoveState::NotRunning),
-            None if goal == Goal::Merge => Move::new(moved, source, previous),
-            None => {
-                let refuse = |why| {
-                    let why = format!("cannot split keyspace `{name}`: {why}");
-                    AdminError::change(ChangeErrorKind::Refused, why)
-                };
-                if let Some(obstacle) = view.catalog.obstacle_to_splitting(journals.keyspace) {
-                    return Err(refuse(format!("{obstacle}; merge some ranges first")));
-                }
-                let nodes = Nodes::of(&view, &survey);
-                let target = nodes.for_data().or_else(|| survey.smallest_except(source));
-                let none = "no other partition has all its replicas up, with free disk space; see \
-                            `kvctl status`";
-                Move::new(moved, source, target.ok_or_else(|| refuse(none.to_owned()))?)
-            }
-        };
-        // Its result may not be the goal yet, if it was begun for another.
-        match journals.run(self, planned, deadline).await {
-            MoveState::Done => {
-                Box::pin(self.pursue(name, goal, key, deadline + RETRY_PAUSE * 10)).await
-            }
-            state => Ok(state),
-        }
     }
 }
 
@@ -237,6 +156,8 @@ async fn describe(
         statuses.push(RangeStatus {
             range: range.clone(),
             partition: journal,
+            is_automatic: !range.start.is_empty()
+                && !view.catalog.is_pinned(journals.keyspace, &range.start),
             leader: preferred_leader(view, PartitionId(journal as u16)),
             keys,
             bytes,

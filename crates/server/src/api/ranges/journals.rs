@@ -24,13 +24,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) struct Journals {
     pub(crate) keyspace: KeyspaceId,
     pub(crate) storage_id: KeyspaceId,
-    /// The catalog's map.
-    ranges: Arc<RangeMap>,
+    /// The journals that the catalog names, without any report.
+    blank_survey: Arc<Survey>,
 }
 
 pub(crate) enum MoveState {
     Done,
     Running(Move),
+    /// An operator has cancelled it while it was watched.
+    Cancelled,
     /// Its target has another one, has given up, or does not respond.
     NotRunning,
 }
@@ -38,13 +40,13 @@ pub(crate) enum MoveState {
 impl Journals {
     /// `None` for another placement.
     pub(crate) fn of(view: &View, keyspace: KeyspaceId) -> Option<Self> {
-        let ranges = Arc::clone(view.catalog.ranges(keyspace)?);
-        Some(Self { keyspace, storage_id: view.catalog.storage_id(keyspace)?, ranges })
+        let blank_survey = Arc::new(Survey::of(&view.catalog, keyspace)?);
+        Some(Self { keyspace, storage_id: blank_survey.storage_id, blank_survey })
     }
 
-    /// Asks the journals in the map, and then those that they name.
+    /// Asks the journals in the catalog, and then those that they name.
     pub(crate) async fn survey(&self, wants_samples: bool, timeout: Duration) -> Survey {
-        let mut survey = Survey::new(self.keyspace, self.storage_id, RangeMap::clone(&self.ranges));
+        let mut survey = Survey::clone(&self.blank_survey);
         let timeout = timeout.clamp(TIMEOUT / 2, TIMEOUT);
         loop {
             let unasked = survey.unasked();
@@ -124,6 +126,7 @@ impl Journals {
             return MoveState::NotRunning;
         }
         let mut request = PeerRequest::pull(&wanted.range, wanted.source);
+        let mut has_begun = false;
         loop {
             let response = self.ask(wanted.target, request, TIMEOUT).await;
             let Ok(report) = response.into_answer::<RangeReport>() else {
@@ -141,12 +144,20 @@ impl Journals {
                     if Instant::now() >= deadline {
                         return MoveState::Running(running);
                     }
+                    has_begun = true;
                 }
+                _ if has_begun && report.cancelled.is_some() => return MoveState::Cancelled,
                 _ => return MoveState::NotRunning,
             }
             sleep(POLL_INTERVAL).await;
             request = PeerRequest::report(false);
         }
+    }
+
+    /// Has the target of a move give it up. Returns its report, or `None` if it does not respond.
+    pub(crate) async fn cancel(&self, running: &Move) -> Option<RangeReport> {
+        let request = PeerRequest::cancel(&running.range);
+        self.ask(running.target, request, TIMEOUT).await.into_answer().ok()
     }
 
     async fn ask(&self, journal: u32, request: PeerRequest, timeout: Duration) -> ClientResponse {

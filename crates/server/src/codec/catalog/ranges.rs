@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use bytes::Bytes;
-use kvorum_cluster::{CatalogError, MAX_RANGES};
+use kvorum_cluster::{Catalog, CatalogError, MAX_RANGES};
 use kvorum_journal::RangeMap;
+use kvorum_record::KeyspaceId;
 use kvorum_wire::v1;
 
 use super::BadCatalog;
@@ -28,6 +29,33 @@ pub(super) fn ranges_from_wire(ranges: Option<&v1::Ranges>) -> Result<RangeMap, 
     let starts = iter::once(Bytes::new()).chain(split_at.iter().cloned());
     let ranges = RangeMap::new(starts.zip(partitions.iter().copied()).collect());
     Ok(ranges.ok_or_else(invalid)?.with_versions(versions))
+}
+
+/// Names the pinned boundaries by flags, so that the catalog has no key twice.
+pub(super) fn pins_to_wire(catalog: &Catalog, id: KeyspaceId) -> Option<v1::Pins> {
+    let pins = catalog.pins(id)?;
+    let boundaries = catalog.ranges(id)?.ranges().skip(1);
+    Some(v1::Pins {
+        is_pinned: boundaries.map(|(range, _)| pins.contains(&range.start)).collect(),
+        awaited: catalog.awaited_pins(id),
+    })
+}
+
+pub(super) fn pins_from_wire(
+    pins: &v1::Pins,
+    ranges: &RangeMap,
+) -> Result<BTreeSet<Bytes>, CatalogError> {
+    if pins.is_pinned.len() + 1 != ranges.ranges().count() {
+        return Err(CatalogError::Unfit { what: "the pins do not fit the ranges" });
+    }
+    let mut keys: BTreeSet<_> =
+        pins.awaited.iter().map(|key| Bytes::copy_from_slice(key)).collect();
+    for ((range, _), is_pinned) in ranges.ranges().skip(1).zip(&pins.is_pinned) {
+        if *is_pinned {
+            keys.insert(range.start);
+        }
+    }
+    Ok(keys)
 }
 
 /// Decodes the boundaries that a request asks for.

@@ -51,6 +51,8 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Admin/AlterKeyspace" => ("keyspace.alter", Connect),
         "/kvorum.v1.Admin/DropKeyspace" => ("keyspace.drop", Connect),
         "/kvorum.v1.Keyspaces/MoveRange" => ("keyspace.split", Connect),
+        "/kvorum.v1.Keyspaces/CancelMoves" => ("keyspace.cancel", Connect),
+        "/kvorum.v1.Keyspaces/UnpinBoundaries" => ("keyspace.unpin", Connect),
         "/kvorum.v1.Keyspaces/TruncateKeyspaces" => ("keyspace.truncate", Connect),
         "/kvorum.v1.Maintenance/Trace" => ("trace", Connect),
         "/kvorum.v1.Maintenance/Repair" => ("repair", Connect),

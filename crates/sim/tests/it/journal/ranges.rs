@@ -87,6 +87,25 @@ fn a_missed_loss_and_a_false_alarm_are_detected() {
     }
 }
 
+#[test]
+fn the_split_policy_merges_small_ranges_and_comes_to_rest() {
+    assert_covers(splitting, |coverage| coverage.journals_merged > 0);
+}
+
+#[test]
+fn a_merge_policy_that_never_rests_ignores_pins_or_does_nothing_is_detected() {
+    use kvorum_split::Mutant::{IgnorePins, MergeWithoutMargin, NeverMerge};
+    for mutant in [MergeWithoutMargin, IgnorePins, NeverMerge] {
+        assert_exposed(100, splitting, SimConfig::with_split_sabotage, mutant, &["splits"]);
+    }
+}
+
+#[test]
+fn moving_ranges_are_converted_to_one_journal_under_faults() {
+    let run = |seed| with_ranges(StrongScenario::Conversions, seed).with_moves();
+    assert_covers(run, |coverage| coverage.strong_conversions > 0 && coverage.range_moves > 0);
+}
+
 /// Two replicas in one site outbid each other for as long as the others were a second away.
 #[test]
 fn neighbours_elect_a_leader_although_the_majority_is_far_away() {

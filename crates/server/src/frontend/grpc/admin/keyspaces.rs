@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status};
 
 use super::status::conversion_to_wire;
 use super::{AdminService, timeout};
-use crate::api::admin::{Admin, AdminError, Goal, RangeStatus};
+use crate::api::admin::{Admin, AdminError, Goal, MoveRequest, RangeStatus};
 use crate::api::ranges::MoveState;
 use crate::codec::catalog::ranges::boundaries_from_wire;
 use crate::codec::catalog::{
@@ -50,7 +50,8 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
         let listing = admin.ranges(&keyspace, RANGE_READ_BYTES, timeout(timeout_ms)).await?;
         let bounds = Bounds::of(&admin, &keyspace);
         let ranges = listing.ranges.into_iter().map(|range| range_to_wire(range, bounds)).collect();
-        let moves = listing.moves.into_iter().map(|moving| move_to_wire(moving, bounds)).collect();
+        let moves = listing.moves.into_iter();
+        let moves = moves.map(|running| move_to_wire(&admin, &keyspace, running)).collect();
         Ok(Response::new(v1::ListRangesResponse { ranges, moves }))
     }
 
@@ -59,17 +60,41 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
         request: Request<v1::MoveRangeRequest>,
     ) -> Result<Response<v1::MoveRangeResponse>, Status> {
         let admin = self.admin(&request);
-        let v1::MoveRangeRequest { keyspace, key, merge, timeout_ms } = request.into_inner();
+        let v1::MoveRangeRequest { keyspace, key, merge, timeout_ms, has_begun } =
+            request.into_inner();
         let goal = if merge { Goal::Merge } else { Goal::Split };
-        let state = admin.move_range(&keyspace, goal, key, timeout(timeout_ms)).await?;
+        let request = MoveRequest { keyspace: &keyspace, goal, key, has_begun };
+        let state = admin.move_range(request, timeout(timeout_ms)).await?;
         Ok(Response::new(match state {
             MoveState::Done => v1::MoveRangeResponse { done: true, progress: None },
-            MoveState::NotRunning => v1::MoveRangeResponse::default(),
+            MoveState::NotRunning | MoveState::Cancelled => v1::MoveRangeResponse::default(),
             MoveState::Running(running) => {
-                let progress = move_to_wire(running, Bounds::of(&admin, &keyspace));
+                let progress = move_to_wire(&admin, &keyspace, running);
                 v1::MoveRangeResponse { done: false, progress: Some(progress) }
             }
         }))
+    }
+
+    async fn cancel_moves(
+        &self,
+        request: Request<v1::CancelMovesRequest>,
+    ) -> Result<Response<v1::CancelMovesResponse>, Status> {
+        let admin = self.admin(&request);
+        let v1::CancelMovesRequest { keyspace, key, timeout_ms } = request.into_inner();
+        let moves = admin.cancel_moves(&keyspace, key, timeout(timeout_ms)).await?.into_iter();
+        let cancelled = moves.map(|ended| move_to_wire(&admin, &keyspace, ended)).collect();
+        Ok(Response::new(v1::CancelMovesResponse { cancelled }))
+    }
+
+    async fn unpin_boundaries(
+        &self,
+        request: Request<v1::UnpinBoundariesRequest>,
+    ) -> Result<Response<v1::UnpinBoundariesResponse>, Status> {
+        let admin = self.admin(&request);
+        let v1::UnpinBoundariesRequest { keyspace, keys, all, timeout_ms } = request.into_inner();
+        let keys = if all { None } else { Some(keys) };
+        admin.unpin_boundaries(&keyspace, keys, timeout(timeout_ms)).await?;
+        Ok(Response::new(v1::UnpinBoundariesResponse {}))
     }
 }
 
@@ -94,17 +119,30 @@ impl Bounds {
 }
 
 fn range_to_wire(status: RangeStatus, bounds: Bounds) -> v1::RangeStatus {
-    let RangeStatus { range, partition, leader, keys, bytes, calls_per_second } = status;
+    let RangeStatus { range, partition, is_automatic, leader, keys, bytes, calls_per_second } =
+        status;
     let Range { start, end, .. } = bounds.visible_part(range);
     let bounds_hidden = bounds == Bounds::Hidden;
-    v1::RangeStatus { start, end, bounds_hidden, partition, leader, keys, bytes, calls_per_second }
+    v1::RangeStatus {
+        start,
+        end,
+        bounds_hidden,
+        partition,
+        is_automatic,
+        leader,
+        keys,
+        bytes,
+        calls_per_second,
+    }
 }
 
-fn move_to_wire(running: Move, bounds: Bounds) -> v1::RangeMove {
-    let Move { range, source, target, keys, bytes } = running;
+fn move_to_wire(admin: &Admin, keyspace: &str, running: Move) -> v1::RangeMove {
+    let bounds = Bounds::of(admin, keyspace);
+    let obstacle = admin.obstacle_of(keyspace, &running);
+    let Move { range, source, target, keys, bytes, .. } = running;
     let Range { start, end, .. } = bounds.visible_part(range);
     let bounds_hidden = bounds == Bounds::Hidden;
-    v1::RangeMove { start, end, bounds_hidden, source, target, keys, bytes }
+    v1::RangeMove { start, end, bounds_hidden, source, target, keys, bytes, obstacle }
 }
 
 pub(super) fn list(admin: &Admin) -> v1::ListKeyspacesResponse {
@@ -221,6 +259,7 @@ fn to_wire(
     let mut stored = keyspace_to_wire(catalog, keyspace);
     if !admin.may_see_boundaries(&keyspace.name) {
         stored.ranges = None;
+        stored.pins = None;
     }
     v1::Keyspace {
         notify_keyspace_events,

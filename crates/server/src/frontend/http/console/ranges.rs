@@ -34,6 +34,7 @@ pub(super) async fn ranges(
         // Boundaries are the names of keys, or their beginnings.
         let may_read = viewer.may_read(&name);
         let bounds = |range: &Range| if may_read { bounds_of(range) } else { Value::Null };
+        let keyspace = view.catalog.by_name(&name).map(|keyspace| keyspace.id);
         let admin = admin.clone();
         let (listing, _) =
             shards.run(async move { admin.ranges(&name, READ_BYTES, TIMEOUT).await }).await?;
@@ -55,6 +56,7 @@ pub(super) async fn ranges(
                 "target": running.target,
                 "keys": running.keys,
                 "bytes": running.bytes,
+                "obstacle": keyspace.and_then(|keyspace| running.obstacle(&view, keyspace)),
             }));
         }
     }

@@ -49,6 +49,13 @@ impl Cluster {
         match self.random.below(100) {
             0 => journal.learn_ranges(&self.ranges),
             1 => journal.receive(Call::Report, PeerRequest::report(false)),
+            5 => {
+                // The report may be old, as that of an operator is.
+                let last = moves.reports.last().and_then(|report| report.incoming.as_ref());
+                if let Some(running) = last {
+                    journal.receive(Call::Report, PeerRequest::cancel(&running.range));
+                }
+            }
             2..5 => {
                 let mut keys: Vec<_> =
                     (0..RANGES).flat_map(|at| [counter(at), shelf(at)]).collect();
