@@ -21,7 +21,7 @@ use super::comparison::RETRY_AFTER;
 use super::leftovers::UNNOTICED_VERSION;
 use super::records::Subject;
 use crate::capacity::{Totals, Weighed};
-use crate::format::peer::Body;
+use crate::format::peer::{Body, PeerResponse};
 use crate::format::{Kind, decode, encode};
 use crate::journal::{BatchJob, Chore, Journal};
 use crate::range::map::{Assignment, Holding};
@@ -124,7 +124,16 @@ impl<C> Journal<C> {
             _ if !losses.is_any() => false,
             // A handover can end a dispute. It must not take torn or half deleted rows to a journal
             // that would serve them.
-            Some(Body::Lock(request)) if request.wanted.handover.is_some() => {
+            Some(Body::Lock(request)) if let Some(range) = &request.wanted.handover => {
+                // Only the owner in the newer map may take a disputed range. Any other target would
+                // get outdated rows with the newest version. A map makes it give its move up.
+                let target = request.transaction.coordinator();
+                let mut disputes = losses.disputes.iter();
+                if disputes.any(|other| other.journal != target && other.range.overlaps(range)) {
+                    let ranges = self.map().assignments();
+                    let response = PeerResponse { ranges, ..PeerResponse::default() };
+                    return self.answer(job, Reply::Response(encode(&response)));
+                }
                 !losses.torn.is_empty() || losses.discarding.is_some()
             }
             Some(Body::Lock(_)) | None => true,

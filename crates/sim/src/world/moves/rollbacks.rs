@@ -96,7 +96,7 @@ impl Run<'_> {
         self.run_until_ready();
         self.check_marks(false)?;
         self.work(10);
-        self.wait(SETTLE_TIME);
+        self.settle();
         if self.is_loss_reported() {
             self.world.env.coverage.reported_losses += 1;
             self.accept_losses()?;
@@ -127,6 +127,14 @@ impl Run<'_> {
         }
     }
 
+    /// Waits, and meanwhile records the journals' maps in the catalog, as the nodes do each second.
+    fn settle(&mut self) {
+        for _ in 0..3 {
+            self.world.poll_moves();
+            self.wait(SETTLE_TIME / 4);
+        }
+    }
+
     fn run_until_ready(&mut self) {
         self.world.run_until(SETTLE_TIME, |world| world.all_ready());
     }
@@ -145,7 +153,7 @@ impl Run<'_> {
                     self.world.env.local(host, Duration::ZERO, Local::Shard { shard, input });
                 }
             }
-            self.wait(SETTLE_TIME);
+            self.settle();
             if !self.is_loss_reported() {
                 return Ok(());
             }
