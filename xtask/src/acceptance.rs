@@ -8,6 +8,7 @@ mod benches;
 mod centres;
 mod churn;
 mod docker_context;
+mod follow;
 mod install;
 mod large;
 mod moves;
@@ -71,6 +72,8 @@ enum Part {
     Centres,
     /// Backs up and restores a million pairs, and a gigabyte, with optimised programs.
     Backup,
+    /// Follows a Redis with a million keys through failures, and exports them again.
+    Follow,
     /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
     Churn,
     /// Overwrites, crashes, replaces and grows nodes with far more data than memory.
@@ -119,6 +122,18 @@ impl Context<'_> {
             None => Checkout::current(self.root)?.build_optimised_programs(),
         }
     }
+
+    /// Runs the tests of a module one by one with optimised programs, and shows their figures.
+    fn run_measuring_tests(&self, module: &str) -> Result<()> {
+        let programs = self.optimised_programs()?;
+        cargo::run(
+            ci::ignored_tests(self.root, &[])?
+                .args(["--nocapture", "--test-threads=1", module])
+                .env("TESTS_PROGRAMS", programs.directory())
+                // The data takes several gigabytes, and the usual directory may be in memory.
+                .env("TMPDIR", &self.directory),
+        )
+    }
 }
 
 pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
@@ -137,6 +152,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Moves => moves::run,
             Part::Centres => centres::run,
             Part::Backup => backup::run,
+            Part::Follow => follow::run,
             Part::Churn => churn::run,
             Part::Large => large::run,
             Part::Crates => crates,
@@ -160,7 +176,14 @@ fn crates(context: &Context<'_>) -> Result<()> {
 fn tests(context: &Context<'_>) -> Result<()> {
     // Its acceptance tests search thousands of seeds, which takes too long without optimisation.
     let optimised = ["kvorum-journal"];
-    let filter = ["acceptance::", "--skip", backup::MODULE, &ci::one_thread_per_cpu()];
+    let filter = [
+        "acceptance::",
+        "--skip",
+        backup::MODULE,
+        "--skip",
+        follow::MODULE,
+        &ci::one_thread_per_cpu(),
+    ];
     let programs = context.optimised_programs()?;
     let mut tests = ci::ignored_tests(context.root, &optimised)?;
     cargo::run(tests.env("TESTS_PROGRAMS", programs.directory()).args(filter))?;

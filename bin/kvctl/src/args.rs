@@ -241,6 +241,9 @@ Counting scans every matching key, without its value.")]
   kvctl import dump.rdb                        load a snapshot of Redis
   kvctl import redis://10.0.0.5:6379/0         copy a Redis database to db0
   kvctl import redis://10.0.0.5/2 -k sessions  copy it to another keyspace
+  kvctl import redis://10.0.0.5 --follow       copy while the application writes
+  kvctl import redis://10.0.0.5 --compare      prove that both sides are equal
+  kvctl import dump.jsonl --missing --prefix user:
   KVORUM_REDIS_PASSWORD=... kvctl import rediss://ada@cache.example:6380/0
 
 tsv: key<TAB>value. Tab, newline, carriage return and backslash are escaped as
@@ -274,7 +277,12 @@ database N, and is created if it is missing. Keys of other types, and keys or
 values above the limits, are listed and skipped, and the exit code is 4.
 Existing keys are overwritten, and none is deleted. The copy is not a snapshot:
 stop the writers first. Of the flags for files, only --ttl and --no-ttl apply,
-and -w in an lww keyspace. Without --ttl, a key that has no TTL gets none.")]
+and -w in an lww keyspace. Without --ttl, a key that has no TTL gets none.
+
+--follow and --compare cover every primary of a Redis Cluster, and all databases
+unless the URL or -k names one. --follow needs empty databases, and shows its
+lag. After a crash, run it again to resume. To cut over, stop the writers, press
+Ctrl-C, and start them on Kvorum once it has exited with 0.")]
     Import(ImportArgs),
     /// Export all key-value pairs to a file, to standard output, or to a running Redis
     #[command(after_help = "Examples:

@@ -60,6 +60,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Keyspace { command: KeyspaceCommand::Convert(_) } | Command::Watch(_) => {
             Target::with_failover(args.global).await?
         }
+        Command::Import(import) if import.follow => Target::with_failover(args.global).await?,
         command => Target::new(args.global, command.retry(), command.retry_indeterminate()).await?,
     };
     let done = match args.command {

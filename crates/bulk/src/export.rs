@@ -5,7 +5,7 @@ mod error;
 pub(crate) mod rdb;
 pub(crate) mod roots;
 mod sink;
-mod values;
+pub(crate) mod values;
 mod writer;
 
 use std::collections::VecDeque;

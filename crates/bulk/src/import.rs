@@ -1,6 +1,7 @@
 //! The interface of an import: its options, events and result.
 
 mod builder;
+pub(crate) mod compare;
 mod input;
 mod pipeline;
 pub(crate) mod rdb;
@@ -27,6 +28,11 @@ pub struct ImportOptions {
     /// Stores what the keyspace can hold of a key, such as its newest siblings. By default a key
     /// that would lose something is skipped and reported.
     pub accept_loss: bool,
+    /// Only keys with this prefix are imported.
+    pub prefix: Bytes,
+    /// Leaves the keys that exist as they are. In a `strong` keyspace, the test and the write are
+    /// atomic. In any other, a write between them is overwritten, or becomes a sibling.
+    pub only_missing: bool,
 }
 
 /// The TTL of values whose expiry a dump does not specify.
@@ -89,6 +95,8 @@ pub struct ImportSummary {
     pub totals: Totals,
     /// The number of bad lines.
     pub bad_lines: u64,
+    /// With [`ImportOptions::only_missing`], the number of records whose keys existed.
+    pub existing: u64,
     /// The number of records that had expired.
     pub expired: u64,
     /// The number of stored records whose key an earlier one had. They replace its values, or in a

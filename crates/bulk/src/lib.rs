@@ -17,10 +17,16 @@ pub use export::copies::{CopyError, CopySummary, export_copies};
 pub use export::rdb::{RedisExportEvent, export_rdb, export_redis};
 pub use export::roots::flatten_next;
 pub use export::{Destination, DumpWriter, Export, ExportError, ExportSummary, to_record};
+pub use import::compare::{CompareError, CompareEvent, CompareSummary, Difference, compare};
 pub use import::rdb::{
     RdbChoice, RdbDatabases, RdbEvent, RdbImportError, RdbKey, RdbOptions, RdbSummary, check_rdb,
-    import_rdb,
+    compare_rdb, import_rdb,
 };
+pub use import::redis::compare::compare_redis;
+pub use import::redis::follow::{
+    FollowError, FollowEvent, FollowOptions, FollowStatus, FollowSummary, follow_redis,
+};
+pub use import::redis::servers::{RedisAddress, RedisDatabases};
 pub use import::redis::target::RedisTarget;
 pub use import::redis::{
     BadRedisUrl, RedisError, RedisImportError, RedisImportEvent, RedisImportSummary, RedisInfo,

@@ -85,7 +85,15 @@ impl Credentials {
         self.tls.is_some()
     }
 
-    pub(crate) fn client_tls(&self) -> Option<&ClientTls> {
+    /// The token, if there is one. Call [`Credentials::check_host`] before you send it anywhere.
+    #[must_use]
+    pub fn auth_token(&self) -> Option<&AuthToken> {
+        self.token.as_ref()
+    }
+
+    /// The TLS settings, which also apply to a node's other client ports.
+    #[must_use]
+    pub fn client_tls(&self) -> Option<&ClientTls> {
         self.tls.as_deref().map(|tls| &tls.0)
     }
 
@@ -97,8 +105,11 @@ impl Credentials {
         Some(header)
     }
 
-    /// Fails if a connection to `host` would reveal the token.
-    pub(crate) fn check_host(&self, host: &str) -> Result<(), Error> {
+    /// Checks that the token may be sent to `host`.
+    ///
+    /// # Errors
+    /// [`Error::Config`] if a connection would reveal the token.
+    pub fn check_host(&self, host: &str) -> Result<(), Error> {
         let Some(token) = &self.token else { return Ok(()) };
         // No option covers the cluster key's token: it has all rights and cannot be revoked.
         if token.0.starts_with(CLUSTER_KEY_PREFIX) && !self.is_encrypted() && !is_loopback(host) {

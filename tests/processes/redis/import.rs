@@ -1,6 +1,8 @@
 //! Typed values outside the Redis port: importing a real Redis, `kvctl get` and `scan`, export and
 //! import of files, and the client library.
 
+mod compare;
+mod follow;
 mod rdb;
 
 use std::collections::BTreeMap;

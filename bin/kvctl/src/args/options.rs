@@ -213,6 +213,21 @@ pub(crate) struct ImportArgs {
         value_parser = clap::value_parser!(u64).range(1..)
     )]
     pub(crate) from_line: u64,
+    /// Only keys with this prefix (any bytes)
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) prefix: Option<OsString>,
+    /// Store only the keys that do not exist yet
+    #[arg(long)]
+    pub(crate) missing: bool,
+    /// Write nothing; list the keys that differ, and exit with 1 if there are any
+    #[arg(long, conflicts_with_all = ["missing", "write", "from_line", "cluster_node"])]
+    pub(crate) compare: bool,
+    /// redis://: go on applying the source's changes; on Ctrl-C or SIGTERM, catch up and exit
+    #[arg(long, conflicts_with_all = ["compare", "missing", "write", "ttl", "cluster_node"])]
+    pub(crate) follow: bool,
+    /// --follow: a Redis port of this cluster [default: that of the node that responds]
+    #[arg(long, value_name = "HOST:PORT", requires = "follow")]
+    pub(crate) redis_endpoint: Option<String>,
     /// rdb: import only this database [default: each database N, into the keyspace dbN]
     #[arg(long, value_name = "N")]
     pub(crate) database: Option<u32>,

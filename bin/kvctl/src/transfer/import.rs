@@ -1,12 +1,14 @@
 //! `kvctl import`: opens the input, runs the import, and prints its result.
 
+mod compare;
+mod follow;
 mod rdb;
 mod redis;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kvorum_bulk::{ImportEvent, ImportOptions, Ttl, import};
+use kvorum_bulk::{ImportEvent, ImportOptions, StopSignal, Ttl, compare, import};
 use kvorum_cli::{Exit, Failure};
 use kvorum_dump::{Error, Format, ReadOptions, Reader};
 use kvorum_inspect::internal::transfer::import::report::{Report, as_json, as_text, format_notes};
@@ -29,10 +31,15 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
     if args.source_tls_ca.is_some() || args.source_tls_cert.is_some() {
         return Err(redis::needless_tls());
     }
-    if args.cluster_node {
-        return Err(Failure::new(Exit::Usage, "--cluster-node needs a redis:// source; remove it"));
+    if args.cluster_node || args.follow {
+        let flag = if args.follow { "--follow" } else { "--cluster-node" };
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("{flag} needs a redis:// source; remove it"),
+        ));
     }
-    let mut stop = interrupt::on_signals();
+    // A comparison has nothing to resume, so a signal just ends it.
+    let mut stop = if args.compare { StopSignal::channel().1 } else { interrupt::on_signals() };
     let file = Some(args.file.clone()).filter(|file| file != Path::new("-"));
     let name =
         file.as_ref().map_or_else(|| "standard input".into(), |file| file.display().to_string());
@@ -59,6 +66,12 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
         return rdb::run(target, reader, &name, &args, stop).await;
     };
     let options = options(&args);
+    if args.compare {
+        return compare::run(target, &name, None, async |on_event| {
+            compare(&target.client, &keyspace, reader, &options, on_event).await
+        })
+        .await;
+    }
     let progress = Progress::new(reader.file_size());
     progress.complain(format_notes(&name, &reader));
     let mut report = Report::new(&name, &reader, &keyspace, options.ttl);
@@ -82,6 +95,8 @@ fn options(args: &ImportArgs) -> ImportOptions {
     let mut options = ImportOptions::default();
     options.level = args.write;
     options.accept_loss = args.accept_loss;
+    options.prefix = args.prefix.clone().map(crate::args::bytes).unwrap_or_default();
+    options.only_missing = args.missing;
     options.ttl = args.ttl.map_or(if args.no_ttl { Ttl::Never } else { Ttl::Auto }, Ttl::After);
     options
 }

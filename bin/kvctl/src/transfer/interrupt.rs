@@ -8,8 +8,12 @@ use tokio::signal::unix::SignalKind;
 /// Installs the handlers, after which the signals no longer terminate the process. Requires a tokio
 /// runtime.
 pub(crate) fn on_signals() -> StopSignal {
+    on_interrupts_and((!is_hangup_ignored()).then(SignalKind::hangup))
+}
+
+/// Like [`on_signals`], with the caller's choice for SIGHUP.
+pub(crate) fn on_interrupts_and(hangup: Option<SignalKind>) -> StopSignal {
     let (handle, stop) = StopSignal::channel();
-    let hangup = (!is_hangup_ignored()).then(SignalKind::hangup);
     let kinds = [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup);
     // A signal that cannot be handled keeps its default action.
     for mut signals in kinds.filter_map(|kind| listen(kind).ok()) {

@@ -38,6 +38,11 @@ impl Progress {
         }
     }
 
+    /// Replaces the displayed text.
+    pub(crate) fn say(&self, text: impl FnOnce() -> String) {
+        self.line.say(text);
+    }
+
     /// Prints lines to standard error, above the progress bar.
     pub(crate) fn complain(&self, messages: impl IntoIterator<Item = String>) {
         for message in messages {

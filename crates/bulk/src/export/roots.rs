@@ -204,7 +204,7 @@ fn page_number(key: &[u8]) -> io::Result<u32> {
     Ok(u32::from_be_bytes(*number))
 }
 
-async fn next_page(scan: &mut Scan) -> Result<Option<TypedPage>, Error> {
+pub(crate) async fn next_page(scan: &mut Scan) -> Result<Option<TypedPage>, Error> {
     let mut retries = Retries::default();
     loop {
         match scan.next_typed_page().await {

@@ -11,9 +11,9 @@ use super::{ExportError, first_cursor, to_record};
 use crate::{PageFile, Retries};
 
 /// The records of one value: the whole, or its consecutive parts.
-pub(super) type Parts = Box<dyn Iterator<Item = io::Result<Record>> + Send>;
+pub(crate) type Parts = Box<dyn Iterator<Item = io::Result<Record>> + Send>;
 
-pub(super) struct Values {
+pub(crate) struct Values {
     client: Client,
     scan: Scan,
     /// Where the current page began, unless it is the first.
@@ -26,9 +26,14 @@ pub(super) struct Values {
 
 impl Values {
     pub(super) fn new(client: &Client, level: Option<Level>) -> Values {
+        Values::of(client, ScanOptions::new().level(level))
+    }
+
+    /// The values of the keys that a scan with these options finds.
+    pub(crate) fn of(client: &Client, options: ScanOptions) -> Values {
         let client = client.bulk();
         Values {
-            scan: client.scan(ScanOptions::new().level(level).roots()),
+            scan: client.scan(options.roots()),
             client,
             page_start: None,
             scanned: VecDeque::new(),
@@ -37,7 +42,7 @@ impl Values {
     }
 
     /// The next key, with its value as it was at one instant.
-    pub(super) async fn next(&mut self) -> Result<Option<(Bytes, Parts)>, ExportError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, Parts)>, ExportError> {
         while let Some(typed) = self.next_row().await.map_err(scan_failed)? {
             let key = typed.row.key.clone();
             match self.read(typed).await {

@@ -24,6 +24,10 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
+    /// The most that any keyspace can hold.
+    pub(super) const LARGEST: Capacity =
+        Capacity { pair_bytes: 1 << 20, has_journals: true, string_bytes: 64 << 20 };
+
     pub(super) fn of(keyspace: &Keyspace) -> Capacity {
         Capacity {
             pair_bytes: keyspace.max_pair_bytes as usize,

@@ -8,7 +8,7 @@ use kvorum_dump::{Entry, Expiry, Reader, Record, Value};
 use super::builder::{Builder, Capacity};
 use super::repeats::Repeats;
 use super::store::unix_ms;
-use super::writes::{Done, Write, Writes};
+use super::writes::{Done, Effect, Write, Writes};
 use super::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, input};
 use crate::keyspace::find_keyspace;
 use crate::{MAX_SIBLINGS, StopSignal, writable_siblings};
@@ -40,8 +40,9 @@ pub async fn import(
         stop_requests: 0,
         on_event,
         accept_loss: options.accept_loss,
+        prefix: options.prefix.clone(),
         summary: ImportSummary::default(),
-        writes: Writes::new(client, keyspace, options.level, ttl),
+        writes: Writes::new(client, keyspace, options, ttl),
         lines: BTreeMap::new(),
         repeats: Repeats::default(),
         next_line: reader.start_line(),
@@ -77,6 +78,7 @@ struct Pipeline<F> {
     stop_requests: u32,
     on_event: F,
     accept_loss: bool,
+    prefix: Bytes,
     summary: ImportSummary,
     /// Labelled with their lines.
     writes: Writes<u64>,
@@ -121,6 +123,9 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
     async fn accept(&mut self, line: u64, mut record: Record) {
         if self.building.as_ref().is_some_and(|(_, builder)| !builder.expects(&record)) {
             self.abandon_parts();
+        }
+        if !record.key.starts_with(&self.prefix) {
+            return;
         }
         if let Some(reason) = self.writes.store.objection(&record) {
             return self.bad_line(line, &reason);
@@ -252,7 +257,8 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
             }
         }
         match result {
-            Ok(()) => {
+            Ok(Effect::Kept) => self.summary.existing += 1,
+            Ok(Effect::Stored) => {
                 if self.repeats.add(&key) {
                     (self.on_event)(ImportEvent::Repeated { line, key: &key });
                 }

@@ -1,6 +1,7 @@
 //! Loads an RDB file or a replica's snapshot: the options, events and result of such an import.
 //! `rdb/read.rs` decodes the input on a thread of its own, and `rdb/load.rs` stores the keys.
 
+mod compare;
 mod load;
 mod read;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::ImportOptions;
 use crate::{SkipReason, StopSignal, Totals, is_database};
+pub use compare::compare_rdb;
 use load::Loader;
 
 /// How an RDB file is loaded.
@@ -109,6 +111,8 @@ pub struct RdbSummary {
     pub skipped: u64,
     /// The number of keys that had expired.
     pub expired: u64,
+    /// With [`ImportOptions::only_missing`], the number of keys that were left as they were.
+    pub existing: u64,
     /// The keyspaces for which the input had keys.
     pub keyspaces: Vec<String>,
 }

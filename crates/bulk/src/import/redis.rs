@@ -1,11 +1,14 @@
 //! Copies a database of a running Redis: the events and result of such an import, and its loop.
 //! `redis/source.rs` connects, and `redis/walk.rs` reads the keys.
 
+pub(crate) mod compare;
 mod connection;
 mod error;
 mod field_ttls;
+pub(crate) mod follow;
 mod large;
 mod nested;
+pub(crate) mod servers;
 mod source;
 pub(crate) mod target;
 #[cfg(test)]
@@ -20,13 +23,13 @@ use tokio::sync::mpsc;
 
 use super::builder::{Builder, Capacity};
 use super::store::unix_ms;
-use super::writes::{Done, Write, Writes};
+use super::writes::{Done, Effect, Write, Writes};
 use super::{ImportOptions, Ttl};
 use crate::{StopSignal, Totals};
 pub use error::{RedisError, RedisImportError, SkipReason};
 pub use source::{RedisInfo, RedisSource};
 pub use url::{BadRedisUrl, RedisUrl};
-use walk::Found;
+use walk::{Found, Keys};
 
 /// The number of keys that have been read, and wait for their writes to start.
 const QUEUE: usize = 16;
@@ -39,6 +42,11 @@ pub enum RedisImportEvent<'a> {
     Read(u64),
     /// Another key was stored.
     Stored(Totals),
+    /// A key has expired or was deleted during the import.
+    Vanished {
+        /// The key.
+        key: &'a [u8],
+    },
     /// A key was not copied.
     Skipped {
         /// The key. One that is too long is cut off.
@@ -59,6 +67,8 @@ pub struct RedisImportSummary {
     pub skipped: u64,
     /// The number of keys that expired or were deleted during the import.
     pub vanished: u64,
+    /// With [`ImportOptions::only_missing`], the number of keys that were left as they were.
+    pub existing: u64,
 }
 
 /// Copies every key of `source` to the client's keyspace, whose settings are `keyspace`, with its
@@ -83,11 +93,26 @@ pub async fn import_redis(
     if keyspace.mode == "causal" {
         return Err(RedisImportError::Causal);
     }
+    let keys = Keys::WithPrefix(&options.prefix);
+    tokio::select! {
+        done = copy(client, keyspace, &mut source, keys, options, on_event) => done,
+        () = stop.requested() => Err(RedisImportError::Stopped),
+    }
+}
+
+async fn copy(
+    client: &Client,
+    keyspace: &Keyspace,
+    source: &mut RedisSource,
+    keys: Keys<'_>,
+    options: &ImportOptions,
+    on_event: impl FnMut(RedisImportEvent<'_>),
+) -> Result<RedisImportSummary, RedisImportError> {
     if options.accept_loss {
         source.drop_field_ttls();
     }
     let ttl = if options.ttl == Ttl::Auto { Ttl::Never } else { options.ttl };
-    let writes = Writes::new(client, keyspace, options.level, ttl);
+    let writes = Writes::new(client, keyspace, options, ttl);
     let capacity = Capacity::of(keyspace);
     let mut copy = Copying {
         writes,
@@ -97,11 +122,9 @@ pub async fn import_redis(
         summary: RedisImportSummary::default(),
     };
     let (sender, receiver) = mpsc::channel(QUEUE);
-    let reading = async { source.read(capacity, sender).await.map_err(RedisImportError::Source) };
-    tokio::select! {
-        done = async { tokio::try_join!(reading, copy.run(receiver)) } => done?,
-        () = stop.requested() => return Err(RedisImportError::Stopped),
-    };
+    let reading =
+        async { source.read(keys, capacity, sender).await.map_err(RedisImportError::Source) };
+    tokio::try_join!(reading, copy.run(receiver))?;
     Ok(copy.summary)
 }
 
@@ -126,7 +149,7 @@ impl<F: FnMut(RedisImportEvent<'_>)> Copying<F> {
                 }
                 Found::Record(record) => self.write(record.into()).await?,
                 Found::Skipped(key, reason) => self.skip(&key, &reason),
-                Found::Vanished => self.summary.vanished += 1,
+                Found::Vanished(key) => self.vanish(&key),
             }
             read += u64::from(self.building.is_none());
             (self.on_event)(RedisImportEvent::Read(read));
@@ -167,7 +190,7 @@ impl<F: FnMut(RedisImportEvent<'_>)> Copying<F> {
         }
         let now_ms = unix_ms();
         if record.values.iter().any(|it| matches!(it.expiry, Expiry::At(at) if at <= now_ms)) {
-            self.summary.vanished += 1;
+            self.vanish(&record.key);
         } else {
             self.writes.start((), write, now_ms);
         }
@@ -180,7 +203,8 @@ impl<F: FnMut(RedisImportEvent<'_>)> Copying<F> {
             return Ok(false);
         };
         match result {
-            Ok(()) => {
+            Ok(Effect::Kept) => self.summary.existing += 1,
+            Ok(Effect::Stored) => {
                 self.summary.totals.count(size);
                 (self.on_event)(RedisImportEvent::Stored(self.summary.totals));
             }
@@ -190,6 +214,11 @@ impl<F: FnMut(RedisImportEvent<'_>)> Copying<F> {
             Err(error) => return Err(RedisImportError::Write { key, source: Box::new(error) }),
         }
         Ok(true)
+    }
+
+    fn vanish(&mut self, key: &[u8]) {
+        self.summary.vanished += 1;
+        (self.on_event)(RedisImportEvent::Vanished { key });
     }
 
     fn skip(&mut self, key: &[u8], reason: &SkipReason) {

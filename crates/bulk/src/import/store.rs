@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kvorum_client::{
-    Client, Consistency, Error, GetOptions, Level, PutOptions, ValueType, Version,
+    Client, Compared, Consistency, Error, Expected, GetOptions, Level, PutOptions, ValueType,
+    Version,
 };
 use kvorum_dump::{Expiry, Record, Value};
 
@@ -21,6 +22,7 @@ use crate::{MAX_SIBLINGS, PageFile, WriteWindow};
 pub(super) struct Store {
     pub(super) client: Client,
     pub(super) level: Option<Level>,
+    pub(super) only_missing: bool,
     pub(super) is_causal: bool,
     pub(super) is_strong: bool,
     /// TTL of values that have no expiry in the dump.
@@ -28,6 +30,21 @@ pub(super) struct Store {
     pub(super) keyspace_ttl: Option<Duration>,
     /// Concurrency limit shared by all writes.
     pub(super) window: Arc<WriteWindow>,
+}
+
+/// What a successful write has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Stored,
+    /// The key existed, and only missing ones are stored. The writer may have been an attempt of
+    /// this very write whose reply was lost.
+    Kept,
+}
+
+impl Effect {
+    fn of(compared: &Compared) -> Effect {
+        if compared.is_applied { Effect::Stored } else { Effect::Kept }
+    }
 }
 
 impl Store {
@@ -40,10 +57,14 @@ impl Store {
     }
 
     /// Writes a record, with the retries of [`WriteWindow::write`].
-    pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<(), Error> {
+    pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<Effect, Error> {
+        // Only once, because a later attempt would find the siblings that an earlier one has added.
+        if self.only_missing && !self.is_strong && self.exists(record).await? {
+            return Ok(Effect::Kept);
+        }
         let attempt = |left| async move {
             if self.is_causal {
-                self.add(record, now_ms, left).await
+                self.add(record, now_ms, left).await.map(|()| Effect::Stored)
             } else {
                 self.put(record, left).await
             }
@@ -51,18 +72,36 @@ impl Store {
         self.window.write(self.client.timeout(), attempt).await
     }
 
-    async fn put(&self, record: &Record, left: Duration) -> Result<(), Error> {
+    async fn exists(&self, record: &Record) -> Result<bool, Error> {
+        let attempt = |left| async move {
+            let read = GetOptions::new().consistency(Consistency::Strict).timeout(left);
+            self.client.get_with(record.key.clone(), &read).await
+        };
+        Ok(!self.window.write(self.client.timeout(), attempt).await?.versions.is_empty())
+    }
+
+    async fn put(&self, record: &Record, left: Duration) -> Result<Effect, Error> {
         let [value] = &record.values[..] else {
             unreachable!("only a record for a causal keyspace has several values")
         };
         let options = self.options(value.expiry).timeout(left);
         let key = record.key.clone();
         let value_type = ValueType::from_tag(value.tag);
-        self.client.put_typed(key, value_type, value.bytes.clone(), &options).await.map(drop)
+        let bytes = value.bytes.clone();
+        if self.only_missing && self.is_strong {
+            let compared =
+                self.client.put_typed_if_absent(key, value_type, bytes, &options).await?;
+            return Ok(Effect::of(&compared));
+        }
+        self.client.put_typed(key, value_type, bytes, &options).await.map(|_| Effect::Stored)
     }
 
     /// Stages the pages, and then stores their root, which is the record's value.
-    pub(super) async fn upload(&self, record: &Record, mut pages: PageFile) -> Result<(), Error> {
+    pub(super) async fn upload(
+        &self,
+        record: &Record,
+        mut pages: PageFile,
+    ) -> Result<Effect, Error> {
         let mut upload = self.client.upload(record.key.clone())?;
         for number in 0..pages.count() {
             let page = pages.get(number).map_err(|error| Error::Config(error.to_string()))?;
@@ -76,10 +115,13 @@ impl Store {
         let value_type = ValueType::from_tag(root.tag);
         let options = self.options(root.expiry);
         let mut retries = Retries::for_write();
-        while let Err(error) = upload.finish(value_type, root.bytes.clone(), None, &options).await {
-            retries.wait(error).await?;
+        loop {
+            let expected = self.only_missing.then_some(Expected::Absent);
+            match upload.finish(value_type, root.bytes.clone(), expected, &options).await {
+                Ok(compared) => return Ok(Effect::of(&compared)),
+                Err(error) => retries.wait(error).await?,
+            }
         }
-        Ok(())
     }
 
     fn options(&self, expiry: Expiry) -> PutOptions {

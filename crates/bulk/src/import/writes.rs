@@ -3,11 +3,12 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use kvorum_client::{Bytes, Client, Error, Keyspace, Level};
+use kvorum_client::{Bytes, Client, Error, Keyspace};
 use kvorum_dump::Record;
 
-use super::Ttl;
+pub(super) use super::store::Effect;
 use super::store::Store;
+use super::{ImportOptions, Ttl};
 use crate::{InFlight, PageFile};
 
 /// Concurrent writes, each with a label of type `L`. Dropping this cancels them.
@@ -36,19 +37,20 @@ pub(super) struct Done<L> {
     pub(super) label: L,
     pub(super) key: Bytes,
     pub(super) size: usize,
-    pub(super) result: Result<(), Error>,
+    pub(super) result: Result<Effect, Error>,
 }
 
 impl<L: Send + 'static> Writes<L> {
     pub(super) fn new(
         client: &Client,
         keyspace: &Keyspace,
-        level: Option<Level>,
+        options: &ImportOptions,
         ttl: Ttl,
     ) -> Self {
         let store = Store {
             client: client.bulk(),
-            level,
+            level: options.level,
+            only_missing: options.only_missing,
             is_causal: keyspace.mode == "causal",
             is_strong: keyspace.is_strong(),
             ttl,

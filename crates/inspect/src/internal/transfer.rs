@@ -1,6 +1,8 @@
 //! The output of `kvctl import` and `kvctl export`.
 
+pub mod compare;
 pub mod export;
+pub mod follow;
 pub mod import;
 pub mod rdb;
 pub mod redis;

@@ -1,7 +1,7 @@
 //! `kvctl import` of an RDB file: checks the file, loads it, and prints the result.
 
 use kvorum_bulk::{RdbChoice, RdbDatabases, RdbEvent, RdbOptions, StopSignal};
-use kvorum_bulk::{check_rdb, import_rdb};
+use kvorum_bulk::{check_rdb, compare_rdb, import_rdb};
 use kvorum_cli::{Exit, Failure};
 use kvorum_dump::Reader;
 use kvorum_inspect::internal::transfer::import::unreadable;
@@ -33,6 +33,12 @@ pub(super) async fn run(
         }
         None if args.has_keyspace => options.databases = RdbDatabases::Sole,
         None => {}
+    }
+    if args.compare {
+        return super::compare::run(target, name, None, async |on_event| {
+            compare_rdb(&client, reader.into_rdb(), &options, on_event).await
+        })
+        .await;
     }
     let progress = Progress::new(reader.file_size());
     // Only a regular file can be read twice.

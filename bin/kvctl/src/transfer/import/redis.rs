@@ -1,12 +1,13 @@
 //! `kvctl import redis://`: checks the flags, connects to both sides, and runs the import.
 
 use kvorum_bulk::{
-    RedisImportEvent, RedisInfo, RedisSource, RedisUrl, find_or_create_database, import_redis,
-    is_database,
+    RedisAddress, RedisDatabases, RedisImportEvent, RedisInfo, RedisSource, RedisUrl,
+    compare_redis, find_or_create_database, import_redis, is_database,
 };
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{ClientTls, IdentityFiles, Keyspace};
 use kvorum_dump::Encoding;
+use kvorum_inspect::internal::transfer::follow::FollowReport;
 use kvorum_inspect::internal::transfer::redis::report::{Report, source_notes};
 use kvorum_inspect::internal::transfer::redis::{PASSWORD_VARIABLE, failure, unreadable};
 
@@ -25,9 +26,26 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Re
         None => url,
     };
     // The source comes first, so that a wrong address creates no keyspace.
-    let source = RedisSource::connect(&url, tls(&url, args)?.as_ref(), target.timeout).await;
+    let tls = tls(&url, args)?;
+    let source = RedisSource::connect(&url, tls.as_ref(), target.timeout).await;
     let source = source.map_err(|error| unreadable(&url, &error))?;
     check_completeness(&url, source.info(), args)?;
+    let address = RedisAddress::new(url.clone(), tls, target.timeout);
+    let is_one = url.names_database() || args.has_keyspace || source.info().is_incomplete;
+    let databases = if is_one { RedisDatabases::One(url.database()) } else { RedisDatabases::All };
+    let name = if is_one { url.to_string() } else { url.server() };
+    if args.follow {
+        let report = FollowReport::new(&url, name, source.info());
+        drop(source);
+        return super::follow::run(target, &address, databases, report, args).await;
+    }
+    if args.compare {
+        return super::compare::run(target, &name, Some(&url), async |on_event| {
+            compare_redis(&target.client, &address, databases, &super::options(args), on_event)
+                .await
+        })
+        .await;
+    }
     let keyspace = keyspace(target, &url).await?;
     if args.write.is_some() && keyspace.is_strong() {
         let message = format!("`{}` is strong, and always uses a quorum; omit -w", target.keyspace);
@@ -65,9 +83,11 @@ pub(super) fn needless_tls() -> Failure {
 /// Refuses a source whose copy could be partial or stale, because exit code 0 would tell the user
 /// that Redis can be shut down.
 fn check_completeness(url: &RedisUrl, info: &RedisInfo, args: &ImportArgs) -> Result<(), Failure> {
-    let why = if info.is_cluster_node && !args.cluster_node {
+    let why = if info.is_cluster_node && !(args.cluster_node || args.follow || args.compare) {
         "it is one node of a Redis Cluster, and has only some of its keys; import from every \
          primary, each with --cluster-node"
+    } else if info.is_incomplete && args.follow {
+        "it refuses INFO, which tells how far the copy is behind; give its user +info"
     } else if info.is_incomplete && !args.accept_loss {
         "it refuses INFO, so it could be a stale replica; give its user +info, or pass \
          --accept-loss"

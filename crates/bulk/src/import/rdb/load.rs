@@ -9,7 +9,7 @@ use super::read::Found;
 use super::{RdbChoice, RdbEvent, RdbImportError, RdbKey, RdbOptions, RdbSummary};
 use crate::import::builder::{Builder, Capacity};
 use crate::import::store::unix_ms;
-use crate::import::writes::{Done, Write, Writes};
+use crate::import::writes::{Done, Effect, Write, Writes};
 use crate::{SkipReason, Ttl, find_or_create_database, is_database};
 
 pub(super) struct Loader<'a, C, F> {
@@ -115,7 +115,7 @@ where
         let keyspace = keyspace.map_err(|why| RdbImportError::Unfit { name: name.clone(), why })?;
         let import = &self.options.import;
         let ttl = if import.ttl == Ttl::Auto { Ttl::Never } else { import.ttl };
-        let writes = Writes::new(&client, &keyspace, import.level, ttl);
+        let writes = Writes::new(&client, &keyspace, import, ttl);
         self.target = Some(Target { writes, capacity: Capacity::of(&keyspace) });
         if !self.summary.keyspaces.contains(&name) {
             self.summary.keyspaces.push(name);
@@ -125,6 +125,9 @@ where
 
     fn begin(&mut self, key: Bytes, expires_at_ms: Option<u64>) {
         self.current = None;
+        if !key.starts_with(&self.options.import.prefix) {
+            return;
+        }
         let database = self.database.unwrap_or_default();
         let expiry = match (self.choose)(RdbKey { database, name: &key, expires_at_ms }) {
             RdbChoice::Omit => return,
@@ -184,7 +187,8 @@ where
             return Ok(false);
         };
         match result {
-            Ok(()) => {
+            Ok(Effect::Kept) => self.summary.existing += 1,
+            Ok(Effect::Stored) => {
                 self.summary.totals.count(size);
                 (self.on_event)(RdbEvent::Stored(self.summary.totals));
             }

@@ -9,6 +9,7 @@ use kvorum_redis::number::parse_integer;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 
 use super::RedisError;
+use super::nested::{Nested, Room};
 
 /// The longest status or error.
 const MAX_LINE_BYTES: usize = 4096;
@@ -61,6 +62,12 @@ impl Commands {
     }
 }
 
+impl AsRef<[u8]> for Commands {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
 impl Connection {
     pub(super) fn new(
         stream: impl AsyncRead + AsyncWrite + Send + 'static,
@@ -100,6 +107,27 @@ impl Connection {
         commands.push(words);
         let (sending, replies) = self.send(commands);
         Ok(tokio::try_join!(sending, replies.next(budget))?.1)
+    }
+
+    /// Runs one command whose reply has arrays in arrays. The inner error is the server's.
+    pub(super) async fn call_nested(
+        &mut self,
+        words: &[&[u8]],
+        budget: usize,
+    ) -> Result<Result<Nested, String>, RedisError> {
+        let mut commands = Commands::default();
+        commands.push(words);
+        let (sending, replies) = self.send(commands);
+        let reading = async {
+            let header = match replies.header().await? {
+                Header::Complete(Reply::Error(error)) => return Ok(Err(error)),
+                header => header,
+            };
+            let mut room = Room { bytes: Some(budget), longest_string: budget };
+            let reply = Nested::read(replies, header, &mut room, 0).await?;
+            if room.bytes.is_some() { Ok(Ok(reply)) } else { Err(RedisError::Protocol) }
+        };
+        Ok(tokio::try_join!(sending, reading)?.1)
     }
 
     /// Runs `count` commands that each return a status, an integer or an error.
@@ -181,8 +209,24 @@ impl Replies {
         if self.line().await?.is_empty() { Ok(kept.into()) } else { Err(RedisError::Protocol) }
     }
 
+    /// Skips the empty lines with which a primary keeps its link to a replica alive.
+    pub(super) async fn skip_newlines(&mut self) -> io::Result<()> {
+        while self.buffer().await?[0] == b'\n' {
+            self.input.consume(1);
+        }
+        Ok(())
+    }
+
+    /// Takes at least one byte, and at most `limit`.
+    pub(super) async fn chunk(&mut self, limit: usize) -> io::Result<Vec<u8>> {
+        let buffer = self.buffer().await?;
+        let chunk = buffer[..buffer.len().min(limit)].to_vec();
+        self.input.consume(chunk.len());
+        Ok(chunk)
+    }
+
     /// Reads a line, and returns it without its end.
-    async fn line(&mut self) -> Result<Vec<u8>, RedisError> {
+    pub(super) async fn line(&mut self) -> Result<Vec<u8>, RedisError> {
         let mut line = Vec::new();
         while !line.ends_with(b"\n") && line.len() <= MAX_LINE_BYTES {
             let buffer = self.buffer().await?;

@@ -4,6 +4,8 @@ use std::io;
 
 use kvorum_client::Bytes;
 
+use super::nested::Malformed;
+
 /// The longest key that a cluster accepts.
 pub(super) const MAX_KEY_BYTES: usize = 1024;
 
@@ -35,6 +37,9 @@ pub enum RedisError {
     /// The server is part of a Redis Cluster, and does not serve a key that it has listed.
     #[error("the server is a replica in a Redis Cluster, or its slots are being moved")]
     Redirected,
+    /// Slots are moving between the primaries of a Redis Cluster, or have moved during the call.
+    #[error("slots are moving between the primaries of the Redis Cluster")]
+    Resharding,
     /// The server is a Redis Sentinel, which stores no keys.
     #[error("the server is a Sentinel, which stores no keys")]
     Sentinel,
@@ -117,6 +122,39 @@ impl RedisError {
             Some("MOVED" | "ASK") => RedisError::Redirected,
             _ => RedisError::Refused { command, message },
         }
+    }
+
+    /// Whether the same request may succeed later, without a change of any setting.
+    pub(super) fn is_transient(&self) -> bool {
+        const CODES: [&str; 7] =
+            ["BUSY", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "NOMASTERLINK", "OOM", "TRYAGAIN"];
+        match self {
+            RedisError::Connect(_)
+            | RedisError::Tls(_)
+            | RedisError::Io(_)
+            | RedisError::Redirected
+            | RedisError::Resharding
+            | RedisError::StaleReplica => true,
+            RedisError::Refused { message, .. } => {
+                message.split(' ').next().is_some_and(|code| CODES.contains(&code))
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Why no cluster accepts a key of this length, if that is so.
+pub(super) fn key_objection(length: usize) -> Option<SkipReason> {
+    match length {
+        0 => Some(SkipReason::EmptyKey),
+        1..=MAX_KEY_BYTES => None,
+        _ => Some(SkipReason::KeyTooLong(length)),
+    }
+}
+
+impl From<Malformed> for SkipReason {
+    fn from(Malformed: Malformed) -> SkipReason {
+        SkipReason::Unreadable("the reply has an unknown form".to_owned())
     }
 }
 

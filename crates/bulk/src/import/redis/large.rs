@@ -1,7 +1,7 @@
 //! Reads a stream or a large collection in parts, under `WATCH`. The last part has no elements, and
 //! is sent only if the key has not changed.
 
-mod stream;
+pub(super) mod stream;
 
 use kvorum_client::Bytes;
 use kvorum_dump::{Expiry, Record, Value};
@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use super::connection::{Commands, Connection, Header, Reply};
 use super::field_ttls::{FieldTtls, Fields, Hash};
-use super::nested::{Nested, Room};
+use super::nested::{Malformed, Nested, Room};
 use super::value::collection;
 use super::walk::{Found, is_forbidden};
 use super::{RedisError, SkipReason};
@@ -35,6 +35,12 @@ pub(super) enum Fault {
 impl From<RedisError> for Fault {
     fn from(error: RedisError) -> Fault {
         Fault::Source(error)
+    }
+}
+
+impl From<Malformed> for Fault {
+    fn from(malformed: Malformed) -> Fault {
+        Fault::Skipped(malformed.into())
     }
 }
 
@@ -161,7 +167,9 @@ impl Reader<'_> {
             let last = last(self.count).to_string();
             let words = [&[key][..], arguments, &[last.as_bytes()]].concat();
             match self.call(command, &words).await {
-                Err(Fault::Skipped(SkipReason::TooLarge(_))) if self.count > 1 => self.count = 1,
+                Err(Fault::Skipped(SkipReason::ElementTooLarge(_))) if self.count > 1 => {
+                    self.count = 1;
+                }
                 result => {
                     let fitting = self.count * PART_BYTES / self.reply_bytes.max(1);
                     self.count = fitting.clamp(1, MAX_COUNT.min(4 * self.count));
@@ -184,19 +192,23 @@ impl Reader<'_> {
                 if CHANGED.iter().any(|start| error.starts_with(start)) {
                     return Err(Fault::Changed);
                 }
+                // The other error codes describe the server or the user, not this key.
+                if error.starts_with("ERR ") {
+                    return Err(Fault::Skipped(SkipReason::Unreadable(error)));
+                }
                 return Err(RedisError::refused(command, error).into());
             }
             header => header,
         };
         let mut room = Room { bytes: Some(MAX_REPLY_BYTES), longest_string: self.limit };
         let reply = Nested::read(replies, header, &mut room, 0).await?;
-        let left = room.bytes.ok_or(Fault::Skipped(SkipReason::TooLarge(self.limit)))?;
+        let left = room.bytes.ok_or(Fault::Skipped(SkipReason::ElementTooLarge(self.limit)))?;
         self.reply_bytes = MAX_REPLY_BYTES - left;
         Ok(reply)
     }
 
     async fn send(&mut self, elements: Collection) -> Result<(), Fault> {
-        let encoded = elements.encode().map_err(|_| RedisError::Protocol)?;
+        let encoded = elements.encode().map_err(|_| Malformed)?;
         self.send_part(encoded, Expiry::Unspecified, false).await;
         Ok(())
     }

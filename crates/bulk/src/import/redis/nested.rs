@@ -16,6 +16,10 @@ pub(super) enum Nested {
     Array(Vec<Nested>),
 }
 
+/// A reply was read to its end, but lacks the expected form. The connection is still usable.
+#[derive(Debug)]
+pub(super) struct Malformed;
+
 /// What may still be kept of a reply.
 pub(super) struct Room {
     /// `None` once something has been discarded.
@@ -63,35 +67,35 @@ impl Nested {
         })
     }
 
-    pub(super) fn items(&self) -> Result<&[Nested], RedisError> {
-        if let Nested::Array(items) = self { Ok(items) } else { Err(RedisError::Protocol) }
+    pub(super) fn items(&self) -> Result<&[Nested], Malformed> {
+        if let Nested::Array(items) = self { Ok(items) } else { Err(Malformed) }
     }
 
-    pub(super) fn tuple<const N: usize>(&self) -> Result<&[Nested; N], RedisError> {
-        self.items()?.try_into().map_err(|_| RedisError::Protocol)
+    pub(super) fn tuple<const N: usize>(&self) -> Result<&[Nested; N], Malformed> {
+        self.items()?.try_into().map_err(|_| Malformed)
     }
 
     /// The value after `name` in an array of names and values.
-    pub(super) fn field(&self, name: &str) -> Result<&Nested, RedisError> {
+    pub(super) fn field(&self, name: &str) -> Result<&Nested, Malformed> {
         let mut pairs = self.items()?.chunks(2);
         let pair = pairs.find(|pair| matches!(&pair[0], Nested::String(text) if text == name));
-        pair.and_then(|pair| pair.get(1)).ok_or(RedisError::Protocol)
+        pair.and_then(|pair| pair.get(1)).ok_or(Malformed)
     }
 
-    pub(super) fn string(&self) -> Result<Bytes, RedisError> {
-        if let Nested::String(text) = self { Ok(text.clone()) } else { Err(RedisError::Protocol) }
+    pub(super) fn string(&self) -> Result<Bytes, Malformed> {
+        if let Nested::String(text) = self { Ok(text.clone()) } else { Err(Malformed) }
     }
 
-    pub(super) fn strings(&self) -> Result<Vec<Bytes>, RedisError> {
+    pub(super) fn strings(&self) -> Result<Vec<Bytes>, Malformed> {
         self.items()?.iter().map(Nested::string).collect()
     }
 
-    pub(super) fn number(&self) -> Result<u64, RedisError> {
-        let Nested::Integer(number) = *self else { return Err(RedisError::Protocol) };
-        u64::try_from(number).map_err(|_| RedisError::Protocol)
+    pub(super) fn number(&self) -> Result<u64, Malformed> {
+        let Nested::Integer(number) = *self else { return Err(Malformed) };
+        u64::try_from(number).map_err(|_| Malformed)
     }
 
-    pub(super) fn id(&self) -> Result<StreamId, RedisError> {
-        StreamId::parse(&self.string()?).map_err(|_| RedisError::Protocol)
+    pub(super) fn id(&self) -> Result<StreamId, Malformed> {
+        StreamId::parse(&self.string()?).map_err(|_| Malformed)
     }
 }

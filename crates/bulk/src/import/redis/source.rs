@@ -10,11 +10,13 @@ use tokio::time::timeout;
 
 use super::connection::{Commands, Connection, Header, Reply, silence};
 use super::field_ttls::FieldTtls;
-use super::walk::{Found, walk};
+use super::nested::Nested;
+use super::walk::{Found, Keys, walk};
 use super::{RedisError, RedisUrl};
 use crate::import::builder::Capacity;
 
 const MAX_INFO_BYTES: usize = 1 << 20;
+const MAX_FUNCTION_LIST_BYTES: usize = 4 << 20;
 const MAX_HELLO_ELEMENTS: usize = 1 << 16;
 const MAX_HELLO_WORD_BYTES: usize = 16;
 
@@ -41,6 +43,14 @@ pub struct RedisInfo {
     /// Whether the server refuses `INFO`. Then only `is_cluster_node` is known, and a stale replica
     /// goes unnoticed.
     pub is_incomplete: bool,
+    /// Whether the server is a replica.
+    pub is_replica: bool,
+    /// The number of its function libraries, which are not copied.
+    pub function_libraries: u64,
+    /// Their names, unless the server refuses to list them.
+    pub function_library_names: Vec<String>,
+    /// The first number of its version.
+    pub(super) major_version: u32,
 }
 
 impl RedisSource {
@@ -55,25 +65,26 @@ impl RedisSource {
         tls: Option<&ClientTls>,
         patience: Duration,
     ) -> Result<RedisSource, RedisError> {
-        let stream = timeout(patience, TcpStream::connect((&*url.host, url.port))).await;
-        let stream = stream.unwrap_or_else(|_| Err(silence(patience)));
-        let stream = stream.map_err(RedisError::Connect)?;
-        stream.set_nodelay(true)?;
-        let connection = match tls {
-            Some(tls) => {
-                let stream = timeout(patience, tls.connect(&url.host, Protocol::Other, stream));
-                let stream = stream.await.map_err(|_| silence(patience))?;
-                Connection::new(stream.map_err(RedisError::Tls)?, patience)
-            }
-            None => Connection::new(stream, patience),
-        };
-        RedisSource::open(connection, url).await
+        let connection = dial(&url.host, url.port, tls, patience).await?;
+        let mut source = RedisSource::open(connection, url).await?;
+        // Reads must not make keys recent for the source's eviction. Before 7.2, Redis refuses.
+        source.connection.call(&[b"CLIENT", b"NO-TOUCH", b"ON"], 0).await?;
+        if source.info.function_libraries > 0 {
+            source.info.function_library_names = list_functions(&mut source.connection).await?;
+        }
+        Ok(source)
     }
 
     /// What the server has reported about itself.
     #[must_use]
     pub fn info(&self) -> &RedisInfo {
         &self.info
+    }
+
+    /// The databases that had keys when the connection was opened.
+    pub(super) fn used_databases(&self) -> impl Iterator<Item = u32> {
+        let own = self.info.keys.map(|_| self.database);
+        own.into_iter().chain(self.info.other_databases.iter().copied())
     }
 
     /// Has hashes copied even if fields have TTLs of their own.
@@ -102,11 +113,12 @@ impl RedisSource {
 
     /// Sends an outcome for each key. Fails if a replica has lost its primary meanwhile.
     pub(super) async fn read(
-        mut self,
+        &mut self,
+        keys: Keys<'_>,
         capacity: Capacity,
         found: mpsc::Sender<Found>,
     ) -> Result<(), RedisError> {
-        walk(&mut self.connection, capacity, self.field_ttls, found).await?;
+        walk(&mut self.connection, keys, capacity, self.field_ttls, found).await?;
         read_info(&mut self.connection, self.database).await.map(drop)
     }
 }
@@ -117,7 +129,38 @@ impl fmt::Debug for RedisSource {
     }
 }
 
-async fn log_in(connection: &mut Connection, credentials: &[&[u8]]) -> Result<(), RedisError> {
+/// Opens a connection, over TLS if `tls` is given.
+pub(super) async fn dial(
+    host: &str,
+    port: u16,
+    tls: Option<&ClientTls>,
+    patience: Duration,
+) -> Result<Connection, RedisError> {
+    let stream = timeout(patience, TcpStream::connect((host, port))).await;
+    let stream = stream.unwrap_or_else(|_| Err(silence(patience)));
+    let stream = stream.map_err(RedisError::Connect)?;
+    stream.set_nodelay(true)?;
+    Ok(match tls {
+        Some(tls) => {
+            let stream = timeout(patience, tls.connect(host, Protocol::Other, stream));
+            let stream = stream.await.map_err(|_| silence(patience))?;
+            Connection::new(stream.map_err(RedisError::Tls)?, patience)
+        }
+        None => Connection::new(stream, patience),
+    })
+}
+
+async fn list_functions(connection: &mut Connection) -> Result<Vec<String>, RedisError> {
+    let reply = connection.call_nested(&[b"FUNCTION", b"LIST"], MAX_FUNCTION_LIST_BYTES).await?;
+    let Ok(Nested::Array(libraries)) = reply else { return Ok(Vec::new()) };
+    let names = libraries.iter().flat_map(|library| library.field("library_name")?.string());
+    Ok(names.map(|name| name.escape_ascii().to_string()).collect())
+}
+
+pub(super) async fn log_in(
+    connection: &mut Connection,
+    credentials: &[&[u8]],
+) -> Result<(), RedisError> {
     // The password goes only to a server that has responded as Redis does.
     let needs_password = match connection.call(&[b"PING"], 0).await? {
         Reply::Status(_) => false,
@@ -188,6 +231,12 @@ fn parse_info(text: &str, database: u32) -> Result<RedisInfo, RedisError> {
                 return Err(RedisError::Sentinel);
             }
             ("master_link_status", _) if value != "up" => return Err(RedisError::StaleReplica),
+            ("role", _) => info.is_replica = value != "master",
+            ("number_of_libraries", _) => info.function_libraries = value.parse().unwrap_or(0),
+            ("redis_version", _) => {
+                let major = value.split('.').next().and_then(|major| major.parse().ok());
+                info.major_version = major.unwrap_or(0);
+            }
             ("cluster_enabled", _) => info.is_cluster_node = value == "1",
             (_, Some(number)) if number == database => {
                 let count = |name: &str| {

@@ -4,7 +4,8 @@ use std::io::Cursor;
 use std::time::Duration;
 
 use kvorum_dump::Value;
-use kvorum_redis::collections::Collection;
+use kvorum_redis::Kind;
+use kvorum_redis::collections::{Collection, StreamId, StreamPart};
 
 use super::connection::Connection;
 use super::field_ttls::FieldTtls;
@@ -15,6 +16,7 @@ const FLAT: Capacity = Capacity { pair_bytes: LIMIT, string_bytes: 0, has_journa
 const PAGED: Capacity = Capacity { has_journals: true, ..FLAT };
 /// The replies to `MULTI` and the three commands in it, and the start of that to `EXEC`.
 const EXEC: &str = "+OK|+QUEUED|+QUEUED|+QUEUED|*3";
+const ALL_KEYS: Keys<'_> = Keys::WithPrefix(b"");
 const ONE_KEY: &str = "*2|$1|0|*1|$1|k";
 
 /// A server that sends these lines, which are separated by bars, and then closes the connection.
@@ -34,7 +36,7 @@ async fn walked_with(
     lines: &[&str],
 ) -> Result<Vec<Found>, RedisError> {
     let (sender, mut receiver) = mpsc::channel(QUEUE);
-    walk::walk(&mut scripted(lines), capacity, field_ttls, sender).await?;
+    walk::walk(&mut scripted(lines), ALL_KEYS, capacity, field_ttls, sender).await?;
     Ok(std::iter::from_fn(|| receiver.try_recv().ok()).collect())
 }
 
@@ -61,7 +63,8 @@ async fn a_key_that_vanishes_at_any_step_is_counted() {
         &["+string|:0", EXEC, "+none|:-2|$-1"],
         &["+list|:1|$-1", EXEC, "+list|:0|*0"],
     ] {
-        assert_eq!(walked(&[&[ONE_KEY], steps].concat()).await.unwrap(), [Found::Vanished]);
+        let found = walked(&[&[ONE_KEY], steps].concat()).await.unwrap();
+        assert_eq!(found, [Found::Vanished("k".into())]);
     }
 }
 
@@ -107,7 +110,7 @@ async fn a_value_in_parts_is_completed_only_if_it_has_not_changed() {
     let group = |owner: &str| {
         format!("*1|*4|+name|+g|+last-delivered-id|+1-0|*0|*1|*4|+1-0|+{owner}|:5|:1|*0")
     };
-    let stream = format!("+stream|+OK|{metadata}|*0|{}", group("ada"));
+    let stream = format!("+stream|:99|+OK|{metadata}|*0|{}", group("ada"));
     for (steps, is_complete) in [
         (format!("{set}|*0"), true),
         (format!("{set}|*-1|+OK|+none"), false),
@@ -119,6 +122,42 @@ async fn a_value_in_parts_is_completed_only_if_it_has_not_changed() {
             matches!(found, Found::Record(record) if record.values[0].part.unwrap().is_last)
         });
         assert_eq!(has_last, is_complete, "{steps}");
+    }
+}
+
+#[tokio::test]
+async fn a_small_stream_of_redis_6_is_read_in_one_transaction() {
+    let group = "*8|+name|+g|+last-delivered-id|+1-0|+pending|*1|*4|+1-0|$0||:0|:1|+consumers|*0";
+    let entries = "*1|*2|+1-0|*2|+a|+b";
+    let info =
+        format!("*8|+length|:1|+last-generated-id|+1-0|+entries|{entries}|+groups|*1|{group}");
+    let capacity = Capacity { pair_bytes: 4096, ..PAGED };
+    let lines = [ONE_KEY, "+stream|:1|:9", EXEC, "+stream|:-1", &info];
+    let found = walked_with(capacity, FieldTtls::Unused, &lines).await.unwrap();
+    let [Found::Record(record)] = &found[..] else { panic!("{found:?}") };
+    let Ok(Collection::Stream(parts)) = Collection::decode(Kind::Stream, &record.values[0].bytes)
+    else {
+        panic!("{record:?}")
+    };
+    let id = StreamId::new(1, 0);
+    let group = StreamPart::Group { name: "g".into(), last_delivered_id: id, entries_read: None };
+    let entry = StreamPart::Entry { id, fields: vec![("a".into(), "b".into())] };
+    assert_eq!(parts[1..3], [entry, group]);
+    assert!(matches!(parts.last(), Some(StreamPart::Pending { delivered_at_ms: 0, .. })));
+}
+
+#[tokio::test]
+async fn an_odd_key_is_skipped_with_its_reason() {
+    let long = format!("*1|$40|{}", "x".repeat(40));
+    for (steps, why) in [
+        (format!("+hash|:1|:9|{EXEC}|+hash|:-1|*1|$1|a"), "an unknown form"),
+        (format!("+string|:1|{EXEC}|+string|:-1|-ERR spilled"), "ERR spilled"),
+        ("+stream|:99|+OK|*2|+last-generated-id|:7|+OK".to_owned(), "an unknown form"),
+        (format!("+list|:99|+OK|:99|{long}|{long}|+OK"), "one of its elements exceeds"),
+    ] {
+        let found = walked_with(PAGED, FieldTtls::Unused, &[ONE_KEY, &steps]).await.unwrap();
+        let [Found::Skipped(_, reason)] = &found[..] else { panic!("{steps}: {found:?}") };
+        assert!(reason.to_string().contains(why), "{steps}: {reason}");
     }
 }
 
@@ -172,7 +211,6 @@ async fn a_faulty_source_is_an_error() {
         (&["HTTP/1.1 400 Bad Request"][..], "as Redis does"),
         (&["*2|$1|0|*999999999999"], "as Redis does"),
         (&[ONE_KEY, &endless], "as Redis does"),
-        (&[ONE_KEY, "+hash|:1|:9", EXEC, "+hash|:-1|*1|$1|a"], "as Redis does"),
         (&[ONE_KEY, "+string|:1", EXEC, "+string|:-1|$9|cut"], "closed the connection"),
         (&[ONE_KEY, "-MOVED 7629 other:6379"], "Redis Cluster"),
         (&["-LOADING wait"], "refuses SCAN: LOADING"),
@@ -212,8 +250,8 @@ async fn a_replica_needs_its_primary_at_the_start_and_at_the_end() {
     let down = info("master_link_status:down");
     assert!(matches!(opened(&["+PONG", &down]).await, Err(RedisError::StaleReplica)));
     let read = async |end: &str| {
-        let source = opened(&["+PONG", &up, "*2|$1|0|*0", end]).await.unwrap();
-        source.read(FLAT, mpsc::channel(QUEUE).0).await
+        let mut source = opened(&["+PONG", &up, "*2|$1|0|*0", end]).await.unwrap();
+        source.read(ALL_KEYS, FLAT, mpsc::channel(QUEUE).0).await
     };
     read(&up).await.unwrap();
     assert!(matches!(read(&down).await, Err(RedisError::StaleReplica)));
@@ -230,9 +268,9 @@ async fn hashes_with_field_ttls_are_counted_in_redis_and_valkey() {
 #[tokio::test]
 async fn without_info_the_mode_comes_from_hello() {
     let hello = "*6|$2|id|:7|$4|mode|$7|cluster|$7|modules|*1|*2|$4|args|*0";
-    let node = opened(&["+PONG|-NOPERM", hello, "*2|$1|0|*0|-NOPERM"]).await.unwrap();
+    let mut node = opened(&["+PONG|-NOPERM", hello, "*2|$1|0|*0|-NOPERM"]).await.unwrap();
     assert!(node.info().is_cluster_node);
-    node.read(FLAT, mpsc::channel(QUEUE).0).await.unwrap();
+    node.read(ALL_KEYS, FLAT, mpsc::channel(QUEUE).0).await.unwrap();
     let sentinel = opened(&["+PONG|-NOPERM|*2|$4|mode|$8|sentinel"]).await;
     assert!(matches!(sentinel, Err(RedisError::Sentinel)));
 }

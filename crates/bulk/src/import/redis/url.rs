@@ -21,7 +21,7 @@ pub struct RedisUrl {
     password: Option<Vec<u8>>,
     pub(super) host: String,
     pub(super) port: u16,
-    database: u32,
+    database: Option<u32>,
 }
 
 /// The text is not a Redis URL.
@@ -49,7 +49,26 @@ impl RedisUrl {
     /// The number of the database.
     #[must_use]
     pub fn database(&self) -> u32 {
-        self.database
+        self.database.unwrap_or(0)
+    }
+
+    /// Whether the URL names a database. Otherwise [`database`](Self::database) is 0.
+    #[must_use]
+    pub fn names_database(&self) -> bool {
+        self.database.is_some()
+    }
+
+    /// The URL without its database, for messages about the whole server.
+    #[must_use]
+    pub fn server(&self) -> String {
+        let Self { host, port, .. } = self;
+        let scheme = if self.is_tls { "rediss" } else { "redis" };
+        let (open, close) = if host.contains(':') { ("[", "]") } else { ("", "") };
+        format!("{scheme}://{open}{host}{close}:{port}")
+    }
+
+    pub(super) fn with_database(&self, number: u32) -> RedisUrl {
+        RedisUrl { database: Some(number), ..self.clone() }
     }
 
     /// Whether the server is reached over TLS.
@@ -93,24 +112,22 @@ impl FromStr for RedisUrl {
             "" => Some(DEFAULT_PORT),
             _ => port.strip_prefix(':').and_then(|port| port.parse().ok()),
         };
-        let database = if database.is_empty() { Some(0) } else { database.parse().ok() };
+        let database = Some(database).filter(|number| !number.is_empty()).map(str::parse);
+        let database = database.transpose();
         Ok(RedisUrl {
             is_tls,
             user: unescape(user),
             password: Some(unescape(password)).filter(|password| !password.is_empty()),
             host: host.to_owned(),
             port: port.ok_or(BadRedisUrl("the URL's port is not a number up to 65535"))?,
-            database: database.ok_or(BadRedisUrl("the URL's database is not a number"))?,
+            database: database.map_err(|_| BadRedisUrl("the URL's database is not a number"))?,
         })
     }
 }
 
 impl fmt::Display for RedisUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, port, database, .. } = self;
-        let scheme = if self.is_tls { "rediss" } else { "redis" };
-        let (open, close) = if host.contains(':') { ("[", "]") } else { ("", "") };
-        write!(f, "{scheme}://{open}{host}{close}:{port}/{database}")
+        write!(f, "{}/{}", self.server(), self.database())
     }
 }
 

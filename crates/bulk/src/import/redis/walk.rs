@@ -1,7 +1,7 @@
 //! Reads every key of a database. Each page of `SCAN` takes four pipelined steps: the types, the
 //! lengths, the memory use of collections, and then each key that may fit in a transaction of its
 //! own. A key that has changed its type in between starts again. Hashes take a fifth step, in
-//! `field_ttls.rs`. Streams and large collections come last, from `large.rs`.
+//! `field_ttls.rs`. Large collections and streams come last, from `large.rs`.
 
 use std::mem;
 
@@ -11,9 +11,10 @@ use kvorum_redis::Kind;
 use tokio::sync::mpsc;
 
 use super::connection::{Commands, Connection, Header, Replies, Reply};
-use super::error::MAX_KEY_BYTES;
+use super::error::{MAX_KEY_BYTES, key_objection};
 use super::field_ttls::{FieldTtls, Fields, Hash};
 use super::large::{self, Fault};
+use super::nested::{Nested, Room};
 use super::value::Access;
 use super::{RedisError, SkipReason};
 use crate::import::builder::Capacity;
@@ -21,6 +22,7 @@ use crate::import::store::unix_ms;
 
 /// The number of keys to ask `SCAN` for, and the most that a page may have.
 const PAGE_HINT: &[u8] = b"512";
+const LISTED_PAGE_KEYS: usize = 512;
 const MAX_PAGE_KEYS: usize = 1 << 16;
 const MAX_CURSOR_BYTES: usize = 256;
 /// The expected size of the values that are requested at once, which the source has to buffer.
@@ -33,7 +35,15 @@ const ROUNDS: usize = 4;
 pub(super) enum Found {
     Record(Record),
     Skipped(Bytes, SkipReason),
-    Vanished,
+    Vanished(Bytes),
+}
+
+/// The keys to read.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Keys<'a> {
+    WithPrefix(&'a [u8]),
+    /// Keys whose lengths a cluster accepts.
+    Listed(&'a [Bytes]),
 }
 
 /// A key of a supported type.
@@ -61,6 +71,7 @@ struct Output {
 /// Sends an outcome for each key, and waits while the channel is full.
 pub(super) async fn walk(
     connection: &mut Connection,
+    keys: Keys<'_>,
     capacity: Capacity,
     field_ttls: FieldTtls,
     found: mpsc::Sender<Found>,
@@ -73,48 +84,81 @@ pub(super) async fn walk(
         field_ttls,
         capacity,
     };
-    let mut cursor = Bytes::from_static(b"0");
-    loop {
-        let mut keys;
-        (cursor, keys) = scan(connection, &cursor, &output).await?;
-        for _ in 0..ROUNDS {
-            let candidates = read_types(connection, keys, &mut output).await?;
-            let candidates = read_lengths(connection, candidates, &mut output).await?;
-            let candidates = read_memory(connection, candidates, &mut output).await?;
-            for group in groups(&candidates) {
-                read_values(connection, group, &mut output).await?;
-                check_hashes(connection, &mut output).await?;
+    match keys {
+        Keys::Listed(keys) => {
+            for page in keys.chunks(LISTED_PAGE_KEYS) {
+                read_page(connection, page.to_vec(), &mut output).await?;
             }
-            for (key, kind) in mem::take(&mut output.large) {
-                let Output { field_ttls, found, .. } = &mut output;
-                match large::read(connection, &key, kind, capacity.pair_bytes, field_ttls, found)
-                    .await
-                {
-                    Ok(()) => {}
-                    Err(Fault::Changed) => output.changed.push(key),
-                    Err(Fault::Skipped(reason)) => output.skip(key, reason).await,
-                    Err(Fault::Source(error)) => return Err(error),
+        }
+        Keys::WithPrefix(prefix) => {
+            let pattern = pattern_of(prefix);
+            let mut cursor = Bytes::from_static(b"0");
+            loop {
+                let page;
+                (cursor, page) = scan(connection, &cursor, &pattern, &output).await?;
+                read_page(connection, page, &mut output).await?;
+                if cursor == "0" {
+                    break;
                 }
             }
-            keys = mem::take(&mut output.changed);
-        }
-        for key in keys {
-            output.skip(key, SkipReason::Unstable).await;
-        }
-        if cursor == "0" {
-            return Ok(());
         }
     }
+    Ok(())
+}
+
+async fn read_page(
+    connection: &mut Connection,
+    mut keys: Vec<Bytes>,
+    output: &mut Output,
+) -> Result<(), RedisError> {
+    for _ in 0..ROUNDS {
+        let candidates = read_types(connection, keys, output).await?;
+        let candidates = read_lengths(connection, candidates, output).await?;
+        let candidates = read_memory(connection, candidates, output).await?;
+        for group in groups(&candidates) {
+            read_values(connection, group, output).await?;
+            check_hashes(connection, output).await?;
+        }
+        for (key, kind) in mem::take(&mut output.large) {
+            let limit = output.capacity.pair_bytes;
+            let Output { field_ttls, found, .. } = &mut *output;
+            match large::read(connection, &key, kind, limit, field_ttls, found).await {
+                Ok(()) => {}
+                Err(Fault::Changed) => output.changed.push(key),
+                Err(Fault::Skipped(reason)) => output.skip(key, reason).await,
+                Err(Fault::Source(error)) => return Err(error),
+            }
+        }
+        keys = mem::take(&mut output.changed);
+    }
+    for key in keys {
+        output.skip(key, SkipReason::Unstable).await;
+    }
+    Ok(())
+}
+
+/// The pattern of `SCAN` that matches the keys with a prefix.
+fn pattern_of(prefix: &[u8]) -> Vec<u8> {
+    let mut pattern = Vec::new();
+    for &byte in prefix {
+        if b"*?[]\\".contains(&byte) {
+            pattern.push(b'\\');
+        }
+        pattern.push(byte);
+    }
+    pattern.push(b'*');
+    pattern
 }
 
 /// Returns the next cursor, and the keys of this page that a cluster accepts.
 async fn scan(
     connection: &mut Connection,
     cursor: &[u8],
+    pattern: &[u8],
     output: &Output,
 ) -> Result<(Bytes, Vec<Bytes>), RedisError> {
     let mut commands = Commands::default();
-    commands.push(&[b"SCAN", cursor, b"COUNT", PAGE_HINT]);
+    commands.push(&[b"SCAN", cursor, b"MATCH", pattern, b"COUNT", PAGE_HINT]);
     let (sending, replies) = connection.send(commands);
     let reading = async {
         expect_array(replies, 2, "SCAN").await?;
@@ -125,10 +169,10 @@ async fn scan(
         };
         let mut keys = Vec::with_capacity(count);
         for _ in 0..count {
-            match replies.string(MAX_KEY_BYTES).await? {
-                (key, 0) => output.skip(key, SkipReason::EmptyKey).await,
-                (key, ..=MAX_KEY_BYTES) => keys.push(key),
-                (start, length) => output.skip(start, SkipReason::KeyTooLong(length)).await,
+            let (key, length) = replies.string(MAX_KEY_BYTES).await?;
+            match key_objection(length) {
+                Some(reason) => output.skip(key, reason).await,
+                None => keys.push(key),
             }
         }
         Ok((next, keys))
@@ -147,9 +191,9 @@ async fn read_types(
     let mut candidates = Vec::new();
     for (key, reply) in keys.into_iter().zip(replies) {
         match reply {
-            Reply::Status(name) if name == "none" => output.send(Found::Vanished).await,
-            Reply::Status(name) if name == "stream" && output.capacity.has_journals => {
-                output.large.push((key, Kind::Stream));
+            Reply::Status(name) if name == "none" => output.send(Found::Vanished(key)).await,
+            Reply::Status(name) if name == "stream" && !output.capacity.has_journals => {
+                output.skip(key, SkipReason::UnsupportedType(name)).await;
             }
             Reply::Status(name) => match Access::of(&name) {
                 Some(access) => candidates.push(Candidate { key, access, length: 0, memory: 0 }),
@@ -224,7 +268,7 @@ async fn read_values(
         commands.push(&[b"MULTI"]);
         commands.push(&[b"TYPE", key]);
         commands.push(&[b"PTTL", key]);
-        commands.push(&[&[access.read.as_bytes(), key], access.arguments].concat());
+        commands.push(&access.read_command(key));
         commands.push(&[b"EXEC"]);
     }
     // TTLs count from before the request, so that no copy outlives its original.
@@ -263,12 +307,16 @@ async fn read_value(
     else {
         return Err(RedisError::Protocol);
     };
-    let reply =
-        replies.next(output.capacity.whole_bytes(access.kind, key) * access.expansion).await?;
+    let budget = output.capacity.whole_bytes(access.kind, key) * access.expansion;
+    let reply = if access.kind == Kind::Stream {
+        read_stream(replies, budget, output.capacity.pair_bytes).await?
+    } else {
+        replies.next(budget).await?
+    };
     // Before Redis 7, a key can also expire between the commands of a transaction.
     let is_gone = reply == Reply::Nil || reply == Reply::Strings(Vec::new());
     if name == "none" || is_gone {
-        output.send(Found::Vanished).await;
+        output.send(Found::Vanished(key.clone())).await;
     } else if name != access.kind.name() {
         output.changed.push(key.clone());
     } else if reply == Reply::TooLarge {
@@ -280,7 +328,13 @@ async fn read_value(
             Reply::Strings(elements) if access.kind == Kind::Hash => Some(Hash::new(key, elements)),
             _ => None,
         };
-        let value = Value::typed(access.kind.tag(), access.encode(reply)?, expiry);
+        let value = match access.encode(reply) {
+            Ok(encoded) => Value::typed(access.kind.tag(), encoded, expiry),
+            Err(reason) => {
+                output.skip(key.clone(), reason).await;
+                return Ok(());
+            }
+        };
         let record = Record::new(key.clone(), vec![value]);
         if record.size() > output.capacity.pair_bytes && !output.capacity.needs_builder(&record) {
             output.too_large(record.key, access.kind).await;
@@ -291,6 +345,26 @@ async fn read_value(
         }
     }
     Ok(())
+}
+
+/// Reads the reply to `XINFO STREAM FULL`, and returns the encoded stream as a string. A stream
+/// that cannot be had in this way counts as too large, and so is read in parts, which also works
+/// on Redis 5.
+async fn read_stream(
+    replies: &mut Replies,
+    budget: usize,
+    longest_string: usize,
+) -> Result<Reply, RedisError> {
+    let header = replies.header().await?;
+    if matches!(header, Header::Complete(_)) {
+        return Ok(Reply::TooLarge);
+    }
+    let mut room = Room { bytes: Some(budget), longest_string };
+    let info = Nested::read(replies, header, &mut room, 0).await?;
+    if room.bytes.is_none() {
+        return Ok(Reply::TooLarge);
+    }
+    Ok(large::stream::from_full_info(&info).map_or(Reply::TooLarge, Reply::String))
 }
 
 /// Passes on the hashes that were read, unless a field would lose its TTL.

@@ -8,7 +8,7 @@ use kvorum_cli::{Exit, Failure};
 use kvorum_client::json;
 use serde::Serialize;
 
-use super::summary::Summary;
+use super::summary::{Summary, existing_text};
 use crate::internal::wording::{amended, number_of_keys};
 
 /// Further skipped keys are named only on standard error.
@@ -29,6 +29,7 @@ struct Imported<'a, K> {
     seconds: f64,
     keyspaces: &'a [String],
     expired: u64,
+    existing: u64,
     skipped: u64,
     skipped_by_reason: &'a BTreeMap<&'static str, u64>,
     skipped_keys: Vec<K>,
@@ -75,6 +76,7 @@ impl Report {
             seconds: summary.seconds,
             keyspaces: &done.keyspaces,
             expired: done.expired,
+            existing: done.existing,
             skipped: done.skipped,
             skipped_by_reason: &self.reasons,
             skipped_keys: skipped_keys.collect(),
@@ -109,7 +111,7 @@ pub fn as_text(done: &RdbSummary, summary: &Summary) -> String {
     if done.expired > 0 {
         text += &format!("; {} had expired", done.expired);
     }
-    text
+    text + &existing_text(done.existing)
 }
 
 /// Explains why the check before an import has failed.
@@ -125,7 +127,7 @@ pub fn failure(name: &str, error: RdbImportError) -> Failure {
     })
 }
 
-fn explain(name: &str, error: RdbImportError) -> Failure {
+pub(super) fn explain(name: &str, error: RdbImportError) -> Failure {
     let why = match error {
         RdbImportError::Read(RdbError::Io(error)) => {
             return Failure::other(format!("cannot read {name}: {error}"));

@@ -42,6 +42,7 @@ pub fn unreadable(url: &RedisUrl, error: &RedisError) -> Failure {
         RedisError::Redirected => {
             (Exit::Refused, "import from each of its primaries, while no slots are moving".into())
         }
+        RedisError::Resharding => (Exit::Unavailable, "try again when they have moved".into()),
         RedisError::StaleReplica => {
             let advice = "import from the primary, or wait for the link; if the primary is lost, \
                           promote the replica with `REPLICAOF NO ONE`";

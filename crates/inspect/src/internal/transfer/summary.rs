@@ -22,6 +22,11 @@ impl Summary {
     }
 }
 
+/// What `--missing` adds to a summary line.
+pub fn existing_text(count: u64) -> String {
+    if count == 0 { String::new() } else { format!("; {count} existed, and were kept") }
+}
+
 /// The text of the progress line.
 pub fn progress_text(totals: Totals) -> String {
     format!("{} entries, {}", totals.records, size(totals.bytes))

@@ -7,7 +7,7 @@ use kvorum_client::Keyspace;
 use kvorum_dump::{Format, Reader};
 use serde::Serialize;
 
-use crate::internal::transfer::summary::Summary;
+use crate::internal::transfer::summary::{Summary, existing_text};
 
 /// Further bad lines, and expired or repeated keys, are only counted.
 const BAD_LINES_SHOWN: u64 = 10;
@@ -36,6 +36,7 @@ struct Imported {
     seconds: f64,
     bad_lines: u64,
     expired: u64,
+    existing: u64,
     repeated: u64,
 }
 
@@ -87,7 +88,7 @@ impl<'a> Report<'a> {
         let ImportSummary { totals, bad_lines, expired, repeated, unspecified_expiries, .. } =
             *done;
         let notes = [
-            (totals.records + bad_lines + expired == 0).then(|| self.empty_note()),
+            (totals.records + bad_lines + expired + done.existing == 0).then(|| self.empty_note()),
             (expired > 0).then(|| self.expired_note(expired)),
             (repeated > 0).then(|| self.repeated_note(done)),
             self.ttl_note(unspecified_expiries),
@@ -190,7 +191,7 @@ pub fn as_text(done: &ImportSummary, summary: &Summary) -> String {
     if done.expired > 0 {
         text += &format!(", skipped {} that had expired", done.expired);
     }
-    text
+    text + &existing_text(done.existing)
 }
 
 /// The summary, as JSON.
@@ -201,6 +202,7 @@ pub fn as_json(done: &ImportSummary, summary: &Summary) -> impl Serialize {
         seconds: summary.seconds,
         bad_lines: done.bad_lines,
         expired: done.expired,
+        existing: done.existing,
         repeated: done.repeated,
     }
 }

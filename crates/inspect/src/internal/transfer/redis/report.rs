@@ -8,7 +8,7 @@ use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Keyspace, Placement, json};
 use serde::Serialize;
 
-use crate::internal::transfer::summary::Summary;
+use crate::internal::transfer::summary::{Summary, existing_text};
 use crate::internal::wording::number_of_keys;
 
 /// Further skipped keys are named only on standard error.
@@ -34,6 +34,7 @@ struct Imported<'a, K> {
     keyspace: &'a str,
     cluster_node: bool,
     vanished: u64,
+    existing: u64,
     skipped: u64,
     skipped_by_reason: &'a BTreeMap<&'static str, u64>,
     skipped_keys: Vec<K>,
@@ -79,7 +80,7 @@ impl<'a> Report<'a> {
 
     /// The note for a source without keys.
     pub fn empty_note(&self, done: &RedisImportSummary) -> Option<String> {
-        let is_empty = done.totals.records + done.skipped + done.vanished == 0;
+        let is_empty = done.totals.records + done.skipped + done.vanished + done.existing == 0;
         is_empty.then(|| format!("note: {} has no keys", self.url))
     }
 
@@ -89,12 +90,12 @@ impl<'a> Report<'a> {
         if done.vanished > 0 {
             text += &format!("; {} expired or were deleted meanwhile", done.vanished);
         }
-        text
+        text + &existing_text(done.existing)
     }
 
     /// The summary, as JSON.
     pub fn as_json(&self, done: &RedisImportSummary, summary: &Summary) -> impl Serialize {
-        let RedisImportSummary { skipped, vanished, .. } = *done;
+        let RedisImportSummary { skipped, vanished, existing, .. } = *done;
         let Report { url, keyspace, .. } = *self;
         let skipped_keys = self.skipped.iter().map(|(key, reason)| {
             json::with_key(key, Skipped { reason: reason.name(), message: reason.to_string() })
@@ -107,6 +108,7 @@ impl<'a> Report<'a> {
             keyspace,
             cluster_node: self.is_cluster_node,
             vanished,
+            existing,
             skipped,
             skipped_by_reason: &self.reasons,
             skipped_keys: skipped_keys.collect(),
@@ -133,6 +135,16 @@ impl<'a> Report<'a> {
     }
 }
 
+/// Names the source's libraries of functions, if it has any.
+pub fn functions_note(info: &RedisInfo) -> Option<String> {
+    let which = match (info.function_libraries, &info.function_library_names[..]) {
+        (0, _) => return None,
+        (count, []) => format!("{count} libraries"),
+        (_, names) => format!("`{}`", names.join("`, `")),
+    };
+    Some(format!("note: the functions of {which} are left out; Kvorum runs scripts with EVAL"))
+}
+
 /// Notes on the keys that an import from this source does not cover.
 pub fn source_notes(url: &RedisUrl, info: &RedisInfo) -> Vec<String> {
     let mut notes = Vec::new();
@@ -150,6 +162,7 @@ pub fn source_notes(url: &RedisUrl, info: &RedisInfo) -> Vec<String> {
             numbers.join(", ")
         ));
     }
+    notes.extend(functions_note(info));
     if info.is_incomplete {
         notes.push(format!(
             "note: {url} refuses INFO, so a stale replica and other databases go unnoticed; \
