@@ -6,6 +6,8 @@ mod backup;
 mod boundaries;
 mod bystanders;
 mod contention;
+#[cfg(feature = "slow")]
+mod large;
 mod load;
 mod merges;
 mod moves;

@@ -303,19 +303,26 @@ impl View {
         self.conditions.full_disks.contains(&member)
     }
 
-    /// Whether the disk of this node, or that of one of a key's replicas, is almost full.
+    /// Whether the disk of this node, or that of a replica that a transaction on a key may need, is
+    /// almost full. With placement `range`, it may need those of any range.
     #[must_use]
     pub fn has_full_disk(&self, keyspace: &str, key: &[u8]) -> bool {
         let full = &self.conditions.full_disks;
         if full.is_empty() {
             return false;
         }
-        let partition =
-            self.catalog.by_name(keyspace).and_then(|found| self.partition_in(found.id, key));
-        full.contains(&self.me)
-            || partition.is_none_or(|partition| {
-                self.replicas(partition).any(|replica| full.contains(&replica.id))
-            })
+        let Some(keyspace) = self.catalog.by_name(keyspace).filter(|_| !full.contains(&self.me))
+        else {
+            return true;
+        };
+        let is_full =
+            |partition| self.replicas(partition).any(|replica| full.contains(&replica.id));
+        match self.catalog.ranges(keyspace.id) {
+            Some(ranges) => {
+                ranges.journals().into_iter().any(|journal| is_full(PartitionId(journal as u16)))
+            }
+            None => self.partition_in(keyspace.id, key).is_none_or(is_full),
+        }
     }
 
     /// The text of a member's label.

@@ -102,8 +102,13 @@ impl Claim {
 
     /// Adds a span.
     pub fn add_span(&mut self, span: Span) {
-        if !self.includes(&span) {
-            self.spans.push(span);
+        if self.includes(&span) {
+            return;
+        }
+        // The pages of a scan become one span.
+        match self.spans.last_mut() {
+            Some(last) if last.end.as_ref() == Some(&span.start) => last.end = span.end,
+            _ => self.spans.push(span),
         }
     }
 

@@ -145,6 +145,20 @@ impl Participant {
     /// # Panics
     /// The requester is no transaction, or the claim [conflicts](Self::conflicts).
     pub fn lock(&mut self, requester: Requester, claim: Claim, now: Duration) -> Grant {
+        let mut grant = self.lock_more(requester, claim, now);
+        if let Some(transaction) = requester.transaction.filter(|_| grant.record.is_some()) {
+            grant.record = Some(self.record_of(transaction, &self.intents[&transaction].claim));
+        }
+        grant
+    }
+
+    /// Like [`lock`](Self::lock), but the record has only the new locks, and must be appended to
+    /// the bytes of the intent's earlier record. A transaction with many requests then logs each
+    /// lock once.
+    ///
+    /// # Panics
+    /// As for `lock`.
+    pub fn lock_more(&mut self, requester: Requester, claim: Claim, now: Duration) -> Grant {
         let transaction = requester.transaction.expect("only a transaction takes locks");
         assert!(!self.conflicts(&claim, Some(transaction)), "locks never conflict");
         let added = self.not_yet_held(requester, &claim);
@@ -154,20 +168,23 @@ impl Participant {
             let vote = Vote { epoch: self.epoch, number: self.last_number };
             Intent { vote, age: requester.age, claim: Claim::new(claim.mode), since: now }
         });
-        self.extend(transaction, added);
-
-        let Intent { vote, age, claim, .. } = &self.intents[&transaction];
         let mut record = None;
         // A transaction that writes relies on its locks until it is resolved. One that reads finds
         // out at its end whether they were lost.
         if is_changed && claim.mode == Mode::Exclusive {
-            let keys = claim.keys.iter().cloned().collect();
-            let spans = claim.spans.iter().cloned();
-            let spans = spans.map(|Span { start, end }| SpanRecord { start, end }).collect();
-            let stored = IntentRecord { transaction, vote: *vote, age: *age, keys, spans };
-            record = Some(stored.encode_to_vec().into());
+            record = Some(self.record_of(transaction, &added));
         }
-        Grant { vote: *vote, record }
+        self.extend(transaction, added);
+        Grant { vote: self.intents[&transaction].vote, record }
+    }
+
+    /// Encodes locks of an intent. Protobuf decodes several such records in a row as their union.
+    fn record_of(&self, transaction: TransactionId, claim: &Claim) -> Bytes {
+        let Intent { vote, age, .. } = self.intents[&transaction];
+        let keys = claim.keys.iter().cloned().collect();
+        let spans = claim.spans.iter().cloned();
+        let spans = spans.map(|Span { start, end }| SpanRecord { start, end }).collect();
+        IntentRecord { transaction, vote, age, keys, spans }.encode_to_vec().into()
     }
 
     /// Whether the intent that gave this vote is still here. Writes may be applied only then.

@@ -158,6 +158,20 @@ fn an_intent_survives_a_restart_but_a_second_one_has_another_vote() {
 }
 
 #[test]
+fn the_records_of_further_locks_have_only_those_and_restore_all_together() {
+    let [id] = ids();
+    let mut site = Participant::new(1);
+    let records = ["a", "b"].map(|name| {
+        site.lock_more(Requester::first(id, 0), key(Mode::Exclusive, name), NOW).record.unwrap()
+    });
+    assert_eq!(records[0].len(), records[1].len());
+
+    let mut site = Participant::new(2);
+    site.restore(records.concat().into(), NOW).unwrap();
+    assert!(site.holds(id, b"a") && site.holds(id, b"b"));
+}
+
+#[test]
 fn a_decision_is_sent_once_it_is_logged_and_until_all_have_confirmed() {
     let mut coordinator = Coordinator::new(0, 1);
     let id = coordinator.begin();

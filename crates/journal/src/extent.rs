@@ -17,12 +17,15 @@ use crate::{Miss, Row, Transaction};
 /// The tag of a hidden row that holds staged pages. A sweep removes the tag when it begins to free
 /// them, so all pages of a row with this tag still exist.
 const STAGED: u32 = 1;
+/// The same for the copy of a value that a transaction renames to this journal. The row's value is
+/// the key that will own the pages.
+pub(crate) const COPIED: u32 = 2;
 /// An odd constant that mixes the high half of an extent's id into its lineage. Clients compute
 /// lineages too, so it must never change.
 const LINEAGE_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The pages of one large value: a unique id, and the number of pages. They are numbered from 0.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct Extent {
     #[prost(fixed64, tag = "1")]
     id_high: u64,
@@ -119,7 +122,7 @@ impl Transaction<'_> {
     }
 
     /// Stores a page. The write is dropped unless the transaction also stores a row that owns the
-    /// extent `id`.
+    /// extent `id`. That row must get a new version.
     pub fn put_page(&mut self, id: u128, number: u32, page: Bytes) {
         self.writes.insert(
             page_key(id, number),

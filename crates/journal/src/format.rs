@@ -12,6 +12,7 @@
 //! record   7 | number (4)               a `Row` with a part of an intent, a decision, a move or a tally
 //! ```
 
+pub(crate) mod parts;
 pub(crate) mod peer;
 
 use bytes::Bytes;
@@ -44,6 +45,11 @@ impl Kind {
 
     pub(crate) fn holds(self, register: &[u8]) -> bool {
         register.first() == Some(&(self as u8))
+    }
+
+    /// Whether transactions read and write this register: a row, a page or a hidden row.
+    pub(crate) fn holds_data(register: &[u8]) -> bool {
+        [Self::Row, Self::Page, Self::Unowned].iter().any(|kind| kind.holds(register))
     }
 
     pub(crate) fn key(self, rest: &[u8]) -> Bytes {

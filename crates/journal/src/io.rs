@@ -34,6 +34,9 @@ pub struct Config {
     /// For how long entries are kept, for feeds and retries. They are trimmed sooner if they exceed
     /// the limit on [`Usage::retained_bytes`], or half of the `slots`.
     pub retention: Duration,
+    /// For how long a journal keeps the copy of a large value that is being renamed to one of its
+    /// keys, if no more pages and no transaction come for it. No result depends on this.
+    pub copy_lifetime: Duration,
     /// Whether the journal asks for an [`Io::Link`] before its first write.
     pub adds_link: bool,
     /// Returns the size of the data in a row's pages, which counts towards the [`Capacity`]; by
@@ -62,6 +65,7 @@ impl Default for Config {
             load_keys: 256,
             flush_interval: Duration::from_secs(1),
             retention: Duration::from_secs(300),
+            copy_lifetime: Duration::from_secs(600),
             adds_link: false,
             paged_bytes: |_| 0,
             time_of_version: |_| 0,
@@ -148,6 +152,9 @@ pub struct Conditions {
     /// and pages keep their [lineage](crate::Extent::lineage). No later leader of any of the
     /// journals may then run a version of this crate that lacks this field.
     pub traces_moves: bool,
+    /// Whether all journals that share the keys run at least this version of the crate, and no
+    /// later leader will run an older one. Only then do large transactions travel in parts.
+    pub peers_are_current: bool,
     /// The limits on memory and disk space. A flush starts at half of `unflushed_bytes`, or when
     /// the commits that must stay in memory take a quarter of it. Writes wait at the limit.
     pub limits: Usage,
@@ -188,6 +195,7 @@ impl Conditions {
             detects_rollbacks: false,
             records_ages: false,
             traces_moves: false,
+            peers_are_current: false,
             capacity: Capacity::default(),
             flush_bytes: 1 << 20,
             may_move: true,

@@ -46,7 +46,7 @@ use crate::capacity::Sketch;
 use crate::format::peer::Body;
 use crate::format::{Head, Kind, Mark, State};
 use crate::history::Progress;
-use crate::log::slice::Slice;
+use crate::log::slice::{Bulky, Slice};
 use crate::log::{Decoder, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::scan::Scan;
@@ -55,7 +55,7 @@ use crate::{
     Activity, Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range,
     Reply, Request, Row, Ticket, Transaction, Usage, Wait, Watch,
 };
-use across::{Across, Aside, Asked, Recovery};
+use across::{Across, Aside, Asked, Recovery, Resolving};
 use announce::Announcer;
 use apply::Applying;
 use batch::Batch;
@@ -242,6 +242,8 @@ enum Pending<C> {
     Peer(u32, Box<Asked>),
     // The work that continues after an `Io::Yield`. A variant with a `Reader` yields too, while
     // that decodes commits.
+    /// The job at the front of the queue goes on. The batch waits until then.
+    Job,
     Recording(Box<Recording>),
     Sealing(Box<Sealing>),
     Decoding(Box<Decoder>),
@@ -287,6 +289,8 @@ struct BatchJob<C> {
     /// Set once the job has left the queue to wait for a lock or for another journal, or a move has
     /// made its scan outdated.
     aside: Option<Box<Aside>>,
+    /// Set if the job is a resolution whose writes are being converted.
+    resolving: Option<Bulky<Box<Resolving>>>,
 }
 
 /// A *chore*: a background task of the journal itself. It is queued like a request, so that its
@@ -346,6 +350,7 @@ impl<C> BatchJob<C> {
             woken: None,
             peer: None,
             aside: None,
+            resolving: None,
         }
     }
 }
@@ -478,7 +483,10 @@ impl<C> Journal<C> {
         let releases = self.pending.len();
         self.withdraw_across(|job| job.call.as_ref().is_some_and(&matches));
         let releases = self.pending.len() - releases;
-        self.queue.retain(|job| !job.call.as_ref().is_some_and(&matches));
+        // A resolution that has begun stays. If it took longer than its timeout, each repetition
+        // would otherwise start again, and its keys would stay locked forever.
+        self.queue
+            .retain(|job| job.resolving.is_some() || !job.call.as_ref().is_some_and(&matches));
         self.deferred.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.throttled.retain(|job| !job.call.as_ref().is_some_and(&matches));
         self.range_reads.retain(|(job, _)| !job.call.as_ref().is_some_and(&matches));
@@ -535,6 +543,7 @@ impl<C> Journal<C> {
             Pending::Search(job, reader, may_run) => self.on_search(job, reader, may_run),
             Pending::Feed(watcher, reader) => self.on_feed(watcher, reader),
             Pending::Images(call, images) => self.on_images(call, images)?,
+            Pending::Job => self.batch.is_loading = false,
             Pending::Recording(recording) => self.continue_recording(recording),
             Pending::Sealing(sealing) => self.continue_sealing(*sealing),
             Pending::Decoding(decoder) => self.continue_decoding(*decoder)?,

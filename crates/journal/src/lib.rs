@@ -58,4 +58,5 @@ pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};
 pub use salvage::{Salvage, Salvaged};
 pub use snapshot::{Prepared, Replaced, Snapshot};
+pub use transaction::guess::{Detail, Guesses};
 pub use transaction::{Counts, Miss, Transaction};

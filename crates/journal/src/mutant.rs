@@ -235,6 +235,20 @@ pub enum Mutant {
     SendUnrecordedBatch,
     /// A journal that is closed while it applies a commit replies that its requests have not run.
     DenyUnappliedCommit,
+    /// A participant appends a part of a resolution although it is a repeat, or follows a gap.
+    AppendAnyPart,
+    /// The response to any part of a resolution counts as the confirmation of the whole.
+    PartConfirmsResolution,
+    /// A transaction adopts the copy of a large value although the original has changed since.
+    AdoptStaleCopy,
+    /// A transaction adopts the copy of a large value without checking that it still exists.
+    AdoptExpiredCopy,
+    /// The copy of a large value expires although a transaction has locked its key.
+    FreeLockedCopy,
+    /// A journal stores a part of a copy although it lacks an earlier one.
+    CopyWithGap,
+    /// A late part of a copy creates its hidden row again.
+    LatePartRevivesCopy,
 }
 
 impl Mutant {
@@ -292,6 +306,17 @@ impl Mutant {
     /// [`Conditions::queues_transactions`](crate::Conditions::queues_transactions).
     pub const OF_QUEUES: &[Self] =
         &[Self::NoWounds, Self::WoundStaysAtCoordinator, Self::UseSkippedKeys];
+
+    /// The mutants that show only with transactions across journals that exceed an entry.
+    pub const OF_PARTS: &[Self] = &[
+        Self::AppendAnyPart,
+        Self::PartConfirmsResolution,
+        Self::AdoptStaleCopy,
+        Self::AdoptExpiredCopy,
+        Self::FreeLockedCopy,
+        Self::CopyWithGap,
+        Self::LatePartRevivesCopy,
+    ];
 
     /// The mutants that show only with moves of ranges.
     pub const OF_MOVES: &[Self] = &[

@@ -123,6 +123,15 @@ pub struct Page {
     pub cursor: Cursor,
 }
 
+impl Page {
+    /// Drops all of the rows but their keys and tags.
+    pub(crate) fn keep_only_tags(&mut self) {
+        for found in &mut self.rows {
+            found.row = Row { tag: found.row.tag, ..Row::default() };
+        }
+    }
+}
+
 /// A key and its row.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]

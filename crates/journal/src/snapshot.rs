@@ -14,7 +14,7 @@ use crate::format::Kind;
 use crate::table::{Rows, Table};
 use crate::transaction::foreign::{Access, Foreign, Location, Site};
 use crate::transaction::{Need, cached};
-use crate::{Cache, Config, Extent, Miss, Row, Transaction};
+use crate::{Cache, Config, Detail, Extent, Guesses, Miss, Row, Transaction};
 
 pub use prepared::Prepared;
 
@@ -65,7 +65,7 @@ pub(crate) struct OldRow {
 }
 
 impl OldRow {
-    fn of(key: &[u8], row: &Row, paged_bytes: fn(&Row) -> u64) -> Self {
+    pub(crate) fn of(key: &[u8], row: &Row, paged_bytes: fn(&Row) -> u64) -> Self {
         Self {
             due_ms: row.due_ms,
             pages: row.pages().map(Box::new),
@@ -95,6 +95,36 @@ impl Snapshot {
         Ok(row)
     }
 
+    /// Like [`Transaction::get_or_guess`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`get`](Self::get).
+    pub fn get_or_guess(
+        &self,
+        key: &Bytes,
+        detail: Detail,
+        guesses: &mut Guesses,
+    ) -> Result<Option<Row>, Miss> {
+        let Some(access) = self.access() else { return self.get(key) };
+        if detail == Detail::Metadata
+            && let Some(described) = access.foreign.described.get(&Row::register(key))
+        {
+            return Ok(Some(described.row.clone()));
+        }
+        self.get(key).or_else(|miss| guesses.replace(miss, access, key, detail))
+    }
+
+    /// Adds to `guesses` those of the written `keys` that other journals have yet to lock.
+    pub fn require_locked<'a>(&self, keys: impl Iterator<Item = &'a Bytes>, guesses: &mut Guesses) {
+        let Some(access) = self.access() else { return };
+        for key in keys.filter(|key| access.site.ranges.owner(key) != access.site.number) {
+            if access.locate_metadata(&Row::register(key)).is_err() {
+                guesses.add(access, key, Detail::Metadata);
+            }
+        }
+    }
+
     /// A page of an extent. This may wait for a disk.
     ///
     /// # Errors
@@ -118,12 +148,16 @@ impl Snapshot {
         Replaced { read_epoch: self.read_epoch, rows: Arc::new(rows) }
     }
 
+    fn access(&self) -> Option<Access<'_>> {
+        let OwnedAccess { site, own, foreign } = self.across.as_deref()?;
+        Some(Access { site, own: *own, foreign, may_try_optional: false })
+    }
+
     fn read(&self, register: Bytes) -> Result<Option<Row>, Miss> {
-        if let Some(OwnedAccess { site, own, foreign }) = self.across.as_deref() {
-            let access = Access { site, own: *own, foreign, may_try_optional: false };
-            if let Location::Foreign(row) = access.locate(&register)? {
-                return Ok(row.cloned());
-            }
+        if let Some(access) = self.access()
+            && let Location::Foreign(row) = access.locate(&register)?
+        {
+            return Ok(row.cloned());
         }
         let [dirty, flushing] = &self.unflushed;
         for rows in [&self.of_batch, dirty.rows(), flushing.rows()] {

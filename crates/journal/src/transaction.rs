@@ -2,6 +2,8 @@
 
 pub(crate) mod across;
 pub(crate) mod foreign;
+pub(crate) mod guess;
+pub(crate) mod relocation;
 
 use std::sync::Arc;
 
@@ -10,6 +12,7 @@ use indexmap::map::Entry;
 use kvorum_commit::Claim;
 
 use self::foreign::{Access, Location, Wants};
+use self::relocation::Original;
 use crate::capacity::Sketch;
 use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
@@ -38,6 +41,8 @@ pub(crate) enum Need {
     Page(Box<Range>),
     /// The caller is still working on the transaction, on another thread.
     Caller,
+    /// The job has done a slice of its work, and goes on after the thread's other work.
+    Yield,
     /// The job writes, and a flush has to make room first.
     Room,
     /// The job adds data, and eviction has to make room first.
@@ -48,6 +53,8 @@ pub(crate) enum Need {
     Foreign(Wants),
     /// These journals have to deliver their notices.
     Notices(Vec<u32>),
+    /// These large values have to be copied to other journals.
+    Copies(Vec<Original>),
 }
 
 impl Miss {
@@ -80,7 +87,7 @@ impl Miss {
     /// such a miss, so that the other clients do not wait with it.
     #[must_use]
     pub fn steps_aside(&self) -> bool {
-        matches!(self.0, Need::Unlocked(_) | Need::Foreign(_) | Need::Notices(_))
+        matches!(self.0, Need::Unlocked(_) | Need::Foreign(_) | Need::Notices(_) | Need::Copies(_))
     }
 }
 

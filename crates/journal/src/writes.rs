@@ -61,6 +61,12 @@ impl Writes {
         rows.map(|register| register.slice(1..)).collect()
     }
 
+    /// The keys that get a row, with their rows.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = (Bytes, &Row)> {
+        let rows = self.last.iter().take_while(|(register, _)| Kind::Row.holds(register));
+        rows.filter_map(|(register, write)| Some((register.slice(1..), write.row.as_deref()?)))
+    }
+
     /// Removes all writes of a register, and returns the row of the last one.
     pub(crate) fn remove(&mut self, register: &Bytes) -> Option<Box<Row>> {
         self.interim.retain(|(other, _)| other != register);
@@ -106,36 +112,20 @@ impl Writes {
         };
         let owned: BTreeSet<_> =
             last.values().filter_map(|write| Some(write.row.as_deref()?.extent?.id())).collect();
-        let mut changes = Vec::with_capacity(last.len() + interim.len());
-        let mut garbage = Vec::new();
+        let changes = Vec::with_capacity(last.len() + interim.len());
+        let mut conversion = Conversion { changes, garbage: Vec::new() };
         for (key, write) in last {
-            let has_interim = write.has_interim;
-            let mut change = change_of(key, write);
-            if Kind::Page.holds(&change.key) {
-                // A page is stored only together with a row that owns it. A transaction that
-                // extends a value and then deletes it would otherwise leak pages.
-                if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
-                    changes.push((Impact::Final { old: None }, change));
-                }
-                continue;
-            }
-            let old = old_row(&change.key)?;
-            let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
-            if let Some(old) = &old {
-                change.old_due_ms = old.due_ms;
-                if let Some(extent) = &old.pages
-                    && (is_moved || !owned.contains(&extent.id()))
-                {
-                    garbage.push(**extent);
-                }
-            }
-            // Deleting an absent row is no change, and is dropped. But if an earlier step has
-            // written the row, feeds show that write, and must show the delete too.
-            if old.is_some() || change.row.is_some() || has_interim {
-                changes.push((Impact::Final { old: old.map(|old| old.weighed) }, change));
+            let old = if Kind::Page.holds(&key) { None } else { old_row(&key)? };
+            // If an earlier step has written the row, feeds show that write. They must show its
+            // delete too, although that changes nothing.
+            if write.has_interim && write.row.is_none() && old.is_none() {
+                conversion.changes.push((Impact::Final { old: None }, change_of(key, write)));
+            } else {
+                conversion.add(change_of(key, write), old, &owned, config);
             }
         }
         if step > 0 {
+            let changes = &mut conversion.changes;
             changes.extend(
                 interim.into_iter().map(|(key, write)| (Impact::Interim, change_of(key, write))),
             );
@@ -143,6 +133,53 @@ impl Writes {
                 left.version.cmp(&right.version).then_with(|| left.key.cmp(&right.key))
             });
         }
+        Ok(conversion.finish(config))
+    }
+}
+
+/// The changes of one transaction, while its writes are added in the order of their registers.
+#[derive(Debug, Default)]
+pub(crate) struct Conversion {
+    changes: Vec<(Impact, Change)>,
+    /// The extents that have lost their owner.
+    garbage: Vec<Extent>,
+}
+
+impl Conversion {
+    /// Adds the last write of a register, which replaces `old`. `owned` has the ids of the extents
+    /// that the transaction's rows own.
+    pub(crate) fn add(
+        &mut self,
+        mut change: Change,
+        old: Option<OldRow>,
+        owned: &BTreeSet<u128>,
+        config: &Config,
+    ) {
+        if Kind::Page.holds(&change.key) {
+            // A page is stored only together with a row that owns it. A transaction that extends a
+            // value and then deletes it would otherwise leak pages.
+            if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
+                self.changes.push((Impact::Final { old: None }, change));
+            }
+            return;
+        }
+        let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
+        if let Some(old) = &old {
+            change.old_due_ms = old.due_ms;
+            if let Some(extent) = &old.pages
+                && (is_moved || !owned.contains(&extent.id()))
+            {
+                self.garbage.push(**extent);
+            }
+        }
+        // Deleting an absent row is no change, and is dropped.
+        if old.is_some() || change.row.is_some() {
+            self.changes.push((Impact::Final { old: old.map(|old| old.weighed) }, change));
+        }
+    }
+
+    pub(crate) fn finish(self, config: &Config) -> Vec<(Impact, Change)> {
+        let Self { mut changes, garbage } = self;
         if let Some((_, last)) = changes.last_mut() {
             last.has_more = false;
         }
@@ -153,7 +190,7 @@ impl Writes {
                 changes.push((Impact::Final { old: None }, disown(extent)));
             }
         }
-        Ok(changes)
+        changes
     }
 }
 

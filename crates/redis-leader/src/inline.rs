@@ -9,7 +9,7 @@ use crate::tier::Tier;
 use crate::unit;
 use crate::unit::{Evaluated, Scope, Source, Stop};
 use bytes::Bytes;
-use kvorum_journal::{Miss, Page, Range, Row, Transaction};
+use kvorum_journal::{Detail, Guesses, Miss, Page, Range, Row, Transaction};
 use kvorum_node::strong::ProcedureInput;
 use kvorum_redis::database::Settings;
 use kvorum_redis::{Attribute, Budget, Context, Interruption, Notifications};
@@ -74,12 +74,14 @@ pub(crate) fn evaluate(
         rows_left,
         pages: 0,
         miss: None,
+        guesses: Guesses::default(),
     };
     let mut tier = Tier::shard();
     tier.budget = *budget;
     let result = unit::evaluate(unit, &mut source, scope, &mut tier, leader.services.for_units());
     *budget = tier.budget;
-    if let Some(miss) = source.miss {
+    // After a guess, the result and any later miss may be wrong.
+    if let Some(miss) = source.guesses.into_miss().or(source.miss) {
         return Err(miss);
     }
     if let Ok(Evaluated { writes, .. }) = &result {
@@ -134,6 +136,7 @@ struct Inline<'a, 'b> {
     rows_left: usize,
     pages: usize,
     miss: Option<Miss>,
+    guesses: Guesses,
 }
 
 impl Inline<'_, '_> {
@@ -144,10 +147,10 @@ impl Inline<'_, '_> {
 }
 
 impl Source for Inline<'_, '_> {
-    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
+    fn row(&mut self, key: &Bytes, detail: Detail) -> Result<Option<Row>, Interruption> {
         self.rows_left = self.rows_left.checked_sub(1).ok_or(Interruption::Unavailable)?;
-        let row =
-            self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.on_miss(miss))?;
+        let row = self.rows.get_or_guess(key, detail, &mut self.guesses);
+        let row = row.map_err(|miss| self.on_miss(miss))?;
         if row.is_none() {
             self.absent += 1;
         } else if self.is_use {

@@ -2,7 +2,7 @@
 //! takes time for each of them, so that the shard thread can accept them in constant time.
 
 use bytes::Bytes;
-use kvorum_journal::{Prepared, Snapshot};
+use kvorum_journal::{Detail, Prepared, Snapshot};
 use kvorum_redis::Interruption;
 
 use crate::footprint::Trail;
@@ -38,7 +38,7 @@ impl LargeEffects {
             std::mem::take(&mut unit.writes),
             std::mem::take(&mut unit.pages),
             std::mem::take(&mut unit.messages),
-            |key| source.row(key),
+            |key| source.row(key, Detail::Value),
         )?;
         Ok(Self { prepared, trail, sampled_keys, has_messages })
     }

@@ -86,6 +86,12 @@ impl Procedure for CallProcedure {
         }
         let progress = self.progress.insert(progress);
         result?;
+        // The value has to be copied to another journal first. Nothing runs, and the caller sends
+        // all commands again with a long timeout.
+        if self.call.has_short_timeout && rows.moves_large_value() {
+            rows.roll_back();
+            return Ok(Output::from(Verdict::NeedsTime(())).encode_to_vec().into());
+        }
         if let Some(staged) = &self.call.staged
             && matches!(progress.output.verdict, Some(Verdict::Replies(_)))
             && !large_string::adopt(staged, &progress.done, rows)?
@@ -119,8 +125,7 @@ impl CallProcedure {
         {
             return Ok(Some(Verdict::UnknownScript(()).into()));
         }
-        let watched = self.call.watched.iter().map(|stamp| &stamp.key);
-        rows.require(declared_keys(self.next_unit(0)).chain(watched))?;
+        self.require_declared(rows)?;
         // A slow unit would keep the keys of all later ones locked.
         if self.call.crosses_journals && self.call.has_short_timeout {
             rows.lock_if_free(declared_keys(&self.steps))?;
@@ -140,6 +145,21 @@ impl CallProcedure {
             return Ok(Some(no_replies()));
         }
         Ok(None)
+    }
+
+    /// Has other journals lock the watched keys and those of the first unit, all in one round.
+    fn require_declared(&self, rows: &mut Transaction<'_>) -> Result<(), Miss> {
+        let watched = self.call.watched.iter().map(|stamp| &stamp.key);
+        let mut misses = Vec::from_iter(rows.require(watched).err());
+        for step in self.next_unit(0) {
+            let keys = declared_keys(std::slice::from_ref(step));
+            if self.call.loads_on_demand || step.command.has(Attribute::IgnoresValues) {
+                misses.extend(rows.require_metadata(keys).err());
+            } else {
+                misses.extend(rows.require(keys).err());
+            }
+        }
+        misses.into_iter().reduce(Miss::and).map_or(Ok(()), Err)
     }
 
     /// The unit that follows the first `commands` commands: the rest of a transaction, or else one
@@ -191,6 +211,7 @@ impl CallProcedure {
                     progress.finish(Some(verdict_of(stop)));
                     break;
                 }
+                UnitEnd::Missed(miss) => return Err(miss),
                 UnitEnd::NoWorker if self.call.has_short_timeout => {
                     progress.finish(Some(Verdict::NeedsTime(())));
                     break;
@@ -263,7 +284,7 @@ impl CallProcedure {
             assert!(is_first, "only the first unit of a call runs on a worker");
             return worker.poll(rows);
         }
-        if progress.misses < MAX_MISSES && !self.call.starts_on_worker {
+        if progress.misses.max(rows.rounds()) < MAX_MISSES && !self.call.starts_on_worker {
             let place =
                 Place { scope: progress.scope, is_first, call: &self.call, input: &progress.input };
             match inline::evaluate(unit, place, &mut progress.budget, rows, &self.leader) {

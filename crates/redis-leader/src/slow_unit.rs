@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use kvorum_journal::{Miss, Page, Range, Row, Snapshot, Transaction};
+use kvorum_journal::{Detail, Guesses, Miss, Page, Range, Row, Snapshot, Transaction};
 use kvorum_redis::Interruption;
 use kvorum_script::{Limit, Limits};
 
@@ -57,6 +57,8 @@ pub enum UnitEnd {
     Stopped(Stop),
     /// The unit needs a worker, and has not run: it may not use one in this call, or none is free.
     NoWorker,
+    /// The unit needs keys of other journals, and has to start again once those have come.
+    Missed(Miss),
 }
 
 impl From<Result<Evaluated, Stop>> for UnitEnd {
@@ -108,12 +110,16 @@ impl SlowUnit {
     ) -> UnitEnd {
         let Leader { services, command_bytes, .. } = &*self.leader;
         let mut tier = Tier::worker(*command_bytes, scripts, Arc::clone(kill));
-        let mut source = Remote { unit: self, kill, read };
+        let mut source = Remote { unit: self, kill, read, guesses: Guesses::default() };
         let result =
             unit::evaluate(&self.steps, &mut source, self.scope, &mut tier, services.for_units())
                 .and_then(|evaluated| self.finish(evaluated, &mut source));
         if kill.load(Ordering::Relaxed) {
             return UnitEnd::Stopped(Limit::Killed.error(&scripts).into());
+        }
+        // After a guess the result may be wrong, even if it is an error or a limit.
+        if let Some(miss) = source.guesses.into_miss() {
+            return UnitEnd::Missed(miss);
         }
         if tier.budget.lacks_memory() {
             let remedy = tier.budget.remedy().unwrap_or(SMALLER);
@@ -125,8 +131,13 @@ impl SlowUnit {
     /// Does the part of the commit that needs no access to the journal.
     fn finish(&self, mut evaluated: Evaluated, source: &mut Remote<'_>) -> Result<Evaluated, Stop> {
         let keys = evaluated.writes.iter().map(|(key, _)| key);
+        // A flush deletes keys that it has only listed.
+        self.snapshot.require_locked(keys.clone(), &mut source.guesses);
+        if !source.guesses.is_empty() {
+            return Err(Interruption::Unavailable.into());
+        }
         let others = evaluated.pages.len() + evaluated.messages.len();
-        if !self.has_staged_string && self.snapshot.should_prepare(keys.clone(), others) {
+        if !self.has_staged_string && self.snapshot.should_prepare(&evaluated.writes, others) {
             let large = LargeEffects::take(&mut evaluated, &self.snapshot, source)?;
             evaluated.large = Some(Box::new(large));
         } else {
@@ -190,7 +201,7 @@ impl RunningUnit {
         };
         let found = match read {
             Read::Row(key) => Found::Row(rows.get(key)?.cloned()),
-            Read::Scan(range) => Found::Scan(rows.scan(range)?.clone()),
+            Read::Scan(range) => Found::Scan(rows.list(range)?),
             Read::Page { id, number } => Found::Page(rows.get_page(*id, *number)?),
             Read::Count => Found::Count(rows.count_keys()?),
         };
@@ -205,47 +216,61 @@ struct Remote<'a> {
     unit: &'a SlowUnit,
     kill: &'a AtomicBool,
     read: &'a mut dyn FnMut(Read) -> Option<Found>,
+    guesses: Guesses,
 }
 
-impl Remote<'_> {
-    fn snapshot(&self) -> Result<&Snapshot, Interruption> {
+impl<'a> Remote<'a> {
+    fn snapshot(&self) -> Result<&'a Snapshot, Interruption> {
         if self.kill.load(Ordering::Relaxed) {
             return Err(Interruption::Unavailable);
         }
         Ok(&self.unit.snapshot)
     }
+
+    /// Asks the shard for something that may be in another journal. After a guess, the unit ends
+    /// instead: the shard would drop this worker to fetch only that, and lose the guessed keys.
+    fn read_anywhere(&mut self, read: Read) -> Option<Found> {
+        if self.guesses.is_empty() { (self.read)(read) } else { None }
+    }
+
+    /// Asks the shard for what the snapshot has missed.
+    fn read_missed(&mut self, read: Read, miss: &Miss) -> Option<Found> {
+        if miss.steps_aside() { self.read_anywhere(read) } else { (self.read)(read) }
+    }
 }
 
 impl Source for Remote<'_> {
-    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption> {
-        if let Ok(row) = self.snapshot()?.get(key) {
-            return Ok(row);
-        }
-        match (self.read)(Read::Row(key.clone())) {
+    fn row(&mut self, key: &Bytes, detail: Detail) -> Result<Option<Row>, Interruption> {
+        let miss = match self.snapshot()?.get_or_guess(key, detail, &mut self.guesses) {
+            Ok(row) => return Ok(row),
+            Err(miss) => miss,
+        };
+        match self.read_missed(Read::Row(key.clone()), &miss) {
             Some(Found::Row(row)) => Ok(row),
             _ => Err(Interruption::Unavailable),
         }
     }
 
     fn scan(&mut self, range: Range) -> Result<Page, Interruption> {
-        match (self.read)(Read::Scan(range)) {
+        match self.read_anywhere(Read::Scan(range)) {
             Some(Found::Scan(page)) => Ok(page),
             _ => Err(Interruption::Unavailable),
         }
     }
 
     fn count(&mut self) -> Result<u64, Interruption> {
-        match (self.read)(Read::Count) {
+        match self.read_anywhere(Read::Count) {
             Some(Found::Count(keys)) => Ok(keys),
             _ => Err(Interruption::Unavailable),
         }
     }
 
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
-        if let Ok(page) = self.snapshot()?.get_page(id, number) {
-            return Ok(page);
-        }
-        match (self.read)(Read::Page { id, number }) {
+        let miss = match self.snapshot()?.get_page(id, number) {
+            Ok(page) => return Ok(page),
+            Err(miss) => miss,
+        };
+        match self.read_missed(Read::Page { id, number }, &miss) {
             Some(Found::Page(page)) => Ok(page),
             _ => Err(Interruption::Unavailable),
         }

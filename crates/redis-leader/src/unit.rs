@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kvorum_journal::{Extent, Page, Range, Replaced, Row};
+use kvorum_journal::{Detail, Extent, Page, Range, Replaced, Row};
 use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::{Budget, Entry, Error, Exhausted, Interruption, Kind, Message, Reply};
@@ -20,7 +20,8 @@ use crate::tier::{Tier, within_limits};
 /// Where a unit reads the journal's rows. An error aborts the evaluation, and the unit has to start
 /// again from its first command.
 pub trait Source {
-    fn row(&mut self, key: &Bytes) -> Result<Option<Row>, Interruption>;
+    fn row(&mut self, key: &Bytes, detail: Detail) -> Result<Option<Row>, Interruption>;
+    /// The rows of the page need only their keys and tags.
     fn scan(&mut self, range: Range) -> Result<Page, Interruption>;
     fn count(&mut self) -> Result<u64, Interruption>;
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption>;
@@ -33,7 +34,7 @@ pub trait Source {
 pub struct Empty;
 
 impl Source for Empty {
-    fn row(&mut self, _: &Bytes) -> Result<Option<Row>, Interruption> {
+    fn row(&mut self, _: &Bytes, _: Detail) -> Result<Option<Row>, Interruption> {
         Ok(None)
     }
 
@@ -198,17 +199,25 @@ impl Group<'_> {
         self.has_unknown_type |= kind.is_none();
         kind.unwrap_or(Kind::String)
     }
-}
 
-impl Rows for Group<'_> {
-    fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption> {
+    fn entry(&mut self, key: &Bytes, detail: Detail) -> Result<Option<Entry>, Interruption> {
         // Refuse a key of another hash slot. It may belong to another journal, so a read here could
         // miss its value, and a write here would be invisible to its readers.
         if self.scope.slot.is_some() && Placement::Tag.token_of(key) != self.scope.slot {
             return Err(Interruption::OtherKey(key.clone()));
         }
-        let row = self.source.row(key)?;
+        let row = self.source.row(key, detail)?;
         Ok(row.map(|row| entry_of(self.kind(&row), row)))
+    }
+}
+
+impl Rows for Group<'_> {
+    fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption> {
+        self.entry(key, Detail::Value)
+    }
+
+    fn get_metadata(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption> {
+        self.entry(key, Detail::Metadata)
     }
 
     fn keys(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<KeyPage, Interruption> {

@@ -42,6 +42,12 @@ pub trait Rows {
     /// The entry of a key. It is asked for before the key is written, too.
     fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption>;
 
+    /// Like [`get`](Self::get), for a command such as `DEL` that ignores the value. Unless the
+    /// entry has an extent, its bytes may be left out.
+    fn get_metadata(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption> {
+        self.get(key)
+    }
+
     /// A page of the extent `id`.
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption>;
 

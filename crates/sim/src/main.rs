@@ -590,6 +590,7 @@ fn journal_mutants() -> Vec<kvorum_journal::Mutant> {
         Mutant::OF_SLICES,
         Mutant::OF_CAPACITY,
         Mutant::OF_RANGES,
+        Mutant::OF_PARTS,
         Mutant::OF_MOVES,
         Mutant::OF_MISSED_LOSSES,
         Mutant::OF_FALSE_LOSSES,

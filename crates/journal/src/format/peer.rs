@@ -6,24 +6,26 @@ use kvorum_commit::{Mode, Requester, Resolution, Statement, TransactionId, Vote}
 use prost::{Message, Oneof};
 
 use super::Change;
+use super::parts::{CopyPart, ResolutionPart};
 use crate::capacity::Totals;
 use crate::range::map::Assignment;
-use crate::{Cursor, Page, PageRow, Range, Watch};
+use crate::{Cursor, Extent, Page, PageRow, Range, Row, Watch};
 
 /// A request to a journal, from another journal or from the component that moves ranges. It is a
 /// protobuf message, and may be delivered several times.
 #[derive(Clone, PartialEq, Message)]
 pub struct PeerRequest {
-    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 17")]
+    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 13, 14, 15, 17")]
     pub(crate) body: Option<Body>,
 }
 
 impl PeerRequest {
-    /// Whether the request locks keys for writes that can add data. Only such a request may be
-    /// refused for lack of space.
+    /// Whether the request stores the copy of a value, or locks keys for writes that can add data.
+    /// Only such a request may be refused for lack of space.
     #[must_use]
     pub fn adds_data(&self) -> bool {
         matches!(&self.body, Some(Body::Lock(request)) if request.adds_data)
+            || matches!(self.body, Some(Body::StoreCopy(_)))
     }
 
     /// Whether the request asks the journal to [take over a range](Self::pull).
@@ -67,6 +69,13 @@ pub(crate) enum Body {
     /// Exchanges statements, to find the transactions that a rollback has left on only one side.
     #[prost(message, tag = "9")]
     Compare(Box<Comparison>),
+    #[prost(message, tag = "13")]
+    ResolveInParts(Box<ResolutionPart>),
+    /// Reads pages of a large value, for its copy in another journal.
+    #[prost(message, tag = "14")]
+    ReadPages(Range),
+    #[prost(message, tag = "15")]
+    StoreCopy(Box<CopyPart>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -176,7 +185,8 @@ pub(crate) struct Wanted {
     /// Whether to skip the keys that are not free. Such a request never waits for a lock.
     #[prost(bool, tag = "15")]
     pub(crate) is_optional: bool,
-    /// The registers of pages to read. Pages have no locks: the lock on their row covers them.
+    /// The registers of pages to read, or of the hidden rows of copies. They have no locks: the
+    /// lock on their key covers them.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub(crate) pages: Vec<Bytes>,
     /// A range to scan. The response has its first page of rows.
@@ -191,6 +201,15 @@ pub(crate) struct Wanted {
     /// A range that is about to move. The source locks it, and returns its recent deletes.
     #[prost(message, optional, tag = "6")]
     pub(crate) handover: Option<Range>,
+    /// Like `keys`, but the response may leave their values out.
+    #[prost(bytes = "bytes", repeated, tag = "11")]
+    pub(crate) described: Vec<Bytes>,
+    /// Whether the rows of `range` are wanted only with their keys and tags.
+    #[prost(bool, tag = "12")]
+    pub(crate) lists_keys: bool,
+    /// Whether the participant may [serve](Locked::served) only the first rows and pages.
+    #[prost(bool, tag = "13")]
+    pub(crate) may_be_cut: bool,
 }
 
 impl Wanted {
@@ -199,10 +218,62 @@ impl Wanted {
     pub(crate) fn merge(&mut self, other: Self) {
         self.keys.extend(other.keys);
         self.pages.extend(other.pages);
-        self.range = self.range.take().or(other.range);
+        self.described.extend(other.described);
+        if self.range.is_none() {
+            self.range = other.range;
+            self.lists_keys = other.lists_keys;
+        }
         self.is_whole |= other.is_whole;
         self.is_optional &= other.is_optional;
         self.deleted_since = self.deleted_since.into_iter().chain(other.deleted_since).min();
+    }
+
+    pub(crate) fn all_keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.keys.iter().chain(&self.described)
+    }
+
+    /// The registers of the rows and pages, in the order in which they are served.
+    pub(crate) fn registers(&self) -> impl Iterator<Item = Bytes> {
+        self.all_keys().map(|key| Row::register(key)).chain(self.pages.iter().cloned())
+    }
+
+    /// The number of [`Self::registers`].
+    pub(crate) fn len(&self) -> usize {
+        self.keys.len() + self.described.len() + self.pages.len()
+    }
+
+    /// Whether the request names no row, page or range to read.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len() == 0 && self.range.is_none()
+    }
+
+    /// Keeps the first `count` registers, and returns a request for the others.
+    pub(crate) fn keep_first(&mut self, count: usize) -> Self {
+        self.keep(count, Vec::split_off)
+    }
+
+    /// Keeps `count` registers, and returns a request for the others. This takes no time for those.
+    pub(crate) fn keep_last(&mut self, count: usize) -> Self {
+        self.keep(count, |list, kept| {
+            let last = list.split_off(list.len() - kept);
+            core::mem::replace(list, last)
+        })
+    }
+
+    /// `split` leaves a number of items in a list, and returns the others.
+    fn keep(&mut self, mut count: usize, split: fn(&mut Vec<Bytes>, usize) -> Vec<Bytes>) -> Self {
+        let mut rest_of = |list: &mut Vec<Bytes>| {
+            let kept = count.min(list.len());
+            count -= kept;
+            if kept == list.len() { Vec::new() } else { split(list, kept) }
+        };
+        Self {
+            keys: rest_of(&mut self.keys),
+            described: rest_of(&mut self.described),
+            pages: rest_of(&mut self.pages),
+            deleted_since: self.deleted_since,
+            ..Self::default()
+        }
     }
 }
 
@@ -222,6 +293,11 @@ pub(crate) struct Resolved {
     pub(crate) changes: Vec<Change>,
     #[prost(message, optional, boxed, tag = "3")]
     pub(crate) handover: Option<Box<Handover>>,
+}
+
+impl Resolved {
+    /// The number of the field `changes`, whose items are encoded one by one.
+    pub(crate) const CHANGES_TAG: u32 = 2;
 }
 
 /// Tells the source of a move that the range now belongs to the target, which has coordinated the
@@ -254,7 +330,7 @@ pub(crate) struct PeerResponse {
     /// with a lock on all keys, so that the requester learns of any further owners.
     #[prost(message, repeated, tag = "4")]
     pub(crate) ranges: Vec<Assignment>,
-    /// For a [`CopyRequest`].
+    /// For a [`CopyRequest`], and for a read of pages.
     #[prost(message, optional, tag = "5")]
     pub(crate) page: Option<Page>,
     /// For a [`Comparison`]: the responder's statement, and the other journals that it knows.
@@ -269,6 +345,12 @@ pub(crate) struct PeerResponse {
     /// `version` of each are set.
     #[prost(message, repeated, tag = "22")]
     pub(crate) deletes: Vec<Change>,
+    /// For a [`ResolutionPart`]: how many bytes the participant has, unless it needs no more.
+    #[prost(uint64, optional, tag = "10")]
+    pub(crate) received: Option<u64>,
+    /// For a [`CopyPart`]: the copy's id and its number of pages, unless it no longer exists.
+    #[prost(message, optional, tag = "11")]
+    pub(crate) copy: Option<Extent>,
 }
 
 /// The data that was [`Wanted`]. It stays valid as long as the locks are held.
@@ -289,6 +371,23 @@ pub(crate) struct Locked {
     pub(crate) deletes: Vec<Change>,
     #[prost(message, required, tag = "5")]
     pub(crate) summary: Summary,
+    /// If the request [may be cut](Wanted::may_be_cut), how many of its registers this covers.
+    #[prost(uint32, optional, tag = "10")]
+    pub(crate) served: Option<u32>,
+    /// The rows whose values are left out. They are not in `found`.
+    #[prost(message, repeated, tag = "11")]
+    pub(crate) described: Vec<Described>,
+}
+
+/// A row without its value.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Described {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) register: Bytes,
+    #[prost(message, required, tag = "2")]
+    pub(crate) row: Row,
+    #[prost(uint64, tag = "3")]
+    pub(crate) value_bytes: u64,
 }
 
 /// The state of a participant's whole journal at the time when it granted a lock.

@@ -20,6 +20,10 @@
 //! |---|---|
 //! | `coordinate` | asks for locks, commits, and sends the resolutions |
 //! | `participate` | answers other journals, and asks them about old intents |
+//! | `fetching` | divides large lock requests |
+//! | `copying` | copies the pages of a large value that is renamed to another journal |
+//! | `delivery` | sends and collects large resolutions in parts |
+//! | `resolving` | converts the writes of a resolution, in slices |
 //! | `waiting` | keeps the jobs that wait for a lock |
 //! | `wounds` | breaks deadlocks between the jobs that wait |
 //! | `optional` | takes locks that a job can do without |
@@ -38,6 +42,9 @@
 mod comparison;
 mod continuity;
 mod coordinate;
+mod copying;
+mod delivery;
+mod fetching;
 mod holds;
 mod incoming;
 mod leftovers;
@@ -48,6 +55,7 @@ mod ownership;
 mod participate;
 mod recent_moves;
 mod records;
+mod resolving;
 mod staging;
 mod waiting;
 mod wounds;
@@ -60,15 +68,18 @@ use bytes::Bytes;
 use kvorum_commit::{Claim, Coordinator, Mode, Participant, TransactionId, Waiter};
 
 use super::{BatchJob, Journal, Pending};
+use crate::extent::COPIED;
 use crate::feed::moves::Move;
 use crate::format::peer::{Body, PeerResponse, Wanted};
 use crate::format::{Kind, decode};
 use crate::range::report::{Calls, Sampler};
 use crate::transaction::foreign::{Access, Foreign, Site};
-use crate::{Io, PeerRequest, Portion, Range, RangeMap, Ticket};
+use crate::{Io, PeerRequest, Portion, Range, RangeMap, Row, Ticket};
 use comparison::Comparisons;
 use continuity::Terms;
 use coordinate::Unsent;
+use copying::{CopyStep, Copying};
+use delivery::Deliveries;
 use holds::Holds;
 use incoming::{Cancellation, Incoming, Question};
 use leftovers::Leftovers;
@@ -79,6 +90,7 @@ use wounds::Wounds;
 pub(super) use participate::prepare_lock;
 pub(super) use records::Recovery;
 pub(crate) use records::stray_ranges;
+pub(super) use resolving::Resolving;
 
 /// Counters of a journal's transactions and moves that involve other journals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -129,6 +141,8 @@ pub(super) struct Across<C> {
     wounds: Wounds,
     /// The decisions whose resolutions must not be sent yet, oldest first.
     unsent: VecDeque<Unsent>,
+    deliveries: Deliveries,
+    copying: Copying,
     /// The transactions that are over, and whose locks and stored records can be deleted.
     finished: Vec<TransactionId>,
     /// The earliest time for the next chore that deletes those.
@@ -193,9 +207,7 @@ pub(super) struct Run {
     /// The latest range map under which all rows in `foreign` still belong to the journals that
     /// have locked them.
     ranges: Arc<RangeMap>,
-    /// How many rounds of lock requests have asked for rows.
-    key_rounds: u32,
-    /// How many have asked for pages of large values.
+    /// How many rounds of lock requests have asked for pages of large values.
     page_rounds: u32,
     unanswered: usize,
     /// Set while all its locks are optional: when the job stops waiting for them.
@@ -213,6 +225,9 @@ pub(super) enum Asked {
     Release,
     Wound,
     Resolution(TransactionId),
+    ResolutionPart(TransactionId),
+    /// A request for the copy of a large value, with the number of its transfer.
+    Copy(u64, CopyStep),
     Inquiry,
     /// A request to the source of the range that this journal is taking over.
     Source(Question),
@@ -276,7 +291,15 @@ impl<C> Journal<C> {
         let comparisons =
             if self.has_slept { Comparisons::already_done() } else { Comparisons::default() };
         self.across = Some(Box::new(Across {
-            site: Site { number, ranges, locks: Participant::default(), mutant, draining: None },
+            site: Site {
+                number,
+                ranges,
+                locks: Participant::default(),
+                copies: BTreeMap::new(),
+                peers_are_current: false,
+                mutant,
+                draining: None,
+            },
             coordinator: Coordinator::default(),
             records: Records::default(),
             waiting: BTreeMap::new(),
@@ -284,6 +307,8 @@ impl<C> Journal<C> {
             requested: BTreeSet::new(),
             wounds: Wounds::default(),
             unsent: VecDeque::new(),
+            deliveries: Deliveries::default(),
+            copying: Copying::default(),
             finished: Vec::new(),
             settle_at: Duration::ZERO,
             inquiring: BTreeSet::new(),
@@ -331,6 +356,10 @@ impl<C> Journal<C> {
                 self.on_confirmation(id, response.is_some_and(|response| response.has_stood));
             }
             (Asked::Resolution(id), response) => self.on_resolved(id, journal, response.is_some()),
+            (Asked::ResolutionPart(id), response) => self.on_part_response(id, journal, response),
+            (Asked::Copy(number, step), response) => {
+                return self.on_copy_response(number, step, response);
+            }
             (Asked::Inquiry, response) => self.on_inquired(journal, response.unwrap_or_default()),
             (Asked::Comparison(round), response) => {
                 self.on_compared(journal, round, response.unwrap_or_default());
@@ -357,6 +386,7 @@ impl<C> Journal<C> {
         if self.across.is_none() {
             return;
         }
+        self.across().site.peers_are_current = self.conditions.peers_are_current;
         self.adopt_hints();
         self.review_waits();
         self.end_overdue_drain();
@@ -364,6 +394,7 @@ impl<C> Journal<C> {
         // and no job may overtake it.
         let ready = self.take_ready();
         self.queue.extend(ready);
+        self.advance_copies();
         self.send_resolutions();
         self.inquire();
         self.start_settling();
@@ -432,6 +463,15 @@ impl<C> Journal<C> {
                 && across.site.locks.is_locked(&register[1..], Mode::Exclusive, None)
                 && !self.config.omits(crate::Mutant::ExpireLocked)
         })
+    }
+
+    /// Whether a register holds the copy of a large value whose new key is locked. The lock's
+    /// holder may have committed on that copy, so its pages must stay even if it has expired.
+    pub(super) fn is_locked_copy(&self, register: &[u8], row: &Row) -> bool {
+        Kind::Unowned.holds(register)
+            && row.tag == COPIED
+            && self.is_locked(&Row::register(&row.value))
+            && !self.config.omits(crate::Mutant::FreeLockedCopy)
     }
 
     fn across(&mut self) -> &mut Across<C> {

@@ -3,12 +3,12 @@
 //! The open batch fills while the previous one is still in flight, and sees that batch's writes.
 
 use super::evaluate::Evaluator;
-use super::{BatchJob, Journal, Ready, Stage};
+use super::{BatchJob, Journal, Pending, Ready, Stage};
 use crate::capacity::Item;
 use crate::format::Commit;
 use crate::table::{Rows, Table};
 use crate::transaction::Need;
-use crate::{Mutant, Reply};
+use crate::{Io, Mutant, Reply};
 
 #[derive(Debug)]
 pub(super) struct Batch<C> {
@@ -118,8 +118,17 @@ impl<C> Journal<C> {
                             self.throttled.push_back(job);
                         }
                     }
-                    Some((_, Need::Unlocked(_) | Need::Foreign(_) | Need::Notices(_))) => {
+                    Some((
+                        _,
+                        Need::Unlocked(_) | Need::Foreign(_) | Need::Notices(_) | Need::Copies(_),
+                    )) => {
                         unreachable!("such a job has stepped aside")
+                    }
+                    Some((job, Need::Yield)) => {
+                        self.queue.push_front(job);
+                        self.batch.is_closed |= self.batch.has_jobs;
+                        self.batch.is_loading = true;
+                        self.start(Io::Yield, Pending::Job);
                     }
                     Some((job, Need::Caller)) => {
                         // The job is running on another thread. It stays first, because a job that

@@ -8,8 +8,8 @@ use super::across::prepare_lock;
 use super::limit::Admission;
 use super::record::Recording;
 use super::{BatchJob, Chore, Journal, Ready};
-use crate::format::peer::Body;
-use crate::format::{Change, Kind, Receipt};
+use crate::format::peer::{Body, PeerResponse};
+use crate::format::{Change, Kind, Receipt, encode};
 use crate::log::slice::Bulky;
 use crate::table::{Rows, weight};
 use crate::transaction::across::ForeignWrites;
@@ -66,9 +66,11 @@ impl<C> Journal<C> {
             _ => None,
         };
         // While a flush has to make room, defer the jobs that usually write: chores, requests with
-        // an id, and exclusive locks. Other jobs are evaluated, and are deferred only if they do
-        // write.
-        let may_write = job.attempt.is_some() || lock.is_some_and(|lock| lock.is_exclusive);
+        // an id, exclusive locks and copies. Other jobs are evaluated, and are deferred only if
+        // they do write.
+        let may_write = job.attempt.is_some()
+            || lock.is_some_and(|lock| lock.is_exclusive)
+            || matches!(job.peer.as_deref(), Some(Body::StoreCopy(_)));
         if self.lacks_room() && (job.call.is_none() || may_write) {
             return Some((job, Need::Room));
         }
@@ -107,11 +109,16 @@ impl<C> Journal<C> {
         }
         let job = self.reject_if_lost(job)?;
         let job = self.await_writers(job)?;
+        let job = self.collect_part(job)?;
         let job = self.admit_peer(job)?;
         let job = self.admit(job)?;
-        let mut job = self.check_ownership(job)?;
+        let job = self.check_ownership(job)?;
         if self.has_read_too_much(&job) {
             return self.answer(job, Reply::TooLarge);
+        }
+        let mut job = self.fetch_rest(job)?;
+        if let Some(need) = self.prepare_resolution(&mut job) {
+            return Some((job, need));
         }
         // Fix the time up to which rows expire at the job's first evaluation, so that repeated
         // evaluations see the same keys.
@@ -151,6 +158,7 @@ impl<C> Journal<C> {
                     Some(row) => job.ready.bytes += row.map_or(0, |row| row.value.len()),
                 }
                 job.ready.keys += 1;
+                self.cut_request(&mut job);
                 if job.ready.bytes > self.limit_bytes(&job) {
                     return self.answer(job, Reply::TooLarge);
                 }
@@ -174,7 +182,8 @@ impl<C> Journal<C> {
                     continue;
                 }
                 Err(Miss(Need::Unlocked(claim))) => self.wait_for_locks(job, *claim),
-                Err(Miss(Need::Foreign(wants))) => self.ask(job, wants, read_here),
+                Err(Miss(Need::Foreign(wants))) => self.fetch(job, wants, read_here),
+                Err(Miss(Need::Copies(values))) => self.await_copies(job, values),
                 Err(Miss(Need::Notices(journals))) => self.await_notices(job, journals),
                 Err(Miss(need)) => return Some((job, need)),
             }
@@ -292,6 +301,7 @@ impl<C> Journal<C> {
         // only among higher versions, and would otherwise miss it and run again.
         let mut version = self.next_version().max(anchor.saturating_add(1));
         let mut call = job.call.take().expect("only a chore has no call");
+        let mut resolving = job.resolving.take();
         let sketch = core::mem::take(&mut self.sketch);
         let access = self.access(job);
         if let Some(access) = access.filter(|_| !self.config.omits(Mutant::CommitBelowVotes)) {
@@ -341,6 +351,7 @@ impl<C> Journal<C> {
         };
         let mut grantable = None;
         let mut handover = None;
+        let mut copied = None;
         let result = match job.peer.as_deref() {
             Some(Body::Lock(request)) => {
                 prepare_lock(request, &mut transaction).and_then(|prepared| {
@@ -349,10 +360,20 @@ impl<C> Journal<C> {
                     Ok(())
                 })
             }
-            Some(Body::Resolve(resolution)) => {
-                handover = transaction.resolve(resolution);
+            Some(Body::Resolve(_)) => {
+                handover =
+                    transaction.resolve(resolving.as_mut().expect("the job has prepared it"));
                 Ok(())
             }
+            Some(Body::StoreCopy(part)) => evaluate(&mut call, &mut transaction).and_then(|()| {
+                if !transaction.is_rolled_back {
+                    let lifetime_ms = self.config.copy_lifetime.as_millis() as u64;
+                    let until_ms = self.conditions.unix_ms.saturating_add(lifetime_ms);
+                    let copy = transaction.store_copy(part, until_ms)?;
+                    copied = Some(PeerResponse { copy, ..PeerResponse::default() });
+                }
+                Ok(())
+            }),
             _ => evaluate(&mut call, &mut transaction),
         };
         let has_written = !transaction.writes.is_empty()
@@ -444,7 +465,7 @@ impl<C> Journal<C> {
         }
 
         let exceeds_slice = changeset.rows() > self.config.slice_rows;
-        let is_large = (exceeds_slice || written_bytes > self.config.write_bytes())
+        let is_large = (exceeds_slice || written_bytes + foreign.bytes > self.config.write_bytes())
             && result.is_ok()
             && !self.config.omits(Mutant::FlushUncommitted);
         // Do not index the rows of a large transaction in `written`, which would hold them twice.
@@ -471,7 +492,7 @@ impl<C> Journal<C> {
                 }
                 self.end_resolution(resolution)
             }
-            _ => Reply::Done,
+            _ => copied.map_or(Reply::Done, |response| Reply::Response(encode(&response))),
         })
     }
 
@@ -537,12 +558,16 @@ fn divide_writes(
     transaction: &mut Transaction<'_>,
     config: &Config,
 ) -> Result<(Bulky<Changeset>, ForeignWrites), Miss> {
-    if let Some(changeset) = transaction.prepared.take() {
+    if let Some(mut changeset) = transaction.prepared.take() {
         assert!(
             transaction.writes.is_empty() && transaction.messages.is_empty(),
             "an evaluation with prepared writes has no others"
         );
-        return Ok((changeset, ForeignWrites::default()));
+        if !changeset.messages.is_empty() {
+            transaction.require_notices_delivered()?;
+        }
+        let foreign = core::mem::take(&mut changeset.foreign);
+        return Ok((changeset, foreign));
     }
     let foreign = transaction.take_foreign_writes()?;
     let changes = take_changes(transaction, config)?;

@@ -133,7 +133,10 @@ impl<C> Journal<C> {
             if let Some(row) = lookup(self.layers(), &key).flatten().cloned() {
                 if self.is_stray(&key) {
                     self.sweep_stray(key, row);
-                } else if row.is_expired(expired_ms) && !self.is_locked(&key) {
+                } else if row.is_expired(expired_ms)
+                    && !self.is_locked(&key)
+                    && !self.is_locked_copy(&key, &row)
+                {
                     self.expire(key, row);
                 } else {
                     // The row's expiry was extended, or a transaction has locked the row and seen

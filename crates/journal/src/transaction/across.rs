@@ -6,18 +6,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kvorum_commit::{Claim, Mode, Span};
+use prost::encoding::message;
 
 use super::foreign::{Access, Location};
 use super::{Miss, Need, Transaction};
 use crate::capacity::Weighed;
-use crate::extent::page_key;
+use crate::extent::unowned_key;
 use crate::format::Change;
-use crate::format::peer::Wanted;
+use crate::format::peer::{Resolved, Wanted};
 use crate::table::weight;
-use crate::{Cursor, Extent, Mutant, Page, Range, Row};
-
-/// A large odd constant that mixes a transaction's version into the new id of a copied extent.
-const ID_MULTIPLIER: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
+use crate::writes::Writes;
+use crate::{Cursor, Mutant, Page, Range, Row};
 
 /// A transaction's writes to other journals.
 #[derive(Debug, Default)]
@@ -28,16 +27,57 @@ pub(crate) struct ForeignWrites {
 
 #[derive(Debug, Default)]
 pub(crate) struct Share {
-    pub(crate) changes: Vec<Change>,
+    /// An encoded [`Resolved`] that has only its changes. Its other fields can be appended.
+    pub(crate) encoded: Vec<u8>,
     /// By how many bytes the changes increase that journal's size; negative if they shrink it.
     pub(crate) growth_bytes: i64,
 }
 
 impl ForeignWrites {
+    /// Takes the rows of other journals out of `writes`, with their pages. All must be locked.
+    pub(crate) fn take(writes: &mut Writes, access: Access<'_>, scale: fn(&Row) -> u64) -> Self {
+        let mut foreign = Self::default();
+        if access.own.is_none() {
+            return foreign;
+        }
+        for key in writes.keys() {
+            let journal = access.site.ranges.owner(&key);
+            if journal == access.site.number {
+                continue;
+            }
+            let register = Row::register(&key);
+            let Ok(Location::Foreign(old)) = access.locate_metadata(&register) else {
+                unreachable!("a transaction writes only the keys that it has locked")
+            };
+            let row = writes.remove(&register);
+            if let Some(extent) = row.as_deref().and_then(|row| row.extent) {
+                for (register, page) in writes.remove_pages(extent.id()) {
+                    foreign.add(journal, register, page);
+                }
+                // The root adopts a copy, whose hidden row is in the same journal.
+                let hidden = unowned_key(extent.id());
+                if writes.get(&hidden).is_some() {
+                    let delete = writes.remove(&hidden);
+                    foreign.add(journal, hidden, delete);
+                }
+            }
+            if old.is_some() || row.is_some() {
+                let size = |row: &Row| Weighed::of(&key, row, scale).bytes.cast_signed();
+                let described = access.foreign.described.get(&register);
+                let unfetched_bytes = described.map_or(0, |old| old.value_bytes.cast_signed());
+                let old_bytes = old.map_or(0, size) + unfetched_bytes;
+                let growth_bytes = row.as_deref().map_or(0, size) - old_bytes;
+                foreign.add(journal, register, row).growth_bytes += growth_bytes;
+            }
+        }
+        foreign
+    }
+
     fn add(&mut self, journal: u32, key: Bytes, row: Option<Box<Row>>) -> &mut Share {
         self.bytes += weight(&key, row.as_deref());
         let share = self.by_journal.entry(journal).or_default();
-        share.changes.push(Change { key, row, ..Change::default() });
+        let change = Change { key, row, ..Change::default() };
+        message::encode(Resolved::CHANGES_TAG, &change, &mut share.encoded);
         share
     }
 }
@@ -79,6 +119,22 @@ impl Transaction<'_> {
         misses.reduce(Miss::and).map_or(Ok(()), Err)
     }
 
+    /// Like [`require`](Self::require), for keys of which the transaction may need only the
+    /// [metadata](crate::Detail::Metadata).
+    ///
+    /// # Errors
+    ///
+    /// The transaction has to wait for a lock, or for another journal.
+    pub fn require_metadata<'k>(
+        &mut self,
+        keys: impl IntoIterator<Item = &'k Bytes>,
+    ) -> Result<(), Miss> {
+        let Some(access) = self.earlier.access else { return Ok(()) };
+        let misses =
+            keys.into_iter().filter_map(|key| access.locate_metadata(&Row::register(key)).err());
+        misses.reduce(Miss::and).map_or(Ok(()), Err)
+    }
+
     /// Checks that the transaction may write a key. The journal checks that anyway after the
     /// evaluation; this lets an evaluator find out which of its commands has to wait.
     ///
@@ -87,7 +143,7 @@ impl Transaction<'_> {
     pub fn require_writable(&mut self, key: &Bytes) -> Result<(), Miss> {
         let Some(access) = self.earlier.access else { return Ok(()) };
         if !self.owns(key) {
-            return access.locate(&Row::register(key)).map(drop);
+            return access.locate_metadata(&Row::register(key)).map(drop);
         }
         // A write waits even for a shared lock. The reader that holds it needs these rows to stay
         // unchanged until it has read those of all other journals.
@@ -171,6 +227,25 @@ impl Transaction<'_> {
         Err(Miss(Need::Foreign(journals.into_iter().map(|id| (id, whole.clone())).collect())))
     }
 
+    /// Like [`scan`](Self::scan), for an evaluator that needs only the keys and tags. Another
+    /// journal then sends nothing else.
+    ///
+    /// # Errors
+    /// The page is not read yet.
+    pub fn list(&self, range: &Range) -> Result<Page, Miss> {
+        if let Some(access) = self.earlier.access.filter(|_| !range.of_pages) {
+            let journal = access.site.ranges.first_portion(range).journal;
+            if journal != access.site.number {
+                let wanted =
+                    Wanted { range: Some(range.clone()), lists_keys: true, ..Wanted::default() };
+                return access.foreign.listing(range).ok_or_else(|| Miss::wanting(journal, wanted));
+            }
+        }
+        let mut page = self.scan(range)?.clone();
+        page.keep_only_tags();
+        Ok(page)
+    }
+
     /// The first page of a range, if another journal owns that part; `None` if this journal does.
     pub(super) fn foreign_page(&self, range: &Range) -> Result<Option<&Page>, Miss> {
         let Some(access) = self.earlier.access.filter(|_| !range.of_pages) else { return Ok(None) };
@@ -187,74 +262,28 @@ impl Transaction<'_> {
     /// Checks that no written key is locked against the transaction. Then removes the writes that
     /// belong to other journals, and returns them.
     pub(crate) fn take_foreign_writes(&mut self) -> Result<ForeignWrites, Miss> {
-        let mut foreign = ForeignWrites::default();
-        let Some(access) = self.earlier.access else { return Ok(foreign) };
+        let Some(access) = self.earlier.access else { return Ok(ForeignWrites::default()) };
         let keys = self.writes.keys();
         let misses = keys.iter().filter_map(|key| self.require_writable(key).err());
         if let Some(miss) = misses.reduce(Miss::and) {
             return Err(miss);
         }
-        if access.own.is_none() {
-            return Ok(foreign);
+        self.relocate_pages(access)?;
+        if !self.messages.is_empty() {
+            self.require_notices_delivered()?;
         }
-        for key in &keys {
-            self.bring_pages(access, key)?;
-        }
-        for key in keys {
-            let register = Row::register(&key);
-            let Location::Foreign(old) = access.locate(&register)? else { continue };
-            let journal = access.site.ranges.owner(&key);
-            let row = self.writes.remove(&register);
-            if let Some(extent) = row.as_deref().and_then(|row| row.extent) {
-                for (register, page) in self.writes.remove_pages(extent.id()) {
-                    foreign.add(journal, register, page);
-                }
-            }
-            if old.is_some() || row.is_some() {
-                let size = |row: &Row| Weighed::of(&key, row, self.paged_bytes).bytes.cast_signed();
-                let growth_bytes = row.as_deref().map_or(0, size) - old.map_or(0, size);
-                foreign.add(journal, register, row).growth_bytes += growth_bytes;
-            }
-        }
-        // The coordinator announces all messages of the transaction. A participant's earlier
-        // notices may concern the same keys, so wait until those are delivered.
-        if !self.messages.is_empty() && !access.omits(Mutant::NoticesOvertake) {
-            let summaries = access.foreign.summaries.iter();
-            let busy = summaries.filter(|(_, summary)| summary.has_notices);
-            let journals: Vec<_> = busy.map(|(journal, _)| *journal).collect();
-            if !journals.is_empty() {
-                return Err(Miss(Need::Notices(journals)));
-            }
-        }
-        Ok(foreign)
+        Ok(ForeignWrites::take(&mut self.writes, access, self.paged_bytes))
     }
 
-    /// If a written row's pages are in another journal than its key, as after a rename, copies them
-    /// so that they go to the key's journal. The old journal frees its pages by itself, once no row
-    /// there owns them.
-    fn bring_pages(&mut self, access: Access<'_>, key: &Bytes) -> Result<(), Miss> {
-        let register = Row::register(key);
-        let Some(mut row) = self.writes.get(&register).flatten().cloned() else { return Ok(()) };
-        let Some(extent) = row.extent else { return Ok(()) };
-        let stored = access.foreign.extents.get(&extent.id());
-        let source = stored.map_or(access.site.number, |stored| stored.journal);
-        if source == access.site.ranges.owner(key) || access.omits(Mutant::MoveOnlyRoot) {
+    /// For a transaction with messages. The coordinator announces them all, and a participant's
+    /// earlier notices may concern the same keys. So wait until those are delivered.
+    pub(crate) fn require_notices_delivered(&self) -> Result<(), Miss> {
+        let Some(access) = self.earlier.access else { return Ok(()) };
+        let busy = access.foreign.summaries.iter().filter(|(_, summary)| summary.has_notices);
+        let journals: Vec<_> = busy.map(|(journal, _)| *journal).collect();
+        if journals.is_empty() || access.omits(Mutant::NoticesOvertake) {
             return Ok(());
         }
-        let unwritten: Vec<_> = (0..extent.count)
-            .filter(|number| self.writes.get(&page_key(extent.id(), *number)).is_none())
-            .collect();
-        self.load_pages(extent.id(), unwritten.into_iter())?;
-        // The copy gets a new id. With the old one, the value could be renamed back while a sweep
-        // is still freeing its old pages, and that sweep would delete the new ones.
-        let id = extent.id().wrapping_add(u128::from(self.version).wrapping_mul(ID_MULTIPLIER));
-        for number in 0..extent.count {
-            if let Some(page) = self.get_page(extent.id(), number)? {
-                self.put_page(id, number, page);
-            }
-        }
-        row.extent = Some(Extent::new(id, extent.count));
-        self.writes.insert(register, Some(Box::new(row)));
-        Ok(())
+        Err(Miss(Need::Notices(journals)))
     }
 }

@@ -9,6 +9,7 @@ use super::Impact;
 use crate::capacity::{Ledger, Weighed};
 use crate::format::{Change, Kind};
 use crate::table::weight;
+use crate::transaction::across::ForeignWrites;
 use crate::{Fill, Row};
 
 #[derive(Debug, Default)]
@@ -19,6 +20,8 @@ pub(crate) struct Changeset {
     pub(crate) message_bytes: usize,
     /// Set if it was computed beforehand, on another thread.
     pub(crate) growth: Option<Growth>,
+    /// The writes to other journals, if they were prepared on another thread too.
+    pub(crate) foreign: ForeignWrites,
 }
 
 /// How a changeset changes the size of a journal.
@@ -40,6 +43,7 @@ impl Changeset {
             changes: changes.into(),
             messages: messages.into(),
             growth: None,
+            foreign: ForeignWrites::default(),
         }
     }
 

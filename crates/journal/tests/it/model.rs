@@ -102,6 +102,18 @@ mod acceptance {
     fn every_broken_rule_of_locking_is_caught() {
         super::ranges::catches_every_broken_rule();
     }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn large_values_pass_many_more_seeds() {
+        super::ranges::passes_with_parts(3..300);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn every_broken_rule_of_parts_is_caught() {
+        super::ranges::catches_every_broken_rule_of_parts();
+    }
 }
 
 #[test]

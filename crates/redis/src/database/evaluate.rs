@@ -2,17 +2,21 @@
 
 use bytes::Bytes;
 
-use super::{Database, STEPS_PER_KEY};
+use super::{Database, Rows, STEPS_PER_KEY};
 use crate::collections::Sort;
 use crate::run::{self, Failure};
 use crate::strings::stored;
 use crate::table::{Action, Combine, Handler};
 use crate::{
-    Attribute, Budget, Command, Error, Interruption, KeySet, Message, Open, Reason, Reply, Slot,
+    Attribute, Budget, Command, Entry, Error, Interruption, KeySet, Message, Open, Reason, Reply,
+    Slot,
 };
 
 /// A longer or empty key is absent, and cannot be created.
 const MAX_KEY_BYTES: usize = 1 << 10;
+
+/// Reads a stored entry, with or without its value.
+type ReadEntry = fn(&mut dyn Rows, &Bytes) -> Result<Option<Entry>, Interruption>;
 
 impl Database<'_> {
     /// Computes the reply, and leaves the changes in the slots.
@@ -114,8 +118,13 @@ impl Database<'_> {
         budget: &mut Budget,
     ) -> Result<(), Interruption> {
         let sources = if self.settings.is_resumed { command.sources(args).count() } else { 0 };
+        let read: ReadEntry = if command.has(Attribute::IgnoresValues) {
+            |rows, key| rows.get_metadata(key)
+        } else {
+            |rows, key| rows.get(key)
+        };
         for (index, key) in command.keys(args).enumerate() {
-            let mut slot = self.load(key, budget)?;
+            let mut slot = self.load_with(read, key, budget)?;
             if index < sources && slot.get(command.source_kind()).is_err() {
                 slot = Slot::new(None, *slot.context());
             }
@@ -136,13 +145,22 @@ impl Database<'_> {
         Ok(())
     }
 
-    /// Every key that a command sees comes from here.
     pub(super) fn load(&mut self, key: &Bytes, budget: &mut Budget) -> Result<Slot, Interruption> {
+        self.load_with(|rows, key| rows.get(key), key, budget)
+    }
+
+    /// Every key that a command sees comes from here.
+    fn load_with(
+        &mut self,
+        read: ReadEntry,
+        key: &Bytes,
+        budget: &mut Budget,
+    ) -> Result<Slot, Interruption> {
         budget.spend(STEPS_PER_KEY)?;
         let entry = match self.writes.get(key) {
             Some(entry) => entry.clone(),
             None if check_key(key).is_err() => None,
-            None => self.store.rows.get(key)?,
+            None => read(&mut *self.store.rows, key)?,
         };
         let mut context = self.next_context();
         context.max_value_bytes = context.max_value_bytes.saturating_sub(key.len());

@@ -21,6 +21,8 @@ pub enum Attribute {
     Stores,
     /// It deletes its keys, of any type.
     Deletes,
+    /// It needs only the existence, type and expiry of its keys.
+    IgnoresValues,
     /// It adds to a number in a string.
     Increments,
     /// It never removes or overwrites what another client has written.
@@ -110,6 +112,7 @@ const COLUMNS: &[(Attribute, &str)] = &[
     (Attribute::PerKey, "mget mset del unlink exists touch"),
     (Attribute::Stores, "set setex psetex setnx mset msetnx"),
     (Attribute::Deletes, "del unlink getdel"),
+    (Attribute::IgnoresValues, "del unlink exists touch type ttl pttl expiretime pexpiretime"),
     (Attribute::Increments, "incr incrby incrbyfloat decr decrby"),
     (Attribute::OnlyAdds, "incr incrby incrbyfloat decr decrby hincrby hincrbyfloat zincrby"),
     (Attribute::OnlyAdds, "append sadd lpush rpush setnx hsetnx"),

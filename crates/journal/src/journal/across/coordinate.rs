@@ -6,24 +6,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_commit::{Claim, Mode, Requester, Resolution, TransactionId, Vote};
+use prost::Message;
 
 use super::optional::{OPTIONAL_BYTES, OPTIONAL_WAIT};
 use super::records::Subject;
 use super::{Asked, Run};
-use crate::extent::{id_of_page, number_of_page, pages_around};
-use crate::format::encode;
 use crate::format::peer::{Body, LockRequest, PeerResponse, Resolved, Wanted};
 use crate::journal::{BatchJob, Journal};
 use crate::transaction::across::ForeignWrites;
 use crate::transaction::foreign::Wants;
-use crate::{Mutant, Portion, Range, Reply};
+use crate::{Mutant, Portion, Reply};
 
 /// The pause before a resolution is sent again.
 const RESEND_AFTER: Duration = Duration::from_millis(50);
-/// A run that has asked for keys in more rounds than this is probably iterating over many. Each
-/// round evaluates the job from its start, so further requests also read ahead the keys that
-/// follow.
-const SINGLE_KEY_ROUNDS: u32 = 16;
 
 /// A decision whose resolutions wait: first for the commit that holds the decision, and then for
 /// the delivery of that commit's notices.
@@ -52,7 +47,6 @@ impl<C> Journal<C> {
         let is_queueing = self.is_queueing(job.transaction());
         let adds_data = job.adds_data;
         let now = self.conditions.now;
-        let load_keys = self.config.load_keys as u32;
         let aside = self.step_aside(&mut job);
         let across = self.across();
         let ranges = Arc::clone(&across.site.ranges);
@@ -61,7 +55,6 @@ impl<C> Journal<C> {
             id: across.coordinator.begin(),
             foreign: Arc::default(),
             ranges: Arc::clone(&ranges),
-            key_rounds: 0,
             page_rounds: 0,
             unanswered: 0,
             optional_until: None,
@@ -79,10 +72,9 @@ impl<C> Journal<C> {
 
         let id = run.id;
         run.unanswered = wants.len();
-        run.key_rounds += u32::from(wants.values().any(|wanted| !wanted.keys.is_empty()));
         run.page_rounds += u32::from(wants.values().any(|wanted| !wanted.pages.is_empty()));
         for (journal, mut wanted) in wants {
-            read_ahead(run, &mut wanted, load_keys);
+            self.fit_request(run, journal, &mut wanted);
             // Ask only for the part of the range that this journal's map gives to the participant.
             // The participant's map may have other boundaries, and its page must not go beyond
             // these.
@@ -230,11 +222,15 @@ impl<C> Journal<C> {
         let Some(aside) = job.aside.as_mut().filter(|aside| aside.mode == Mode::Exclusive) else {
             return;
         };
-        let Some(Run { id, .. }) = aside.run.take() else { return };
+        let Some(Run { id, foreign, .. }) = aside.run.take() else { return };
+        if let Some(discard) = self.config.discard_for(foreign.len()) {
+            discard(Box::new(foreign));
+        }
         let mut shares = BTreeMap::new();
-        for (journal, share) in writes.by_journal {
-            let resolved = Resolved { version, changes: share.changes, handover: None };
-            shares.insert(journal, encode(&resolved));
+        for (journal, mut share) in writes.by_journal {
+            let resolved = Resolved { version, changes: Vec::new(), handover: None };
+            resolved.encode(&mut share.encoded).expect("a vector grows as needed");
+            shares.insert(journal, share.encoded.into());
         }
         self.across().stats.committed += 1;
         self.log_decision(id, shares, version);
@@ -367,8 +363,7 @@ impl<C> Journal<C> {
             across.coordinator.on_logged(unsent.id);
         }
         for resolution in across.coordinator.take_due(now) {
-            let asked = Asked::Resolution(resolution.transaction);
-            self.send(resolution.site, Body::Resolve(resolution), asked);
+            self.deliver(resolution);
         }
     }
 
@@ -387,25 +382,4 @@ impl<C> Journal<C> {
 fn run_of<C>(job: &mut BatchJob<C>) -> &mut Run {
     let run = job.aside.as_mut().and_then(|aside| aside.run.as_mut());
     run.expect("a job that waits for other journals has a run")
-}
-
-/// Extends a request by what later evaluations are likely to need, to save rounds. A single page
-/// gets its neighbours, four times as many with each round. After [`SINGLE_KEY_ROUNDS`], a key gets
-/// the keys that follow it. `most` limits both.
-fn read_ahead(run: &Run, wanted: &mut Wanted, most: u32) {
-    wanted.keys.sort_unstable();
-    wanted.keys.dedup();
-    if run.key_rounds > SINGLE_KEY_ROUNDS
-        && wanted.range.is_none()
-        && let Some(first) = wanted.keys.first()
-    {
-        wanted.range = Some(Range { start: first.clone(), limit: Some(most), ..Range::default() });
-    }
-    let [page] = &wanted.pages[..] else { return };
-    let Some(extent) = id_of_page(page).and_then(|id| run.foreign.extents.get(&id)) else { return };
-    let mut around = pages_around(page, 4_u32.saturating_pow(run.page_rounds).min(most));
-    around.retain(|other| {
-        number_of_page(other) < Some(extent.count) && !run.foreign.has_register(other)
-    });
-    wanted.pages.extend(around);
 }

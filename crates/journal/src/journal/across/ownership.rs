@@ -127,7 +127,7 @@ impl<C> Journal<C> {
     pub(super) fn owns_wanted(&self, wanted: &Wanted) -> bool {
         let number = self.across.as_ref().map(|across| across.site.number);
         let is_first_owner = |range| Some(self.map().first_portion(range).journal) == number;
-        wanted.keys.iter().all(|key| self.owns(key))
+        wanted.all_keys().all(|key| self.owns(key))
             && wanted.range.iter().all(is_first_owner)
             && wanted.handover.iter().all(|range| self.owns_all(range))
     }
@@ -212,6 +212,8 @@ impl<C> Journal<C> {
         {
             if run.foreign.fits(&ranges) {
                 run.ranges = ranges;
+                // The postponed requests name their journals by the old map.
+                Arc::make_mut(&mut run.foreign).rest.clear();
             } else {
                 self.end_run(&mut job);
                 self.invalidate_reads();

@@ -10,9 +10,9 @@ use super::Asked;
 use super::optional::select_keys;
 use super::records::Subject;
 use crate::format::peer::{
-    Body, Handover, LockRequest, Locked, PeerResponse, Resolved, Summary, Transactions,
+    Body, Described, LockRequest, Locked, PeerResponse, Summary, Transactions,
 };
-use crate::format::{Change, Kind, decode, encode};
+use crate::format::{Change, Kind, encode};
 use crate::journal::{BatchJob, Chore, Journal};
 use crate::{Miss, Mutant, PageRow, PeerRequest, Reply, Row, Sizes, Transaction, Watch};
 
@@ -26,6 +26,8 @@ const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A handover carries at most this many of the range's recent deletes, so that it stays short. The
 /// target has had all of them before, but a long copy may have displaced them from its memory.
 const MAX_MOVED_DELETES: usize = 256;
+/// A value up to this size is sent even if only its row's metadata is wanted.
+const SMALL_VALUE_BYTES: usize = 64;
 
 /// A request for locks that conflicts with no other transaction, and the data for its response.
 #[derive(Debug)]
@@ -37,8 +39,9 @@ pub(crate) struct Grantable {
 impl<C> Journal<C> {
     /// Queues the request of another journal. Pass its reply to [`Reply::into_response`].
     ///
-    /// The evaluator is called for a lock request once its rows are read, and can refuse it with
-    /// [`Transaction::roll_back`]. It is not called for other requests from journals.
+    /// The evaluator is called for a lock request once its rows are read, and for each part of the
+    /// copy of a large value. It can refuse them with [`Transaction::roll_back`]. It is not called
+    /// for other requests from journals.
     pub fn receive(&mut self, call: C, request: PeerRequest) {
         let Some(body) = request.body.filter(|_| self.across.is_some()) else {
             // This journal has no range map yet: the sender has learnt of the ranges first. Reply
@@ -61,16 +64,20 @@ impl<C> Journal<C> {
             Body::Inquire(_) | Body::Wound(_) | Body::Compare(_) => {}
             Body::Report(request) => job.awaits_writers = request.awaits_writers,
             Body::Read(request) => range = Some(request.part.clone()),
-            Body::Measure(measured) => range = Some(measured.clone()),
+            Body::Measure(read) | Body::ReadPages(read) => range = Some(read.clone()),
             Body::Lock(request) => {
-                let rows = request.wanted.keys.iter().map(|key| Row::register(key));
-                let pages = request.wanted.pages.iter().filter(|page| Kind::Page.holds(page));
-                job.keys = rows.chain(pages.cloned()).collect();
+                job.keys = request
+                    .wanted
+                    .registers()
+                    .filter(|register| Kind::holds_data(register))
+                    .collect();
                 job.limit_bytes = Some(request.limit_bytes.try_into().unwrap_or(usize::MAX));
             }
             // A resolution has no size limit. The coordinator has checked the limits before its
             // decision, and refusing now would leave half of a transaction.
-            Body::Resolve(_) => job.limit_bytes = Some(usize::MAX),
+            Body::Resolve(_) | Body::ResolveInParts(_) => job.limit_bytes = Some(usize::MAX),
+            // The source's limit on a page of a scan has bounded the part.
+            Body::StoreCopy(_) => job.limit_bytes = Some(usize::MAX),
         }
         let job = BatchJob { call: Some(call), peer: Some(Box::new(body)), ..job };
         match range {
@@ -135,6 +142,7 @@ impl<C> Journal<C> {
                 self.across().targets.insert(request.target, now);
             }
             Some(Body::Read(_)) => response.ranges = self.map().assignments(),
+            Some(Body::ReadPages(_)) => response.page = Some(self.page(&job)),
             Some(Body::Report(request)) => {
                 let report = self.report(request);
                 return self.answer(job, Reply::Response(encode(&report)));
@@ -164,9 +172,9 @@ impl<C> Journal<C> {
     ) -> Reply {
         let Grantable { claim, mut locked } = grantable;
         let now = self.conditions.now;
-        let grant = self.across().site.locks.lock(request.requester(), claim, now);
+        let grant = self.across().site.locks.lock_more(request.requester(), claim, now);
         if let Some(record) = grant.record {
-            self.store_record(Subject::Transaction(request.transaction), &record);
+            self.append_record(Subject::Transaction(request.transaction), &record);
         }
         let mut terms = Vec::new();
         if request.wanted.handover.is_some() {
@@ -202,6 +210,7 @@ impl<C> Journal<C> {
     fn unlock(&mut self, id: TransactionId) {
         self.across().site.locks.release(id);
         self.refuse_waiting(id);
+        self.across().deliveries.arrivals.remove(&id);
         self.delete_record(Subject::Transaction(id));
     }
 
@@ -269,7 +278,7 @@ pub(in crate::journal) fn prepare_lock(
     let mut claim = Claim::new(request.mode());
     let mut locked = Locked::default();
     let keys = select_keys(request, &access.site.locks, &mut locked.skipped);
-    for key in &keys {
+    for key in keys.iter().chain(&wanted.described) {
         claim.add_key(key.clone());
     }
     if wanted.is_whole
@@ -281,7 +290,7 @@ pub(in crate::journal) fn prepare_lock(
         claim.add_span(range.span());
     }
     if let Some(range) = &wanted.range {
-        let page = rows.scan(range)?.clone();
+        let page = if wanted.lists_keys { rows.list(range)? } else { rows.scan(range)?.clone() };
         let covered = access.site.ranges.covered_by(range, &page);
         claim.add_span(covered.span());
         locked.page = Some(page);
@@ -290,13 +299,25 @@ pub(in crate::journal) fn prepare_lock(
         return Err(Miss::locked(claim));
     }
 
-    let pages = wanted.pages.iter().filter(|page| Kind::Page.holds(page)).cloned();
+    let pages = wanted.pages.iter().filter(|page| Kind::holds_data(page)).cloned();
     for register in keys.iter().map(|key| Row::register(key)).chain(pages) {
         if let Some(row) = rows.read(register.clone())?.cloned() {
             locked.found.push(PageRow { key: register, row });
         }
     }
-    for key in &keys {
+    for register in wanted.described.iter().map(|key| Row::register(key)) {
+        let Some(mut row) = rows.read(register.clone())?.cloned() else { continue };
+        if row.extent.is_none() && row.value.len() > SMALL_VALUE_BYTES {
+            let value_bytes = core::mem::take(&mut row.value).len() as u64;
+            locked.described.push(Described { register, row, value_bytes });
+        } else {
+            locked.found.push(PageRow { key: register, row });
+        }
+    }
+    if wanted.may_be_cut {
+        locked.served = Some(wanted.len() as u32);
+    }
+    for key in keys.iter().chain(&wanted.described) {
         rows.touch(key);
         if wanted.is_optional {
             // Each key belongs to a command of its own, which the coordinator does not count.
@@ -327,23 +348,4 @@ pub(in crate::journal) fn prepare_lock(
         ..Summary::default()
     };
     Ok(Grantable { claim, locked })
-}
-
-impl Transaction<'_> {
-    /// Applies this journal's share of a committed transaction, at the version that the coordinator
-    /// has chosen. If the transaction is a move, it has no writes, and this returns its handover.
-    pub(in crate::journal) fn resolve(&mut self, resolution: &Resolution) -> Option<Box<Handover>> {
-        // A journal has encoded these writes, so decoding should not fail. If it does, apply
-        // nothing, but still let the resolution release its locks.
-        let Resolved { version, changes, handover } =
-            decode(resolution.writes.clone()).unwrap_or_default();
-        self.version = version;
-        self.is_exempt = true;
-        for Change { key, row, .. } in changes {
-            if Kind::Row.holds(&key) || Kind::Page.holds(&key) {
-                self.writes.insert(key, row);
-            }
-        }
-        handover
-    }
 }

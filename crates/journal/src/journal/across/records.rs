@@ -141,6 +141,20 @@ impl<C> Journal<C> {
         }
     }
 
+    /// Like [`Self::store_record`], but the bytes follow those of an earlier record.
+    pub(super) fn append_record(&mut self, subject: Subject, record: &Bytes) {
+        self.begin_chore();
+        let mut numbers = self.across().records.numbers.remove(&subject).unwrap_or_default();
+        for (chunk, index) in record.chunks(self.config.entry_bytes).zip(numbers.len() as u32..) {
+            let number = self.across().records.allocate();
+            let part = Part { subject: Some(subject), index, bytes: record.slice_ref(chunk) };
+            let row = Some(Box::new(Row::new(encode(&part))));
+            self.record(false, Change { key: register(number), row, ..Change::default() });
+            numbers.push(number);
+        }
+        self.across().records.numbers.insert(subject, numbers);
+    }
+
     pub(super) fn delete_record(&mut self, subject: Subject) {
         if self.across().records.numbers.contains_key(&subject) {
             self.store_record(subject, &Bytes::new());

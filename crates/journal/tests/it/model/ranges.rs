@@ -27,6 +27,28 @@ fn transactions_across_journals_are_strictly_serializable_and_end() {
     passes(0..2);
 }
 
+pub(super) fn passes_with_parts(seeds: core::ops::Range<u64>) {
+    for seed in seeds {
+        assert_eq!(Cluster::new(seed, None).stressing_parts().run(), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_large_value_stays_whole_while_its_parts_are_lost_repeated_and_late() {
+    passes_with_parts(0..3);
+}
+
+pub(super) fn catches_every_broken_rule_of_parts() {
+    let mut survivors = Mutant::OF_PARTS.to_vec();
+    survivors.retain(|&mutant| {
+        (0..3000).all(|seed| {
+            let verdict = Cluster::new(seed, Some(mutant)).stressing_parts().run();
+            verdict.inspect_err(|why| println!("{mutant:?}, seed {seed}: {why}")).is_ok()
+        })
+    });
+    assert_eq!(survivors, []);
+}
+
 /// These need late retries, restarts with stale maps, or slow frees, so `kvorum-sim` catches them.
 const NEED_WHOLE_NODES: [Mutant; 5] = [
     Mutant::RunAwayFromHome,

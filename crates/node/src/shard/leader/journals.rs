@@ -363,6 +363,7 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.queues_transactions = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.detects_rollbacks = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.flushes_lazily = true;
+    conditions.peers_are_current = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.records_ages = env.cx.view().protocol() >= kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
     conditions.traces_moves = conditions.records_ages;

@@ -29,6 +29,8 @@ const CLIENTS: usize = 5;
 const FAULTY_STEPS: u64 = 2500;
 const CALM_STEPS: u64 = 20_000;
 const FALSE_ALARM: &str = "a loss is reported without a rollback";
+/// Before this step, the journals send only what the last release understands.
+const UPGRADE_STEP: u64 = 300;
 
 #[derive(Clone, Debug)]
 enum Call {
@@ -107,6 +109,7 @@ pub(super) struct Cluster {
     /// In percent of the requests, and in leaders per 10,000 steps.
     loss: u64,
     crashes: u64,
+    stresses_parts: bool,
     sites: Vec<Site>,
     /// Each with the step at which it arrives.
     network: Vec<(u64, Packet)>,
@@ -129,6 +132,7 @@ impl Cluster {
         let mut config = Config::default();
         config.set_mutant(mutant);
         config.entry_bytes = random.pick(&[96, 4096]);
+        config.copy_lifetime = Duration::from_secs(1);
         config.flush_interval = Duration::from_millis(random.pick(&[30, 1000]));
         if seed % 4 == 1 {
             config.slice_rows = 2;
@@ -141,6 +145,7 @@ impl Cluster {
             step: 0,
             loss: random.pick(&[0, 2, 8]),
             crashes: random.pick(&[0, 20, 80]),
+            stresses_parts: false,
             random,
             sites: Vec::new(),
             network: Vec::new(),
@@ -169,6 +174,19 @@ impl Cluster {
         cluster
     }
 
+    /// The clients use only the value with pages, which is larger than an entry. Its copies and
+    /// resolutions lose many parts, and some packets are delayed for longer than a copy is kept.
+    pub(super) fn stressing_parts(mut self) -> Self {
+        self.stresses_parts = true;
+        self.loss = 0;
+        self.config.entry_bytes = 96;
+        self.config.copy_lifetime = Duration::from_millis(150);
+        for number in 0..JOURNALS {
+            self.sites[number as usize].journal = self.open(number);
+        }
+        self
+    }
+
     pub(super) fn run(mut self) -> Verdict {
         self.begin(0, Operation::Create);
         self.settle()?;
@@ -177,7 +195,12 @@ impl Cluster {
         }
         for _ in 0..FAULTY_STEPS {
             let client = self.random.below(CLIENTS as u64) as usize;
-            if self.clients[client].is_none() {
+            if self.stresses_parts {
+                if client < 2 && self.clients[client].is_none() {
+                    let operation = Operation::on_large_value(&mut self.random);
+                    self.begin(client, operation);
+                }
+            } else if self.clients[client].is_none() {
                 let operation = Operation::random(&mut self.random);
                 self.begin(client, operation);
             }
@@ -189,7 +212,7 @@ impl Cluster {
         self.settle()?;
         let ranges = (0..RANGES).collect();
         self.begin(0, Operation::Update { ranges, writes: 0, declares_keys: true });
-        self.begin(1, Operation::Move { to: 0 });
+        self.begin(1, Operation::Move { to: 0, edit: None });
         self.settle()?;
         let counters = serialize(&self.history)?;
         check(counters == self.announced, "a message is lost")?;
@@ -376,23 +399,33 @@ impl Cluster {
     }
 
     fn send(&mut self, to: u32, sender: Sender, request: PeerRequest, is_faulty: bool) {
-        if is_faulty && self.random.percent(self.loss) {
+        let is_part = request.clone().into_repetition() != request;
+        let loss = if self.stresses_parts && is_part { 20 } else { self.loss };
+        if is_faulty && self.random.percent(loss) {
             self.post(Packet::Response { sender, response: None }, is_faulty);
             // The sender has given up, but the request may only be late.
             if self.random.percent(50) {
                 return;
             }
         }
-        if is_faulty && self.random.percent(self.loss) {
-            let repeated = Packet::Request { to, sender, request: request.clone() };
-            self.network.push((self.step + self.random.below(60), repeated));
+        if is_faulty && self.random.percent(loss) {
+            let mut request = request.clone();
+            if self.random.percent(30) {
+                request = request.into_repetition();
+            }
+            let longest = self.random.pick(&[60, 60, 700]);
+            let repeated = Packet::Request { to, sender, request };
+            self.network.push((self.step + self.random.below(longest), repeated));
         }
         self.post(Packet::Request { to, sender, request }, is_faulty);
     }
 
     fn post(&mut self, packet: Packet, is_faulty: bool) {
         let is_late = is_faulty && self.random.below(400) < self.loss;
-        let delay = self.random.below(if is_late { 700 } else { 3 });
+        let mut delay = self.random.below(if is_late { 700 } else { 3 });
+        if self.stresses_parts && is_faulty && self.random.percent(2) {
+            delay += 300;
+        }
         self.network.push((self.step + delay, packet));
     }
 
@@ -521,6 +554,7 @@ impl Site {
         conditions.queues_transactions = self.queues_transactions;
         conditions.detects_rollbacks = true;
         conditions.traces_moves = true;
+        conditions.peers_are_current = step >= UPGRADE_STEP;
         conditions.move_rows = [u32::MAX, 3, u32::from(step % 16 < 4)][number as usize];
         // The sizes are counted, and have to move with their ranges.
         conditions.capacity.max_bytes = Some(u64::MAX);

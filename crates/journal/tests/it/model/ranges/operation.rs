@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kvorum_journal::{Cursor, Extent, Miss, Range, Row, Transaction};
+use kvorum_journal::{Cursor, Detail, Extent, Guesses, Miss, Range, Row, Transaction};
 use prost::Message;
 
 use super::super::Random;
@@ -13,6 +13,8 @@ pub(super) const RANGES: u32 = 6;
 pub(super) const LEASE: Bytes = Bytes::from_static(b"b~lease");
 const LEASE_MS: u64 = 700;
 pub(super) const PAGES: u32 = 5;
+/// The size of the lease, the root and the pages. One of them fills a small entry.
+const VALUE_BYTES: usize = 100;
 
 /// The first key of a range, which holds its counter.
 pub(super) fn counter(range: u32) -> Bytes {
@@ -46,9 +48,19 @@ pub(super) enum Operation {
         from: u32,
         range: u32,
     },
-    /// Finds the value with pages, and moves it.
+    /// Finds the value with pages, perhaps changes a page, and moves it.
     Move {
         to: u32,
+        edit: Option<u32>,
+    },
+    /// Changes a page of the value, if that is in this range.
+    Edit {
+        range: u32,
+        page: u32,
+    },
+    /// Lists the keys that the value may have, and reads all counters with guesses.
+    List {
+        from: u32,
     },
     Count {
         from: u32,
@@ -105,13 +117,16 @@ impl Operation {
     pub(super) fn random(random: &mut Random) -> Self {
         let mut any = || random.below(RANGES.into()) as u32;
         let (from, other, third) = (any(), any(), any());
-        match random.below(22) {
+        let page = random.below(PAGES.into()) as u32;
+        match random.below(28) {
             0..2 => Self::Scan { from: random.pick(&[from, other]), range: other },
-            2..4 => Self::Move { to: from },
+            2..4 => Self::Move { to: from, edit: random.pick(&[None, Some(page)]) },
             4 => Self::Count { from },
             5 => Self::Cut { from },
             6..8 => Self::Renew { from },
             8..10 => Self::Pipeline { ranges: (from..RANGES).chain(0..from.min(other)).collect() },
+            10 => Self::List { from },
+            11..16 => Self::Edit { range: from, page },
             _ => {
                 let mut ranges = vec![from];
                 for range in [other, third] {
@@ -125,6 +140,17 @@ impl Operation {
         }
     }
 
+    /// Moves or changes the value with pages.
+    pub(super) fn on_large_value(random: &mut Random) -> Self {
+        let range = random.below(RANGES.into()) as u32;
+        let page = random.below(PAGES.into()) as u32;
+        if random.percent(30) {
+            Self::Move { to: range, edit: random.pick(&[None, Some(page)]) }
+        } else {
+            Self::Edit { range, page }
+        }
+    }
+
     /// A key of the journal that gets it.
     pub(super) fn first_key(&self) -> Bytes {
         counter(match self {
@@ -132,8 +158,11 @@ impl Operation {
             Self::Mark { ranges } => ranges[0],
             Self::Probe { range } => *range,
             Self::Update { ranges, .. } | Self::Pipeline { ranges } => ranges[0],
-            Self::Move { to } => *to,
+            // The coordinator is the source of the value, its target, or neither.
+            Self::Move { to, edit } => edit.unwrap_or(*to),
+            Self::Edit { range, .. } => *range,
             Self::Scan { from, .. }
+            | Self::List { from }
             | Self::Count { from }
             | Self::Cut { from }
             | Self::Renew { from } => *from,
@@ -145,6 +174,7 @@ impl Operation {
             self,
             Self::Update { writes: 0, .. }
                 | Self::Scan { .. }
+                | Self::List { .. }
                 | Self::Count { .. }
                 | Self::Cut { .. }
                 | Self::Probe { .. }
@@ -191,10 +221,20 @@ impl Operation {
                 let value = page.rows.first().map_or(0, |found| value_of(&found.row));
                 observed.reads.insert(*range, value);
             }
-            Self::Move { to } => observed.has_broken_value = !move_value(*to, rows)?,
+            Self::Move { to, edit } => observed.has_broken_value = !move_value(*to, *edit, rows)?,
+            Self::Edit { range, page } => {
+                if let Some(root) = rows.get(&shelf(*range))?.cloned() {
+                    observed.has_broken_value = !is_whole(&root, rows)?;
+                    let root = edited(&root, Some(*page), rows);
+                    rows.put(shelf(*range), root);
+                }
+            }
+            Self::List { .. } => list(&mut observed, rows)?,
             Self::Count { .. } => {
                 // The lease may have expired, and is then never written again.
-                let leases = u64::from(rows.get(&LEASE)?.is_some());
+                rows.require_metadata([&LEASE])?;
+                let lease = rows.get_or_guess(&LEASE, Detail::Metadata, &mut Guesses::default())?;
+                let leases = u64::from(lease.is_some());
                 observed.has_wrong_count = rows.count_keys()? != u64::from(RANGES) + 1 + leases;
             }
             Self::Cut { .. } => observed.cut = rows.cut()?,
@@ -207,7 +247,10 @@ impl Operation {
                 observed.has_broken_value = rows.get(&counter(*range))?.is_none();
             }
             Self::Renew { .. } => {
-                observed.has_lease = rows.get(&LEASE)?.is_some();
+                rows.require_metadata([&LEASE])?;
+                let lease = rows.get(&LEASE)?;
+                observed.has_lease = lease.is_some();
+                observed.has_broken_value = lease.is_some_and(|row| row.value.len() != VALUE_BYTES);
                 if observed.has_lease {
                     put_lease(unix_ms, rows);
                 }
@@ -231,45 +274,89 @@ fn value_of(row: &Row) -> u64 {
     Counted::decode(&row.value[..]).map_or(u64::MAX, |counted| counted.value)
 }
 
-fn page(number: u32) -> Bytes {
-    format!("page {number}").into()
+/// Reads all counters, and checks that the value with pages is listed once.
+fn list(observed: &mut Observed, rows: &mut Transaction<'_>) -> Result<(), Miss> {
+    let mut shelves = 0;
+    for key in (0..RANGES).map(shelf) {
+        // A page of the coordinator's own keys is kept for only one evaluation, so those are read.
+        if rows.owns(&key) {
+            shelves += usize::from(rows.get(&key)?.is_some());
+        } else {
+            shelves += rows.list(&Range::of_key(key))?.rows.len();
+        }
+    }
+    observed.has_broken_value = shelves != 1;
+    let mut guesses = Guesses::default();
+    let read = (0..RANGES).try_for_each(|range| {
+        let row = rows.get_or_guess(&counter(range), Detail::Value, &mut guesses)?;
+        observed.reads.insert(range, value_of(&row.unwrap_or_default()));
+        Ok(())
+    });
+    guesses.into_miss().map_or(read, Err)
+}
+
+/// The first bytes of the root count the changes of each page.
+fn page(root: &Row, number: u32) -> Bytes {
+    let text = format!("page {number}, change {}", root.value[number as usize]);
+    format!("{text:VALUE_BYTES$}").into()
 }
 
 fn create(unix_ms: u64, rows: &mut Transaction<'_>) {
     for range in 0..RANGES {
         rows.put(counter(range), Row::new(Bytes::new()));
     }
-    let mut root = Row::new("root");
+    let mut root = Row::new(vec![0; VALUE_BYTES]);
     root.extent = Some(Extent::new(1, PAGES));
     for number in 0..PAGES {
-        rows.put_page(1, number, page(number));
+        rows.put_page(1, number, page(&root, number));
     }
     rows.put(shelf(1), root);
     put_lease(unix_ms, rows);
 }
 
 fn put_lease(unix_ms: u64, rows: &mut Transaction<'_>) {
-    let mut lease = Row::new("held");
+    let mut lease = Row::new(vec![0; VALUE_BYTES]);
     lease.expires_at_ms = Some(unix_ms + LEASE_MS);
     rows.put(LEASE, lease);
 }
 
+fn is_whole(root: &Row, rows: &mut Transaction<'_>) -> Result<bool, Miss> {
+    let Some(extent) = root.extent else { return Ok(false) };
+    rows.load_pages(extent.id(), 0..PAGES)?;
+    for number in 0..PAGES {
+        if rows.get_page(extent.id(), number)? != Some(page(root, number)) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Writes a new image of the page `edit`, and returns the new root.
+fn edited(old: &Row, edit: Option<u32>, rows: &mut Transaction<'_>) -> Row {
+    let mut root = Row::new(old.value.clone());
+    root.extent = old.extent;
+    if let Some((number, extent)) = edit.zip(old.extent) {
+        let mut counts = old.value.to_vec();
+        counts[number as usize] = counts[number as usize].wrapping_add(1);
+        root.value = counts.into();
+        rows.put_page(extent.id(), number, page(&root, number));
+    }
+    root
+}
+
 /// Returns whether it has found the value exactly once, and whole.
-fn move_value(to: u32, rows: &mut Transaction<'_>) -> Result<bool, Miss> {
+fn move_value(to: u32, edit: Option<u32>, rows: &mut Transaction<'_>) -> Result<bool, Miss> {
     let shelves: Vec<_> = (0..RANGES).map(shelf).collect();
     rows.require(&shelves)?;
     let mut found = Vec::new();
     for key in &shelves {
-        found.extend(rows.get(key)?.map(|root| (key, root.extent)));
+        found.extend(rows.get(key)?.map(|root| (key, root.clone())));
     }
-    let [(from, Some(extent))] = found[..] else { return Ok(false) };
-    for number in 0..PAGES {
-        if rows.get_page(extent.id(), number)? != Some(page(number)) {
-            return Ok(false);
-        }
+    let [(from, root)] = &found[..] else { return Ok(false) };
+    if !is_whole(root, rows)? {
+        return Ok(false);
     }
-    let mut root = Row::new("root");
-    root.extent = Some(extent);
+    let root = edited(root, edit, rows);
     rows.delete(from);
     rows.put(shelf(to), root);
     Ok(true)

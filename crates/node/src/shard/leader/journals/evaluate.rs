@@ -205,8 +205,8 @@ impl<'a> Evaluator<'a> {
                 let output = CutOutput { storage_id: storage_id.0, cursors };
                 Ok(Receipt::new(Status::Applied, output.encode_to_vec()))
             }
-            // Another journal asks for locks. This journal grants them by itself, and calls the
-            // evaluator only so that the checks above can refuse the request.
+            // Another journal asks for locks, or copies a value here. This journal does that by
+            // itself, and calls the evaluator only so that the checks above can refuse the request.
             (_, Some(Action::Peer(_))) => Ok(Receipt::default()),
             (_, Some(Action::Copy(row))) => {
                 self.cx.admit_copy(self.name.1)?;

@@ -54,7 +54,8 @@ impl AskJournal {
         }
     }
 
-    /// Sends the request, while earlier copies may be on their way. The first response counts.
+    /// Sends the request, or its repetition while that may be on its way. The first response
+    /// counts.
     fn send(&mut self, env: &mut Env<'_>) {
         let storage_id = self.handle.name.1;
         let Some(keyspace) = env.cx.view().catalog.by_storage_id(storage_id).map(|found| found.id)
@@ -62,7 +63,8 @@ impl AskJournal {
             return self.fail(env, "the keyspace was dropped or truncated");
         };
         let now = env.cx.now().elapsed;
-        let action = Action::Peer(self.request.clone());
+        let repetition = self.request.clone().into_repetition();
+        let action = Action::Peer(core::mem::replace(&mut self.request, repetition));
         let command = KeyCommand::on_partition(storage_id, self.partition, action);
         let request =
             ClientRequest::new(keyspace, self.deadline - now, ClientOperation::Command(command));

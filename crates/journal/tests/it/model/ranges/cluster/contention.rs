@@ -91,7 +91,7 @@ impl Cluster {
     fn count_after_renames(&mut self) -> Result<u32, &'static str> {
         let mut repeated = 0;
         for to in (0..RANGES).cycle().take(60) {
-            self.finish(Operation::Move { to })?;
+            self.finish(Operation::Move { to, edit: None })?;
             loop {
                 if let Some(keys) = self.tally()? {
                     check(keys == u64::from(RANGES) + 1, "a count is wrong")?;
