@@ -34,6 +34,9 @@ use mirrors::Mirrors;
 
 /// The pause before anything that has failed is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// After a stop request, failures are retried for this long. A side that stays down must not keep
+/// the process from ending.
+const STOP_PATIENCE: Duration = Duration::from_secs(60);
 /// How often each primary of a Redis Cluster checks that no slot has moved.
 const TOPOLOGY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -125,6 +128,8 @@ struct Run<'a> {
     on_event: &'a dyn Fn(FollowEvent<'_>),
     stopped_at: Cell<Option<Instant>>,
     stop_requested: Notify,
+    /// The time of the first failure after the stop request.
+    failing_since: Cell<Option<Instant>>,
     copied_keys: Cell<u64>,
     commands: Cell<u64>,
     /// By primary.
@@ -149,7 +154,7 @@ struct Session<'a> {
 /// The keyspaces must be Redis databases that nobody else writes, and empty at first. Until the
 /// end, they hold the position in a few keys that start with `kvorum:follow:`. So after an error, a
 /// second stop request or a crash, another call resumes, and applies no command twice. Transient
-/// failures of either side are retried without limit.
+/// failures of either side are retried without limit, and after a stop request for a minute.
 ///
 /// Temporary files hold the snapshot, and up to 4 GiB of waiting commands for each primary. The
 /// future is not [`Send`].
@@ -176,6 +181,7 @@ pub async fn follow_redis(
         on_event: &on_event,
         stopped_at: Cell::new(None),
         stop_requested: Notify::new(),
+        failing_since: Cell::new(None),
         copied_keys: Cell::new(0),
         commands: Cell::new(0),
         statuses: RefCell::default(),
@@ -267,6 +273,13 @@ impl Run<'_> {
     fn tolerate(&self, error: FollowError) -> Result<(), FollowError> {
         if !error.is_transient() {
             return Err(error);
+        }
+        if self.is_stopping() {
+            let since = self.failing_since.get().unwrap_or_else(Instant::now);
+            self.failing_since.set(Some(since));
+            if since.elapsed() > STOP_PATIENCE {
+                return Err(error);
+            }
         }
         (self.on_event)(FollowEvent::Retrying(&error));
         Ok(())
