@@ -10,6 +10,8 @@ mod eviction;
 mod large;
 mod memcached;
 #[cfg(feature = "slow")]
+mod protection;
+#[cfg(feature = "slow")]
 mod speed;
 mod tracking;
 

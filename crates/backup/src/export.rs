@@ -100,7 +100,7 @@ struct Export<'a, F> {
 impl<F: FnMut(Progress)> Export<'_, F> {
     async fn run(mut self, backup: &Backup, prefix: &[u8]) -> Result<Exported, ExportError> {
         for partition in backup.paged_partitions(&self.keyspace.name) {
-            let mut values = backup.paged_values(partition, prefix).await?;
+            let mut values = backup.paged_values(partition, |key| key.starts_with(prefix)).await?;
             while let Some(value) = values.next().await? {
                 self.add_paged(&value).await?;
             }

@@ -36,7 +36,7 @@ pub use progress::Progress;
 pub use prune::{PruneOptions, Pruned};
 pub use repository::{Listing, Repository, Selector, Unfinished};
 pub use restore::{
-    KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, RestoreError, RestoreMode,
+    KeyChange, KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, RestoreError, RestoreMode,
     RestoreOptions, Restored, SettingDifference,
 };
 pub use storage::{

@@ -9,6 +9,7 @@ mod floor;
 mod guarantees;
 mod job;
 mod join;
+mod listed;
 mod paged;
 mod plan;
 mod rights;
@@ -21,6 +22,7 @@ mod users;
 mod walk;
 mod write;
 
+use std::collections::BTreeSet;
 use std::ops::AddAssign;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +45,10 @@ pub struct RestoreOptions {
     pub into: Option<String>,
     /// Only keys with this prefix are written or deleted.
     pub prefix: Bytes,
+    /// Only these keys are written or deleted; all by default.
+    pub keys: Option<BTreeSet<Bytes>>,
+    /// Makes the plan list the [keys that it changes](Restore::changes).
+    pub lists_changes: bool,
     /// How to treat existing keys.
     pub mode: RestoreMode,
     /// Also restores the users and the security policy, after the data.
@@ -97,6 +103,7 @@ pub struct Restore {
     steps: Vec<Step>,
     keyspaces: Vec<KeyspaceRestore>,
     users: Option<ImportedUsers>,
+    changes: Vec<KeyChange>,
     warnings: Vec<String>,
 }
 
@@ -134,6 +141,18 @@ pub struct KeyspaceRestore {
     pub counts: RestoreCounts,
     /// The first 1,000 keys that are [skipped](RestoreCounts::skipped).
     pub skipped_keys: Vec<Bytes>,
+}
+
+/// A key that a restore is going to change.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct KeyChange {
+    /// The name of its keyspace in the cluster.
+    pub keyspace: Arc<str>,
+    /// The key.
+    pub key: Bytes,
+    /// `add`, `overwrite` or `delete`.
+    pub action: &'static str,
 }
 
 /// What a restore does to the definition of a keyspace.
@@ -207,6 +226,13 @@ impl Restore {
     #[must_use]
     pub fn counts(&self) -> RestoreCounts {
         total(&self.keyspaces)
+    }
+
+    /// With [`RestoreOptions::lists_changes`], up to 100,000 of the keys that the plan writes or
+    /// deletes, in ascending order.
+    #[must_use]
+    pub fn changes(&self) -> &[KeyChange] {
+        &self.changes
     }
 
     /// The planned changes of the users, if they are restored.

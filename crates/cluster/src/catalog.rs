@@ -92,6 +92,8 @@ pub struct Keyspace {
     pub mode: Mode,
     /// The defaults and minimums of its requests.
     pub settings: Settings,
+    /// Whether it refuses to be truncated or dropped.
+    pub is_protected: bool,
     // The catalog has the accessors of the other fields, because it also resolves storage ids and
     // the defaults for a name.
     pair_bytes: Option<u32>,
@@ -118,6 +120,7 @@ impl Keyspace {
             name,
             mode,
             settings,
+            is_protected: false,
             pair_bytes: None,
             version_floor: 0,
             placement: Placement::Key,
@@ -130,6 +133,17 @@ impl Keyspace {
             notifications: None,
             cache: CacheSettings::default(),
         }
+    }
+
+    /// Checks that all its keys may be removed at once.
+    ///
+    /// # Errors
+    /// Fails if it is protected.
+    pub fn check_unprotected(&self) -> Result<(), CatalogError> {
+        if self.is_protected {
+            return Err(CatalogError::Protected { name: self.name.to_string() });
+        }
+        Ok(())
     }
 }
 
@@ -191,6 +205,15 @@ pub enum CatalogError {
     /// The default keyspace cannot be dropped.
     #[error("the keyspace `{DEFAULT_KEYSPACE_NAME}` cannot be dropped")]
     Permanent,
+    /// A protected keyspace cannot be truncated or dropped.
+    #[error(
+        "keyspace `{name}` is protected, so it cannot be flushed, truncated or dropped; to allow \
+         that, run `kvctl keyspace alter {name} --no-protect`"
+    )]
+    Protected {
+        /// The name.
+        name: String,
+    },
     /// The limit of [`MAX_KEYSPACES`] has been reached.
     #[error("there are {MAX_KEYSPACES} keyspaces already; drop one first")]
     TooMany,
@@ -246,7 +269,7 @@ pub enum CatalogError {
     /// The consistency settings of a strong keyspace cannot be changed.
     #[error(
         "keyspace `{name}` is strong, so it always uses a majority of the replicas; only its \
-         TTL, limits, eviction and notifications can be changed"
+         TTL, limits, eviction, notifications and protection can be changed"
     )]
     StrongSettings {
         /// The name.

@@ -7,6 +7,7 @@ mod error;
 mod expiry;
 mod format;
 mod jsonl;
+mod key_list;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod laws;
@@ -25,6 +26,7 @@ pub use csv::{BadSeparator, Separator};
 pub use elements::Elements;
 pub use error::Error;
 pub use format::{Format, OutputFormat};
+pub use key_list::read_key_list;
 pub use kvorum_textfile::{Encoding, Position};
 pub use partial::{Checkpoint, PartialFile, make_private};
 pub use read::{BadLine, Entry, ReadOptions, Reader};

@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::process::Command;
 
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::{
     Cluster, Terminal, binary, finish, on_terminal, skip_without_privilege, wait_for,
@@ -48,6 +48,53 @@ fn ends_with(command: Command, code: i32) -> String {
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{name}: {said}");
     said
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn only_the_listed_keys_are_rewound_and_a_dry_run_names_them() {
+    let shell = Shell::new();
+    let placements = ["key", "single", "range --split-at k2"];
+    let put = |keyspace: usize, keys: &[&str], value: &str| {
+        for key in keys {
+            shell.ok(&format!("put -k s{keyspace} {key} {value}"));
+        }
+    };
+    for (number, placement) in placements.into_iter().enumerate() {
+        shell.ok(&format!("keyspace create s{number} --mode strong --placement {placement}"));
+        shell.ok(&format!("keyspace alter s{number} --protect"));
+        put(number, &["k1", "k10", "k2", "k3", "k4"], "old");
+    }
+    shell.ok("backup create here");
+    let list = "\u{feff}k3\r\nk1\r\n\r\nk4\r\nk5\r\nk\r\n";
+    std::fs::write(shell.cluster.path("keys.txt"), list).unwrap();
+    for number in 0..placements.len() {
+        put(number, &["k1", "k10", "k2", "k30", "k5", "k6"], "new");
+        shell.ok(&format!("del -k s{number} k3"));
+        let restore = format!("restore here -k s{number} --keys keys.txt");
+
+        let said = shell.ok(&format!("{restore} --replace --dry-run"));
+        let listed = format!(
+            "would overwrite `k1` in `s{number}`\nwould add `k3` in `s{number}`\n\
+             would delete `k5` in `s{number}`\nKEYSPACE"
+        );
+        assert!(said.contains(&listed) && said.contains("only 3 of the 5 listed keys"), "{said}");
+        let changes = &shell.json(&format!("{restore} --missing --dry-run"))["changes"];
+        let added = json!({ "keyspace": format!("s{number}"), "key": "k3", "action": "add" });
+        assert_eq!(*changes, json!([added]));
+
+        shell.ok(&format!("{restore} --replace --yes"));
+        let scanned = shell.ok(&format!("scan -k s{number}"));
+        let mut rows = Vec::from_iter(scanned.lines());
+        rows.sort_unstable();
+        let expected = "k1\told k10\tnew k2\tnew k3\told k30\tnew k4\told k6\tnew";
+        assert_eq!(rows.join(" "), expected);
+
+        assert_eq!(shell.json(&format!("{restore} --into copy{number}"))["written"], 3);
+        assert_eq!(shell.json(&format!("keyspace show copy{number}"))["protected"], true);
+    }
+    ends_with(shell.command("restore here --keys keys.txt"), 2);
+    ends_with(shell.command("restore here -k s0 --keys absent.txt"), 2);
 }
 
 #[test]

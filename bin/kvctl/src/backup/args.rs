@@ -227,6 +227,7 @@ pub(crate) struct ExportArgs {
   kvctl restore /mnt/backups -k carts --missing
   kvctl restore /mnt/backups -k carts --missing --revive-expired 1d
   kvctl restore /mnt/backups -k carts --prefix user:7 --replace --dry-run
+  kvctl restore /mnt/backups -k carts --keys broken.txt --replace
 
 Restores the latest backup unless another is chosen, and all of its keyspaces
 unless -k is given. Missing keyspaces are created with their settings. Without
@@ -248,6 +249,9 @@ pub(crate) struct RestoreArgs {
     /// Restore only the keys with this prefix (any bytes), in the keyspace of -k
     #[arg(long, value_name = "PREFIX")]
     pub(crate) prefix: Option<OsString>,
+    /// Restore only the keys in this file, one on each line as scan --keys-only prints them
+    #[arg(long, value_name = "FILE", conflicts_with = "prefix")]
+    pub(crate) keys: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) choice: ChoiceArgs,
     /// Add the keys that are missing, and leave all others and the settings as they are
@@ -268,7 +272,7 @@ pub(crate) struct RestoreArgs {
     /// Do not ask for confirmation; --replace needs this without a terminal
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Show what would be done, and change nothing
+    /// List the keys that would change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Write at most this many bytes per second [default: unlimited]
@@ -301,6 +305,9 @@ impl RestoreArgs {
         match (&self.only, &self.into, &self.prefix) {
             (None, Some(_), _) => Err("--into renames one keyspace; name it with -k"),
             (None, _, Some(_)) => Err("--prefix applies to one keyspace; name it with -k"),
+            (None, ..) if self.keys.is_some() => {
+                Err("--keys applies to one keyspace; name it with -k")
+            }
             // Typically a script with an unset variable.
             (_, _, Some(prefix)) if prefix.is_empty() => {
                 Err("an empty --prefix matches every key; omit it to restore the whole keyspace")

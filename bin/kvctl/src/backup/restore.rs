@@ -6,7 +6,7 @@ use kvorum_backup::{BackupInfo, Repository, Restore, RestoreMode, RestoreOptions
 use kvorum_cli::Failure;
 use kvorum_inspect::internal::backup::restore::report::Report;
 use kvorum_inspect::internal::backup::restore::{
-    earlier_backup_note, expired_note, explain, explain_midway,
+    earlier_backup_note, expired_note, explain, explain_midway, read_keys,
 };
 use kvorum_inspect::internal::backup::{describe, failure};
 
@@ -25,9 +25,10 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
     let must_ask = args.replace && !args.yes && !args.dry_run;
     if must_ask {
         ask::require_terminal(
-            "--replace overwrites and deletes keys (--dry-run counts them); nothing was restored",
+            "--replace overwrites and deletes keys (--dry-run lists them); nothing was restored",
         )?;
     }
+    let options = options(&args)?;
     let started = Instant::now();
     let mut stop = interrupt::on_signals();
     let opening = async {
@@ -44,7 +45,6 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
         KVCTL.complain(&picked);
     }
 
-    let options = options(&args);
     let planning = async {
         let mut meter = Meter::new("comparing");
         let plan = Restore::plan(&backup, &target.client, &options, |it| meter.show(it));
@@ -92,7 +92,7 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
     printed
 }
 
-fn options(args: &RestoreArgs) -> RestoreOptions {
+fn options(args: &RestoreArgs) -> Result<RestoreOptions, Failure> {
     let mut options = RestoreOptions::default();
     options.keyspace.clone_from(&args.only);
     options.into.clone_from(&args.into);
@@ -106,7 +106,9 @@ fn options(args: &RestoreArgs) -> RestoreOptions {
     options.revive_expired = args.revive_expired;
     options.accept_loss = args.accept_loss;
     options.rate = args.rate.and_then(|Rate(limit)| limit);
-    options
+    options.keys = args.keys.as_deref().map(read_keys).transpose()?;
+    options.lists_changes = args.dry_run;
+    Ok(options)
 }
 
 /// For a backup that has nothing to restore, perhaps because it was made after the accident.

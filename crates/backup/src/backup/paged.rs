@@ -54,17 +54,17 @@ impl Backup {
         partitions.filter(|partition| partition.live.roots > 0).collect()
     }
 
-    /// The paged values whose keys start with `prefix`.
+    /// The paged values whose keys are wanted.
     pub(crate) async fn paged_values(
         &self,
         partition: &Partition,
-        prefix: &[u8],
+        is_wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<PagedValues, Error> {
         let mut sorter = Sorter::new(&self.repository, self.info.id);
         let mut rows = Merged::new(&self.repository, &partition.runs);
         rows.advance_to_live().await?;
         while let Some(mut entry) = rows.entry().cloned() {
-            if entry.type_of_values().is_root() && entry.key.starts_with(prefix) {
+            if entry.type_of_values().is_root() && is_wanted(&entry.key) {
                 let value = rows.values().await?.concat();
                 let id = value.get(..size_of::<u128>()).ok_or_else(|| self.corrupt())?;
                 entry.key = [id, &entry.key[..]].concat().into();

@@ -54,6 +54,8 @@ pub struct KeyspaceInfo {
     pub notifications: Option<String>,
     /// Its size limit and eviction.
     pub cache: CacheSettings,
+    /// Whether it refuses to be flushed, truncated or dropped.
+    pub is_protected: bool,
     /// In a strong keyspace, the highest version that the backup saw; otherwise 0.
     pub highest_version: u64,
     /// The number of keys.
@@ -100,6 +102,9 @@ pub(crate) struct Keyspace {
     pub(crate) eviction: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) max_value_bytes: Option<u32>,
+    /// Older versions ignore it, because they cannot protect a keyspace.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_protected: bool,
     /// In a strong keyspace, the highest version that is known to have been issued.
     pub(crate) highest_version: u64,
     /// The partitions that have keys.
@@ -129,6 +134,7 @@ impl Keyspace {
             max_size_bytes: keyspace.cache.max_size_bytes,
             eviction: keyspace.cache.eviction,
             max_value_bytes: keyspace.cache.max_value_bytes,
+            is_protected: keyspace.is_protected,
             highest_version: keyspace.version_floor,
             partitions: Default::default(),
         }
@@ -199,6 +205,7 @@ impl KeyspaceInfo {
             max_pair_bytes: keyspace.max_pair_bytes,
             notifications: keyspace.notifications.clone(),
             cache: keyspace.cache(),
+            is_protected: keyspace.is_protected,
             highest_version: keyspace.highest_version,
             keys: totals.keys,
             bytes: totals.bytes,

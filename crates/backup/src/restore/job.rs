@@ -7,6 +7,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvorum_client::{Bytes, Client, Cursor, Level, ScanOptions, TypedRow, ValueType};
 use kvorum_ring::{Partitions, Placement};
 
+use super::listed::ListedKeys;
 use super::slices::Slices;
 use super::{RestoreError, RestoreMode};
 use crate::retry::retrying;
@@ -32,6 +33,8 @@ pub(super) struct Job {
     /// The mode of the target keyspace.
     pub(super) keyspace_mode: String,
     pub(super) prefix: Bytes,
+    /// `None` if all keys with the prefix are restored.
+    pub(super) listed: Option<Arc<ListedKeys>>,
     pub(super) mode: RestoreMode,
     pub(super) revive_expired: Option<Duration>,
     pub(super) accept_loss: bool,
@@ -42,6 +45,12 @@ pub(super) struct Job {
 impl Job {
     pub(super) fn target(&self) -> &str {
         self.client.keyspace_name()
+    }
+
+    /// Whether the key is one of those to restore.
+    pub(super) fn selects(&self, key: &[u8]) -> bool {
+        key.starts_with(&self.prefix)
+            && self.listed.as_ref().is_none_or(|listed| listed.contains(key))
     }
 
     pub(super) fn is_causal(&self) -> bool {
@@ -141,8 +150,31 @@ impl Job {
         Ok((page.rows, page.next.filter(|next| next.partition == partition)))
     }
 
-    /// Whether the target has no key in the restored range.
+    /// The start of the target's partition that has the key.
+    pub(super) fn cursor_for(&self, key: &[u8]) -> Cursor {
+        let partition = self.target_placement.partition_of(self.target_partitions, key);
+        Cursor::new(self.target_placement, partition.0.into(), None)
+    }
+
+    /// Reads one key of the target, in the form of a scan.
+    pub(super) async fn row(&self, key: &Bytes) -> Result<Option<TypedRow>, RestoreError> {
+        let mut next = Some(self.cursor_for(key));
+        while let Some(cursor) = next {
+            let first = self.scan().prefix(key.clone()).limit(1);
+            let (rows, next_page) = self.page(cursor, first).await?;
+            if let Some(first) = rows.into_iter().next() {
+                return Ok(Some(first).filter(|first| first.row.key == key));
+            }
+            next = next_page;
+        }
+        Ok(None)
+    }
+
+    /// Whether the target is known to have none of the keys to restore.
     pub(super) async fn is_target_empty(&self) -> Result<bool, RestoreError> {
+        if self.listed.is_some() {
+            return Ok(false);
+        }
         let probes = stream::iter(0..self.target_partitions.count())
             .map(|index| self.is_partition_empty(index))
             .buffer_unordered(CONCURRENT_PROBES);

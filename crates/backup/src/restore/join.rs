@@ -2,6 +2,7 @@
 
 use std::vec;
 
+use futures_util::future::try_join_all;
 use kvorum_client::{Bytes, Cursor, TypedRow};
 
 use super::RestoreError;
@@ -10,11 +11,14 @@ use super::job::Job;
 use super::slices::Slice;
 use crate::{Entries, Entry, placement};
 
+/// The number of listed keys that are read from a partition of the target at a time.
+const CONCURRENT_READS: usize = 16;
+
 pub(super) struct Join<'a> {
     job: &'a Job,
     slice: Slice,
     sources: Vec<Source>,
-    targets: Vec<Target>,
+    targets: Vec<Target<'a>>,
     /// The source of the entry that was returned last.
     current: usize,
 }
@@ -34,9 +38,11 @@ struct Source {
 }
 
 /// One partition of the target.
-struct Target {
+struct Target<'a> {
     rows: vec::IntoIter<TypedRow>,
     next_page: Option<Cursor>,
+    /// The listed keys that are still to be read. They take the place of a scan.
+    unread: &'a [Bytes],
 }
 
 impl<'a> Join<'a> {
@@ -46,10 +52,17 @@ impl<'a> Join<'a> {
             head: None,
             is_finished: false,
         };
-        let target =
-            |index| Target { rows: vec::IntoIter::default(), next_page: Some(job.cursor(index)) };
-        let sources = slice.sources.clone().map(source).collect();
-        let targets = slice.targets.clone().map(target).collect();
+        let target = |index| Target {
+            rows: vec::IntoIter::default(),
+            next_page: job.listed.is_none().then(|| job.cursor(index)),
+            unread: job.listed.as_ref().map_or(&[], |listed| listed.in_partition(index)),
+        };
+        let targets: Vec<_> = slice.targets.clone().map(target).collect();
+        let lacks_listed_keys = job.listed.is_some()
+            && !targets.is_empty()
+            && targets.iter().all(|target| target.unread.is_empty());
+        let sources = if lacks_listed_keys { 0..0 } else { slice.sources.clone() };
+        let sources = sources.map(source).collect();
         Join { job, slice, sources, targets, current: 0 }
     }
 
@@ -90,6 +103,7 @@ impl Source {
             match self.entries.next().await? {
                 Some(entry) if entry.key.starts_with(prefix) => {
                     self.head = Some(entry)
+                        .filter(|entry| job.selects(&entry.key))
                         .filter(|entry| slice.contains(job.source_placement, &entry.key));
                 }
                 Some(entry) if entry.key[..] < *prefix => {}
@@ -100,7 +114,7 @@ impl Source {
     }
 }
 
-impl Target {
+impl Target<'_> {
     fn key(&self) -> Option<&Bytes> {
         self.rows.as_slice().first().map(|it| &it.row.key)
     }
@@ -113,6 +127,16 @@ impl Target {
             rows.retain(|typed| slice.contains(job.target_placement, &typed.row.key));
             self.rows = rows.into_iter();
             self.next_page = next_page;
+        }
+        while self.key().is_none() && !self.unread.is_empty() {
+            let (keys, rest) = self.unread.split_at(self.unread.len().min(CONCURRENT_READS));
+            self.unread = rest;
+            let mut reads = Vec::new();
+            for key in keys.iter().filter(|key| slice.contains(job.target_placement, key)) {
+                reads.push(job.row(key));
+            }
+            let rows = try_join_all(reads).await?;
+            self.rows = Vec::from_iter(rows.into_iter().flatten()).into_iter();
         }
         Ok(())
     }

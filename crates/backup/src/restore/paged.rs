@@ -1,6 +1,6 @@
 //! Makes a paged value of the backup comparable with the target's value, like any other.
 
-use kvorum_client::{Bytes, Cursor, Root, ScanOptions, ValueType};
+use kvorum_client::{Bytes, Root, ScanOptions, ValueType};
 
 use super::RestoreError;
 use super::decide::Held;
@@ -24,15 +24,9 @@ pub(super) async fn prepare(
     reads_target: bool,
 ) -> Result<Prepared, RestoreError> {
     let key = paged.entry.key.clone();
-    let partition = job.target_placement.partition_of(job.target_partitions, &key);
-    let start = Cursor::new(job.target_placement, partition.0.into(), None);
     let mut held = Held::default();
-    if reads_target {
-        let first = job.scan().prefix(key.clone()).limit(1);
-        let rows = job.page(start.clone(), first).await?.0;
-        if let Some(found) = rows.into_iter().find(|found| found.row.key == key) {
-            held = Held { value_type: found.value_type, versions: found.row.versions };
-        }
+    if reads_target && let Some(found) = job.row(&key).await? {
+        held = Held { value_type: found.value_type, versions: found.row.versions };
     }
     let flat = if job.has_journal() || paged.pages.root.value_type == ValueType::STREAM {
         None
@@ -50,17 +44,15 @@ pub(super) async fn prepare(
         && let Some(root) = Root::parse(held.value_type, &version.value)
     {
         // A copy has another id, and a page can change under an equal root.
-        let is_equal = is_copy(job, start, &key, &root, pages.clone()).await?;
+        let is_equal = is_copy(job, &key, &root, pages.clone()).await?;
         version.value = if is_equal { stored.clone() } else { Bytes::new() };
     }
     Ok(Prepared { pair: Pair { key, entry: Some(entry), held }, value: stored, pages: Some(pages) })
 }
 
-/// Whether the value of a key in the partition of `start` has the same root and pages, under
-/// any id.
+/// Whether the value of a key has the same root and pages, under any id.
 async fn is_copy(
     job: &Job,
-    start: Cursor,
     key: &Bytes,
     held: &Root,
     mut pages: Pages,
@@ -68,7 +60,7 @@ async fn is_copy(
     if held.count != pages.root.count || held.bytes != pages.root.bytes {
         return Ok(false);
     }
-    let mut next = Some(start);
+    let mut next = Some(job.cursor_for(key));
     while let Some(cursor) = next {
         let options = ScanOptions::new().pages_of(key.clone()).prefix(held.page_prefix());
         let (rows, next_page) = job.page(cursor, options).await?;

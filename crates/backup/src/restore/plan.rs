@@ -9,17 +9,21 @@ use kvorum_ring::{Partitions, Placement};
 use super::floor::Floor;
 use super::guarantees::Guarantees;
 use super::job::Job;
+use super::listed::ListedKeys;
 use super::rights::Caller;
 use super::select::select;
 use super::settings::{Settings, at_least_quorum};
 use super::survey::Survey;
 use super::walk::{Pass, Walk};
 use super::{
-    KeyspaceAction, KeyspaceRestore, Restore, RestoreError, RestoreMode, RestoreOptions, Step,
-    users,
+    KeyChange, KeyspaceAction, KeyspaceRestore, Restore, RestoreError, RestoreMode, RestoreOptions,
+    Step, users,
 };
 use crate::retry::retrying;
 use crate::{Backup, KeyspaceInfo, Progress, placement, unix_ms};
+
+/// Further changes are only counted.
+const MAX_LISTED_CHANGES: usize = 100_000;
 
 impl Restore {
     /// Compares the backup with the cluster, and changes nothing. `progress` counts the backup's
@@ -55,6 +59,7 @@ impl Restore {
             finished_keys: 0,
             seen: Progress::default(),
             progress,
+            changes: Vec::new(),
             warnings: Vec::new(),
         };
         let (mut steps, mut keyspaces) = (Vec::new(), Vec::new());
@@ -69,6 +74,7 @@ impl Restore {
         if let Some(users) = users.as_ref().filter(|_| planner.is_source_cluster()) {
             planner.warnings.extend(users::revivals(users));
         }
+        planner.changes.sort_unstable();
         Ok(Restore {
             backup: backup.clone(),
             client: client.clone(),
@@ -76,6 +82,7 @@ impl Restore {
             steps,
             keyspaces,
             users,
+            changes: planner.changes,
             warnings: planner.warnings,
         })
     }
@@ -93,6 +100,7 @@ struct Planner<'a, F> {
     finished_keys: u64,
     seen: Progress,
     progress: F,
+    changes: Vec<KeyChange>,
     warnings: Vec<String>,
 }
 
@@ -136,6 +144,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         }
         let wanted = saved.adapted(current.as_ref(), survey.pair_bytes, &self.outline.replicas);
         let may_alter = job.prefix.is_empty()
+            && job.listed.is_none()
             && match job.mode {
                 RestoreMode::Empty => is_empty,
                 RestoreMode::Missing => false,
@@ -192,6 +201,11 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let Outline { partitions, replicas, .. } = &self.outline;
         let sources = placement::count(source.placement, self.backup.info().partitions);
         let targets = placement::count(target_placement, *partitions);
+        let target_partitions = Partitions::new(targets).map_err(|_| RestoreError::NoLayout)?;
+        let listed = self.options.keys.as_ref().map(|keys| {
+            let keys = keys.iter().filter(|key| key.starts_with(&self.options.prefix)).cloned();
+            Arc::new(ListedKeys::new(keys, target_placement, target_partitions))
+        });
         Ok(Arc::new(Job {
             backup: self.backup.clone(),
             unsorted: self.backup.clone(),
@@ -201,9 +215,10 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                 .expect("the partitions of a manifest are checked when it is read"),
             client: self.client.in_keyspace(target).bulk(),
             target_placement,
-            target_partitions: Partitions::new(targets).map_err(|_| RestoreError::NoLayout)?,
+            target_partitions,
             keyspace_mode: keyspace_mode.to_owned(),
             prefix: self.options.prefix.clone(),
+            listed,
             mode: self.options.mode,
             revive_expired: self.options.revive_expired,
             accept_loss: self.options.accept_loss,
@@ -221,6 +236,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let slices = job.slices(!is_empty);
         let mut walk = Walk::start(job, slices, Pass::Plan);
         let mut survey = Survey::default();
+        let keyspace: Arc<str> = job.target().into();
         let (mut entries, mut finished_slices) = (0, 0);
         while let Some(batch) = walk.next().await? {
             if let Some(key) = batch.conflict {
@@ -232,6 +248,10 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             for change in &batch.changes {
                 survey.add(change);
                 self.seen.bytes += change.size as u64;
+                if self.options.lists_changes && self.changes.len() < MAX_LISTED_CHANGES {
+                    let (keyspace, key) = (Arc::clone(&keyspace), change.key.clone());
+                    self.changes.push(KeyChange { keyspace, key, action: change.action() });
+                }
             }
             entries += batch.entries;
             finished_slices += u32::from(batch.is_end_of_slice);
@@ -243,6 +263,13 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             (self.progress)(self.seen);
         }
         self.finished_keys += source.keys;
+        if let Some(listed) = job.listed.as_ref().filter(|listed| listed.count() > entries) {
+            self.warnings.push(format!(
+                "the backup of keyspace `{}` has only {entries} of the {} listed keys",
+                source.name,
+                listed.count()
+            ));
+        }
         Ok(survey)
     }
 

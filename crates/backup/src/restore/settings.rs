@@ -188,6 +188,7 @@ impl Settings {
             .ttl(self.ttl)
             .consistency(self.consistency)
             .cache(self.cache.clone())
+            .protect(source.is_protected)
             .max_pair_bytes(self.max_pair_bytes);
         for boundary in &source.boundaries {
             new = new.split_at(boundary.clone());

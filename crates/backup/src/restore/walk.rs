@@ -155,7 +155,7 @@ impl Worker {
     async fn compare_paged(&self, partition: &Partition) -> Result<(), RestoreError> {
         let job = &*self.job;
         let reads_target = self.slices.reads_target;
-        let mut values = job.unsorted.paged_values(partition, &job.prefix).await?;
+        let mut values = job.unsorted.paged_values(partition, |key| job.selects(key)).await?;
         if self.pass == Pass::Plan && !reads_target && job.has_journal() {
             values.disable_prefetch();
         }
@@ -285,6 +285,15 @@ impl Batch {
 }
 
 impl Change {
+    /// What it does to its key, as in [`KeyChange::action`](super::KeyChange::action).
+    pub(super) fn action(&self) -> &'static str {
+        match self.decision {
+            Decision::Delete => "delete",
+            Decision::Overwrite => "overwrite",
+            _ => "add",
+        }
+    }
+
     /// The counts of this change, once it is applied.
     pub(super) fn counts(&self) -> RestoreCounts {
         let none = RestoreCounts::default();

@@ -72,6 +72,8 @@ pub struct Keyspace {
     pub notifications: Option<String>,
     /// Its size limit and eviction.
     pub cache: CacheSettings,
+    /// Whether it refuses to be flushed, truncated or dropped.
+    pub is_protected: bool,
 }
 
 impl Keyspace {
@@ -132,6 +134,12 @@ impl NewKeyspace {
     /// ```
     pub fn split_at(mut self, key: impl Into<Bytes>) -> NewKeyspace {
         self.keyspace.ranges.get_or_insert_default().split_at.push(key.into());
+        self
+    }
+
+    /// See [`KeyspaceAlteration::protect`]; off by default.
+    pub fn protect(mut self, is_protected: bool) -> NewKeyspace {
+        self.keyspace.is_protected = is_protected;
         self
     }
 
@@ -283,6 +291,12 @@ impl KeyspaceAlteration {
         self.field("split_size_bytes")
     }
 
+    /// Sets whether the keyspace refuses to be flushed, truncated or dropped.
+    pub fn protect(mut self, is_protected: bool) -> KeyspaceAlteration {
+        self.keyspace.is_protected = is_protected;
+        self.field("is_protected")
+    }
+
     /// Changes the size limit and eviction.
     pub fn cache(mut self, settings: CacheSettings) -> KeyspaceAlteration {
         self.fields.extend(settings.apply(&mut self.keyspace));
@@ -383,6 +397,7 @@ impl From<v1::Keyspace> for Keyspace {
             ranges: keyspace.ranges.as_ref().map(KeyspaceRange::all_of).unwrap_or_default(),
             split_size_bytes: keyspace.split_size_bytes,
             cache: CacheSettings::of(&keyspace),
+            is_protected: keyspace.is_protected,
             notifications: keyspace.notify_keyspace_events.clone(),
             consistency: consistency::of_keyspace(&keyspace),
             read: keyspace.read.and_then(level::from_wire),

@@ -94,6 +94,8 @@ impl Serialize for Keyspace {
             eviction: &'a Option<String>,
             #[serde(skip_serializing_if = "Option::is_none")]
             max_value_bytes: Option<u32>,
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            protected: bool,
         }
         let Self { max_pair_bytes, version_floor, placement, notifications, cache, .. } = self;
         let partition = if let Placement::Single(only) = placement { Some(only.0) } else { None };
@@ -121,6 +123,7 @@ impl Serialize for Keyspace {
             max_size_bytes: cache.max_size_bytes,
             eviction: &cache.eviction,
             max_value_bytes: cache.max_value_bytes,
+            protected: self.is_protected,
         }
         .serialize(serializer)
     }

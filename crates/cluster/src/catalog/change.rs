@@ -217,6 +217,7 @@ impl Catalog {
         if self.keyspaces[index].id == DEFAULT_KEYSPACE {
             return Err(CatalogError::Permanent);
         }
+        self.keyspaces[index].check_unprotected()?;
         let mut next = self.at(self.version + 1);
         let keyspace = next.keyspaces.remove(index);
         next.end_copy(keyspace.id);
@@ -231,6 +232,7 @@ impl Catalog {
         let mut next = self.at(self.version + 1);
         for name in names {
             let index = self.index_of(name)?;
+            self.keyspaces[index].check_unprotected()?;
             next.end_copy(self.keyspaces[index].id);
             next.storage.renew(self.keyspaces[index].id);
             let keyspace = &mut next.keyspaces[index];

@@ -49,6 +49,8 @@ pub struct KeyspaceOptions {
     pub split_bytes: Option<u64>,
     /// The settings of a cache, which need journals.
     pub cache: CacheSettings,
+    /// Whether the keyspace refuses to be truncated or dropped.
+    pub is_protected: Option<bool>,
 }
 
 impl From<Settings> for KeyspaceOptions {
@@ -121,6 +123,7 @@ impl Catalog {
             return Err(CatalogError::StrongSettings { name: name.to_owned() });
         }
         keyspace.settings = settings;
+        keyspace.is_protected = options.is_protected.unwrap_or(keyspace.is_protected);
         if let Some(pair_bytes) = options.pair_bytes {
             pair_bytes.map(check_pair_bytes).transpose()?;
             keyspace.pair_bytes = pair_bytes;
@@ -154,6 +157,7 @@ impl Catalog {
         let altered = self.clone().with_options(&existing.name, options)?;
         Ok(altered.notifications(id) == self.notifications(id)
             && altered.cache(id) == self.cache(id)
+            && options.is_protected.is_none_or(|wanted| wanted == existing.is_protected)
             && altered.split_bytes(id) == self.split_bytes(id))
     }
 

@@ -30,6 +30,24 @@ fn a_name_that_is_dropped_and_created_again_gets_another_id() {
 }
 
 #[test]
+fn a_protected_keyspace_is_neither_truncated_nor_dropped() {
+    let protect = |is_protected| KeyspaceChange::Alter {
+        name: "carts".into(),
+        options: KeyspaceOptions { is_protected, ..KeyspaceOptions::default() },
+    };
+    let mut catalog = initial();
+    for change in [create("carts", Mode::Strong), protect(Some(true)), protect(None)] {
+        catalog = catalog.apply(&change).unwrap().0;
+    }
+    let truncate = KeyspaceChange::Truncate { names: vec!["default".into(), "carts".into()] };
+    for removal in [truncate, drop("carts")] {
+        let refusal = CatalogError::Protected { name: "carts".to_owned() };
+        assert_eq!(catalog.apply(&removal), Err(refusal));
+        assert!(catalog.apply(&protect(Some(false))).unwrap().0.apply(&removal).is_ok());
+    }
+}
+
+#[test]
 fn creating_an_existing_keyspace_is_a_no_op_or_a_conflict() {
     let (catalog, first) = initial().apply(&create("carts", Mode::Causal)).unwrap();
     assert_eq!(catalog.apply(&create("carts", Mode::Causal)).unwrap(), (catalog.clone(), first));

@@ -256,6 +256,18 @@ fn check_sloppy_choice(
     Ok(())
 }
 
+/// Refuses to protect a keyspace while an older node could still truncate it.
+fn check_protection(current: &Cluster, altered: &Keyspace) -> Result<(), ChangeError> {
+    if altered.is_protected && current.protocol < SAFE_DEFAULTS_PROTOCOL {
+        return Err(ChangeError::refused(format!(
+            "keyspace `{}` cannot be protected yet, because older nodes would ignore that; finish \
+             the upgrade to peer protocol {SAFE_DEFAULTS_PROTOCOL} first",
+            altered.name
+        )));
+    }
+    Ok(())
+}
+
 /// Applies one change. Returns the current state if it is a no-op.
 fn changed(
     topo: Topology<'_>,
@@ -279,6 +291,7 @@ fn changed(
             let (next, keyspace) = current.apply(id, change)?;
             check_members(topo, current, change, &next.catalog)?;
             check_sloppy_choice(topo, current, &keyspace)?;
+            check_protection(current, &keyspace)?;
             Ok((next, Some(keyspace)))
         }
         ClusterChange::Backup(backup) => Ok((current.with_backup(id, backup, now_ms), None)),

@@ -48,6 +48,7 @@ impl From<CatalogError> for ChangeError {
             CatalogError::Missing { .. } => ChangeErrorKind::Missing,
             CatalogError::Placement { .. }
             | CatalogError::Permanent
+            | CatalogError::Protected { .. }
             | CatalogError::TooMany
             | CatalogError::IdsExhausted => ChangeErrorKind::Refused,
             _ => ChangeErrorKind::Invalid,

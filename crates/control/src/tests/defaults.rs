@@ -104,6 +104,18 @@ fn sloppy_quorums_can_be_confirmed_once_no_older_node_could_forget_that() {
     assert!(!warnings(&mut bench).contains("fallback"));
 }
 
+#[test]
+fn a_keyspace_can_be_protected_only_after_the_switch() {
+    let mut bench = cluster(OLD, &["dc"; 3], false);
+    let protect = KeyspaceOptions { is_protected: Some(true), ..KeyspaceOptions::default() };
+    upgrade(&mut bench, 1);
+    assert!(alter(&mut bench, 1, protect).unwrap_err().contains("finish the upgrade"));
+    for n in 2..=3 {
+        upgrade(&mut bench, n);
+    }
+    alter(&mut bench, 2, protect).unwrap();
+}
+
 /// Restarts a node with a possible loss, which is that of its whole store if it `is_blank`.
 fn lose_data(bench: &mut Bench, n: u64, is_blank: bool) {
     let left = bench.kill(n);

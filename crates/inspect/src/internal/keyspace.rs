@@ -86,6 +86,9 @@ pub fn lines(keyspace: &Keyspace) -> String {
     {
         text += &format!("notify       {}\n", one_line(flags));
     }
+    if keyspace.is_protected {
+        text += "protected    yes\n";
+    }
     text
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::FuturesUnordered;
-use kvorum_cluster::View;
+use kvorum_cluster::{Keyspace, View};
 use kvorum_frontend::{Right, random};
 use kvorum_redis::{Error, Reply};
 use kvorum_redis_leader::Database;
@@ -120,8 +120,17 @@ pub(crate) async fn flush_others(db: Db<'_>) -> Result<Reply, Fault> {
 pub(crate) fn authorize_flush_all(db: Db<'_>) -> Result<(), Fault> {
     for database in db.with_view(existing) {
         db.with(database).authorize(Right::Write)?;
+        check_unprotected(db.with(database))?;
     }
     Ok(())
+}
+
+/// The voters refuse to truncate a protected database. A flush that deletes keys must ask itself.
+pub(crate) fn check_unprotected(db: Db<'_>) -> Result<(), Fault> {
+    let checked = db.with_view(|view| {
+        view.catalog.by_name(db.database.keyspace()).map_or(Ok(()), Keyspace::check_unprotected)
+    });
+    checked.map_err(Fault::refused)
 }
 
 async fn truncate_all(

@@ -9,7 +9,7 @@ use kvorum_redis_leader::{Database, Resolved};
 use crate::by_group;
 use crate::db::Db;
 use crate::fault::Fault;
-use crate::keyless::keyspace::is_flush_mode;
+use crate::keyless::keyspace::{check_unprotected, is_flush_mode};
 use crate::settings::is_one_group;
 use crate::shared::client::ClientState;
 use crate::task::Task;
@@ -40,6 +40,7 @@ pub(super) async fn prepare(db: Db<'_>, options: &[Bytes]) -> Result<Task, Fault
     if !is_flush_mode(options) {
         return Ok(Task::Done(Error::SYNTAX.into()));
     }
+    check_unprotected(db)?;
     let args: Vec<Bytes> = if db.with_view(|view| view.protocol() >= SAFE_DEFAULTS_PROTOCOL) {
         vec!["flushdb".into()]
     } else {

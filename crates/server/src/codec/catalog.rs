@@ -78,6 +78,7 @@ pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Ke
     v1::Keyspace {
         id: id.0,
         mode: mode.to_string(),
+        is_protected: keyspace.is_protected,
         version_floor: catalog.version_floor(*id),
         // Empty for `key`, so that all versions encode the same state.
         placement: if placement == Placement::Key { String::new() } else { placement.to_string() },
@@ -105,7 +106,10 @@ fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
     };
     let settings = Settings { consistency, ..settings };
     let name = keyspace.name.as_str().into();
-    Ok(Keyspace::new(KeyspaceId(keyspace.id), name, keyspace.mode.parse()?, settings))
+    let mut decoded =
+        Keyspace::new(KeyspaceId(keyspace.id), name, keyspace.mode.parse()?, settings);
+    decoded.is_protected = keyspace.is_protected;
+    Ok(decoded)
 }
 
 pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {

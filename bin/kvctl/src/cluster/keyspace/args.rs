@@ -121,6 +121,7 @@ Exits with 1 if no range begins at KEY.")]
   kvctl keyspace alter carts --default-quorum    count only replicas again
   kvctl keyspace alter db0 --notifications Ex    publish expired keys
   kvctl keyspace alter db1 --max-size 500MB --eviction lru
+  kvctl keyspace alter db0 --protect             refuse FLUSHDB and truncation
   kvctl keyspace alter db0 --split-size 256MiB   for placement range
 
 A new TTL or --max-pair applies only to values written afterwards. For --strict
@@ -306,6 +307,12 @@ pub(crate) struct AlterSettings {
     /// Undo --strict or --sloppy
     #[arg(long, conflicts_with_all = ["strict", "sloppy"])]
     pub(crate) default_quorum: bool,
+    /// Refuse to flush, truncate or drop the keyspace
+    #[arg(long)]
+    pub(crate) protect: bool,
+    /// Undo --protect
+    #[arg(long, conflicts_with = "protect")]
+    pub(crate) no_protect: bool,
 }
 
 #[derive(Debug, Args)]
@@ -464,6 +471,9 @@ impl AlterSettings {
         }
         if let Some(flags) = self.notifications {
             alteration = alteration.notifications(flags);
+        }
+        if self.protect || self.no_protect {
+            alteration = alteration.protect(self.protect);
         }
         let quorum = QuorumArgs { strict: self.strict, sloppy: self.sloppy };
         if quorum.consistency().is_some() || self.default_quorum {

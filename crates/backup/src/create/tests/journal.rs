@@ -55,7 +55,7 @@ async fn roots_and_pages_are_of_one_instant_and_pages_are_no_keys() {
         assert_eq!(created.info.keys, expected.len() as u64);
         let backup = repository.open(&Selector::Latest).await.unwrap();
         let mut values =
-            backup.paged_values(backup.paged_partitions("first")[0], b"").await.unwrap();
+            backup.paged_values(backup.paged_partitions("first")[0], |_| true).await.unwrap();
         while let Some(mut value) = values.next().await.unwrap() {
             let versions = expected.remove(&("first".into(), value.entry.key)).unwrap().1;
             assert_eq!(value.stored, versions[0].0, "round {round}");

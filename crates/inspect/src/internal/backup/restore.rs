@@ -2,11 +2,22 @@
 
 pub mod report;
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use kvorum_backup::{BackupId, Error, RestoreError};
 use kvorum_cli::{Exit, Failure};
+use kvorum_client::Bytes;
 
 use super::failure;
 use crate::internal::wording::{amended, number_of_keys};
+
+/// Reads the file of `--keys`.
+pub fn read_keys(path: &Path) -> Result<BTreeSet<Bytes>, Failure> {
+    kvorum_dump::read_key_list(path).map_err(|error| {
+        Failure::new(Exit::Usage, format!("cannot read the keys in {}: {error}", path.display()))
+    })
+}
 
 /// The note for the `count` keys that have expired since the backup.
 pub fn expired_note(count: u64) -> String {

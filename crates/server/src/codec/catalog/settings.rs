@@ -15,7 +15,7 @@ use crate::codec::client::{
 type Alter = fn(from: &KeyspaceOptions, to: &mut KeyspaceOptions);
 
 /// The fields of `v1::Keyspace` that an alteration can name.
-const ALTERABLE: [(&str, Alter); 12] = [
+const ALTERABLE: [(&str, Alter); 13] = [
     ("read", |from, to| to.read = from.read),
     ("write", |from, to| to.write = from.write),
     ("min_read", |from, to| to.min_read = from.min_read),
@@ -30,6 +30,7 @@ const ALTERABLE: [(&str, Alter); 12] = [
     ("max_value_bytes", |from, to| {
         to.cache.max_value_bytes = from.cache.max_value_bytes.or(Some(0));
     }),
+    ("is_protected", |from, to| to.is_protected = from.is_protected.or(Some(false))),
 ];
 
 /// The names of those fields, for a message.
@@ -94,6 +95,7 @@ fn options_from_wire(
         notifications: letters.map(notifications_from_wire).transpose()?,
         split_bytes: keyspace.split_size_bytes,
         cache: cache_from_wire(keyspace)?,
+        is_protected: keyspace.is_protected.then_some(true),
         ..request_options
     })
 }

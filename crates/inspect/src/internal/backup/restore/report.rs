@@ -1,7 +1,7 @@
 //! What a restore would do, or has done, in text and in JSON.
 
 use kvorum_backup::{
-    BackupInfo, KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, Restored,
+    BackupInfo, KeyChange, KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, Restored,
 };
 use kvorum_cli::internal::{Align, Table, quoted, size};
 use kvorum_cli::{Exit, Failure, one_line};
@@ -11,11 +11,15 @@ use serde_json::{Value, json};
 use crate::internal::backup::describe;
 use crate::internal::wording::number_of_keys;
 
+/// The text of a dry run lists this many keys.
+const SHOWN_CHANGES: usize = 100;
+
 /// The plan of a restore, or its result once it is complete.
 #[derive(Debug)]
 pub struct Report {
     keyspaces: Vec<KeyspaceRestore>,
     users: Option<ImportedUsers>,
+    changes: Vec<KeyChange>,
     warnings: Vec<String>,
     is_done: bool,
 }
@@ -26,6 +30,7 @@ impl Report {
         Report {
             keyspaces: plan.keyspaces().to_vec(),
             users: plan.users().cloned(),
+            changes: plan.changes().to_vec(),
             warnings: plan.warnings().to_vec(),
             is_done: false,
         }
@@ -45,7 +50,22 @@ impl Report {
         sum
     }
 
-    /// A table of the keyspaces, followed by their changed settings and the users.
+    /// The first keys that a dry run would change.
+    fn listed_changes(&self) -> String {
+        let shown = &self.changes[..self.changes.len().min(SHOWN_CHANGES)];
+        let mut text = String::new();
+        for KeyChange { keyspace, key, action, .. } in shown {
+            text += &format!("would {action} {} in {}\n", quoted(key), quoted(keyspace.as_bytes()));
+        }
+        let counts = self.counts();
+        if self.changes.len() > shown.len() {
+            let more = counts.written + counts.deleted - shown.len() as u64;
+            text += &format!("and {more} more; -o json lists {}\n", self.changes.len());
+        }
+        text
+    }
+
+    /// The keys of a dry run, a table of the keyspaces, their changed settings and the users.
     pub fn details(&self) -> String {
         let columns = ["ADDED", "OVERWRITTEN", "DELETED", "UNCHANGED", "EXPIRED"];
         let columns =
@@ -79,7 +99,7 @@ impl Report {
         if let Some(users) = &self.users {
             notes += &format!("users: {}\n", one_line(&user_changes(users)));
         }
-        table.render(false) + &notes
+        self.listed_changes() + &table.render(false) + &notes
     }
 
     /// The last line.
@@ -158,6 +178,9 @@ impl Report {
         let mut json = counts_as_json(self.counts());
         json["backup"] = describe::as_json(backup);
         json["dry_run"] = json!(!self.is_done);
+        if !self.is_done {
+            json["changes"] = self.changes.iter().map(change_as_json).collect();
+        }
         json["keyspaces"] = self.keyspaces.iter().map(keyspace).collect();
         json["users"] = json!(self.users.is_some());
         json["user_changes"] = json!(self.users);
@@ -185,6 +208,13 @@ fn user_changes(users: &ImportedUsers) -> String {
         parts.push("clients need TLS".to_owned());
     }
     if parts.is_empty() { "no change".to_owned() } else { parts.join("; ") }
+}
+
+fn change_as_json(change: &KeyChange) -> Value {
+    let mut json = json!(kvorum_client::json::key(&change.key));
+    json["keyspace"] = json!(&*change.keyspace);
+    json["action"] = json!(change.action);
+    json
 }
 
 fn counts_as_json(counts: RestoreCounts) -> Value {
