@@ -45,7 +45,6 @@ mod partition;
 mod prefetch;
 mod properties;
 mod reader;
-mod salvage;
 mod separators;
 mod slot;
 #[cfg(test)]
@@ -58,12 +57,12 @@ use crate::options::Compression;
 
 pub(crate) use block::Block;
 pub(crate) use builder::{NOT_ASCENDING, TableBuilder, TableMeta};
+pub(crate) use corruption::salvage::CorruptTable;
 pub(crate) use cursor::{Scan, TableCursor};
 pub(crate) use hash::hash;
 pub(crate) use partition::Partition;
 pub(crate) use prefetch::prefetch;
 pub(crate) use reader::{Lookup, Reach, Table};
-pub(crate) use salvage::CorruptTable;
 pub(crate) use separators::head;
 pub(crate) use value::Value;
 

@@ -210,8 +210,8 @@ impl<'a> Centres<'a> {
         })?;
         let bytes = self.link.bytes() - bytes_before;
         println!(
-            "{prefix}, {round_trip_ms} ms: {KEYS} keys in {took:.1?}, beside {reads} reads that all \
-             found their key; {:.1} MB crossed for {:.1} MB, or {:.2} times",
+            "{prefix}, {round_trip_ms} ms: {KEYS} keys in {took:.1?}, beside {reads} reads that \
+             all found their key; {:.1} MB crossed for {:.1} MB, or {:.2} times",
             bytes as f64 / 1e6,
             missed_bytes as f64 / 1e6,
             bytes as f64 / missed_bytes as f64,

@@ -1,6 +1,8 @@
 //! The error type of the table decoders. They do not know the file, so the caller adds the path and
 //! offset.
 
+pub(super) mod salvage;
+
 /// A description of the corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Corruption(pub(super) &'static str);

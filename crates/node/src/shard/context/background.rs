@@ -125,7 +125,7 @@ impl Context {
         timed.get_or_insert((origin, Sample { started_at: now, timeout, operations }));
     }
 
-    /// Leaves out a request that is slow because this node is behind. It must not make repair yield.
+    /// Leaves out a request that is slow because this node is behind. Repair must not yield to it.
     pub(crate) fn stop_timing(&mut self, origin: Origin) {
         self.background.timed.take_if(|(timed, _)| *timed == origin);
     }

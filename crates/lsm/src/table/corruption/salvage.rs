@@ -8,13 +8,13 @@ use core::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::block::{Block, BlockCursor};
-use super::frame::{EndFinder, Handle, TRAILER};
-use super::layout::{Layout, Source};
 use crate::disk::Disk;
 use crate::disk::descriptors::TableFile;
 use crate::error::{Error, Result};
 use crate::key;
+use crate::table::block::{Block, BlockCursor};
+use crate::table::frame::{EndFinder, Handle, TRAILER};
+use crate::table::layout::{Layout, Source};
 
 /// The size of each read while the end of a block is searched.
 const WINDOW: u64 = 8 << 10;
