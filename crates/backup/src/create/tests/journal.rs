@@ -51,7 +51,8 @@ async fn back_up_pages(repository: &Repository, model: &Model, round: u32) {
     let mut expected = model.content();
     assert_eq!(created.info.keys, expected.len() as u64);
     let backup = repository.open(&Selector::Latest).await.unwrap();
-    let mut values = backup.paged_values(backup.paged_partitions("first")[0], b"").await.unwrap();
+    let mut values =
+        backup.paged_values(backup.paged_partitions("first")[0], |_| true).await.unwrap();
     while let Some(mut value) = values.next().await.unwrap() {
         let versions = expected.remove(&("first".into(), value.entry.key)).unwrap().1;
         assert_eq!(value.stored, versions[0].0, "round {round}");
