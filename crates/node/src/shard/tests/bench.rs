@@ -151,8 +151,15 @@ impl Bench {
                 ShardEffect::Send { to, lane, message, row, .. } => {
                     // Each request in a batch has its own replica set version.
                     let is_batch = matches!(*message.0, Body::Batch { .. });
+                    let expected = match *message.0 {
+                        Body::Write { fallback_for: Some(_), .. } => {
+                            let last_loss = self.view_spec.catalog.absence().intact_since;
+                            self.view_spec.row.max(RowVersion(last_loss.unwrap_or(0)))
+                        }
+                        _ => self.view_spec.row,
+                    };
                     assert!(
-                        !message.is_request() || is_batch || row == self.view_spec.row,
+                        !message.is_request() || is_batch || row == expected,
                         "{message:?}: {row:?}"
                     );
                     assert_ne!(
