@@ -136,24 +136,17 @@ pub struct Conditions {
     /// then run a version of this crate that lacks this field. The caller must support
     /// [`Io::ScanEntries`].
     pub logs_splices: bool,
-    /// Whether a transaction across journals waits for older ones instead of starting again, and
-    /// [`Transaction::lock_if_free`](crate::Transaction::lock_if_free) has an effect. No journal of
-    /// the key space may then run a version of this crate that lacks this field, and all must set
-    /// it before long.
-    pub queues_transactions: bool,
-    /// Whether journals that share their keys look for the moves and transactions that a rollback
-    /// has left on only one side. No later leader of any of them may then run a version of this
-    /// crate that lacks this field. Their first map must have no versions.
-    pub detects_rollbacks: bool,
-    /// Whether the eviction queue records when each key was last used, so that eviction can go by
-    /// age. No later leader may then run a version of this crate that lacks this field.
-    pub records_ages: bool,
-    /// Whether a move that begins now is *traced*: [followers](crate::Follower) continue across it,
-    /// and pages keep their [lineage](crate::Extent::lineage). No later leader of any of the
-    /// journals may then run a version of this crate that lacks this field.
-    pub traces_moves: bool,
     /// Whether all journals that share the keys run at least this version of the crate, and no
-    /// later leader will run an older one. Only then do large transactions travel in parts.
+    /// later leader will run an older one. All must then set it before long, and their first map
+    /// must have no versions. It turns on what an older version would not understand:
+    ///
+    /// - A transaction across journals waits for older ones instead of starting again, and
+    ///   [`Transaction::lock_if_free`](crate::Transaction::lock_if_free) has an effect.
+    /// - Large transactions travel in parts.
+    /// - The journals look for moves and transactions that a rollback has left on only one side.
+    /// - A move that begins now is *traced*: [followers](crate::Follower) continue across it, and
+    ///   pages keep their [lineage](crate::Extent::lineage).
+    /// - The eviction queue records when each key was last used, so that eviction can go by age.
     pub peers_are_current: bool,
     /// The limits on memory and disk space. A flush starts at half of `unflushed_bytes`, or when
     /// the commits that must stay in memory take a quarter of it. Writes wait at the limit.
@@ -191,10 +184,6 @@ impl Conditions {
             may_sweep_backlog: true,
             flushes_lazily: false,
             logs_splices: false,
-            queues_transactions: false,
-            detects_rollbacks: false,
-            records_ages: false,
-            traces_moves: false,
             peers_are_current: false,
             capacity: Capacity::default(),
             flush_bytes: 1 << 20,

@@ -303,7 +303,7 @@ impl Mutant {
     ];
 
     /// The mutants that show only with
-    /// [`Conditions::queues_transactions`](crate::Conditions::queues_transactions).
+    /// [`Conditions::peers_are_current`](crate::Conditions::peers_are_current).
     pub const OF_QUEUES: &[Self] =
         &[Self::NoWounds, Self::WoundStaysAtCoordinator, Self::UseSkippedKeys];
 

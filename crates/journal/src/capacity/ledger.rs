@@ -77,7 +77,7 @@ pub(crate) struct Item {
     #[prost(fixed64, tag = "2")]
     pub(crate) queued: u64,
     /// The Unix time of the key's last use before the item was appended. `None` unless the leader
-    /// [recorded ages](crate::Conditions::records_ages).
+    /// [recorded ages](crate::Conditions::peers_are_current).
     #[prost(uint64, optional, tag = "3")]
     pub(crate) used_ms: Option<u64>,
 }

@@ -449,7 +449,7 @@ impl<C> Journal<C> {
     pub(super) fn access<'a>(&'a self, job: &'a BatchJob<C>) -> Option<Access<'a>> {
         let across = self.across.as_ref()?;
         let foreign = job.run().map_or(&across.nothing, |run| &run.foreign);
-        let may_try_optional = self.conditions.queues_transactions
+        let may_try_optional = self.conditions.peers_are_current
             && job.transaction().is_none()
             && job.aside.as_ref().is_none_or(|aside| !aside.has_tried_optional);
         Some(Access { site: &across.site, own: job.transaction(), foreign, may_try_optional })

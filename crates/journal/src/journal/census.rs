@@ -160,7 +160,7 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn item(&self, register: Bytes, queued: u64, used_ms: u64) -> Item {
-        Item { register, queued, used_ms: self.conditions.records_ages.then_some(used_ms) }
+        Item { register, queued, used_ms: self.conditions.peers_are_current.then_some(used_ms) }
     }
 
     /// The Unix time of the last use of a key that this leader has seen, if it remembers one.

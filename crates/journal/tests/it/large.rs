@@ -48,7 +48,8 @@ impl Pair {
         config.transaction_bytes = LIMIT_BYTES;
         config.load_keys = 16;
         config.slice_rows = 32;
-        let ranges = RangeMap::new(vec![(Bytes::new(), 0), ("m".into(), 1)]).unwrap();
+        let ranges =
+            RangeMap::new(vec![(Bytes::new(), 0), ("m".into(), 1)]).expect("the boundaries rise");
         let journals = [0, 1].map(|number| {
             let mut journal = Journal::new(config);
             journal.share_keys(number, Arc::new(ranges.clone()));
@@ -92,7 +93,8 @@ impl Pair {
                     self.count_message(bytes);
                     let mut ticket = Some(ticket);
                     if self.is_slow && bytes > ENTRY_BYTES / 2 {
-                        self.journals[number].complete_send(ticket.take().unwrap(), None);
+                        self.journals[number]
+                            .complete_send(ticket.take().expect("it was just set"), None);
                     }
                     let sender = ticket.map(|ticket| (number, ticket));
                     self.journals[journal as usize].receive(Call::Peer(sender), request);
@@ -102,7 +104,9 @@ impl Pair {
                         self.costs.participant_yields += 1;
                     }
                     let found = perform(&mut self.registers[number], io);
-                    self.journals[number].complete(ticket, found).unwrap();
+                    self.journals[number]
+                        .complete(ticket, found)
+                        .expect("the registers are intact");
                 }
                 Effect::Reply(Call::Client(_), reply) => replies.push(reply),
                 Effect::Reply(Call::Peer(Some((sender, ticket))), reply) => {

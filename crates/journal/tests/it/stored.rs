@@ -98,8 +98,7 @@ impl Stored {
             done: Vec::new(),
             keys: 0,
         };
-        stored.conditions.records_ages = true;
-        stored.conditions.traces_moves = true;
+        stored.conditions.peers_are_current = true;
         stored.call(Call::Nothing);
         stored
     }

@@ -20,7 +20,7 @@ pub(super) async fn run(
     let mut report = Report::new(name, url);
     let mut on_event = |event: CompareEvent<'_>| match event {
         CompareEvent::Read(keys) if keys.is_multiple_of(256) => {
-            progress.say(|| format!("{keys} keys read"))
+            progress.say(|| format!("{keys} keys read"));
         }
         CompareEvent::BadLine { .. } => progress.complain(report.record(event)),
         event => {

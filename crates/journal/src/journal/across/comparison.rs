@@ -92,7 +92,7 @@ impl<C> Journal<C> {
         version: u64,
     ) -> BTreeMap<u32, Serial> {
         let mut serials = BTreeMap::new();
-        if self.conditions.detects_rollbacks {
+        if self.conditions.peers_are_current {
             let now = self.conditions.now;
             let comparisons = &mut self.across().comparisons;
             for journal in participants {
@@ -150,12 +150,12 @@ impl<C> Journal<C> {
 
     /// Whether a loss may still be found by the round that is running, or has yet to begin.
     pub(super) fn is_comparing(&mut self) -> bool {
-        self.conditions.detects_rollbacks && !self.across().comparisons.is_round_over()
+        self.conditions.peers_are_current && !self.across().comparisons.is_round_over()
     }
 
     pub(super) fn send_comparisons(&mut self) {
         let now = self.conditions.now;
-        if self.conditions.detects_rollbacks && self.across().comparisons.round == 0 {
+        if self.conditions.peers_are_current && self.across().comparisons.round == 0 {
             self.begin_round(now);
         }
         let Comparisons { due, next_at, asking, round, .. } = &mut self.across().comparisons;

@@ -51,7 +51,7 @@ impl<C> Journal<C> {
     /// The terms for a response to the target of a move. This leader's is the last, and is
     /// committed before the response leaves.
     pub(super) fn terms_for_target(&mut self) -> Vec<Term> {
-        let may_begin = self.conditions.detects_rollbacks;
+        let may_begin = self.conditions.peers_are_current;
         let across = self.across();
         let terms = &mut across.terms.stored.terms;
         if terms.last().map_or(may_begin, |last| last.epoch != across.epoch) {

@@ -113,7 +113,7 @@ impl<C> Journal<C> {
         let Some(locked) = response.locked else {
             // A run that may queue asks all its journals again at once, and so regains its place in
             // each queue. Otherwise the next younger one takes a key meanwhile, and is wounded too.
-            if has_map || wanted.is_optional || self.conditions.queues_transactions {
+            if has_map || wanted.is_optional || self.conditions.peers_are_current {
                 return self.restart(id);
             }
             // The locks were refused, usually because an older transaction holds the keys or waits

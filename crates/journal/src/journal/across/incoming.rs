@@ -63,7 +63,7 @@ pub(super) struct Progress {
     pub(super) totals: Totals,
     #[prost(message, optional, tag = "7")]
     seen: Option<Seen>,
-    /// The value of [`Conditions::traces_moves`] when the move began.
+    /// The value of [`Conditions::peers_are_current`] when the move began.
     #[prost(bool, tag = "23")]
     pub(super) is_traced: bool,
     #[prost(bool, tag = "19")]
@@ -225,7 +225,7 @@ impl<C> Journal<C> {
         let mut bounds = range.end.iter().chain([&range.start]);
         let is_valid =
             range.contains(&range.start) && bounds.all(|key| key.len() <= RangeMap::MAX_KEY_BYTES);
-        let is_traced = self.conditions.traces_moves;
+        let is_traced = self.conditions.peers_are_current;
         let across = self.across();
         let number = across.site.number;
         let owns_some = across.site.ranges.journals_of(range).contains(&number);

@@ -66,9 +66,9 @@ impl Losses {
 
 impl<C> Journal<C> {
     /// Whether the journal replies [`Reply::Incomplete`], because a rollback has left a move or a
-    /// transaction on only one side. That needs [`Conditions::detects_rollbacks`].
+    /// transaction on only one side. That needs [`Conditions::peers_are_current`].
     ///
-    /// [`Conditions::detects_rollbacks`]: crate::Conditions::detects_rollbacks
+    /// [`Conditions::peers_are_current`]: crate::Conditions::peers_are_current
     #[must_use]
     pub fn has_loss(&self) -> bool {
         // A deposed leader lacks the commits of its successor, and may take that for a loss. It

@@ -30,7 +30,7 @@ impl Transaction<'_> {
     /// whose miss [steps aside](Miss::steps_aside).
     ///
     /// It has no effect if the request has tried it before, holds other locks, or runs without
-    /// [`Conditions::queues_transactions`](crate::Conditions::queues_transactions).
+    /// [`Conditions::peers_are_current`](crate::Conditions::peers_are_current).
     ///
     /// # Errors
     ///

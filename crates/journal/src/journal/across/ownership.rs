@@ -81,7 +81,7 @@ impl<C> Journal<C> {
     }
 
     fn trusts_maps(&self) -> bool {
-        !self.conditions.detects_rollbacks || self.config.omits(Mutant::TrustMaps)
+        !self.conditions.peers_are_current || self.config.omits(Mutant::TrustMaps)
     }
 
     /// For a new leader that finds no stored map. This log has then taken no range over, so of its

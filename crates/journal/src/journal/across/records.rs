@@ -176,7 +176,7 @@ impl<C> Journal<C> {
             self.store_losses();
             // Store the map no later than the first row. After a rollback, it tells which ranges
             // those rows belong to, while the caller's map may have moves that this log has lost.
-            let detects_rollbacks = self.conditions.detects_rollbacks;
+            let detects_rollbacks = self.conditions.peers_are_current;
             let across = self.across();
             if core::mem::take(&mut across.is_ownership_unstored)
                 || detects_rollbacks && !across.records.has_ownership()

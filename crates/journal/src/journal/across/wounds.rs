@@ -33,13 +33,13 @@ impl<C> Journal<C> {
     /// Whether a run of this journal may wait for older requests although it holds locks. `None`
     /// stands for a run that has yet to begin.
     pub(super) fn is_queueing(&mut self, run: Option<TransactionId>) -> bool {
-        self.conditions.queues_transactions
+        self.conditions.peers_are_current
             && run.is_none_or(|id| !self.across().wounds.received.contains(&id))
     }
 
     /// Wounds the younger transactions that a request waits for.
     pub(super) fn wound_holders(&mut self, waiter: Waiter) {
-        if !self.conditions.queues_transactions || self.config.omits(Mutant::NoWounds) {
+        if !self.conditions.peers_are_current || self.config.omits(Mutant::NoWounds) {
             return;
         }
         for id in self.across().site.locks.younger_holders(waiter) {

@@ -360,13 +360,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
     conditions.limits = limits(env, usage, spare_bytes, evaluator.has_space);
     conditions.logs_splices = true;
-    conditions.queues_transactions = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
-    conditions.detects_rollbacks = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.flushes_lazily = true;
     conditions.peers_are_current = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
-    conditions.records_ages = env.cx.view().protocol() >= kvorum_cluster::SAFE_DEFAULTS_PROTOCOL;
-    conditions.traces_moves = conditions.records_ages;
     conditions.announces_expiry = evaluator.input.notifications != 0;
     conditions.capacity = capacity::capacity(env.cx, storage_id);
     // A conversion reads a value's pages after its root, and a move in between would give them new

@@ -29,8 +29,6 @@ const CLIENTS: usize = 5;
 const FAULTY_STEPS: u64 = 2500;
 const CALM_STEPS: u64 = 20_000;
 const FALSE_ALARM: &str = "a loss is reported without a rollback";
-/// Before this step, the journals send only what the last release understands.
-const UPGRADE_STEP: u64 = 300;
 
 #[derive(Clone, Debug)]
 enum Call {
@@ -77,7 +75,8 @@ struct Site {
     announcements: VecDeque<(Ticket, Vec<Notice>)>,
     /// Until this step, its quorum does not respond.
     stalled_until: u64,
-    queues_transactions: bool,
+    /// Before this step, it sends only what the last release understands.
+    upgrade_step: u64,
 }
 
 struct Running {
@@ -168,16 +167,23 @@ impl Cluster {
                 io: VecDeque::new(),
                 announcements: VecDeque::new(),
                 stalled_until: 0,
-                queues_transactions: seed % 5 != 3,
+                upgrade_step: [0, 0, 300, u64::MAX, 300][(seed % 5) as usize],
             });
         }
         cluster
+    }
+
+    fn upgrade_at(&mut self, step: u64) {
+        for site in &mut self.sites {
+            site.upgrade_step = step;
+        }
     }
 
     /// The clients use only the value with pages, which is larger than an entry. Its copies and
     /// resolutions lose many parts, and some packets are delayed for longer than a copy is kept.
     pub(super) fn stressing_parts(mut self) -> Self {
         self.stresses_parts = true;
+        self.upgrade_at(300);
         self.loss = 0;
         self.config.entry_bytes = 96;
         self.config.copy_lifetime = Duration::from_millis(150);
@@ -190,7 +196,8 @@ impl Cluster {
     pub(super) fn run(mut self) -> Verdict {
         self.begin(0, Operation::Create);
         self.settle()?;
-        if self.moves.is_some() {
+        // A move from before the upgrade is not traced, and ends its watches.
+        if self.moves.is_some() && self.sites.iter().all(|site| site.upgrade_step == 0) {
             self.start_following();
         }
         for _ in 0..FAULTY_STEPS {
@@ -551,10 +558,7 @@ impl Site {
         // The leaders' clocks differ.
         conditions.min_version = (step + 500 * u64::from(number)) << 8;
         conditions.announces_expiry = true;
-        conditions.queues_transactions = self.queues_transactions;
-        conditions.detects_rollbacks = true;
-        conditions.traces_moves = true;
-        conditions.peers_are_current = step >= UPGRADE_STEP;
+        conditions.peers_are_current = step >= self.upgrade_step;
         conditions.move_rows = [u32::MAX, 3, u32::from(step % 16 < 4)][number as usize];
         // The sizes are counted, and have to move with their ranges.
         conditions.capacity.max_bytes = Some(u64::MAX);

@@ -154,7 +154,7 @@ fn a_cursor_with_positions_from_both_sides_of_a_move_misses_nothing() {
 fn a_move_that_is_not_traced_copies_pages_and_ends_its_followers() {
     let keys = between("a", "f");
     let mut pair = Pair::new();
-    pair.sides[1].conditions.traces_moves = false;
+    pair.sides[1].conditions.peers_are_current = false;
     pair.commit(Call::EditPage(1));
     let before = pair.end_of(0);
     pair.pull(1, &keys);

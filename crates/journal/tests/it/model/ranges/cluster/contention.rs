@@ -21,8 +21,8 @@ impl Cluster {
         let mut cluster = Self::new(seed, mutant);
         cluster.clients.resize_with(CONTENDERS + 1, || None);
         cluster.begin(0, Operation::Create);
-        cluster.run_until(|cluster| cluster.is_lease_expired).unwrap();
-        cluster.settle().unwrap();
+        cluster.run_until(|cluster| cluster.is_lease_expired).expect("the lease expires");
+        cluster.settle().expect("all requests end");
         cluster.history.clear();
         cluster.take_stats();
         cluster
@@ -54,7 +54,7 @@ impl Cluster {
             cluster.contend();
             cluster.history.len() >= wanted
         };
-        self.run_until(has_enough).unwrap();
+        self.run_until(has_enough).expect("the transactions end");
         self.take_stats()
     }
 
@@ -113,9 +113,7 @@ fn transactions_queue_for_hot_keys_instead_of_restarting() {
     assert_eq!(queueing.restarts, 0);
     assert!(queueing.waits <= 3 * TRANSACTIONS, "a release wakes all waiters: {queueing:?}");
 
-    for site in &mut cluster.sites {
-        site.queues_transactions = false;
-    }
+    cluster.upgrade_at(u64::MAX);
     let restarting = cluster.contend_for(TRANSACTIONS);
     assert!(restarting.restarts > TRANSACTIONS / 2, "{restarting:?}");
     cluster.settle().unwrap();

@@ -57,6 +57,7 @@ impl Cluster {
     fn for_rollbacks(seed: u64, mutant: Option<Mutant>) -> Result<Self, &'static str> {
         let mut cluster = Self::new(seed, mutant).with_moves();
         cluster.rollbacks = Some(Rollbacks::default());
+        cluster.upgrade_at(0);
         cluster.run_alone(Operation::Create)?;
         for range in 0..RANGES {
             cluster.run_alone(Operation::Mark { ranges: [range; 2] })?;
