@@ -151,8 +151,11 @@ fn a_script_deletes_from_a_full_disk_whichever_range_has_its_first_key() {
     let reserve_kib = cluster.node("n1").metric("kvorum_disk_reserved_bytes") as usize >> 10;
     disk.fill(reserve_kib * 9 / 10);
     wait_for("the other node knows of the full disk", || {
-        let status = cluster.json("n2", &["status"]).to_string();
-        status.contains("almost full").then_some(())
+        // `status` would ask n1 itself, whereas the Redis port goes by gossip.
+        let key = format!("{full}0");
+        let is_full = call(&mut client, &["SET", &key, "1"]) != Value::ok();
+        let deleted = call(&mut client, &["EVAL", DELETE, "2", &key, &key]);
+        (is_full && matches!(deleted, Value::Integer(_))).then_some(())
     });
     for keys in
         [[format!("{full}1"), format!("{roomy}1")], [format!("{roomy}2"), format!("{full}2")]]

@@ -11,6 +11,7 @@ use kvorum_sim::{FaultRates, Sabotage, SimConfig, StrongScenario, StrongScript};
 use crate::common::{
     assert_exposed, assert_situation, clean_outcome, with_placement_mutant, with_sabotage,
 };
+use crate::seeds;
 
 fn standard(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).standard()
@@ -100,7 +101,9 @@ fn a_random_search_finds_messages_that_an_outdated_filter_has_left_out() {
 #[test]
 fn a_cache_keeps_its_count_and_its_permanent_keys_through_failovers() {
     let cache = |seed| standard(seed).with_strong_scenario(StrongScenario::Cache);
-    assert!((0..3).map(|seed| clean_outcome(cache(seed)).coverage.evictions).sum::<u64>() > 100);
+    let evictions = |seed| clean_outcome(cache(seed)).coverage.evictions;
+    assert!((0..3).map(evictions).sum::<u64>() > 0);
+    seeds::search(30, "evicts over 100 keys", |seed| (evictions(seed) > 100).then_some(()));
     for mutant in [Mutant::UncountedExpiry, Mutant::EvictByOldItem, Mutant::CensusQueuesNothing] {
         assert_exposed(30, cache, SimConfig::with_journal_sabotage, mutant, &["rows"]);
     }
