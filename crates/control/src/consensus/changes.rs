@@ -151,7 +151,10 @@ impl Changes {
         };
         let batch = self.queue.iter_mut().take_while(|queued| queued.request.change.is_batchable());
         for change in batch.skip(1) {
-            change.proposed = Some(apply(change, &next).map(|(state, keyspace)| {
+            // A change stamps what it makes with the version after that of its state. That must be
+            // the version of this decision: a truncation cannot end before its stamp is reached.
+            let so_far = next.at(current.version);
+            change.proposed = Some(apply(change, &so_far).map(|(state, keyspace)| {
                 next = state.at(next.version);
                 keyspace
             }));

@@ -534,3 +534,24 @@ fn the_truncation_of_ranges_ends_without_waiting_for_a_gossip_round() {
         assert_eq!(bench.at(n).view().catalog.last_pending_truncation(), None, "node {n}");
     }
 }
+
+#[test]
+fn a_truncation_that_shares_its_version_with_another_change_can_end() {
+    let mut bench = bootstrapped();
+    let placement = Placement::Range(PartitionId(0));
+    ask(&mut bench, 2, 1, KeyspaceChange::create("db0", Mode::Strong, placement));
+    bench.run(seconds(2));
+    // The first change waits for a majority, so the second joins its proposal.
+    let stopped = [1, 3].map(|n| (n, bench.kill(n)));
+    ask(&mut bench, 2, 2, KeyspaceChange::create("other", Mode::Strong, Placement::Key));
+    ask(&mut bench, 2, 3, KeyspaceChange::Truncate { names: vec!["db0".into()] });
+    for (n, process) in stopped {
+        bench.resume(n, process);
+    }
+    bench.run(seconds(2));
+    let version = |bench: &mut Bench, ticket| outcome(bench, 2, ticket).unwrap().unwrap().version;
+    let decided = version(&mut bench, 2);
+    assert_eq!(version(&mut bench, 3), decided);
+    // The members' reports count only for a version that the catalog has reached.
+    assert_eq!(bench.at(2).view().catalog.last_pending_truncation(), Some(decided));
+}
