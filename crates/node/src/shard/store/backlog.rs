@@ -68,8 +68,10 @@ pub(crate) fn has_streak(
 
 /// Notes that a peer has missed writes up to now.
 pub(crate) fn add(store: &mut Store, cx: &mut Context, partition: PartitionId, peer: NodeId) {
-    // Only a cursor ends a backlog, and a peer with another engine has none.
-    if !store.cursors.is_puller(peer) || !cx.peers_in(partition).any(|other| other.id == peer) {
+    // Only a cursor ends a backlog. A peer with another engine has none, and no peer has one for a
+    // partition that has moved away from either side.
+    let is_shared = cx.holds(partition) && cx.peers_in(partition).any(|other| other.id == peer);
+    if !store.cursors.is_puller(peer) || !is_shared {
         return;
     }
     let Some(state) = store.cursors.get_mut(partition) else { return };

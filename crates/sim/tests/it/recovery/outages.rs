@@ -14,7 +14,7 @@ fn simulation(seed: u64, scenario: Scenario) -> SimConfig {
     SimConfig::from_seed(seed).with_scenario(scenario).standard()
 }
 
-fn assert_clean(seeds: Range<u64>, scenario: Scenario) {
+fn assert_clean(seeds: impl Iterator<Item = u64>, scenario: Scenario) {
     let mut complaints = Vec::new();
     for seed in seeds {
         let outcome = simulation(seed, scenario).run(None);
@@ -42,6 +42,15 @@ fn a_node_that_is_down_holds_up_only_what_needs_it() {
 #[test]
 fn a_node_that_is_down_holds_up_only_what_needs_it_in_two_centres() {
     assert_clean(EACH_FAULT, Scenario::OutageInTwoCentres);
+}
+
+#[test]
+fn no_backlog_stays_behind_when_a_partition_moves_away() {
+    let faults = SecondFault::ALL.into_iter().cycle();
+    let seeds = (0..).zip(faults).skip(SecondFault::ALL.len());
+    let moving =
+        seeds.filter(|(_, fault)| matches!(fault, SecondFault::Growth | SecondFault::Decommission));
+    assert_clean(moving.map(|(seed, _)| seed).take(8), Scenario::Outage);
 }
 
 #[test]
