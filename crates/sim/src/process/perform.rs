@@ -210,8 +210,7 @@ impl Process {
                 ShardEffect::VerifyReport(report) => self.verify_reported(*report, env),
                 ShardEffect::ConversionReport(report) => {
                     let input = ControlInput::ConversionReport(report);
-                    self.control.handle(self.now(env), input, &mut Vec::new());
-                    self.set_timer(0, env);
+                    env.local(self.host, self.hop, Local::Control(input));
                 }
                 ShardEffect::HistoryReport(report) => {
                     self.journal_copies = self.control.handle_history_report(report);
