@@ -9,7 +9,7 @@ const TESTS: [&str; 4] = ["redis::", "journal::", "cache::", "ranges::backup::"]
 const DIFFERENTIAL_TEST: &str = "redis::differential::long::a_single_database";
 const TOO_SLOW: [&str; 4] = ["acceptance::", "speed::", "::measure_", "long::"];
 /// These check what differs with `range`.
-const DIFFERENT: [&str; 18] = [
+const DIFFERENT: [&str; 20] = [
     // It can only be converted to `single`, which the mover undoes.
     "a_full_keyspace_refuses_growth",
     "backups_exports_and_imports_carry_large_values",
@@ -17,6 +17,10 @@ const DIFFERENT: [&str; 18] = [
     "conversions_keep_versions",
     "the_shares_of_a_spread_database",
     "a_refusal_names_the_conversion",
+    // It chooses the boundaries itself.
+    "ranges_keep_their_hot_keys_and_their_counters",
+    // `why` shows stored rows, so it may not find a key that has just moved.
+    "a_redis_database_is_copied_and_survives_an_export",
     // It has several journals, and they never rest.
     "only_a_new_cluster_creates_single_databases",
     "ports_get_placement_single",
