@@ -2,13 +2,11 @@
 
 import collections
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar, cast
+from typing import cast
 
 from ._arguments import Data, to_bytes
 from ._errors import BatchError, Error, UnavailableError
 from ._waiting import Waiter
-
-T = TypeVar("T")
 
 _CONCURRENCY = 32
 
@@ -20,7 +18,7 @@ def to_keys(keys: Iterable[Data]) -> list[bytes]:
     return [to_bytes(key) for key in keys]
 
 
-async def run_batch(
+async def run_batch[T](
     waiter: Waiter, keys: list[bytes], call: Callable[[int], Awaitable[T]]
 ) -> list[T]:
     """Makes the call for each index of `keys`. Those of the same key run in order."""

@@ -4,7 +4,7 @@ import copy
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Iterable
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from ._arguments import Seconds
 from ._client import DEFAULT_ENDPOINT, DEFAULT_TIMEOUT, AsyncClient
@@ -16,12 +16,8 @@ from ._transaction import AsyncTransaction
 from ._waiting import BlockingWaiter, finish
 from ._watch import AsyncWatch
 
-P = ParamSpec("P")
-T = TypeVar("T")
-U = TypeVar("U")
 
-
-def _converted(
+def _converted[**P, T, U](
     method: Callable[Concatenate[Any, P], T], convert: Callable[[T], U]
 ) -> Callable[Concatenate[Any, P], U]:
     """A method that calls `method` on `self._inner`, with its arguments and documentation."""
@@ -33,7 +29,7 @@ def _converted(
     return call
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Any, P], T]:
     return _converted(method, finish)
@@ -53,7 +49,7 @@ class Listing:
     def cursor(self) -> str:
         return self._inner.cursor
 
-    def __iter__(self) -> "Listing":
+    def __iter__(self) -> Listing:
         return self
 
     def __next__(self) -> Entry:
@@ -78,7 +74,7 @@ class Watch:
     def close(self) -> None:
         self._inner.close()
 
-    def __iter__(self) -> "Watch":
+    def __iter__(self) -> Watch:
         return self
 
     def __next__(self) -> Event:
@@ -87,7 +83,7 @@ class Watch:
             raise StopIteration
         return event
 
-    def __enter__(self) -> "Watch":
+    def __enter__(self) -> Watch:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -113,7 +109,7 @@ class Lock:
     keep_alive = _blocking(AsyncLock.keep_alive)
     release = _blocking(AsyncLock.release)
 
-    def __enter__(self) -> "Lock":
+    def __enter__(self) -> Lock:
         self.acquire()
         return self
 
@@ -163,7 +159,7 @@ class Client:
         )
         self._inner._nodes.waiter = BlockingWaiter()
 
-    def in_keyspace(self, keyspace: str) -> "Client":
+    def in_keyspace(self, keyspace: str) -> Client:
         """A client for another keyspace, on the same connections. Closing one closes both."""
         other = copy.copy(self)
         other._inner = self._inner.in_keyspace(keyspace)
@@ -186,7 +182,7 @@ class Client:
     lock = _converted(AsyncClient.lock, Lock)
     watch = _converted(AsyncClient.watch, lambda opening: Watch(finish(opening)))
 
-    def transaction(self, body: Callable[[Transaction], T]) -> T:
+    def transaction[T](self, body: Callable[[Transaction], T]) -> T:
         """Runs a function as a transaction, and again if a key that it has read changes meanwhile.
 
         If the function raises an exception, nothing is written.
@@ -199,7 +195,7 @@ class Client:
 
         return finish(self._inner.transaction(run))
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> Client:
         return self
 
     def __exit__(self, *_: object) -> None:

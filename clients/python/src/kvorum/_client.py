@@ -4,7 +4,7 @@ import copy
 import math
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from ._arguments import (
     Data,
@@ -38,8 +38,6 @@ from ._session import operation_of
 from ._transaction import AsyncTransaction, If, Step
 from ._waiting import backoff
 from ._watch import AsyncWatch
-
-T = TypeVar("T")
 
 DEFAULT_ENDPOINT = "127.0.0.1:7400"
 DEFAULT_TIMEOUT = 10.0
@@ -88,7 +86,7 @@ class AsyncClient:
         self._keyspace = keyspace
         self._timeout = to_timeout(timeout)
 
-    def in_keyspace(self, keyspace: str) -> "AsyncClient":
+    def in_keyspace(self, keyspace: str) -> AsyncClient:
         """A client for another keyspace, on the same connections. Closing one closes both."""
         other = copy.copy(self)
         other._keyspace = keyspace
@@ -97,7 +95,7 @@ class AsyncClient:
     async def close(self) -> None:
         self._nodes.close()
 
-    async def __aenter__(self) -> "AsyncClient":
+    async def __aenter__(self) -> AsyncClient:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -378,7 +376,7 @@ class AsyncClient:
             cursor=str(Cursor(result.snapshot)),
         )
 
-    async def transaction(self, body: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
+    async def transaction[T](self, body: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
         """Runs a function as a transaction, and again if a key that it has read changes meanwhile.
 
         If the function raises an exception, nothing is written.

@@ -15,7 +15,7 @@ class Cursor:
         self.extend(message)
 
     @classmethod
-    def parse(cls, text: str) -> "Cursor":
+    def parse(cls, text: str) -> Cursor:
         match = _CURSOR.fullmatch(text)
         if match is None:
             raise ValueError(f"{text!r} is not the cursor of a watch, a listing or a transaction")

@@ -60,7 +60,7 @@ class CursorExpiredError(RejectedError):
 class SiblingsError(RejectedError):
     """The key has concurrent values. Merge them, and put the result with their context."""
 
-    entry: "Entry"
+    entry: Entry
 
 
 class BatchError(Error):
@@ -108,7 +108,7 @@ def from_status(status: grpc.RpcError, endpoint: str) -> RejectedError:
     return _BY_STATUS.get(status.code(), UnavailableError)(f"{endpoint}: {status.details()}")
 
 
-def only_value(entry: "Entry") -> bytes | None:
+def only_value(entry: Entry) -> bytes | None:
     """The value of an entry, unless plain bytes would misrepresent it."""
     if entry.values and entry.values[0].value_type != kv_pb2.VALUE_TYPE_STRING:
         raise PreconditionError(

@@ -19,7 +19,7 @@ _TRUSTED_SHARE = 0.9
 
 
 class Lease:
-    def __init__(self, client: "AsyncClient", name: bytes, holder: str, ttl: float) -> None:
+    def __init__(self, client: AsyncClient, name: bytes, holder: str, ttl: float) -> None:
         """Create it before the request that acquires the lock, when the TTL has not begun."""
         self.holder = holder
         """The key's value while the lock is held."""

@@ -44,7 +44,7 @@ class AsyncListing:
             raise RuntimeError("there is no cursor; list a keyspace that can be watched first")
         return str(self._cursor)
 
-    def __aiter__(self) -> "AsyncListing":
+    def __aiter__(self) -> AsyncListing:
         return self
 
     async def __anext__(self) -> Entry:

@@ -24,7 +24,7 @@ class AsyncLock:
 
     def __init__(
         self,
-        client: "AsyncClient",
+        client: AsyncClient,
         waiter: Waiter,
         name: bytes,
         *,
@@ -105,7 +105,7 @@ class AsyncLock:
         if not await self._client.compare_and_set(self._name, lease.holder, None):
             raise lease.loss()
 
-    async def __aenter__(self) -> "AsyncLock":
+    async def __aenter__(self) -> AsyncLock:
         await self.acquire()
         return self
 

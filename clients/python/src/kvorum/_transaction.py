@@ -16,24 +16,24 @@ class If:
     _message: kv_pb2.TransactCondition
 
     @classmethod
-    def value(cls, key: Data, value: Data) -> "If":
+    def value(cls, key: Data, value: Data) -> If:
         return cls(kv_pb2.TransactCondition(key=to_bytes(key), value=to_bytes(value)))
 
     @classmethod
-    def version(cls, key: Data, version: int) -> "If":
+    def version(cls, key: Data, version: int) -> If:
         """A missing key has version 0."""
         return cls(kv_pb2.TransactCondition(key=to_bytes(key), version=version))
 
     @classmethod
-    def absent(cls, key: Data) -> "If":
+    def absent(cls, key: Data) -> If:
         return cls(kv_pb2.TransactCondition(key=to_bytes(key), absent=True))
 
     @classmethod
-    def present(cls, key: Data) -> "If":
+    def present(cls, key: Data) -> If:
         return cls(kv_pb2.TransactCondition(key=to_bytes(key), absent=False))
 
     @classmethod
-    def at_least(cls, key: Data, least: int) -> "If":
+    def at_least(cls, key: Data, least: int) -> If:
         """The key is a counter of at least this much. A missing key counts as 0."""
         return cls(kv_pb2.TransactCondition(key=to_bytes(key), at_least=least))
 
@@ -45,21 +45,21 @@ class Step:
     _message: kv_pb2.TransactOperation
 
     @classmethod
-    def get(cls, key: Data) -> "Step":
+    def get(cls, key: Data) -> Step:
         return cls(kv_pb2.TransactOperation(key=to_bytes(key)))
 
     @classmethod
-    def put(cls, key: Data, value: Data, *, ttl: Seconds | None = None) -> "Step":
+    def put(cls, key: Data, value: Data, *, ttl: Seconds | None = None) -> Step:
         return cls(
             kv_pb2.TransactOperation(key=to_bytes(key), put=to_bytes(value), ttl_ms=to_ttl_ms(ttl))
         )
 
     @classmethod
-    def delete(cls, key: Data) -> "Step":
+    def delete(cls, key: Data) -> Step:
         return cls(kv_pb2.TransactOperation(key=to_bytes(key), delete=True))
 
     @classmethod
-    def incr(cls, key: Data, by: int = 1, *, ttl: Seconds | None = None) -> "Step":
+    def incr(cls, key: Data, by: int = 1, *, ttl: Seconds | None = None) -> Step:
         return cls(kv_pb2.TransactOperation(key=to_bytes(key), increment=by, ttl_ms=to_ttl_ms(ttl)))
 
 

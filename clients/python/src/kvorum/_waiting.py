@@ -10,9 +10,8 @@ import random
 import time
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
-T = TypeVar("T")
 Worker = Callable[[], Coroutine[Any, Any, None]]
 
 
@@ -77,7 +76,7 @@ class BlockingWaiter:
         finish(coroutine)
 
 
-def finish(coroutine: Coroutine[Any, Any, T]) -> T:
+def finish[T](coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)
     except StopIteration as end:

@@ -98,7 +98,7 @@ class AsyncWatch:
         self._is_closed = True
         self._disconnect()
 
-    def __aiter__(self) -> "AsyncWatch":
+    def __aiter__(self) -> AsyncWatch:
         return self
 
     async def __anext__(self) -> Event:
@@ -107,7 +107,7 @@ class AsyncWatch:
             raise StopAsyncIteration
         return event
 
-    async def __aenter__(self) -> "AsyncWatch":
+    async def __aenter__(self) -> AsyncWatch:
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -2,7 +2,8 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -145,7 +146,7 @@ class Replicas(_message.Message):
     answered: int
     agreed: int
     sloppy: bool
-    def __init__(self, wanted: _Optional[int] = ..., answered: _Optional[int] = ..., agreed: _Optional[int] = ..., sloppy: bool = ...) -> None: ...
+    def __init__(self, wanted: _Optional[int] = ..., answered: _Optional[int] = ..., agreed: _Optional[int] = ..., sloppy: _Optional[bool] = ...) -> None: ...
 
 class PutRequest(_message.Message):
     __slots__ = ("keyspace", "key", "value", "ttl_ms", "level", "timeout_ms", "context", "consistency", "attempt", "expires_at", "copy", "asked_ms")
@@ -257,7 +258,7 @@ class CompareAndSetRequest(_message.Message):
     timeout_ms: int
     attempt: Attempt
     asked_ms: int
-    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., if_value: _Optional[bytes] = ..., if_absent: bool = ..., if_version: _Optional[int] = ..., always: bool = ..., set: _Optional[bytes] = ..., delete: bool = ..., set_typed: _Optional[_Union[TypedValue, _Mapping]] = ..., stage: _Optional[_Union[StagedPages, _Mapping]] = ..., ttl_ms: _Optional[int] = ..., expires_at: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., attempt: _Optional[_Union[Attempt, _Mapping]] = ..., asked_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., if_value: _Optional[bytes] = ..., if_absent: _Optional[bool] = ..., if_version: _Optional[int] = ..., always: _Optional[bool] = ..., set: _Optional[bytes] = ..., delete: _Optional[bool] = ..., set_typed: _Optional[_Union[TypedValue, _Mapping]] = ..., stage: _Optional[_Union[StagedPages, _Mapping]] = ..., ttl_ms: _Optional[int] = ..., expires_at: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., attempt: _Optional[_Union[Attempt, _Mapping]] = ..., asked_ms: _Optional[int] = ...) -> None: ...
 
 class TypedValue(_message.Message):
     __slots__ = ("value_type", "value")
@@ -291,7 +292,7 @@ class CompareAndSetResponse(_message.Message):
     expires_at: int
     replicas: Replicas
     current_type: ValueType
-    def __init__(self, applied: bool = ..., version: _Optional[int] = ..., current: _Optional[bytes] = ..., expires_at: _Optional[int] = ..., replicas: _Optional[_Union[Replicas, _Mapping]] = ..., current_type: _Optional[_Union[ValueType, str]] = ...) -> None: ...
+    def __init__(self, applied: _Optional[bool] = ..., version: _Optional[int] = ..., current: _Optional[bytes] = ..., expires_at: _Optional[int] = ..., replicas: _Optional[_Union[Replicas, _Mapping]] = ..., current_type: _Optional[_Union[ValueType, str]] = ...) -> None: ...
 
 class IncrementRequest(_message.Message):
     __slots__ = ("keyspace", "key", "amount", "ttl_ms", "timeout_ms", "attempt", "asked_ms")
@@ -373,7 +374,7 @@ class ScanRequest(_message.Message):
     roots: bool
     pages: bool
     pages_of: bytes
-    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[Cursor, _Mapping]] = ..., limit: _Optional[int] = ..., keys_only: bool = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., any_placement: bool = ..., roots: bool = ..., pages: bool = ..., pages_of: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[Cursor, _Mapping]] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., any_placement: _Optional[bool] = ..., roots: _Optional[bool] = ..., pages: _Optional[bool] = ..., pages_of: _Optional[bytes] = ...) -> None: ...
 
 class Cursor(_message.Message):
     __slots__ = ("partition", "after", "placement")
@@ -425,7 +426,7 @@ class RangeRequest(_message.Message):
     timeout_ms: int
     asked_ms: int
     roots: bool
-    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: bool = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., keys_only: bool = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., roots: bool = ...) -> None: ...
+    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., start: _Optional[bytes] = ..., end: _Optional[bytes] = ..., reverse: _Optional[bool] = ..., after: _Optional[bytes] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., level: _Optional[_Union[Level, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., asked_ms: _Optional[int] = ..., roots: _Optional[bool] = ...) -> None: ...
 
 class RangeResponse(_message.Message):
     __slots__ = ("rows", "next", "replicas", "snapshot")
@@ -579,7 +580,7 @@ class TransactCondition(_message.Message):
     version: int
     absent: bool
     at_least: int
-    def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., version: _Optional[int] = ..., absent: bool = ..., at_least: _Optional[int] = ...) -> None: ...
+    def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., version: _Optional[int] = ..., absent: _Optional[bool] = ..., at_least: _Optional[int] = ...) -> None: ...
 
 class TransactOperation(_message.Message):
     __slots__ = ("key", "put", "delete", "increment", "ttl_ms")
@@ -593,7 +594,7 @@ class TransactOperation(_message.Message):
     delete: bool
     increment: int
     ttl_ms: int
-    def __init__(self, key: _Optional[bytes] = ..., put: _Optional[bytes] = ..., delete: bool = ..., increment: _Optional[int] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, key: _Optional[bytes] = ..., put: _Optional[bytes] = ..., delete: _Optional[bool] = ..., increment: _Optional[int] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
 
 class TransactResponse(_message.Message):
     __slots__ = ("succeeded", "version", "results", "snapshot", "replicas")
@@ -607,7 +608,7 @@ class TransactResponse(_message.Message):
     results: _containers.RepeatedCompositeFieldContainer[TransactResult]
     snapshot: WatchCursor
     replicas: Replicas
-    def __init__(self, succeeded: bool = ..., version: _Optional[int] = ..., results: _Optional[_Iterable[_Union[TransactResult, _Mapping]]] = ..., snapshot: _Optional[_Union[WatchCursor, _Mapping]] = ..., replicas: _Optional[_Union[Replicas, _Mapping]] = ...) -> None: ...
+    def __init__(self, succeeded: _Optional[bool] = ..., version: _Optional[int] = ..., results: _Optional[_Iterable[_Union[TransactResult, _Mapping]]] = ..., snapshot: _Optional[_Union[WatchCursor, _Mapping]] = ..., replicas: _Optional[_Union[Replicas, _Mapping]] = ...) -> None: ...
 
 class TransactResult(_message.Message):
     __slots__ = ("value",)
@@ -639,7 +640,7 @@ class WatchRequest(_message.Message):
     from_cut: bool
     until: WatchCursor
     by_lineage: bool
-    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[WatchCursor, _Mapping]] = ..., partial: bool = ..., keys_only: bool = ..., pages: _Optional[bytes] = ..., split: bool = ..., from_cut: bool = ..., until: _Optional[_Union[WatchCursor, _Mapping]] = ..., by_lineage: bool = ...) -> None: ...
+    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., prefix: _Optional[bytes] = ..., cursor: _Optional[_Union[WatchCursor, _Mapping]] = ..., partial: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., pages: _Optional[bytes] = ..., split: _Optional[bool] = ..., from_cut: _Optional[bool] = ..., until: _Optional[_Union[WatchCursor, _Mapping]] = ..., by_lineage: _Optional[bool] = ...) -> None: ...
 
 class WatchCursor(_message.Message):
     __slots__ = ("storage_id", "positions")
@@ -695,4 +696,4 @@ class WatchEvent(_message.Message):
     position: WatchPosition
     ends_transaction: bool
     evicted: bool
-    def __init__(self, type: _Optional[_Union[WatchEvent.Type, str]] = ..., key: _Optional[bytes] = ..., version: _Optional[int] = ..., value: _Optional[_Union[Version, _Mapping]] = ..., position: _Optional[_Union[WatchPosition, _Mapping]] = ..., ends_transaction: bool = ..., evicted: bool = ...) -> None: ...
+    def __init__(self, type: _Optional[_Union[WatchEvent.Type, str]] = ..., key: _Optional[bytes] = ..., version: _Optional[int] = ..., value: _Optional[_Union[Version, _Mapping]] = ..., position: _Optional[_Union[WatchPosition, _Mapping]] = ..., ends_transaction: _Optional[bool] = ..., evicted: _Optional[bool] = ...) -> None: ...
