@@ -59,9 +59,12 @@ pub(crate) fn binaries() -> &'static Path {
         if let Some(directory) = std::env::var_os("TESTS_PROGRAMS") {
             return directory.into();
         }
-        // target/PROFILE/deps/this-test
+        // This test is somewhere below target/PROFILE.
         let this = std::env::current_exe().unwrap();
-        let directory = this.parent().and_then(Path::parent).unwrap().to_owned();
+        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
+        let target = target.canonicalize().unwrap();
+        let directory = this.ancestors().find(|it| it.parent() == Some(&target)).unwrap();
+        let directory = directory.to_owned();
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut build = Command::new(cargo);
         // With the workspace and a test selected, the libraries get the same features as in
@@ -73,7 +76,7 @@ pub(crate) fn binaries() -> &'static Path {
         }
         build
             .arg("--target-dir")
-            .arg(directory.parent().unwrap())
+            .arg(target)
             .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
         if !directory.ends_with("debug") {
             build.arg("--profile").arg(directory.file_name().unwrap());
