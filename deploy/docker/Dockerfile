@@ -9,7 +9,7 @@
 
 # `source` or `prebuilt`: the stage that provides the files.
 ARG PROGRAMS=source
-ARG BUILDER=docker.io/library/rust:1.95-bookworm
+ARG BUILDER=docker.io/library/rust:1.100-bookworm
 
 FROM ${BUILDER} AS source
 WORKDIR /src

@@ -128,7 +128,7 @@ impl Bucket {
     fn charge(&self, units: u64, now: Duration) {
         let (cost_ns, now_ns) = (self.cost_ns(units), nanos(now));
         let later = |full_at_ns: u64| Some(full_at_ns.max(now_ns).saturating_add(cost_ns));
-        let _ = self.full_at_ns.fetch_update(Ordering::Relaxed, Ordering::Relaxed, later);
+        let _ = self.full_at_ns.try_update(Ordering::Relaxed, Ordering::Relaxed, later);
     }
 
     /// The time in which the bucket regains `units`.

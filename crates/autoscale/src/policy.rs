@@ -110,7 +110,7 @@ impl History {
                 .find_map(|node| policy.why_needed(node, Forecast::new(node, leaver, planned))),
             None => None,
         };
-        let leaver = leaver.map(|leaver| leaver.name.clone()).unwrap_or_default();
+        let leaver = leaver.map_or_default(|leaver| leaver.name.clone());
         set(&mut self.busy_since, why_busy.is_some() && hotspot.is_none(), now);
         set(&mut self.idle_since, why_unplanned.is_none() && why_needed.is_none(), now);
         let is_short = nodes.len() < policy.min;
@@ -177,7 +177,7 @@ impl History {
                 Decision::Wait("nodes are idle, but the cluster is at --min".to_owned())
             }
             None if unavailable.is_some() => {
-                let name = unavailable.map(|member| member.name.as_str()).unwrap_or_default();
+                let name = unavailable.map_or_default(|member| member.name.as_str());
                 Decision::Wait(format!("nodes are idle, but {name} is down"))
             }
             None if policy.operations.is_none() => {

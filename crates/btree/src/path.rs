@@ -167,8 +167,8 @@ impl Path {
         if leaf == self.leaf.image {
             return Ok(true);
         }
-        let removed = self.record().as_ref().map(Totals::of).unwrap_or_default();
-        let added = record.as_ref().map(Totals::of).unwrap_or_default();
+        let removed = self.record().as_ref().map_or_default(Totals::of);
+        let added = record.as_ref().map_or_default(Totals::of);
         let mut images = Vec::with_capacity(1 + self.inner.len());
         images.push((self.leaf.page, leaf));
         for level in &self.inner {

@@ -347,7 +347,7 @@ impl fmt::Debug for Export {
 
 /// Where a scan without a cursor begins.
 async fn first_cursor(client: &Client) -> Result<Cursor, Error> {
-    let placement = find_keyspace(client).await?.map(|found| found.placement).unwrap_or_default();
+    let placement = find_keyspace(client).await?.map_or_default(|found| found.placement);
     let partition = placement.first_partition().map_or(0, |first| first.0.into());
     Ok(Cursor::new(placement, partition, None))
 }

@@ -98,7 +98,7 @@ impl PageFile {
                 let part = string.read(start..offset, |number| {
                     page(number).ok_or_else(|| io::Error::other("a page is missing"))
                 })?;
-                remaining = Some(chunks).filter(|_| offset < string.length());
+                remaining = (offset < string.length()).then_some(chunks);
                 return Ok(Some(part));
             }
             let chunk = chunks.next(&mut page).map_err(io::Error::other)?;

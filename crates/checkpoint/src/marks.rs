@@ -34,7 +34,9 @@ impl Marks {
     #[must_use]
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
-        for (word, time) in bytes.chunks_exact_mut(8).zip([self.closed, self.floor, self.rebuilt]) {
+        for (word, time) in
+            bytes.as_chunks_mut::<8>().0.iter_mut().zip([self.closed, self.floor, self.rebuilt])
+        {
             word.copy_from_slice(&time.to_be_bytes());
         }
         bytes

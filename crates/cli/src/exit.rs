@@ -29,7 +29,6 @@ pub struct Program(pub &'static str);
 
 impl Program {
     /// Prints the failure, if any, and returns the exit code.
-    #[must_use]
     pub fn end(self, result: Result<(), Failure>) -> ExitCode {
         match result {
             Ok(()) | Err(Failure::BrokenPipe) => ExitCode::SUCCESS,

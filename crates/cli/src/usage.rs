@@ -12,7 +12,6 @@ use crate::{Exit, Program};
 
 impl Program {
     /// Prints a clap error, or the output of `--help` or `--version`, and returns the exit code.
-    #[must_use]
     pub fn usage(self, error: &clap::Error, line: &[OsString], definition: Command) -> ExitCode {
         use ErrorKind::{
             DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand, DisplayVersion,

@@ -26,7 +26,7 @@ impl From<v1::GetResponse> for Got {
         Got {
             versions: newest_first(get.versions),
             context: get.context,
-            replicas: get.replicas.map(Replicas::from).unwrap_or_default(),
+            replicas: get.replicas.map_or_default(Replicas::from),
         }
     }
 }
@@ -37,7 +37,7 @@ impl From<v1::PutResponse> for Written {
             actor: put.actor,
             timestamp: Timestamp(put.timestamp),
             expires_at_ms: put.expires_at,
-            replicas: put.replicas.map(Replicas::from).unwrap_or_default(),
+            replicas: put.replicas.map_or_default(Replicas::from),
         }
     }
 }
@@ -48,7 +48,7 @@ impl From<v1::DeleteResponse> for Written {
             actor: delete.actor,
             timestamp: Timestamp(delete.timestamp),
             expires_at_ms: None,
-            replicas: delete.replicas.map(Replicas::from).unwrap_or_default(),
+            replicas: delete.replicas.map_or_default(Replicas::from),
         }
     }
 }
@@ -59,7 +59,7 @@ impl From<v1::ScanResponse> for Page {
         Page {
             rows: scan.rows.into_iter().map(row).collect(),
             next: scan.next.map(Cursor::from),
-            replicas: scan.replicas.map(Replicas::from).unwrap_or_default(),
+            replicas: scan.replicas.map_or_default(Replicas::from),
         }
     }
 }
@@ -124,7 +124,7 @@ impl From<v1::Member> for Member {
             disk_low: member.disk_low,
             store_failed: member.store_failed,
             clock_wrong: member.clock_wrong,
-            load: member.load.map(Load::from).unwrap_or_default(),
+            load: member.load.map_or_default(Load::from),
         }
     }
 }

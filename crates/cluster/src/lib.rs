@@ -456,7 +456,7 @@ impl Cluster {
     /// The members that hold data.
     #[must_use]
     pub fn members(&self) -> &[LayoutMember] {
-        self.layout.as_deref().map(Layout::members).unwrap_or_default()
+        self.layout.as_deref().map_or_default(Layout::members)
     }
 
     /// Whether `node`, running on this data directory, is a voter.

@@ -122,7 +122,7 @@ impl View {
         local_dc: &str,
         waiting_for: Option<(usize, usize)>,
     ) -> Self {
-        let placed = layout.as_deref().map(Layout::members).unwrap_or_default();
+        let placed = layout.as_deref().map_or_default(Layout::members);
         let mut centres: Vec<&str> = placed.iter().map(|member| &*member.dc).collect();
         centres.sort_unstable();
         centres.dedup();
@@ -417,7 +417,7 @@ impl View {
     /// partition.
     #[inline]
     pub fn replicas(&self, partition: PartitionId) -> impl Iterator<Item = Replica> + Clone {
-        let row = self.layout.as_ref().map(|layout| layout.row(partition)).unwrap_or_default();
+        let row = self.layout.as_ref().map_or_default(|layout| layout.row(partition));
         self.row(partition)
             .iter()
             .enumerate()

@@ -56,7 +56,7 @@ pub(super) fn relative_to_shares(
     amount: impl Fn(NodeId) -> f64,
 ) -> BTreeMap<NodeId, f64> {
     let mut centres: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-    for member in topo.current().map(|current| current.members()).unwrap_or_default() {
+    for member in topo.current().map_or_default(|current| current.members()) {
         if member.weight > 0 && topo.members.is_live(member.id) {
             centres.entry(&member.dc).or_default().push(member);
         }

@@ -65,7 +65,7 @@ fn build_view(topo: Topology<'_>, cluster: Option<ClusterId>, identity: &Identit
             (member.peer, member.client) = (Address::clone(peer), Address::clone(client));
         }
     }
-    for layout_member in topo.layout().map(Layout::members).unwrap_or_default() {
+    for layout_member in topo.layout().map_or_default(Layout::members) {
         members.entry(layout_member.id).or_insert_with(|| {
             let (peer, state) = topo.members.unheard(layout_member.id, topo.now);
             ViewMember {
@@ -91,7 +91,7 @@ fn build_view(topo: Topology<'_>, cluster: Option<ClusterId>, identity: &Identit
         topo.me,
         cluster,
         served.and_then(|current| current.layout.clone()),
-        current.map(|current| Arc::clone(&current.catalog)).unwrap_or_default(),
+        current.map_or_default(|current| Arc::clone(&current.catalog)),
         members,
         &topo.own().dc,
         waiting_for,

@@ -160,7 +160,7 @@ impl Inspector<'_> {
             .remaining()
             .map(|(member, meta)| self.member_status(now, member, meta))
             .collect();
-        for layout_member in layout.map(Layout::members).unwrap_or_default() {
+        for layout_member in layout.map_or_default(Layout::members) {
             if self.topo.members.get(&layout_member.id).is_none() {
                 let unknown = Address::from("?");
                 let (peer, state) = self.topo.members.unheard(layout_member.id, now);
@@ -293,7 +293,7 @@ impl Inspector<'_> {
         let (partitions, wanted) = layout.map_or((0, 0), |layout| {
             (layout.share(*member.id()), layout.wanted_share(*member.id()))
         });
-        let members = self.topo.current().map(|current| current.members()).unwrap_or_default();
+        let members = self.topo.current().map_or_default(|current| current.members());
         let layout_member = members.iter().find(|layout_member| layout_member.id == *member.id());
         let state = match member.state() {
             gossip::State::Up if layout.is_none() || partitions == 0 && wanted > 0 => {

@@ -122,7 +122,9 @@ fn free_ports(nodes: u16) -> Result<Vec<Ports>, Error> {
     let bound = bound.map_err(Error::io("no free ports"))?;
     let ports: Vec<u16> = bound.iter().map(|(port, _)| *port).collect();
     Ok(ports
-        .chunks_exact(7)
+        .as_chunks::<7>()
+        .0
+        .iter()
         .map(|node| ([node[0], node[1], node[2]], node[3..].to_vec()))
         .collect())
 }

@@ -59,7 +59,7 @@ fn working_directory(pid: Pid) -> Option<PathBuf> {
 /// Empty if the program cannot be run.
 fn output(program: &str, arguments: &str) -> String {
     let output = Command::new(program).args(arguments.split(' ')).output();
-    output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
+    output.map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 #[cfg(test)]

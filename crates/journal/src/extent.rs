@@ -50,8 +50,8 @@ impl Extent {
         u128::from(self.id_high) << 64 | u128::from(self.id_low)
     }
 
-    /// A hash of the id that stays the same when a [traced](crate::Conditions::peers_are_current) move
-    /// gives the pages a new id.
+    /// A hash of the id that stays the same when a [traced](crate::Conditions::peers_are_current)
+    /// move gives the pages a new id.
     #[must_use]
     pub fn lineage(self) -> u64 {
         self.id_high.wrapping_mul(LINEAGE_MULTIPLIER) ^ self.id_low

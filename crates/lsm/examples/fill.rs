@@ -23,7 +23,7 @@ fn key(number: u64) -> [u8; KEY] {
 /// Returns a value that is half random, so it compresses to about 50%.
 fn value(number: u64) -> [u8; VALUE] {
     let mut value = [b'v'; VALUE];
-    for (at, chunk) in value[..VALUE / 2].chunks_exact_mut(8).enumerate() {
+    for (at, chunk) in value[..VALUE / 2].as_chunks_mut::<8>().0.iter_mut().enumerate() {
         chunk.copy_from_slice(&key(number ^ (at as u64) << 40)[..8]);
     }
     value

@@ -213,7 +213,7 @@ impl Call {
         // The node repeats the call under this id if the leader changes.
         let attempt = Attempt { id: random(), retried_after_ms: None, first_asked: None };
         let key = self.commands().next().expect("a call has a command").key.clone();
-        ClientOperation::procedure(key, invocation, Some(attempt).filter(|_| self.may_write))
+        ClientOperation::procedure(key, invocation, self.may_write.then_some(attempt))
     }
 
     /// The answers for each pipeline. They are empty if the items were too large together.

@@ -310,24 +310,24 @@ pub enum Lane {
     Bulk,
 }
 
-/// The pattern of all responses, which binds their `op`.
+/// The pattern of all responses, which may bind their `op`.
 macro_rules! response {
-    ($op:pat) => {
-        Body::WriteReply { op: $op, .. }
-            | Body::ReadSame { op: $op }
-            | Body::ReadReply { op: $op, .. }
-            | Body::HintsReply { op: $op, .. }
-            | Body::ScanReply { op: $op, .. }
-            | Body::TargetsReply { op: $op, .. }
-            | Body::CompareReply { op: $op, .. }
-            | Body::FetchReply { op: $op, .. }
-            | Body::ForwardReply { op: $op, .. }
-            | Body::StrongReply { op: $op, .. }
-            | Body::Stamped { op: $op, .. }
-            | Body::BatchReply { op: $op, .. }
-            | Body::BroadcastReply { op: $op, .. }
-            | Body::Refused { op: $op, .. }
-            | Body::ReplicaSetChanged { op: $op }
+    ($($op:pat)?) => {
+        Body::WriteReply { $(op: $op,)? .. }
+            | Body::ReadSame { $(op: $op,)? .. }
+            | Body::ReadReply { $(op: $op,)? .. }
+            | Body::HintsReply { $(op: $op,)? .. }
+            | Body::ScanReply { $(op: $op,)? .. }
+            | Body::TargetsReply { $(op: $op,)? .. }
+            | Body::CompareReply { $(op: $op,)? .. }
+            | Body::FetchReply { $(op: $op,)? .. }
+            | Body::ForwardReply { $(op: $op,)? .. }
+            | Body::StrongReply { $(op: $op,)? .. }
+            | Body::Stamped { $(op: $op,)? .. }
+            | Body::BatchReply { $(op: $op,)? .. }
+            | Body::BroadcastReply { $(op: $op,)? .. }
+            | Body::Refused { $(op: $op,)? .. }
+            | Body::ReplicaSetChanged { $(op: $op,)? .. }
     };
 }
 pub(crate) use response;
@@ -404,7 +404,7 @@ impl Body {
     pub(crate) fn is_request(&self) -> bool {
         match self {
             Self::StrongRelay { to, .. } => !to.is_empty(),
-            _ => !matches!(self, response!(_) | Self::Relayed { .. }),
+            _ => !matches!(self, response!() | Self::Relayed { .. }),
         }
     }
 
@@ -426,7 +426,7 @@ impl Body {
             | Self::Compare { .. }
             | Self::Fetch { .. }
             | Self::Broadcast { .. }
-            | response!(_) => false,
+            | response!() => false,
         }
     }
 
@@ -447,7 +447,7 @@ impl Body {
             Self::Broadcast { .. } => Subject::Partition(PartitionId(0)),
             Self::StrongRelay { request, .. } => request.subject(),
             Self::Forward { request, .. } => Subject::Request(request),
-            Self::Batch { .. } | response!(_) => Subject::Nothing,
+            Self::Batch { .. } | response!() => Subject::Nothing,
         }
     }
 
@@ -508,7 +508,7 @@ impl Body {
             | Self::Checkpoint { .. }
             | Self::Batch { .. }
             | Self::Broadcast { .. }
-            | response!(_) => {}
+            | response!() => {}
         }
     }
 

@@ -148,7 +148,7 @@ pub(crate) async fn follow(
 /// The subcommand in lower case, and its arguments.
 fn subcommand(args: &[Bytes]) -> (Vec<u8>, &[Bytes]) {
     (
-        args.get(1).map(|name| name.to_ascii_lowercase()).unwrap_or_default(),
+        args.get(1).map_or_default(|name| name.to_ascii_lowercase()),
         args.get(2..).unwrap_or_default(),
     )
 }

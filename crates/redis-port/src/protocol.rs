@@ -120,11 +120,11 @@ impl Service for RedisService {
     }
 
     fn figures(&self) -> Vec<Figure> {
-        self.servers.first().map(|server| metrics::figures(server)).unwrap_or_default()
+        self.servers.first().map_or_default(|server| metrics::figures(server))
     }
 
     fn activities(&self) -> Vec<(SocketAddr, Activity)> {
-        self.servers.first().map(|server| server.activities()).unwrap_or_default()
+        self.servers.first().map_or_default(|server| server.activities())
     }
 
     fn status(&self) -> Option<PortStatus> {

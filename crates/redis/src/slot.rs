@@ -304,7 +304,7 @@ impl Slots {
     }
 
     pub(crate) fn take_misses(&mut self) -> Vec<Bytes> {
-        self.misses.as_mut().map(std::mem::take).unwrap_or_default()
+        self.misses.as_mut().map_or_default(std::mem::take)
     }
 
     /// The size of all values in bytes, with the pages that were read.

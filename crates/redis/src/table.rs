@@ -161,7 +161,7 @@ fn bucket_of<'a>(name: impl Iterator<Item = &'a u8>) -> usize {
 }
 
 fn unknown(args: &[Bytes]) -> Error {
-    let name = args.first().map(|name| quoted(name, MAX_QUOTED_BYTES)).unwrap_or_default();
+    let name = args.first().map_or_default(|name| quoted(name, MAX_QUOTED_BYTES));
     let mut rest = String::new();
     for arg in args.iter().skip(1) {
         if rest.len() >= MAX_QUOTED_BYTES {

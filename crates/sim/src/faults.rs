@@ -236,10 +236,8 @@ pub(crate) fn schedule(
             schedule.push(Trouble { id, at, lasts, fault });
         }
     }
-    let particular = config
-        .scenario
-        .map(|scenario| scenario.scripted_faults(config, until - from))
-        .unwrap_or_default();
+    let particular =
+        config.scenario.map_or_default(|scenario| scenario.scripted_faults(config, until - from));
     let next = schedule.last().map_or(0, |last: &Trouble| last.id + 1);
     let particular = particular.into_iter().filter(|(after, ..)| from + *after < until);
     schedule.extend((next..).zip(particular).map(|(id, (after, lasts, fault))| Trouble {

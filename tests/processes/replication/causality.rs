@@ -321,7 +321,7 @@ fn writes_with_recent_contexts_cause_no_sibling_explosion() {
         let mut latest: [Option<Got>; 2] = [None, None];
         for round in 0..200 {
             for (who, client) in clients.iter().enumerate() {
-                let seen = latest[who].as_ref().map(|got| got.context.clone()).unwrap_or_default();
+                let seen = latest[who].as_ref().map_or_default(|got| got.context.clone());
                 client
                     .put_with("cart", format!("{who}-{round}"), &PutOptions::new().context(seen))
                     .await

@@ -76,7 +76,7 @@ impl Drop for Watch {
 fn value(record: u64) -> Vec<u8> {
     let mut state = record.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut value = vec![b'.'; VALUE_BYTES];
-    for word in value[..VALUE_BYTES / 2].chunks_exact_mut(8) {
+    for word in value[..VALUE_BYTES / 2].as_chunks_mut::<8>().0 {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;

@@ -89,7 +89,7 @@ pub(super) fn improve(error: clap::Error, definition: &clap::Command) -> clap::E
 }
 
 fn command_for(word: &str, definition: &clap::Command, error: &clap::Error) -> Option<String> {
-    let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();
+    let usage = error.get(ContextKind::Usage).map_or_default(ToString::to_string);
     let group = usage.split_whitespace().find_map(|word| definition.find_subcommand(word));
     let known = look_up(COMMANDS, word).map(str::to_owned);
     match group {

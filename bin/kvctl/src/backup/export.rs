@@ -40,7 +40,7 @@ pub(super) async fn run(args: ExportArgs, keyspace: &str, json: bool) -> Result<
         KVCTL.complain(&describe::picked(backup.info(), args.choice.at, unix_ms()));
     }
 
-    let prefix = args.prefix.map(OsString::into_encoded_bytes).unwrap_or_default();
+    let prefix = args.prefix.map_or_default(OsString::into_encoded_bytes);
     let started = Instant::now();
     // A bar would garble the data on the same terminal.
     let mut meter = is_file.then(|| Meter::new("exporting"));

@@ -96,7 +96,7 @@ fn options(args: &RestoreArgs) -> Result<RestoreOptions, Failure> {
     let mut options = RestoreOptions::default();
     options.keyspace.clone_from(&args.only);
     options.into.clone_from(&args.into);
-    options.prefix = args.prefix.clone().map(bytes).unwrap_or_default();
+    options.prefix = args.prefix.clone().map_or_default(bytes);
     options.mode = match (args.missing, args.replace) {
         (true, _) => RestoreMode::Missing,
         (false, true) => RestoreMode::Replace,

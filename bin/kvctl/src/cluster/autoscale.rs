@@ -158,7 +158,7 @@ impl Scaler<'_> {
         let Ok(health) = self.target.client.admin().health().await else { return Vec::new() };
         let mut hot_keys = Vec::new();
         if health.hotspots.iter().any(|hotspot| !hotspot.is_data) {
-            hot_keys = self.target.client.hot_keys().await.map(|hot| hot.keys).unwrap_or_default();
+            hot_keys = self.target.client.hot_keys().await.map_or_default(|hot| hot.keys);
         }
         self.autoscaler.observe_hotspots(&health.hotspots, &hot_keys);
         health.problems

@@ -10,7 +10,7 @@ pub(crate) async fn majority_warning(target: &Target, layout: &Layout) -> Option
     // Most layouts need no warning, and so no further request.
     describe(layout, &[])?;
     let listed = target.client.admin().keyspaces().await;
-    let keyspaces = listed.map(|listed| listed.keyspaces).unwrap_or_default();
+    let keyspaces = listed.map_or_default(|listed| listed.keyspaces);
     describe(layout, &keyspaces)
 }
 

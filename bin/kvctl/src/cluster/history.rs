@@ -183,7 +183,7 @@ async fn export(
     let summary =
         json!({ "exported": done.keys, "incomplete": done.incomplete.len(), "file": name });
     let text = format!("exported {}", number_of_keys(done.keys));
-    print_summary(&text, Some(&summary).filter(|_| target.wants_json()), is_file)
+    print_summary(&text, target.wants_json().then_some(&summary), is_file)
 }
 
 async fn keep(

@@ -8,7 +8,7 @@ use crate::output::{print, print_json};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, args: CountArgs) -> Result<(), Failure> {
-    let prefix = args.prefix.map(args::bytes).unwrap_or_default();
+    let prefix = args.prefix.map_or_default(args::bytes);
     let count = keys(target, ScanOptions::new().prefix(prefix).level(args.read), "-r").await?;
     if count == 0 {
         target.note_nothing_found();

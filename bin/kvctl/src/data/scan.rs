@@ -16,7 +16,7 @@ use crate::target::Target;
 type PageParts = (Vec<TypedRow>, Replicas, Option<WatchCursor>);
 
 pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> {
-    let prefix = args.prefix.map(args::bytes).unwrap_or_default();
+    let prefix = args.prefix.map_or_default(args::bytes);
     let mut options = ScanOptions::new().prefix(prefix).limit(args.limit).level(args.read);
     if args.keys_only {
         options = options.keys_only();
@@ -37,8 +37,8 @@ pub(crate) async fn range(target: &Target, args: RangeArgs) -> Result<(), Failur
         );
     }
     let mut options = RangeOptions::new()
-        .prefix(args.scan.prefix.map(args::bytes).unwrap_or_default())
-        .start(args.from.map(args::bytes).unwrap_or_default())
+        .prefix(args.scan.prefix.map_or_default(args::bytes))
+        .start(args.from.map_or_default(args::bytes))
         .after(args.after.map(args::bytes))
         .limit(args.scan.limit)
         .level(args.scan.read);

@@ -19,7 +19,7 @@ const QUIET_PERIOD: Duration = Duration::from_secs(2);
 pub(crate) async fn run(target: &Target, args: WatchArgs) -> Result<(), Failure> {
     let options = match args.key {
         Some(key) => WatchOptions::new().key(args::bytes(key)),
-        None => WatchOptions::new().prefix(args.prefix.map(args::bytes).unwrap_or_default()),
+        None => WatchOptions::new().prefix(args.prefix.map_or_default(args::bytes)),
     };
     let mut watch = target.client.watch(options.from(args.from)).await.map_err(failure)?;
     let mut printed = 0;

@@ -61,7 +61,7 @@ pub(crate) async fn run(target: &Target, command: UserCommand) -> Result<(), Fai
             change.bytes_per_second = bytes.map(|limit| limit.0);
             let change = client.limit_user(&name, change).await;
             let change = change.map_err(|error| failure("limit", &name, &error))?;
-            let now = limits(change.user.as_ref().map(|user| user.limits).unwrap_or_default());
+            let now = limits(change.user.as_ref().map_or_default(|user| user.limits));
             print_change(target, &change, &format!("limits of {name}: {now}"))
         }
     }
@@ -101,5 +101,5 @@ fn some_rights(args: RightsArgs) -> Result<Rights, Failure> {
 
 fn print_rights(target: &Target, change: &SecurityChange) -> Result<(), Failure> {
     let summary = |user: &User| format!("rights of {}: {}", user.name, user.rights);
-    print_change(target, change, &change.user.as_ref().map(summary).unwrap_or_default())
+    print_change(target, change, &change.user.as_ref().map_or_default(summary))
 }

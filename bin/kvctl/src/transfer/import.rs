@@ -95,7 +95,7 @@ fn options(args: &ImportArgs) -> ImportOptions {
     let mut options = ImportOptions::default();
     options.level = args.write;
     options.accept_loss = args.accept_loss;
-    options.prefix = args.prefix.clone().map(crate::args::bytes).unwrap_or_default();
+    options.prefix = args.prefix.clone().map_or_default(crate::args::bytes);
     options.only_missing = args.missing;
     options.ttl = args.ttl.map_or(if args.no_ttl { Ttl::Never } else { Ttl::Auto }, Ttl::After);
     options

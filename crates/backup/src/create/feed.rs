@@ -184,7 +184,7 @@ async fn insert(sorter: &mut Sorter, rows: Vec<Row>) -> Result<(), Error> {
     for Row { key, value_type, mut versions } in rows {
         let entry = IndexEntry::of(key, value_type, &versions);
         // A strong key has one value.
-        let value = versions.pop().map(|version| version.value).unwrap_or_default();
+        let value = versions.pop().map_or_default(|version| version.value);
         sorter.insert(entry, &value).await?;
     }
     Ok(())

@@ -30,7 +30,7 @@ pub(super) async fn moved(
     mut partition: Partition,
     sparse: &BTreeSet<PackId>,
 ) -> Result<Partition, Error> {
-    let of_pages = partition.pages.as_mut().map(|pages| &mut pages.runs[..]).unwrap_or_default();
+    let of_pages = partition.pages.as_mut().map_or_default(|pages| &mut pages.runs[..]);
     for run in partition.runs.iter_mut().chain(of_pages) {
         for (content, blocks) in
             [(Content::Index, &mut run.index), (Content::Values, &mut run.values)]

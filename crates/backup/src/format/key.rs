@@ -131,7 +131,7 @@ mod tests {
             assert_eq!(id_in_new_locations(&saved), Some(expected));
         }
         assert!(Key::from_secret(format!("{}\n", &SECRET[1..]).as_bytes()).is_err());
-        assert!(Key::from_secret(&[[b' '].as_slice(), &[0xff; 31]].concat()).is_ok());
+        assert!(Key::from_secret(&[b" ".as_slice(), &[0xff; 31]].concat()).is_ok());
     }
 
     #[test]

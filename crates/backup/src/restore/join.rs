@@ -82,7 +82,7 @@ impl<'a> Join<'a> {
         let entry = source.and_then(|at| self.sources[at].head.take());
         let target = self.targets.iter_mut().find(|target| target.key() == Some(&key));
         let held = |it: TypedRow| Held { value_type: it.value_type, versions: it.row.versions };
-        let held = target.and_then(|target| target.rows.next()).map(held).unwrap_or_default();
+        let held = target.and_then(|target| target.rows.next()).map_or_default(held);
         Ok(Some(Pair { key, entry, held }))
     }
 

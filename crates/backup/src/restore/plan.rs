@@ -169,10 +169,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let report = KeyspaceRestore {
             source: source.name.clone(),
             target: name.clone(),
-            settings: current
-                .as_ref()
-                .map(|current| current.differences(&wanted))
-                .unwrap_or_default(),
+            settings: current.as_ref().map_or_default(|current| current.differences(&wanted)),
             mode,
             action,
             counts: survey.counts,

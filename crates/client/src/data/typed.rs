@@ -169,7 +169,7 @@ impl Client {
             actor: STRONG_ACTOR,
             timestamp: Timestamp(stored.version),
             expires_at_ms: stored.expires_at,
-            replicas: stored.replicas.map(Replicas::from).unwrap_or_default(),
+            replicas: stored.replicas.map_or_default(Replicas::from),
         })
     }
 

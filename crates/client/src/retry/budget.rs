@@ -38,14 +38,14 @@ impl Budget {
         if self.tenths.load(Ordering::Relaxed) < self.full {
             let earned = |tenths: u32| Some((tenths + FIRST_TRY).min(self.full));
             // The closure always returns `Some`.
-            let _ = self.tenths.fetch_update(Ordering::Relaxed, Ordering::Relaxed, earned);
+            let _ = self.tenths.try_update(Ordering::Relaxed, Ordering::Relaxed, earned);
         }
     }
 
     /// Deducts the cost of one retry. Returns false, and deducts nothing, if the budget is too low.
     pub(crate) fn pay(&self) -> bool {
         let paid = |tenths: u32| tenths.checked_sub(RETRY);
-        self.tenths.fetch_update(Ordering::Relaxed, Ordering::Relaxed, paid).is_ok()
+        self.tenths.try_update(Ordering::Relaxed, Ordering::Relaxed, paid).is_ok()
     }
 }
 

@@ -94,7 +94,7 @@ impl Compared {
             current: compared.current,
             current_type: ValueType::from_wire(compared.current_type),
             expires_at_ms: compared.expires_at,
-            replicas: compared.replicas.map(Replicas::from).unwrap_or_default(),
+            replicas: compared.replicas.map_or_default(Replicas::from),
         }
     }
 }
@@ -240,7 +240,7 @@ impl Client {
                 value: sum.value(),
                 version: sum.version,
                 expires_at_ms: sum.expires_at,
-                replicas: sum.replicas.map(Replicas::from).unwrap_or_default(),
+                replicas: sum.replicas.map_or_default(Replicas::from),
             }),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }

@@ -199,7 +199,7 @@ impl Client {
             value_types: results.iter().map(|step| ValueType::of(step.value.as_slice())).collect(),
             values: results.into_iter().map(|step| step.value.map(Version::from)).collect(),
             snapshot: WatchCursor::from_wire(response.snapshot.unwrap_or_default()),
-            replicas: response.replicas.map(Replicas::from).unwrap_or_default(),
+            replicas: response.replicas.map_or_default(Replicas::from),
         })
     }
 }

@@ -306,7 +306,7 @@ impl Shared {
             let mut state = self.lock();
             (state.open, state.handshake) = (true, handshake);
             state.anchor = handshake.anchor.map(|anchor| (anchor, Instant::now()));
-            state.probe.handshake = state.asked.map(|asked| asked.elapsed()).unwrap_or_default();
+            state.probe.handshake = state.asked.map_or_default(|asked| asked.elapsed());
             state.sender.take()
         };
         self.provisional.store(handshake.is_provisional, Ordering::Release);

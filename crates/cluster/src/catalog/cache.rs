@@ -82,7 +82,7 @@ impl Catalog {
     /// Those of them that were set for this very keyspace.
     #[must_use]
     pub fn own_cache(&self, id: KeyspaceId) -> CacheSettings {
-        self.owner(id).map(|keyspace| keyspace.cache).unwrap_or_default()
+        self.owner(id).map_or_default(|keyspace| keyspace.cache)
     }
 
     /// By name, the defaults of keyspaces, which need not exist yet.

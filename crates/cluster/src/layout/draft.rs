@@ -319,7 +319,7 @@ impl Parts {
         let rows = self.by_index(|draft| draft.replicas().collect());
         let mut starts = partitions.iter().map(|partition| partitions.start(partition));
         let fallbacks = self.by_index(|draft| {
-            let walk = starts.next().map(|start| ring.walk(start)).unwrap_or_default();
+            let walk = starts.next().map_or_default(|start| ring.walk(start));
             let is_other = |node: &NodeId| draft.replicas().all(|replica| replica != *node);
             walk.into_iter().filter(is_other).take(MAX_FALLBACKS).collect()
         });

@@ -206,7 +206,7 @@ impl Model {
         let others: Set = all & !me;
         let sources = match self.without {
             Without::RecoveringSources => others & !state.silent,
-            Without::AllSources => others & others.wrapping_neg(),
+            Without::AllSources => others.isolate_lowest_one(),
             _ => others,
         };
         if state.silent & me != 0 && state.sources[slot] & sources == sources {

@@ -112,7 +112,7 @@ pub(crate) fn locate(
     is_seed: bool,
     cx: &mut Context,
 ) {
-    let members = topo.current().map(|current| current.members()).unwrap_or_default();
+    let members = topo.current().map_or_default(|current| current.members());
     let member = members.iter().find(|member| member.name == *name);
     let found =
         member.and_then(|member| Some((Arc::clone(name), topo.members.address_of(member.id)?)));

@@ -42,7 +42,7 @@ impl Inspector<'_> {
     pub(crate) fn cluster_status(&self) -> ClusterStatus {
         let metas: BTreeMap<NodeId, &MemberMeta> =
             self.topo.members.iter().map(|(member, meta)| (*member.id(), meta)).collect();
-        let voters = self.topo.current().map(|current| &current.voters[..]).unwrap_or_default();
+        let voters = self.topo.current().map_or_default(|current| &current.voters[..]);
         let members = self.status(self.topo.now).members.into_iter().map(|member| {
             let meta = metas.get(&member.id);
             ClusterMember {

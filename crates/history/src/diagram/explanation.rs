@@ -81,7 +81,7 @@ impl Explanation {
             Shown { index, process, invoked, returned, text, place }
         };
         let position = |state: Option<&M::State>, steps: usize| Position {
-            state: state.map(|state| shortened(&show_state(state), MAX_CHARS)).unwrap_or_default(),
+            state: state.map_or_default(|state| shortened(&show_state(state), MAX_CHARS)),
             obstacle: state.map_or(Obstacle::Unreachable, |state| replay.obstacle(state, steps)),
         };
         let row = |call: usize, state: Option<&M::State>, steps: usize| {

@@ -177,7 +177,7 @@ impl<'a> Call<'a> {
         else {
             unreachable!("a get returns a value");
         };
-        let values = record.map(|record| json::live_values(&record, as_of_ms)).unwrap_or_default();
+        let values = record.map_or_default(|record| json::live_values(&record, as_of_ms));
         Ok(Got { values, context, is_sloppy: replicas.sloppy })
     }
 

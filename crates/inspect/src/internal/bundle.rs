@@ -29,6 +29,6 @@ pub fn text(bundle: &Bundle, file: &str, bytes: u64) -> String {
 
 /// The note for a part that could not be collected.
 pub fn note(Missing { what, node, reason, .. }: &Missing) -> String {
-    let of = node.as_ref().map(|node| format!(" of {node}")).unwrap_or_default();
+    let of = node.as_ref().map_or_default(|node| format!(" of {node}"));
     format!("note: cannot collect the {what}{of}: {reason}")
 }

@@ -139,7 +139,7 @@ impl Follower {
 
     /// Takes a journal's reply to the [question](Self::question).
     pub fn learn(&mut self, journal: u32, reply: Changes) {
-        let moves = reply.moves.map(|moves| *moves).unwrap_or_default();
+        let moves = reply.moves.map_or_default(|moves| *moves);
         if self.unplaced.remove(&journal) {
             self.positions.insert(journal, moves.end);
         }

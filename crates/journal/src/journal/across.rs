@@ -371,7 +371,7 @@ impl<C> Journal<C> {
 
     /// Returns the counts since the last call.
     pub fn take_commit_stats(&mut self) -> CommitStats {
-        self.across.as_mut().map(|across| core::mem::take(&mut across.stats)).unwrap_or_default()
+        self.across.as_mut().map_or_default(|across| core::mem::take(&mut across.stats))
     }
 
     /// The transactions that have locks here.
@@ -414,7 +414,7 @@ impl<C> Journal<C> {
 
     pub(super) fn begin_sample(&self) -> Calls {
         let sampler = self.across.as_ref().map(|across| &across.sampler);
-        sampler.map(|sampler| sampler.begin(self.conditions.now)).unwrap_or_default()
+        sampler.map_or_default(|sampler| sampler.begin(self.conditions.now))
     }
 
     pub(super) fn end_sample(&mut self, calls: Calls) {

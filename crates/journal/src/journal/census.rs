@@ -236,6 +236,6 @@ impl<C> Journal<C> {
         }
         ledger.fill.is_complete = page.resume_after.is_none();
         self.state.ledger = Some(ledger);
-        self.census.next_key = page.resume_after.as_deref().map(successor).unwrap_or_default();
+        self.census.next_key = page.resume_after.as_deref().map_or_default(successor);
     }
 }

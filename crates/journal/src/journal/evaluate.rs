@@ -356,7 +356,7 @@ impl<C> Journal<C> {
             Some(Body::Lock(request)) => {
                 prepare_lock(request, &mut transaction).and_then(|prepared| {
                     evaluate(&mut call, &mut transaction)?;
-                    grantable = Some(prepared).filter(|_| !transaction.is_rolled_back);
+                    grantable = (!transaction.is_rolled_back).then_some(prepared);
                     Ok(())
                 })
             }

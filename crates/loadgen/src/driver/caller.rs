@@ -158,7 +158,7 @@ impl Caller {
 
     async fn write(&self, key: Bytes, random: &mut Random) -> Result<Finding, Problem> {
         let value = self.job.values.draw(&key, random);
-        let identity = self.job.history.as_ref().map(|_| identity(&value)).unwrap_or_default();
+        let identity = self.job.history.as_ref().map_or_default(|_| identity(&value));
         self.record(|events| events.begin(self.number, "write", text(&key), &identity));
         let written = self.store.put(key, value, &self.job.request_options).await;
         self.record(|events| events.end(self.number, "write", end(&written), &identity));

@@ -20,7 +20,7 @@ impl Pins {
     /// Reserves `bytes` if the budget allows it.
     pub(super) fn take(&self, bytes: u64) -> bool {
         let fits = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.limit);
-        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok()
+        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok()
     }
 
     pub(super) fn release(&self, bytes: u64) {

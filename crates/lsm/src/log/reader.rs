@@ -327,7 +327,7 @@ impl<'a> Window<'a> {
             let Some(bytes) = self.get(at, step)? else { break };
             // Headers that cross the end of the chunk are checked with the next chunk.
             let slots = (step - FRAME_HEADER) / ALIGNMENT + 1;
-            let numbers = bytes[NUMBER_AT..].chunks_exact(ALIGNMENT).take(slots);
+            let numbers = bytes[NUMBER_AT..].as_chunks::<ALIGNMENT>().0.iter().take(slots);
             for (slot, candidate) in numbers.enumerate() {
                 if u64_at(candidate, 0) == number {
                     let bytes = &bytes[slot * ALIGNMENT..][..FRAME_HEADER];

@@ -59,7 +59,7 @@ impl Record {
     #[inline]
     pub fn attempts(&self) -> impl Iterator<Item = Attempted> + '_ {
         let entries = if self.0[0] == ATTEMPTED { &self.0[HEADER..body(&self.0)] } else { &[] };
-        entries.chunks_exact(ENTRY_BYTES).map(|entry| {
+        entries.as_chunks::<ENTRY_BYTES>().0.iter().map(|entry| {
             let word = |at: usize| {
                 u64::from_be_bytes(entry[at..at + 8].try_into().expect("the slice has eight bytes"))
             };

@@ -64,8 +64,7 @@ fn histories() -> impl Strategy<Value = Vec<Record>> {
         for (n, (at, (_, _, value, expires), sees, from, strips)) in (1u64..).zip(steps) {
             // Each replica is a distinct actor with a monotonic clock.
             let dot = Dot { time: Timestamp::from_bits(n), actor: ActorId(at as u64) };
-            let seen =
-                replicas[at].as_ref().filter(|_| sees).map(Record::context).unwrap_or_default();
+            let seen = replicas[at].as_ref().filter(|_| sees).map_or_default(Record::context);
             let (record, _) = Record::causal(
                 replicas[at].as_ref(),
                 &seen,

@@ -149,7 +149,7 @@ impl Directory {
                 _ => next.has_majority,
             };
             let old = self.masters.get(next.masters.len());
-            let mut named = old.map(|old| old.named.clone()).unwrap_or_default();
+            let mut named = old.map_or_default(|old| old.named.clone());
             if has_quorum {
                 named.retain(|id| match next.health(*id) {
                     Health::Ready => is_in_use,

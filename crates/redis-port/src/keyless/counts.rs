@@ -33,5 +33,5 @@ pub(crate) async fn refresh(shared: &Shared, databases: Vec<Database>, is_named:
 }
 
 pub(crate) fn last(shared: &Shared, database: Database) -> Counts {
-    lock(&shared.counts).get(&database).map(|cached| cached.counts.total()).unwrap_or_default()
+    lock(&shared.counts).get(&database).map_or_default(|cached| cached.counts.total())
 }

@@ -39,7 +39,7 @@ pub(crate) struct Pattern {
 
 impl Pattern {
     pub(crate) fn new(glob: Option<&Bytes>) -> Self {
-        let mut prefix = glob.map(|glob| glob::literal_prefix(glob)).unwrap_or_default();
+        let mut prefix = glob.map_or_default(|glob| glob::literal_prefix(glob));
         prefix.truncate(Limits::default().key_bytes);
         Self { glob: glob.filter(|glob| *glob != "*").cloned(), prefix: prefix.into() }
     }

@@ -269,7 +269,7 @@ impl Peer {
     }
 
     pub(super) fn address(&self) -> String {
-        self.remote.address().map(|address| address.to_string()).unwrap_or_default()
+        self.remote.address().map_or_default(|address| address.to_string())
     }
 }
 

@@ -117,7 +117,7 @@ impl ClientState {
         let labels = self.remote.labels();
         Box::new(Sender {
             node: self.shared.host.facts().name.clone(),
-            address: self.remote.address().map(|address| address.to_string()).unwrap_or_default(),
+            address: self.remote.address().map_or_default(|address| address.to_string()),
             user: labels.user.as_deref().unwrap_or_default().to_owned(),
             name: labels.name.clone(),
         })

@@ -68,7 +68,7 @@ mod tests {
             let user = user(number);
             let home = hot.choose(&[&user, &index]);
             let is_hot = number + 1 >= usize::from(HOT_COUNT);
-            assert_eq!(home, Some(&index).filter(|_| is_hot), "{number}");
+            assert_eq!(home, is_hot.then_some(&index), "{number}");
         }
         for number in 2000..16_000 {
             hot.choose(&[&user(number)]);

@@ -23,7 +23,7 @@ pub(super) fn describe(unit: &SlowUnit, duration: Duration) -> SlowCommand {
         duration_us: duration.as_micros() as u64,
         keyspace: Database::new(unit.database()).keyspace().to_owned(),
         command,
-        key: Some(declared_keys(unit.steps()).next().map(|key| cut(key)).unwrap_or_default()),
+        key: Some(declared_keys(unit.steps()).next().map_or_default(|key| cut(key))),
         node,
         address,
         user,

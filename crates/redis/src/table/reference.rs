@@ -70,7 +70,7 @@ fn row(command: &Command) -> String {
         Action::Gathered(_) => Some(GATHERED_READ),
         _ => None,
     });
-    let difference = difference.map(|text| format!("{text} ")).unwrap_or_default();
+    let difference = difference.map_or_default(|text| format!("{text} "));
     format!("| `{}`{mark} | {} | {difference}|\n", command.title(), command.summary)
 }
 

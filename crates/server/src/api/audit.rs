@@ -95,7 +95,7 @@ impl AuditLog {
         }
         let one_more = |queued: usize| (queued < class.max_queued()).then_some(queued + 1);
         let queued = &self.shared.queued[class as usize];
-        if queued.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
+        if queued.try_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
             return self.shared.drops.add(DropCause::QueueFull, 1, now.elapsed);
         }
         if self.queue.send(Message::Line(class, now.unix_ms, entry())).is_err() {

@@ -123,7 +123,7 @@ impl Host for ProtocolHost {
         Box::pin(async move {
             let gathered =
                 monitor.gather(Topic::SlowCommands { forget }, Content::into_clients).await;
-            let reports = gathered.map(|gathered| gathered.content).unwrap_or_default();
+            let reports = gathered.map_or_default(|gathered| gathered.content);
             ClientsReport::merge(reports, 0).slow_commands
         })
     }

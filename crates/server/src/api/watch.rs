@@ -287,7 +287,7 @@ impl Watch {
             course,
             encode: request.encode,
             cursor: WatchCursor { storage_id: feeds[0].0.storage_id, positions: BTreeMap::new() },
-            until: request.until.map(|end| end.positions).unwrap_or_default(),
+            until: request.until.map_or_default(|end| end.positions),
             waiting: FuturesUnordered::new(),
             partitions: feeds.len(),
         };

@@ -146,7 +146,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         excused_node: catalog.absence().excused.map(|node| node.0),
         horizon_ms: catalog.absence().horizon_ms,
         charter: None,
-        secret: catalog.secret().map(|secret| secret.0.to_vec().into()).unwrap_or_default(),
+        secret: catalog.secret().map_or_default(|secret| secret.0.to_vec().into()),
         next_id: catalog.next_id(),
         keyspaces: catalog.keyspaces().iter().map(to_wire).collect(),
         storage_counter: catalog.storage_counter(),

@@ -138,7 +138,7 @@ fn layout_to_wire(layout: &Layout) -> v1::Layout {
                     joining: bits(joining),
                     leaving: bits(leaving),
                     fetching: bits(fetching),
-                    wanted: wanted.map(indexes).unwrap_or_default(),
+                    wanted: wanted.map_or_default(indexes),
                 }
             })
             .collect(),

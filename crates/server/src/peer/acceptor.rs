@@ -38,7 +38,7 @@ impl Acceptor for PeerAcceptor {
             Some(error) => format!("a TLS connection ({error})"),
             None => "a TLS connection".to_owned(),
         };
-        let address = caller.map(|caller| caller.to_string()).unwrap_or_default();
+        let address = caller.map_or_default(|caller| caller.to_string());
         self.traffic.reject(trust.mismatch(), &what, &address, None);
     }
 }

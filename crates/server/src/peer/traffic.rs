@@ -86,8 +86,7 @@ impl Traffic {
 /// The sender address and cluster that a rejected frame claims.
 pub(crate) fn claimed_sender(sealed: &v1::SealedFrame) -> (String, Option<u64>) {
     v1::ControlFrame::decode_limited(sealed.frame.clone())
-        .map(|frame| (frame.reply_to, frame.cluster))
-        .unwrap_or_default()
+        .map_or_default(|frame| (frame.reply_to, frame.cluster))
 }
 
 #[cfg(test)]

@@ -165,7 +165,7 @@ mod tests {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
         let keyspace = KeyspaceId(2);
         store(&*engine, keyspace);
-        let (_retired, changes) = watch::channel(vec![2..=2]);
+        let (_retired, changes) = watch::channel(vec![RangeInclusive::new(2, 2)]);
         tokio::spawn(follow(Arc::clone(&engine), changes, Duration::from_secs(1)));
         until_gone(&*engine, keyspace).await;
         store(&*engine, keyspace);

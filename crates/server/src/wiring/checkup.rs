@@ -90,8 +90,7 @@ impl FileSystem {
         let disk_space = DiskSpace::for_store(&Shares::of(config.memory));
         disk_space.update(Reading::of(&path).ok()?);
         let mount = mounts::holding(&path, mounts::read(Path::new("/")));
-        let (kind, options) =
-            mount.map(|mount| (mount.fs_type, mount.super_options)).unwrap_or_default();
+        let (kind, options) = mount.map_or_default(|mount| (mount.fs_type, mount.super_options));
         let lacks_barriers = options.contains_key("nobarrier")
             || options.get("barrier").is_some_and(|value| value.as_deref() == Some("0"));
         Some(Self {

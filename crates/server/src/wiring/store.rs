@@ -92,7 +92,7 @@ impl Store {
         let open_tables = descriptors::open_tables(descriptors::limit());
         let lsm = LsmOptions {
             open_tables: Some(open_tables),
-            baselines: savepoint.as_ref().map(Savepoint::baselines).unwrap_or_default(),
+            baselines: savepoint.as_ref().map_or_default(Savepoint::baselines),
         };
         let opening = Opening {
             directory: data_dir.path(),

@@ -171,7 +171,7 @@ struct Append {
 
 impl Procedure for Append {
     fn run(&mut self, rows: &mut Transaction<'_>, _: ProcedureInput) -> Result<Bytes, Miss> {
-        let mut value = rows.get(&self.key)?.map(|row| row.value.to_vec()).unwrap_or_default();
+        let mut value = rows.get(&self.key)?.map_or_default(|row| row.value.to_vec());
         value.extend_from_slice(&self.suffix);
         let length = value.len().to_string();
         rows.put(self.key.clone(), Row::new(value));

@@ -62,7 +62,7 @@ impl RepairConfig {
             clean_stops_permille: 500,
             window_bytes: [1 << 10, 8 << 10, 4 << 20][(seed % 3) as usize],
             // Without savepoints, as in a small store, the trees are rebuilt after a crash.
-            save_interval: Some(Duration::from_secs(2)).filter(|_| seed % 5 < 2),
+            save_interval: (seed % 5 < 2).then_some(Duration::from_secs(2)),
         }
     }
 }

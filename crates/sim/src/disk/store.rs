@@ -247,7 +247,7 @@ impl Store {
 
     /// The open engine, until the process ends.
     pub(crate) fn reader(&self) -> Weak<Db> {
-        self.db.as_ref().map(Arc::downgrade).unwrap_or_default()
+        self.db.as_ref().map_or_default(Arc::downgrade)
     }
 
     fn db(&self) -> &Db {

@@ -21,12 +21,11 @@ struct Fnv(u64);
 
 impl Write for Fnv {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        let mut chunks = text.as_bytes().chunks_exact(8);
-        for chunk in &mut chunks {
-            let word = chunk.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
-            self.fold(word);
+        let (words, rest) = text.as_bytes().as_chunks::<8>();
+        for word in words {
+            self.fold(u64::from_be_bytes(*word));
         }
-        for byte in chunks.remainder() {
+        for byte in rest {
             self.fold(u64::from(*byte));
         }
         Ok(())

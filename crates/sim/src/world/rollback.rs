@@ -109,7 +109,7 @@ impl Run<'_> {
         let requests = self.random.below(20);
         self.work(requests);
         // The copy that returns then meets only one of the others.
-        let absent = Some((late + 1) % hosts).filter(|_| self.random.permille(300));
+        let absent = self.random.permille(300).then_some((late + 1) % hosts);
         if let Some(absent) = absent {
             self.world.take_down(absent, CrashKind::Killed);
         }

@@ -80,7 +80,7 @@ impl Model {
         for _ in 0..count {
             let (_, rows) = &mut self.keyspaces.borrow_mut()[random.u64(..2) as usize];
             let key = Bytes::from(random.u64(..150).to_string());
-            let mut versions = rows.remove(&key).map(|row| row.versions).unwrap_or_default();
+            let mut versions = rows.remove(&key).map_or_default(|row| row.versions);
             let length = [0, 5, 30, 200][random.u64(..4) as usize];
             let version = Version {
                 value: (0..length).map(|_| random.u64(..256) as u8).collect(),

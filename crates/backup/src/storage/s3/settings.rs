@@ -94,7 +94,11 @@ impl Settings {
         let proxies = Matcher::builder()
             .https(first(&["HTTPS_PROXY", "https_proxy"]).unwrap_or_default())
             .no(first(&["NO_PROXY", "no_proxy"]).unwrap_or_default())
-            .build()
+            .build_strict()
+            // The library's message could quote a password in the address.
+            .map_err(|_| {
+                StorageError::usage("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
+            })?
             .into();
         Ok(Self { endpoint, region, ca_file, credentials, max_attempts, proxies })
     }
@@ -118,7 +122,7 @@ fn keys(variable: Variables<'_>, profiles: &Profiles) -> Result<Keys, StorageErr
             return Ok(keys);
         }
     }
-    let note = profiles.unreadable.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+    let note = profiles.unreadable.as_ref().map_or_default(|error| format!(" ({error})"));
     Err(StorageError::denied(format!(
         "no S3 credentials found{note}; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, add a \
          profile to ~/.aws/credentials, or use the machine's role with --credentials instance"

@@ -45,7 +45,7 @@ async fn found(capacity: Capacity) -> String {
             match found {
                 Found::Other(_) => {}
                 Found::Database(number, answer) => {
-                    answer.send(Some(capacity).filter(|_| number == 0)).unwrap();
+                    answer.send((number == 0).then_some(capacity)).unwrap();
                 }
                 Found::Key { name, .. } => text += &format!("; {}:", name.escape_ascii()),
                 Found::Value(value) if value.part.is_some_and(|part| !part.is_last) => {

@@ -263,7 +263,7 @@ impl Run<'_> {
             keyspaces,
             copied_keys: self.copied_keys.get(),
             commands: self.commands.get(),
-            catch_up: self.stopped_at.get().map(|at| at.elapsed()).unwrap_or_default(),
+            catch_up: self.stopped_at.get().map_or_default(|at| at.elapsed()),
             skipped: mirrors.iter().map(|mirror| mirror.skipped_count).sum(),
             skipped_keys: skipped.concat(),
         })

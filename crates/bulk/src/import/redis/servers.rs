@@ -198,7 +198,7 @@ fn parse_endpoint(endpoint: &str) -> Option<(&str, u16)> {
 
 impl Slots {
     pub(super) fn all() -> Slots {
-        Slots(vec![0..=LAST_SLOT])
+        Slots(vec![RangeInclusive::new(0, LAST_SLOT)])
     }
 
     fn parse(words: &[&str]) -> Option<Slots> {

@@ -49,7 +49,7 @@ impl Client {
         let is_stuck = self.is_stuck(&layout).await;
         let current = calls::layout(&self.core().routes, self.timeout()).await.ok();
         let current = current.filter(|response| response.epoch >= layout.epoch);
-        let workload = current.as_ref().map(Workload::of).unwrap_or_default();
+        let workload = current.as_ref().map_or_default(Workload::of);
         let forecast = current.and_then(|response| response.forecast);
         LayoutReport { workload, ..self.report(layout, is_stuck, forecast).await }
     }

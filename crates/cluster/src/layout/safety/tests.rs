@@ -53,7 +53,7 @@ fn changes_that_reduce_the_number_or_spread_of_replicas_are_rejected() {
         (("3", "dc/a dc/b dc/c"), replace(3, "dc/rack1"), ""),
     ] {
         let outcome = layout(replication, locations).safely_changed(&change, RowVersion(2));
-        let error = outcome.err().map(|error| error.to_string()).unwrap_or_default();
+        let error = outcome.err().map_or_default(|error| error.to_string());
         assert!(error.contains(why) && error.is_empty() == why.is_empty(), "{change:?}: {error}");
     }
 }

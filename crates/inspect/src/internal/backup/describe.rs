@@ -33,8 +33,7 @@ pub(super) fn as_json(info: &BackupInfo) -> Value {
 
 /// Says which backup was picked, and how the time `at` was understood.
 pub fn picked(info: &BackupInfo, at: Option<u64>, now_ms: u64) -> String {
-    let because =
-        at.map(|at| format!("; it is the newest as of {} UTC", utc(at))).unwrap_or_default();
+    let because = at.map_or_default(|at| format!("; it is the newest as of {} UTC", utc(at)));
     one_line(&format!(
         "using backup {} of cluster {}, which ended at {} UTC ({} ago){because}",
         info.id,

@@ -41,7 +41,7 @@ impl LogSchedule {
         self.next = elapsed + LOG_INTERVAL.max(elapsed / 10);
         let left = Duration::try_from_secs_f64(elapsed.as_secs_f64() * (1.0 - done) / done);
         let left_ms = left.ok().and_then(|left| u64::try_from(left.as_millis()).ok());
-        let left = left_ms.map(|ms| format!(", about {} left", age(ms))).unwrap_or_default();
+        let left = left_ms.map_or_default(|ms| format!(", about {} left", age(ms)));
         Some(format!("{:.0}% done{left}", done * 100.0))
     }
 }

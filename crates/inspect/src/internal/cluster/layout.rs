@@ -52,7 +52,7 @@ pub fn text(layout: &Layout, workload: &Workload, estimate: Option<&RebalanceEst
             format!("{count} {noun} to move, about {}\n{}", size(*bytes), moves_by_route(layout))
         }
     };
-    let time = estimate.map(|it| wrapped(&estimate_text(it), WIDTH)).unwrap_or_default();
+    let time = estimate.map_or_default(|it| wrapped(&estimate_text(it), WIDTH));
     let warnings = layout.warnings.iter().map(|it| wrapped(&format!("warning: {it}"), WIDTH));
     format!("{head}{}{moving}{time}{busiest}{}", table.render(false), warnings.collect::<String>())
 }
@@ -89,7 +89,7 @@ pub fn wait_failure(error: RebalanceError) -> Failure {
 fn estimate_text(estimate: &RebalanceEstimate) -> String {
     let time = age(estimate.duration.as_millis() as u64);
     let limit = |rate| format!(" at {}/s to {}", size(rate), estimate.node);
-    let limit = estimate.bytes_per_second.map(limit).unwrap_or_default();
+    let limit = estimate.bytes_per_second.map_or_default(limit);
     match &estimate.held_up_by {
         Some(cause) => {
             format!("rebalancing takes about {time}{limit}, at its pace so far: {cause}")

@@ -24,7 +24,7 @@ pub fn text(status: &SecurityStatus) -> String {
         ("users", status.users.to_string()),
         ("audited keyspaces", audited(&status.policy)),
     ]);
-    let next = next_step(status).map(|step| format!("\nnext: {step}\n")).unwrap_or_default();
+    let next = next_step(status).map_or_default(|step| format!("\nnext: {step}\n"));
     format!("{summary}\n{}\n{}{next}", nodes(&status.nodes), clients(&status.nodes))
 }
 

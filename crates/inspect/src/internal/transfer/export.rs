@@ -117,7 +117,7 @@ pub fn failure(endpoints: &str, name: &str, error: ExportError) -> Failure {
             Failure::new(Exit::Refused, message)
         }
         ExportError::LargeValue { key, source, partial, .. } => {
-            let advice = partial.map(|path| format!("; {}", resume(&path))).unwrap_or_default();
+            let advice = partial.map_or_default(|path| format!("; {}", resume(&path)));
             Failure::other(format!("cannot export {} to {name}: {source}{advice}", quoted(&key)))
         }
         ExportError::Stopped { partial: Some(path) } => {

@@ -152,7 +152,7 @@ impl World {
         for node in (0..NODES).filter(|node| *node != spared) {
             // A disk from before the first snapshot is empty, like one that was lost.
             let snapshot = self.snapshots.iter().rev().nth(age);
-            self.disks[node] = snapshot.map(|disks| disks[node].clone()).unwrap_or_default();
+            self.disks[node] = snapshot.map_or_default(|disks| disks[node].clone());
             if !are_simultaneous {
                 age = self.random.below(reach) as usize;
             }
@@ -293,8 +293,8 @@ impl World {
     }
 
     fn evaluate(&mut self, call: &mut Call, rows: &mut Transaction<'_>) -> Result<(), Miss> {
-        for key in 0..KEYS {
-            call.seen[key] = rows.get(key.to_string().as_bytes())?.map_or(0, |row| row.version);
+        for (key, seen) in call.seen.iter_mut().enumerate() {
+            *seen = rows.get(key.to_string().as_bytes())?.map_or(0, |row| row.version);
         }
         call.version = rows.version();
         self.parents.insert(call.version, rows.last_version());
@@ -352,7 +352,7 @@ impl World {
             start = start.max(stamp.progress().position);
         }
         let id = if self.bug == Some(Bug::NoId) { 1 } else { self.random.below(u64::MAX) };
-        Some(id).filter(|_| stamp.add_link(Link::new(stamp_ballot(leader.ballot), id, start)))
+        stamp.add_link(Link::new(stamp_ballot(leader.ballot), id, start)).then_some(id)
     }
 
     fn write(&mut self, leader: &Leader, records: &[(Bytes, Option<Bytes>)]) -> Option<Found> {

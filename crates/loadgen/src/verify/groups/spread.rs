@@ -27,7 +27,7 @@ impl Spread {
         let listed = client.admin().keyspaces().await;
         let listed = listed.map_err(|error| Error::client("list the keyspaces", &error))?;
         let found = listed.keyspaces.into_iter().find(|found| found.name == keyspace);
-        let ranges = found.map(|found| found.ranges).unwrap_or_default();
+        let ranges = found.map_or_default(|found| found.ranges);
         let leads: Vec<_> = ranges
             .iter()
             .filter_map(|range| lead(&range.from, range.to.as_deref(), prefix.as_bytes()))

@@ -106,7 +106,7 @@ impl Watched {
     fn alive(&self) -> io::Result<()> {
         let left = &self.0.left;
         let killed = || io::Error::other("the process was killed");
-        left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
+        left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
             .map(|_| ())
             .map_err(|_| killed())
     }

@@ -25,7 +25,7 @@ impl Context {
     /// The settings of a keyspace, given its id or its storage id.
     pub(crate) fn settings(&self, id: KeyspaceId) -> Settings {
         let keyspace = self.view.keyspace(id).or_else(|| self.view.catalog.by_storage_id(id));
-        keyspace.map(|keyspace| keyspace.settings).unwrap_or_default()
+        keyspace.map_or_default(|keyspace| keyspace.settings)
     }
 
     /// The kind of quorum that the request names, or else its keyspace.

@@ -195,8 +195,11 @@ impl Copier {
         let reads_one = env.cx.omits_placement(PlacementMutant::ReadOneReplica);
         let read = ClientOperation::Range(Box::new(RangeRead {
             after: Some(self.position.after.clone()),
-            level: Some(if reads_one { Level::One } else { Level::All })
-                .filter(|_| !catalog.is_strong(keyspace)),
+            level: (!catalog.is_strong(keyspace)).then_some(if reads_one {
+                Level::One
+            } else {
+                Level::All
+            }),
             ..RangeRead::default()
         }));
         let is_late = |node| env.cx.is_late(node);
@@ -221,7 +224,7 @@ impl Copier {
 
     fn take(&mut self, env: &mut Env<'_>, Page { mut rows, more }: Page) {
         self.position.progress.is_done = !more;
-        self.position.after = rows.last().map(|(key, _)| key.key()).unwrap_or_default();
+        self.position.after = rows.last().map_or_default(|(key, _)| key.key());
         // The last one may only mark the end of the page.
         rows.retain(|(_, record)| record.time() > Timestamp::MIN || record.is_causal());
         rows.retain(|(_, record)| !(record.is_strong() && record.has_tombstone()));

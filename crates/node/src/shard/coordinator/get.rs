@@ -397,7 +397,7 @@ impl Get {
     /// Empty until this node knows the cluster secret.
     fn seal_context(&self, cx: &Context, record: Option<&Record>) -> Bytes {
         let Some(secret) = cx.view().catalog.secret() else { return Bytes::new() };
-        let seen = record.map(Record::context).unwrap_or_default();
+        let seen = record.map_or_default(Record::context);
         context::seal(secret, &cx.context_key(&self.key), &seen)
     }
 }

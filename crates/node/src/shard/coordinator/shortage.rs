@@ -156,7 +156,7 @@ pub(crate) fn lower_level(available: usize, need: usize, min_replicas: Option<u8
         3 => Level::Three,
         _ => Level::Number(available),
     });
-    level.map(|level| format!(", or use level `{level}`")).unwrap_or_default()
+    level.map_or_default(|level| format!(", or use level `{level}`"))
 }
 
 #[cfg(test)]

@@ -107,7 +107,7 @@ impl Shard {
     fn receive(&mut self, from: PeerShard, until: Duration, message: Body) {
         let env = &mut self.parts.replica();
         let view = env.cx.view();
-        let row = message.partition(view).map(|id| view.row_version(id)).unwrap_or_default();
+        let row = message.partition(view).map_or_default(|id| view.row_version(id));
         let shard =
             if let Body::Relayed { coordinator, .. } = message { coordinator } else { from };
         let requester = Requester { shard, op: message.op(), row };
@@ -200,7 +200,7 @@ impl Shard {
             Body::Batch { .. } | Body::StrongRelay { .. } => {
                 unreachable!("a request is unpacked before its checks")
             }
-            response!(_) => self.receive_response(from.node, message),
+            response!() => self.receive_response(from.node, message),
         }
     }
 

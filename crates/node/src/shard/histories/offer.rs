@@ -110,7 +110,7 @@ fn found_in(Page { rows, more }: Page) -> Result<Found, StoreError> {
     let mut found = Found::default();
     for (key, record) in rows {
         let (name, register) = AbandonedRegister::parse(&key, &record)?;
-        found.resume_after = Some(name.clone()).filter(|_| more);
+        found.resume_after = more.then_some(name.clone());
         found.records.extend(register.value.map(|value| (name, value)));
     }
     Ok(found)

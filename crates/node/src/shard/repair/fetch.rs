@@ -437,7 +437,7 @@ impl InFlight<Steps> for Fetch {
         if !self.admit(env) {
             // Anti-entropy goes on with the other keyspaces. All other pulls need this one too.
             let skipped = Fetched { is_skipped: true, ..Fetched::default() };
-            return self.end(env, Some(skipped).filter(|_| self.purpose == Purpose::Routine));
+            return self.end(env, (self.purpose == Purpose::Routine).then_some(skipped));
         }
         match answer {
             Body::ScanReply { rows, more, digest: Some(digest), .. } => {

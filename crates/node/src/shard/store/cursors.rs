@@ -106,7 +106,7 @@ impl Cursors {
     }
 
     pub(crate) fn freshness(&self, partition: PartitionId) -> Freshness {
-        self.get(partition).map(|state| state.freshness).unwrap_or_default()
+        self.get(partition).map_or_default(|state| state.freshness)
     }
 
     /// Whether a peer fetches the writes that it has missed since its cursors.

@@ -109,7 +109,7 @@ pub(crate) fn abandon(cx: &mut Context, store: &mut Store, name @ (partition, st
     stamp.floor = Default::default();
     let keyspace = cx.view().catalog.by_storage_id(storage_id);
     let copy = Abandoned {
-        keyspace: keyspace.map(|keyspace| keyspace.name.to_string()).unwrap_or_default(),
+        keyspace: keyspace.map_or_default(|keyspace| keyspace.name.to_string()),
         id: cx.draw().max(1),
         storage_id: storage_id.0,
         partition: partition.0.into(),

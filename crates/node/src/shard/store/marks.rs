@@ -385,8 +385,7 @@ impl Store {
     }
 
     fn save_marks(&mut self, cx: &mut Context, partition: PartitionId, may_have_garbage: bool) {
-        let strong =
-            self.register(partition).map(kvorum_register::Replica::marks).unwrap_or_default();
+        let strong = self.register(partition).map_or_default(kvorum_register::Replica::marks);
         let Some(state) = self.partitions.get_mut(partition) else { return };
         state.stored_flag = Some(may_have_garbage);
         let resynced_at =

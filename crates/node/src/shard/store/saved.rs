@@ -37,7 +37,7 @@ pub(crate) fn save(
         if let Some(index) = &mut index {
             put_back(partition, index);
         }
-        put_bytes(&mut out, &index.as_ref().map(Index::encode).unwrap_or_default());
+        put_bytes(&mut out, &index.as_ref().map_or_default(Index::encode));
     }
     out
 }

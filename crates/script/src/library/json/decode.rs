@@ -219,13 +219,14 @@ impl Parser<'_> {
     }
 }
 
+const UNIT_BYTES: usize = r"\u0000".len();
+
 /// The character for the escape at the start of `text`, and the length of that escape.
 fn escape(text: &[u8]) -> Result<(char, usize), &'static str> {
-    const UNIT_BYTES: usize = r"\u0000".len();
     let character = match text {
         [] => return Err("unexpected end of string"),
         [_, b'u', ..] => {
-            let units = text.chunks_exact(UNIT_BYTES).map_while(code_unit);
+            let units = text.as_chunks::<UNIT_BYTES>().0.iter().map_while(code_unit);
             return match char::decode_utf16(units).next() {
                 Some(Ok(character)) => Ok((character, character.len_utf16() * UNIT_BYTES)),
                 _ => Err("invalid unicode escape code"),
@@ -242,7 +243,7 @@ fn escape(text: &[u8]) -> Result<(char, usize), &'static str> {
     Ok((character, 2))
 }
 
-fn code_unit(escape: &[u8]) -> Option<u16> {
+fn code_unit(escape: &[u8; UNIT_BYTES]) -> Option<u16> {
     let mut unit = 0;
     for digit in escape.strip_prefix(br"\u")? {
         unit = unit << 4 | char::from(*digit).to_digit(16)? as u16;

@@ -51,7 +51,7 @@ pub(crate) fn encode_report(report: NodeReport) -> v1::NodeReport {
             recent: it.recent.map(encode_sample),
             requests: each(it.requests, Into::into),
             keyspaces: each(it.keyspaces, Into::into),
-            history: each(it.history, |sample| sample.map(encode_sample).unwrap_or_default()),
+            history: each(it.history, |sample| sample.map_or_default(encode_sample)),
         }),
         Content::HotKeys(it) => Reported::HotKeys(v1::HotKeysReport {
             duration_ms: it.duration.as_millis() as u64,

@@ -191,7 +191,7 @@ impl v1::admin_server::Admin for AdminService {
             let member = view.members.get(&placed.id);
             v1::TopologyNode {
                 name: placed.name.to_string(),
-                client: member.map(|member| member.client.to_string()).unwrap_or_default(),
+                client: member.map_or_default(|member| member.client.to_string()),
                 dc: placed.dc.to_string(),
                 up: member.is_some_and(kvorum_cluster::ViewMember::is_usable),
             }

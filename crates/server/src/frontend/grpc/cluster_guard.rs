@@ -47,7 +47,7 @@ impl ClusterGuard {
     fn reported(&self) -> String {
         let view = &self.0.borrow().view;
         let cluster = view.cluster.filter(|_| view.layout.is_some());
-        cluster.map(|cluster| cluster.to_string()).unwrap_or_default()
+        cluster.map_or_default(|cluster| cluster.to_string())
     }
 
     fn check(&self, metadata: &MetadataMap) -> Result<(), Status> {

@@ -31,7 +31,7 @@ impl Guard {
 
     /// The caller's socket address, for the log.
     pub(super) fn address(&self) -> String {
-        self.remote.address().map(|address| address.to_string()).unwrap_or_default()
+        self.remote.address().map_or_default(|address| address.to_string())
     }
 
     /// Admits a control stream. Without TLS, each of its frames has to pass [`Self::check_frame`];

@@ -160,7 +160,7 @@ async fn a_wrong_key_is_a_rejection_whichever_side_notices() {
 async fn recording_peer(tls: PeerTls) -> (String, mpsc::UnboundedReceiver<(usize, u64)>) {
     let ((listener, address), (record, received)) = (listen().await, mpsc::unbounded_channel());
     tokio::spawn(async move {
-        for connection in 0.. {
+        for connection in 0..usize::MAX {
             let (socket, _) = listener.accept().await.unwrap();
             let (mut stream, record) = (tls.accept(socket).await.unwrap(), record.clone());
             let mut preface = plain::Preface::default();

@@ -81,8 +81,7 @@ fn describe(
     let mut connection = ClientConnection::default();
     connection.node = node.to_owned();
     connection.port = port.to_owned();
-    connection.address =
-        traffic.remote.address().map(|address| address.to_string()).unwrap_or_default();
+    connection.address = traffic.remote.address().map_or_default(|address| address.to_string());
     connection.user = labels.user.as_deref().unwrap_or_default().to_owned();
     // The keyspace decides who may see a name. A client that has just come or gone has none.
     connection.name = Some(if activity.keyspace.is_some() { labels.name } else { String::new() });

@@ -159,7 +159,7 @@ impl Sessions {
     }
 
     pub(super) fn client(&self, id: SessionId) -> Rc<Client> {
-        self.open.get(&id.0).map(|session| Rc::clone(&session.client)).unwrap_or_default()
+        self.open.get(&id.0).map_or_default(|session| Rc::clone(&session.client))
     }
 
     pub(super) fn activities(&self, now: Duration) -> BTreeMap<SocketAddr, Activity> {

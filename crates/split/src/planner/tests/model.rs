@@ -151,7 +151,7 @@ impl Model {
         journals.extend(self.incoming.keys().chain(self.cancelled.keys()));
         for journal in journals {
             let report = self.report(journal, sizes.get(&journal).copied().unwrap_or(0));
-            survey.add(journal, Some(report).filter(|_| !self.silent.contains(&journal)));
+            survey.add(journal, (!self.silent.contains(&journal)).then_some(report));
         }
         survey
     }

@@ -125,6 +125,7 @@ fn wrong_settings_are_named_without_secrets() {
         (format!("{KEYS} AWS_ENDPOINT_URL=host:9000"), Kind::Usage, "https://HOST"),
         (format!("{KEYS} AWS_ENDPOINT_URL=http://id:hidden@host"), Kind::Usage, "https://HOST"),
         (format!("{KEYS} AWS_MAX_ATTEMPTS=0"), Kind::Usage, "AWS_MAX_ATTEMPTS"),
+        (format!("{KEYS} HTTPS_PROXY=ftp://id:hidden@host"), Kind::Usage, "HTTPS_PROXY"),
     ] {
         let error = auto(&variables).err().expect(&variables);
         assert_eq!(error.kind(), kind, "{error}");

@@ -40,7 +40,7 @@ impl Lag {
 
     /// The oldest command that has not been reached is at least this old.
     pub(super) fn time_behind(&self, now: Instant) -> Duration {
-        self.samples.front().map(|(_, asked_at)| now.duration_since(*asked_at)).unwrap_or_default()
+        self.samples.front().map_or_default(|(_, asked_at)| now.duration_since(*asked_at))
     }
 }
 

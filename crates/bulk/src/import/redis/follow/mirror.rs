@@ -320,5 +320,5 @@ impl fmt::Display for Position {
 }
 
 fn text_of(position: Option<&Position>) -> String {
-    position.map(Position::to_string).unwrap_or_default()
+    position.map_or_default(Position::to_string)
 }

@@ -29,16 +29,15 @@ pub(super) fn text(report: &Why, unix_ms: u64) -> String {
             content = format!("{content}, length {length}");
         }
         let bytes = report.paged_bytes.get(&replica.name).or(version.map(|version| &version.bytes));
-        let cell =
-            |show: fn(&WhyVersion) -> String| Cell::from(version.map(show).unwrap_or_default());
+        let cell = |show: fn(&WhyVersion) -> String| Cell::from(version.map_or_default(show));
         let ballot = report.ballots.get(&replica.name);
         table.row([
             Cell::from(&replica.name),
             Cell::from(content),
-            Cell::from(bytes.map(ToString::to_string).unwrap_or_default()),
+            Cell::from(bytes.map_or_default(ToString::to_string)),
             cell(|it| it.timestamp.0.to_string()),
             cell(|it| clock(it.timestamp)),
-            Cell::from(ballot.map(ToString::to_string).unwrap_or_default()),
+            Cell::from(ballot.map_or_default(ToString::to_string)),
         ]);
     }
     let agreements: String = report.agreements.iter().map(agreement).collect();

@@ -129,7 +129,7 @@ pub(in super::super) struct ViewSpec {
 
 impl ViewSpec {
     pub(in super::super) fn view(&self) -> Arc<View> {
-        let placed = self.layout.as_deref().map(Layout::members).unwrap_or_default();
+        let placed = self.layout.as_deref().map_or_default(Layout::members);
         let dc_of = |n: u64| {
             placed
                 .iter()

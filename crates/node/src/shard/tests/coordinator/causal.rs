@@ -208,7 +208,7 @@ fn a_replica_prunes_its_context_like_the_coordinator() {
     for incarnation in 0..200 {
         let dot =
             Dot { actor: ActorId(1000 + incarnation), ..dot(i64::try_from(incarnation).unwrap()) };
-        let seen = theirs.as_ref().map(Record::context).unwrap_or_default();
+        let seen = theirs.as_ref().map_or_default(Record::context);
         let (record, _) =
             Record::causal(theirs.as_ref(), &seen, dot, Some(b"v"), None, usize::MAX).unwrap();
         bench.peer(2, their_write(1, cart(), record.clone()));
@@ -425,7 +425,7 @@ fn a_context_stays_bounded_as_writers_change() {
     for incarnation in 0..1000 {
         let dot =
             Dot { actor: ActorId(1000 + incarnation), ..dot(i64::try_from(incarnation).unwrap()) };
-        let seen = stored.as_ref().map(Record::context).unwrap_or_default();
+        let seen = stored.as_ref().map_or_default(Record::context);
         let (record, gone) =
             Record::causal(stored.as_ref(), &seen, dot, Some(b"v"), None, usize::MAX).unwrap();
         assert!(record.context().len() <= kvorum_record::CONTEXT_ENTRIES + 1);
@@ -442,7 +442,7 @@ fn pruning_is_reported() {
     for incarnation in 0..40 {
         let dot =
             Dot { actor: ActorId(1000 + incarnation), ..dot(i64::try_from(incarnation).unwrap()) };
-        let seen = stored.as_ref().map(Record::context).unwrap_or_default();
+        let seen = stored.as_ref().map_or_default(Record::context);
         stored = Some(
             Record::causal(stored.as_ref(), &seen, dot, Some(b"v"), None, usize::MAX).unwrap().0,
         );

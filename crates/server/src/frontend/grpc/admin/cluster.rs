@@ -130,7 +130,7 @@ fn cluster_to_wire(admin: &Admin, status: ClusterStatus) -> v1::ShowClusterRespo
     };
     let cluster = status.cluster.as_deref();
     v1::ShowClusterResponse {
-        cluster: cluster.map(|cluster| cluster.id.to_string()).unwrap_or_default(),
+        cluster: cluster.map_or_default(|cluster| cluster.id.to_string()),
         version: cluster.map_or(0, |cluster| cluster.version.number),
         recoveries: cluster.map_or(0, |cluster| cluster.version.recoveries),
         protocol: cluster.map_or(0, |cluster| cluster.protocol),

@@ -247,7 +247,7 @@ fn to_wire(
     catalog: &Catalog,
     keyspace: &Keyspace,
 ) -> v1::Keyspace {
-    let replication = layout.map(|layout| layout.replication().to_string()).unwrap_or_default();
+    let replication = layout.map_or_default(|layout| layout.replication().to_string());
     let max_pair_bytes = catalog.pair_bytes(keyspace.id);
     let cluster = layout.map_or(DEFAULT_PAIR_BYTES, Layout::pair_bytes);
     let effective_max_pair_bytes = max_pair_bytes.unwrap_or(cluster);

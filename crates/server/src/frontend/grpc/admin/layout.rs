@@ -17,7 +17,7 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
         members.iter().map(|member| (member.id, member)).collect();
     let name = |id: Option<NodeId>| {
         let placed = layout.members().iter().find(|member| Some(member.id) == id);
-        placed.map(|member| member.name.to_string()).unwrap_or_default()
+        placed.map_or_default(|member| member.name.to_string())
     };
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     let workload = |id: NodeId| {

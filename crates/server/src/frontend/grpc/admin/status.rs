@@ -59,7 +59,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         for_ms: since.map(|since| unix_ms.saturating_sub(since)),
     };
     v1::StatusResponse {
-        cluster: status.cluster.map(|cluster| cluster.to_string()).unwrap_or_default(),
+        cluster: status.cluster.map_or_default(|cluster| cluster.to_string()),
         epoch: status.epoch,
         phase: status.phase.to_string(),
         partitions: status.partitions,

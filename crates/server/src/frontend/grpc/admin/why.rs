@@ -70,7 +70,7 @@ struct Names<'a> {
 impl Names<'_> {
     /// The name of the node whose current incarnation is `actor`; empty if no longer known.
     fn node(&self, actor: ActorId) -> String {
-        self.incarnations.get(&actor).map(|name| (*name).to_owned()).unwrap_or_default()
+        self.incarnations.get(&actor).map_or_default(|name| (*name).to_owned())
     }
 
     /// The name of the leader that proposed a record; empty if the replica set has changed since.
@@ -78,7 +78,7 @@ impl Names<'_> {
         let is_current = self.view.row_version(self.partition).0 == term.epoch;
         let mut replicas = self.view.replicas(self.partition);
         let leader = replicas.nth(term.place.into()).filter(|_| is_current);
-        leader.map(|it| self.view.name_of(it.id)).unwrap_or_default()
+        leader.map_or_default(|it| self.view.name_of(it.id))
     }
 
     fn version(&self, version: Outline) -> v1::WhyVersion {

@@ -93,7 +93,7 @@ async fn overview(
             "last_backup": snapshot.view.catalog.last_backup().map(|it| last_backup(it, unix_ms)),
             "health": verdict(&health),
             "warnings": status.warnings,
-            "redis_notes": redis.as_ref().map(redis_notes).unwrap_or_default(),
+            "redis_notes": redis.as_ref().map_or_default(redis_notes),
             "members": members.collect::<Value>(),
             "stats": stats,
         })

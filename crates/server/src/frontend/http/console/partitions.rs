@@ -25,7 +25,7 @@ pub(super) async fn build(admin: &Admin) -> Result<Bytes, ApiError> {
     render(move || {
         let layout = report.as_ref().map(|report| &*report.layout);
         let count = layout.map_or(0, |layout| layout.partitions().count());
-        let members = layout.map(Layout::members).unwrap_or_default();
+        let members = layout.map_or_default(Layout::members);
         let holders = layout.iter().flat_map(|it| it.partitions().iter().map(|at| it.holders(at)));
         json!({
             "now_ms": status.unix_ms,
@@ -34,7 +34,7 @@ pub(super) async fn build(admin: &Admin) -> Result<Bytes, ApiError> {
             "count": count,
             "nodes": members.iter().map(|member| &*member.name).collect::<Vec<_>>(),
             "holders": holders.collect::<Vec<_>>(),
-            "moves": layout.map(moves).unwrap_or_default(),
+            "moves": layout.map_or_default(moves),
             "move_count": layout.map_or(0, |layout| layout.moves().count()),
             "bytes_to_move": report.as_ref().map_or(0, |report| report.bytes_to_move),
             "sync": sync(count, &status.snapshot.in_step),

@@ -37,9 +37,9 @@ pub(super) fn identity(who: WhoAmI) -> v1::WhoAmIResponse {
     let user = who.user.as_deref();
     v1::WhoAmIResponse {
         user: user.map_or(CLUSTER_KEY_USER, |user| user.name()).to_owned(),
-        token_id: who.token_id.map(|id| id.to_string()).unwrap_or_default(),
+        token_id: who.token_id.map_or_default(|id| id.to_string()),
         rights: Some(rights(user.map_or(&Rights::all(), User::rights))),
-        limits: Some(limits(user.map(User::limits).unwrap_or_default())),
+        limits: Some(limits(user.map_or_default(User::limits))),
         encrypted: who.is_encrypted,
     }
 }
