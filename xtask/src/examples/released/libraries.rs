@@ -1,6 +1,6 @@
 //! Finds the libraries that the workspace's tests are compiled with.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -34,9 +34,13 @@ pub(super) fn rustc_arguments(root: &Path) -> Result<Vec<String>> {
 
     let mut builds: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
     let mut wire_metadata = String::new();
+    // Cargo gives each crate a directory of its own.
+    let mut directories = BTreeSet::new();
     for line in messages.lines() {
         // The other messages are about build scripts, and the end of the build.
         let Ok(artifact) = serde_json::from_str::<Artifact>(line) else { continue };
+        let parents = artifact.filenames.iter().filter_map(|file| file.parent());
+        directories.extend(parents.map(|parent| format!("-Ldependency={}", parent.display())));
         if artifact.target.kind != ["lib"] {
             continue;
         }
@@ -51,8 +55,7 @@ pub(super) fn rustc_arguments(root: &Path) -> Result<Vec<String>> {
         builds.entry(artifact.target.name).or_default().push(metadata);
     }
 
-    let dependencies = cargo::metadata(root)?.target_directory.join("debug/deps");
-    let mut arguments = vec![format!("-Ldependency={}", dependencies.display())];
+    let mut arguments = Vec::from_iter(directories);
     for (name, files) in &builds {
         let file = files.iter().find(|file| is_named_in(&wire_metadata, file)).unwrap_or(&files[0]);
         arguments.push(format!("--extern={name}={}", file.display()));
