@@ -168,6 +168,9 @@ fn a_tracking_client_keeps_no_value_that_a_write_across_ranges_has_changed() {
 #[ignore = "cargo xtask ci runs it"]
 fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
     const ROUNDS: i64 = 50;
+    /// How many times as many rounds one client may get as another. An `INCR` in the coordinator's
+    /// range needs no lock, and gets about ten times as many.
+    const MAX_LEAD: i64 = 50;
     let cluster = CLUSTER.get();
     let [mut reader, ..] = open(&cluster, 5);
     let both = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])";
@@ -188,14 +191,17 @@ fn transactions_and_single_commands_on_two_hot_keys_do_not_starve_each_other() {
             let unfinished = &unfinished;
             threads.push(scope.spawn(move || {
                 let mut rounds = 0;
-                let deadline = Instant::now() + WAIT_TIMEOUT;
+                let mut last_round = Instant::now();
                 while unfinished.load(Ordering::Relaxed) > 0 {
-                    assert!(Instant::now() < deadline, "{command:?} has had {rounds} rounds");
+                    // A busy machine slows all clients down, so they are compared with each other.
+                    assert!(rounds < MAX_LEAD * ROUNDS, "{command:?} starves another client");
+                    assert!(last_round.elapsed() < WAIT_TIMEOUT, "{command:?} stops at {rounds}");
                     if !write(&mut client, command) {
                         in_doubt.fetch_add(2, Ordering::Relaxed);
                         continue;
                     }
                     rounds += 1;
+                    last_round = Instant::now();
                     if rounds == ROUNDS {
                         unfinished.fetch_sub(1, Ordering::Relaxed);
                     }
