@@ -159,6 +159,8 @@ fn run_seeds(placement: Placement, seeds: Range<u64>) {
     if placement == Placement::Single && crate::harness::has_random_moves() {
         assert!(cluster.nodes[0].metric("kvorum_range_moves_total") > 10.0, "hardly any moves");
     }
+    exchange_payloads(&cluster.nodes[0].redis, &real.address);
+    succeeded.extend(["dump", "restore", "restore-asking"]);
     let untested: Vec<_> =
         data_commands(placement).filter(|name| !succeeded.contains(name)).collect();
     assert!(
@@ -167,6 +169,21 @@ fn run_seeds(placement: Placement, seeds: Range<u64>) {
             || untested.is_empty(),
         "these commands never succeeded: {untested:?}"
     );
+}
+
+/// The payloads of `DUMP` differ between servers, so random commands cannot compare them. Instead,
+/// each server restores those of the other.
+fn exchange_payloads(ours: &str, redis: &str) {
+    for (from, to) in [(ours, redis), (redis, ours)] {
+        let (mut from, mut to) = (Raw::connect(from), Raw::connect(to));
+        from.pipeline(&["DEL dumped", "RPUSH dumped a b"]);
+        let Value::Bulk(payload) = from.run("DUMP dumped") else { panic!("no payload") };
+        for command in [&b"RESTORE"[..], b"RESTORE-ASKING"] {
+            to.run("DEL restored");
+            assert_eq!(to.call(&[command, b"restored", b"0", &payload]), Value::ok());
+            assert_eq!(to.run("LRANGE restored 0 -1"), Value::bulks(&["a", "b"]));
+        }
+    }
 }
 
 /// Runs one seed from empty databases up to its first difference, and notes the commands that had
