@@ -26,6 +26,10 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 impl World {
     /// Submits a random layout change, and schedules the next.
     pub(super) fn submit_layout_change(&mut self) {
+        // The final checks wait for rebalancing once, and then expect full replicas.
+        if self.env.faults_ended {
+            return;
+        }
         let up: Vec<HostIndex> =
             (0..self.hosts.len()).filter(|host| self.env.is_up(*host)).collect();
         if let Some(host) = up.get(self.env.disk_random.index(up.len().max(1))).copied() {
@@ -64,18 +68,13 @@ impl World {
                 process.propose(ticket, change, COMMAND_TIMEOUT, disk, &mut self.env);
             }
         }
-        if self.config.has_mistakes()
-            && !self.env.faults_ended
-            && self.env.disk_random.permille(600)
-        {
+        if self.config.has_mistakes() && self.env.disk_random.permille(600) {
             self.restart_misconfigured();
         }
-        if !self.env.faults_ended {
-            let pause = self.env.disk_random.millis(100, 2500);
-            // A partition has no checkpoints while it moves.
-            let pause = if self.config.has_churn() { 8 * pause } else { pause };
-            self.env.after(pause, Event::Operator);
-        }
+        let pause = self.env.disk_random.millis(100, 2500);
+        // A partition has no checkpoints while it moves.
+        let pause = if self.config.has_churn() { 8 * pause } else { pause };
+        self.env.after(pause, Event::Operator);
     }
 
     /// The host that a change may remove with its data, as happens to a node that is removed or
