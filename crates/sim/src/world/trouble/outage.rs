@@ -210,7 +210,8 @@ impl World {
     }
 
     /// Waits until `health` passes on all members. Each replica must then have the writes that were
-    /// acknowledged before this wait.
+    /// acknowledged before this wait. Pending replicas are exempt: `health` passes during a move,
+    /// and they serve no reads.
     pub(super) fn expect_honest_health(&mut self) {
         let since = self.env.now;
         while let Some(problem) = self.first_problem() {
@@ -224,10 +225,18 @@ impl World {
         for missing in self.missing_writes() {
             if let Violation::NotHandedOver { node, write } = missing
                 && write.completed <= returned
+                && !self.is_pending_replica(node, &write.key)
             {
                 return self.fail_stage("health", &format!("n{node} is healthy without {write}"));
             }
         }
+    }
+
+    fn is_pending_replica(&self, host: HostIndex, key: &str) -> bool {
+        // `missing_writes` takes the replicas from the same view.
+        let view = self.hosts[0].process.as_ref().expect("n0 has no fault").view();
+        let partition = self.stored_key(key).expect("there is a layout").partition();
+        view.replicas(partition).any(|replica| replica.joins && replica.id == self.env.id(host))
     }
 
     /// A problem that `health` reports on some node with replicas.
