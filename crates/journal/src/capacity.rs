@@ -113,6 +113,9 @@ pub struct Fill {
     /// than an even share of the eviction waits for that journal.
     #[prost(uint64, optional, tag = "7")]
     pub oldest_age_ms: Option<u64>,
+    /// The journal's Unix time when it reported this fill. The ledger stores none.
+    #[prost(uint64, tag = "8")]
+    pub(crate) reported_ms: u64,
 }
 
 impl Fill {

@@ -24,10 +24,14 @@ pub struct Quota {
     /// Whether the rows that cannot be evicted alone reach the limit, so that growth is refused.
     #[prost(bool, tag = "4")]
     pub(crate) is_exhausted: bool,
-    /// The journal spares the keys that were used within this time, even if it then evicts less.
-    /// Other journals have older ones, and get the rest of the excess with their next quotas.
+    /// The journal spares the keys that were used within this time before `reported_ms`, or later,
+    /// even if it then evicts less. Other journals have older ones, and get the rest of the excess
+    /// with their next quotas.
     #[prost(uint64, tag = "5")]
     pub(crate) min_age_ms: u64,
+    /// When the journal reported the fill on which this quota is based, by its own clock.
+    #[prost(uint64, tag = "6")]
+    pub(crate) reported_ms: u64,
 }
 
 impl Quota {
@@ -58,14 +62,29 @@ impl Quota {
             carried = due - owed;
             if owed > 0 || is_exhausted {
                 let evicted_bytes = fill.evicted_bytes + owed;
-                // The cutoff is only an estimate, but each journal with a share has keys of half
-                // that age. So every round of quotas makes progress.
-                let min_age_ms = if fill.oldest_age_ms.is_some() { cutoff_ms / 2 } else { 0 };
-                quotas[index] =
-                    Some(Self { max_bytes, evicted_bytes, is_urgent, is_exhausted, min_age_ms });
+                // The cutoff is only an estimate, but each journal that has reported its ages and
+                // gets a share has keys of half that age. So every round of quotas makes progress.
+                // A journal that was merely slow to respond must spare its hot keys too.
+                quotas[index] = Some(Self {
+                    max_bytes,
+                    evicted_bytes,
+                    is_urgent,
+                    is_exhausted,
+                    min_age_ms: cutoff_ms / 2,
+                    reported_ms: fill.reported_ms,
+                });
             }
         }
         quotas
+    }
+
+    /// The age below which keys are spared at this time. It grows, because the keys of the other
+    /// journals get older too while a quota is late or a journal stalls.
+    pub(crate) fn min_age_at(&self, unix_ms: u64) -> u64 {
+        if self.min_age_ms == 0 {
+            return 0;
+        }
+        self.min_age_ms.saturating_add(unix_ms.saturating_sub(self.reported_ms))
     }
 
     /// Whether a size is above 105% of its limit, which means that eviction has fallen behind.

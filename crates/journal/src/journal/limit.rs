@@ -51,8 +51,9 @@ impl<C> Journal<C> {
     #[must_use]
     pub fn fill(&self) -> Option<Fill> {
         let ages = self.state.ledger.as_ref()?.known_ages();
-        let oldest_age_ms = ages.map(|ages| ages.span_ms(self.conditions.unix_ms));
-        Some(Fill { oldest_age_ms, ..self.state.fill()? })
+        let reported_ms = self.conditions.unix_ms;
+        let oldest_age_ms = ages.map(|ages| ages.span_ms(reported_ms));
+        Some(Fill { oldest_age_ms, reported_ms, ..self.state.fill()? })
     }
 
     /// Returns the counts since the last call.
@@ -93,11 +94,16 @@ impl<C> Journal<C> {
         if fill.evictable_keys == 0 || ledger.start == ledger.end && self.batch.queued.is_empty() {
             return Debt::default();
         }
-        let quota = self.quota(max_bytes);
+        let mut quota = self.quota(max_bytes);
+        if ledger.known_ages().is_none() {
+            // The few keys that have an age could otherwise keep all others from being evicted.
+            quota.min_age_ms = 0;
+        }
         let unix_ms = self.conditions.unix_ms;
+        let min_age_ms = quota.min_age_at(unix_ms);
         let ages = ledger.ages.unwrap_or_default();
         let mut owed = quota.evicted_bytes.saturating_sub(fill.evicted_bytes);
-        if !ages.reach(quota.min_age_ms, unix_ms) {
+        if !ages.reach(min_age_ms, unix_ms) {
             owed = 0;
         }
         let mut excess = fill.bytes.saturating_sub(max_bytes);
@@ -108,7 +114,7 @@ impl<C> Journal<C> {
             bytes: owed.max(excess),
             is_urgent: Quota::is_urgent(fill.bytes, max_bytes) || quota.is_urgent && owed > 0,
             // A census queues the keys in key order. With the mean age, the older half goes first.
-            min_age_ms: if excess > 0 { ages.mean_ms(unix_ms) } else { quota.min_age_ms },
+            min_age_ms: if excess > 0 { ages.mean_ms(unix_ms) } else { min_age_ms },
             may_fall_short: excess == 0 && quota.min_age_ms >= ALL_IN_USE_MS,
         }
     }

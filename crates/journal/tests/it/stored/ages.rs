@@ -74,6 +74,46 @@ fn journals_that_share_a_limit_lose_the_unused_keys_wherever_they_are() {
     assert_eq!(stream.count_within(650..800), 150);
 }
 
+/// A journal whose keys were written at second 0 and read at second 10, and one whose keys were
+/// written at second 2. Together they are a quarter above the limit.
+fn hot_and_cold_journals() -> ([Stored; 2], u64) {
+    const LIMIT: u64 = 160;
+    let mut journals = [(); 2].map(|()| Stored::with_limit(LIMIT, Eviction::Lru));
+    let [hot, cold] = &mut journals;
+    hot.set_time(0);
+    hot.fetch(0..100);
+    cold.set_time(2);
+    cold.fetch(0..100);
+    cold.set_time(10);
+    hot.set_time(10);
+    hot.fetch(0..100);
+    (journals, LIMIT * ROW_BYTES)
+}
+
+#[test]
+fn a_journal_that_was_slow_to_report_keeps_its_hot_keys() {
+    let ([mut hot, cold], max_bytes) = hot_and_cold_journals();
+    let mut fills = [&hot, &cold].map(|stored| stored.journal.fill().expect("it has a limit"));
+    fills[0].oldest_age_ms = None;
+    let quota = Quota::divide(max_bytes, &fills, 0)[0].expect("it counts as an average journal");
+    hot.journal.set_quota(Some(quota), hot.conditions.now);
+    hot.run();
+    assert_eq!(hot.count_keys(), 100);
+}
+
+#[test]
+fn a_late_quota_evicts_no_key_that_was_in_use_when_it_was_computed() {
+    let ([mut hot, cold], max_bytes) = hot_and_cold_journals();
+    let fills = [&hot, &cold].map(|stored| stored.journal.fill().expect("it has a limit"));
+    let quota = Quota::divide(max_bytes, &fills, 0)[0].expect("its keys seem to be the oldest");
+    for second in [10, 30] {
+        hot.set_time(second);
+        hot.journal.set_quota(Some(quota), hot.conditions.now);
+        hot.run();
+        assert_eq!(hot.count_keys(), 100, "second {second}");
+    }
+}
+
 #[test]
 fn journals_get_below_their_limit_although_all_keys_are_in_use() {
     const LIMIT: u64 = 150;
