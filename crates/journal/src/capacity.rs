@@ -140,18 +140,18 @@ pub struct Activity {
 }
 
 impl Transaction<'_> {
-    /// Notes that a client has used a key, which delays the key's eviction. The use is not written
-    /// to the log, so a new leader does not know of it.
+    /// Notes that a client has used a key, which delays the key's eviction. The transaction does not
+    /// become a write by that: uses are [saved later](crate::Config::save_uses_after).
     pub fn touch(&mut self, key: &[u8]) {
         self.sketch.touch(key);
     }
 
     /// About how long ago a key was last [touched](Self::touch) or overwritten. It is
-    /// [`Duration::MAX`] if this leader remembers no use, and `None` in a journal that does not
+    /// [`Duration::MAX`] if the journal remembers no use, and `None` in a journal that does not
     /// evict.
     #[must_use]
     pub fn idle_time(&self, key: &[u8]) -> Option<Duration> {
-        if self.sketch.cells() == 0 { None } else { Some(self.sketch.idle_time(key)) }
+        if self.sketch.is_saved() { Some(self.sketch.idle_time(key)) } else { None }
     }
 
     /// Adds to the journal's [`Activity`], even if the transaction has to run again.

@@ -10,6 +10,7 @@
 //! unowned  5 | extent (16)              a `Row` that holds an extent until it is freed
 //! segment  6 | number (8)               a `Row` whose value is a `Segment` of the eviction queue
 //! record   7 | number (4)               a `Row` with a part of an intent, a decision, a move or a tally
+//! uses     8 | number (4)               a `Row` whose value is a `Part` of the sketch of uses
 //! ```
 
 pub(crate) mod parts;
@@ -38,10 +39,11 @@ pub(crate) enum Kind {
     Unowned = 5,
     Segment = 6,
     Record = 7,
+    Uses = 8,
 }
 
 impl Kind {
-    pub(crate) const COUNT: usize = 8;
+    pub(crate) const COUNT: usize = 9;
 
     pub(crate) fn holds(self, register: &[u8]) -> bool {
         register.first() == Some(&(self as u8))

@@ -37,6 +37,10 @@ pub struct Config {
     /// For how long a journal keeps the copy of a large value that is being renamed to one of its
     /// keys, if no more pages and no transaction come for it. No result depends on this.
     pub copy_lifetime: Duration,
+    /// How long a journal that evicts collects the [uses](crate::Transaction::touch) of keys before
+    /// it commits them for its next leader; by default a second. Each such commit covers 16,000
+    /// keys or a 64th of all, whichever is more.
+    pub save_uses_after: Duration,
     /// Whether the journal asks for an [`Io::Link`] before its first write.
     pub adds_link: bool,
     /// Returns the size of the data in a row's pages, which counts towards the [`Capacity`]; by
@@ -66,6 +70,7 @@ impl Default for Config {
             flush_interval: Duration::from_secs(1),
             retention: Duration::from_secs(300),
             copy_lifetime: Duration::from_secs(600),
+            save_uses_after: Duration::from_secs(1),
             adds_link: false,
             paged_bytes: |_| 0,
             time_of_version: |_| 0,
@@ -147,6 +152,7 @@ pub struct Conditions {
     /// - A move that begins now is *traced*: [followers](crate::Follower) continue across it, and
     ///   pages keep their [lineage](crate::Extent::lineage).
     /// - The eviction queue records when each key was last used, so that eviction can go by age.
+    /// - The uses of keys are [saved](Config::save_uses_after) for the next leader.
     pub peers_are_current: bool,
     /// The limits on memory and disk space. A flush starts at half of `unflushed_bytes`, or when
     /// the commits that must stay in memory take a quarter of it. Writes wait at the limit.
@@ -156,6 +162,9 @@ pub struct Conditions {
     /// The size of one write of a flush, where a row counts as at least 4 KiB. A write is
     /// larger if the flush would otherwise end too late.
     pub flush_bytes: usize,
+    /// Whether the uses of keys may be [saved](Config::save_uses_after). The caller should forbid
+    /// that while disks are full, because reads would wait for those commits.
+    pub may_save_uses: bool,
     /// Whether a move of a range to this journal may go on.
     pub may_move: bool,
     /// The most rows that such a move may copy with its next request. With 0, it only follows the
@@ -187,6 +196,7 @@ impl Conditions {
             peers_are_current: false,
             capacity: Capacity::default(),
             flush_bytes: 1 << 20,
+            may_save_uses: true,
             may_move: true,
             move_rows: u32::MAX,
             limits,
@@ -206,7 +216,8 @@ pub struct Usage {
     /// The size of the flushed entries that are still stored.
     pub retained_bytes: u64,
     /// The memory that records when each key was last used. With less than a byte for each
-    /// evictable key, eviction gets less exact.
+    /// evictable key, eviction gets less exact. A journal that does not evict keeps such a record
+    /// for a later limit, if it may use at least two bytes for each key.
     pub sketch_bytes: u64,
 }
 

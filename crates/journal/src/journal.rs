@@ -13,6 +13,7 @@
 //! | `announce` | hands out the messages of commits |
 //! | `sweep` | deletes expired rows |
 //! | `census`, `limit`, `evict` | count the size of the rows, and keep it within a limit |
+//! | `uses` | remembers which keys are in use, and saves that for the next leader |
 //! | `across` | transactions across journals, and moves of ranges |
 //! | `sleep` | tells when an idle journal has work again |
 
@@ -34,6 +35,7 @@ mod recovery;
 mod seal;
 mod sleep;
 mod sweep;
+mod uses;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -70,6 +72,7 @@ use record::Recording;
 use recovery::Replaying;
 use seal::Sealing;
 use sweep::Sweep;
+use uses::Uses;
 
 pub(crate) use across::stray_ranges;
 pub use across::{CommitStats, Intent};
@@ -186,6 +189,7 @@ pub struct Journal<C> {
     evictor: Evictor,
     /// When each key was last used.
     sketch: Sketch,
+    uses: Uses,
     activity: Activity,
 
     // Transactions and moves across journals.
@@ -303,6 +307,10 @@ enum Chore {
     Census,
     /// Evicts keys to get below the size limit, and drops stale items from the eviction queue.
     Eviction,
+    /// Adds the uses of keys that earlier leaders have saved to the sketch.
+    LoadUses,
+    /// Stores the changed parts of the sketch.
+    SaveUses,
     /// Drops the locks and the records of transactions across journals that are over.
     Settle,
     /// Stores the rows that the source of a move has sent, takes the range over, or gives up.
@@ -425,6 +433,7 @@ impl<C> Journal<C> {
             limit: Limit::default(),
             evictor: Evictor::default(),
             sketch: Sketch::default(),
+            uses: Uses::default(),
             activity: Activity::default(),
             across: None,
             has_slept: false,
@@ -587,12 +596,15 @@ impl<C> Journal<C> {
             self.serve_watchers();
             self.start_sweep();
             self.adopt_capacity();
+            self.maintain_sketch();
+            self.start_saving_uses();
             self.release_throttled();
             self.start_eviction();
             self.advance_across();
             self.fill_batch(&mut evaluate);
         }
         if self.stage != Stage::Recovering && !self.is_between_slices() {
+            self.start_loading_uses();
             self.start_census();
             self.continue_moves();
             self.start_ranges();
@@ -716,6 +728,7 @@ impl<C> Journal<C> {
             && self.adoption().is_none()
             && !self.needs_census()
             && !self.needs_eviction()
+            && !self.has_work_on_uses()
             && self.head.deleted == self.applied.position
             && self.state.expiring + self.state.unowned == 0
     }

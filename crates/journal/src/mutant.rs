@@ -231,6 +231,8 @@ pub enum Mutant {
     CopyWithoutUses,
     /// Eviction takes any unused key at the front of the queue, however young.
     EvictYoungKeys,
+    /// A new leader does not load the uses of keys that its predecessors have saved.
+    ForgetUses,
     /// A batch leaves before all changes of its large transaction are recorded.
     SendUnrecordedBatch,
     /// A journal that is closed while it applies a commit replies that its requests have not run.

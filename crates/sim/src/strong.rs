@@ -14,6 +14,7 @@ mod pages;
 pub(crate) mod pairs;
 pub(crate) mod procedure;
 pub(crate) mod ranges;
+pub(crate) mod recency;
 pub(crate) mod redis;
 pub(crate) mod script;
 pub(crate) mod violation;

@@ -56,6 +56,9 @@ pub(crate) struct Ledger {
     /// Covers the items that were appended after `since`.
     #[prost(message, optional, tag = "11")]
     pub(crate) ages: Option<Ages>,
+    /// All stored parts of the sketch have numbers below this.
+    #[prost(uint32, tag = "12")]
+    pub(crate) stored_parts: u32,
 }
 
 /// A part of the eviction queue. It is stored as the value of a row, whose version is that of the
@@ -188,14 +191,22 @@ impl Ledger {
         self.ages.filter(|ages| 2 * ages.items > self.fill.evictable_keys)
     }
 
-    /// Accounts for a new segment with these items, and returns the register to store it in.
-    pub(crate) fn append(&mut self, items: &[Item]) -> Bytes {
+    /// The number of items in a lap of the queue, in a journal with this many keys. A census has not
+    /// found all evictable keys yet, and its ticks would otherwise pass so fast that the sketch
+    /// forgets the uses from before it.
+    pub(crate) fn lap_items(&self, keys: u64) -> u64 {
+        if self.needs_census() { keys } else { self.fill.evictable_keys }
+    }
+
+    /// Accounts for a new segment with these items, in a journal with this many keys. Returns the
+    /// register to store the segment in.
+    pub(crate) fn append(&mut self, items: &[Item], keys: u64) -> Bytes {
         for used_ms in items.iter().filter_map(|item| item.used_ms) {
             self.ages.get_or_insert_default().add(used_ms);
         }
         self.items += items.len() as u64;
         self.items_in_tick += items.len() as u64;
-        if self.items_in_tick * TICKS_PER_LAP >= self.fill.evictable_keys {
+        if self.items_in_tick * TICKS_PER_LAP >= self.lap_items(keys) {
             self.tick += 1;
             self.items_in_tick = 0;
         }

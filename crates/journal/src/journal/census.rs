@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::{BatchJob, Chore, Journal};
-use crate::capacity::{Item, Ledger, Segment, Sketch, Totals, Weighed};
+use crate::capacity::{Item, Ledger, Segment, Totals, Weighed};
 use crate::format::{Change, Kind, encode};
 use crate::log::slice::Slice;
 use crate::range::successor;
@@ -43,15 +43,6 @@ impl<C> Journal<C> {
             return;
         }
         let ledger = self.state.ledger.get_or_insert_default();
-        if ledger.eviction() == Eviction::None {
-            self.sketch = Sketch::default();
-        } else {
-            self.sketch.advance(ledger.tick, self.conditions.now);
-            // A sketch that grew with a census would spread each early use over many cells.
-            let keys =
-                if ledger.needs_census() { self.state.keys } else { ledger.fill.evictable_keys };
-            self.sketch.fit(keys, self.conditions.limits.sketch_bytes);
-        }
         // Ignore settings that are older than the stored ones. Otherwise: an operator switches
         // eviction off or raises the limit, a new leader has not heard of that yet, and it evicts
         // keys that the operator now expects to stay.
@@ -191,7 +182,7 @@ impl<C> Journal<C> {
             }
             let ledger = self.state.ledger.as_mut().expect("only a ledger queues keys");
             let segment = Segment { tick: ledger.tick, items };
-            let key = ledger.append(&segment.items);
+            let key = ledger.append(&segment.items, self.state.keys);
             let row = Row { version: self.state.version, ..Row::new(encode(&segment)) };
             self.record(false, Change { key, row: Some(Box::new(row)), ..Change::default() });
         }
@@ -202,7 +193,11 @@ impl<C> Journal<C> {
     }
 
     pub(super) fn start_census(&mut self) {
-        if self.needs_census() && !self.census.is_running && self.conditions.may_sweep_backlog {
+        if self.needs_census()
+            && !self.census.is_running
+            && !self.is_loading_uses()
+            && self.conditions.may_sweep_backlog
+        {
             self.census.is_running = true;
             let range = Range { start: self.census.next_key.clone(), ..Range::default() };
             self.start_scan(BatchJob::of_chore(Chore::Census), Scan::new(Kind::Row, range));

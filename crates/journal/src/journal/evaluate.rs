@@ -87,6 +87,14 @@ impl<C> Journal<C> {
                     self.run_census(&job);
                     None
                 }
+                Chore::LoadUses => {
+                    self.load_uses(&job);
+                    None
+                }
+                Chore::SaveUses => {
+                    self.save_uses();
+                    None
+                }
                 Chore::Settle => {
                     self.settle();
                     None

@@ -77,6 +77,7 @@ impl<C> Journal<C> {
         };
         ledger.start < ledger.end
             && !ledger.needs_census()
+            && !self.is_loading_uses()
             && (ledger.items > most_items || self.debt().bytes > 0)
     }
 
@@ -110,8 +111,8 @@ impl<C> Journal<C> {
         None
     }
 
-    fn ledger(&mut self) -> &mut Ledger {
-        self.state.ledger.as_mut().expect("a queue has a ledger")
+    pub(super) fn ledger(&mut self) -> &mut Ledger {
+        self.state.ledger.as_mut().expect("a queue or a stored sketch has a ledger")
     }
 
     fn items_for_step(&mut self) -> u64 {

@@ -47,6 +47,7 @@ impl<C> Journal<C> {
             && !self.flush.is_running()
             && !self.has_backlog()
             && !self.needs_eviction()
+            && !self.has_work_on_uses()
             && head.flushed.position == self.applied.position
             && head.deleted == head.trimmed.position;
         if !is_at_rest {

@@ -7,6 +7,7 @@ mod moves;
 mod salvage;
 mod shortcuts;
 mod slices;
+mod uses;
 
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -20,6 +20,7 @@ use kvorum_ring::{PartitionId, Partitions, Placement};
 use super::Habits;
 use super::bank::{self, Bank};
 use super::cache::{Shares, Visit};
+use super::recency::Access;
 use super::history::History;
 use super::pages::Edit;
 use super::pairs::{Meeting, Tallies};
@@ -113,6 +114,7 @@ pub(crate) enum Final {
     Cut(KeyspaceId, PartitionId),
     Count(KeyspaceId, PartitionId),
     Meeting(Meeting),
+    Access(Access),
 }
 
 #[derive(Default)]
@@ -165,6 +167,7 @@ enum Query {
     Edit(Edit),
     Redis(RedisRequest),
     Visit(Visit),
+    Access(Access),
     Meeting(Meeting),
     /// A transaction that is sent once, and that no history checks.
     Unchecked(Transaction),
@@ -266,6 +269,7 @@ impl StrongClients {
             Final::Cut(storage_id, partition) => Query::Cut(storage_id, partition),
             Final::Count(storage_id, partition) => Query::Count(storage_id, partition),
             Final::Meeting(meeting) => Query::Meeting(meeting),
+            Final::Access(access) => Query::Access(access),
             Final::RedisLog => Query::Redis(self.redis.read_all()),
             Final::Scan(partition) => Query::Page(scan(partition, 4096), self.scanned_placement()),
         };
@@ -541,6 +545,7 @@ impl StrongClients {
             Query::Publish(id) => publish(*id, self.habits),
             Query::Edit(edit) => edit.operation(),
             Query::Visit(visit) => visit.operation(),
+            Query::Access(access) => access.operation(),
             Query::Meeting(meeting) => meeting.operation(),
             Query::Unchecked(steps) => ClientOperation::transaction(steps.clone(), None),
             Query::Fill(partition) => self.shares.operation(self.keyspace, *partition),

@@ -17,6 +17,7 @@ use super::cache::Visit;
 use super::messages::Post;
 use super::pages::{self, Edit};
 use super::pairs::Meeting;
+use super::recency::Access;
 
 /// Holds the last message. It is in the bank's group, but outside its range.
 const KEY: &[u8] = b"post{bank}";
@@ -79,6 +80,9 @@ impl Probe {
 
 impl Interpreter for Probe {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
+        if let Some(access) = Access::decode(input) {
+            return Some((Box::new(access), Vec::new()));
+        }
         if let Some(edit) = Edit::decode(input) {
             return Some((Box::new(edit), Vec::new()));
         }

@@ -1,5 +1,6 @@
 //! An operator who changes the limit of a cache, and the checks of its size after the faults.
 
+use core::ops::Range;
 use core::time::Duration;
 
 use kvorum_cluster::{CacheSettings, KeyspaceChange, KeyspaceOptions};
@@ -9,8 +10,10 @@ use kvorum_ring::Placement;
 use super::World;
 use super::journal::{ROW, check_pages};
 use super::strong::KEYSPACE;
+use crate::disk::store::CrashKind;
 use crate::environment::event::Event;
 use crate::strong::clients::Final;
+use crate::strong::recency::Access;
 use crate::strong::violation::StrongViolationKind;
 
 const MIN_BYTES: u64 = 1 << 10;
@@ -18,6 +21,11 @@ const MIN_BYTES: u64 = 1 << 10;
 const OVERHEAD_BYTES: u64 = 64;
 /// The seconds that a change of the settings, or the eviction after it, may take.
 const PATIENCE: u64 = 30;
+/// The check of recency fills the cache with this many keys, of which it reads the first few.
+const CACHED_KEYS: u8 = 48;
+const HOT_KEYS: u8 = 6;
+/// Longer than a journal waits before it saves its uses, and than an election.
+const HANDOVER: Duration = Duration::from_secs(5);
 
 impl World {
     /// Submits random settings, and schedules the next.
@@ -60,6 +68,37 @@ impl World {
         let clients = &mut self.strong_run().clients;
         let account = format!("the cache stays above its limit: {:?}", clients.shares.fills);
         clients.history.report(StrongViolationKind::WrongRows, 0, account);
+    }
+
+    /// Checks that the oldest keys of a full cache stay if they were read under an earlier leader.
+    pub(super) fn expect_hot_keys_kept(&mut self) {
+        let first = Access::Write(0);
+        let row_bytes = first.pair_bytes() + OVERHEAD_BYTES;
+        // There is also room for what `expect_eviction` has left in the same journal.
+        let left_bytes = self.collect_fills();
+        self.set_limit(u64::from(CACHED_KEYS) * row_bytes + left_bytes, None);
+        self.access(0..CACHED_KEYS, Access::Write);
+        self.access(0..HOT_KEYS, Access::Read);
+        self.run_to(self.env.now + HANDOVER);
+
+        let partition = self.strong_run().clients.partition_of(&first.key());
+        let replicas = self.complete_replicas(partition);
+        for host in &replicas {
+            self.take_down(*host, CrashKind::Killed);
+            self.run_to(self.env.now + HANDOVER);
+            self.release(*host);
+            self.run_to(self.env.now + HANDOVER);
+        }
+
+        let added = (left_bytes / row_bytes) as u8 + 2 * HOT_KEYS;
+        self.access(CACHED_KEYS..CACHED_KEYS + added, Access::Write);
+        self.access(0..HOT_KEYS, Access::Read);
+    }
+
+    fn access(&mut self, keys: Range<u8>, access: fn(u8) -> Access) {
+        for key in keys {
+            self.expect_success(vec![(0, Final::Access(access(key)))]);
+        }
     }
 
     fn expect_exact_sizes(&mut self) {

@@ -293,6 +293,9 @@ impl World {
         if !self.grows() {
             (0..hosts).for_each(|host| self.env.messages.expect_settled(host));
         }
+        if self.is_in(StrongScenario::Cache) {
+            self.expect_hot_keys_kept();
+        }
     }
 
     /// Repeats requests until they succeed, and reports those that do not in time.
@@ -316,7 +319,7 @@ impl World {
         }
         self.violations.extend(missing.into_iter().map(|(node, what)| match what {
             Final::Read(key) => Violation::Unreadable { node, key },
-            Final::RedisLog | Final::Meeting(_) => Violation::Unreadable { node, key: 0 },
+            Final::RedisLog | Final::Meeting(_) | Final::Access(_) => Violation::Unreadable { node, key: 0 },
             Final::Write(key) => Violation::Unwritable { node, key },
             Final::Scan(PartitionId(partition))
             | Final::Fill(PartitionId(partition))

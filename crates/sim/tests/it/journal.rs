@@ -109,6 +109,12 @@ fn a_cache_keeps_its_count_and_its_permanent_keys_through_failovers() {
     }
 }
 
+#[test]
+fn a_cache_keeps_its_hot_keys_under_a_new_leader() {
+    let cache = |seed| standard(seed).with_strong_scenario(StrongScenario::Cache);
+    assert_exposed(30, cache, SimConfig::with_journal_sabotage, Mutant::ForgetUses, &["rows"]);
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Bug {
     Journal(Mutant),

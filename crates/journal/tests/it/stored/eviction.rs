@@ -41,7 +41,7 @@ impl Stored {
         self.run();
     }
 
-    fn fail_over(&mut self, config: Config) {
+    pub(super) fn fail_over(&mut self, config: Config) {
         self.journal = Journal::new(config);
         self.waiting.clear();
         self.call(Call::Nothing);

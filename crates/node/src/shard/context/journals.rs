@@ -1,5 +1,7 @@
 //! Which journals a partition has, and their settings.
 
+use core::time::Duration;
+
 use kvorum_journal::{Config, Mutant};
 use kvorum_record::KeyspaceId;
 use kvorum_ring::{PartitionId, Placement};
@@ -10,6 +12,8 @@ use super::Context;
 /// A `tag` keyspace has many journals, whose tombstones add up while a replica is down.
 const SINGLE_SLOTS: u32 = 1 << 18;
 const TAG_SLOTS: u32 = 1 << 15;
+/// The journals of a `tag` keyspace save the uses of keys seldom, since each save is a commit.
+const TAG_SAVE_USES_AFTER: Duration = Duration::from_secs(30);
 /// What a large commit, and its flush, send in one round trip.
 const BULK_BYTES: usize = 2 << 20;
 /// The rows of a large commit that one turn handles. That takes up to a millisecond.
@@ -24,6 +28,9 @@ pub(crate) fn config(cx: &Context, name @ (_, storage_id): Name) -> Config {
     config.bulk_bytes = BULK_BYTES;
     config.slice_rows = SLICE_ROWS;
     config.slots = if is_tag { TAG_SLOTS } else { SINGLE_SLOTS };
+    if is_tag {
+        config.save_uses_after = TAG_SAVE_USES_AFTER;
+    }
     config = cx.journal_override().unwrap_or(config);
     // A conversion also opens the empty journals in the other partitions of a `single` keyspace.
     // No pull takes their chains, so a floor would pass their links.

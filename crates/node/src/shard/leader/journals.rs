@@ -358,17 +358,19 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.expired_ms = evaluator.expired_ms;
     conditions.min_version =
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
+    conditions.capacity = capacity::capacity(env.cx, storage_id);
     conditions.limits = limits(env, usage, spare_bytes, evaluator.has_space);
+    conditions.limits.sketch_bytes = limits::sketch_bytes(env, usage, conditions.capacity);
     conditions.logs_splices = true;
     conditions.flushes_lazily = true;
     conditions.peers_are_current = env.cx.view().protocol() >= SAFE_DEFAULTS_PROTOCOL;
     conditions.may_sweep_backlog = env.state.journals.sweepers.front() == Some(&name);
     conditions.announces_expiry = evaluator.input.notifications != 0;
-    conditions.capacity = capacity::capacity(env.cx, storage_id);
     // A conversion reads a value's pages after its root, and a move in between would give them new
     // ids. The conversion has ended all terms, so no move holds the lock for its handover.
     let is_converting = env.cx.view().catalog.conversion_of(storage_id).is_some();
     conditions.may_move = evaluator.has_space && !is_converting;
+    conditions.may_save_uses = evaluator.has_space && !is_converting;
     let Journals { open, stats, unfinished, sweepers, busy_until, activity, .. } =
         &mut env.state.journals;
     let Some(opened) = open.get_mut(&name) else { return };

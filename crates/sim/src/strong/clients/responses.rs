@@ -112,7 +112,7 @@ impl StrongClients {
                 self.counts.insert(*partition, counts.keys);
                 return self.finish(session, true, env);
             }
-            (Some(response), Query::Edit(_) | Query::Visit(_)) => {
+            (Some(response), Query::Edit(_) | Query::Visit(_) | Query::Access(_)) => {
                 let output = response.into_updated().expect("it has not failed").output;
                 if !output.is_empty() {
                     let account = format!("at {:?}, {}", env.now, String::from_utf8_lossy(&output));

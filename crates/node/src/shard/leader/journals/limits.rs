@@ -1,7 +1,7 @@
 //! Divides a shard's memory and disk space among its journals.
 
 use kvorum_cluster::MEMORY_LABEL;
-use kvorum_journal::Usage;
+use kvorum_journal::{Capacity, Eviction, Usage};
 use kvorum_ring::PartitionId;
 
 use super::{Env, Journals};
@@ -15,6 +15,8 @@ const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
 /// The upper limit of a shard's memory for unflushed rows, not counting [`spare_bytes`]. The cache
 /// of recent commits may take the same amount again.
 const MAX_MEMORY_BYTES: usize = 64 << 20;
+/// The journals of a shard that do not evict get at most this part of the node's memory for uses.
+const UNLIMITED_SKETCH_DIVISOR: u64 = 4;
 
 pub(super) fn account(total: &mut Usage, before: Usage, now: Usage) {
     total.unflushed_bytes = total.unflushed_bytes + now.unflushed_bytes - before.unflushed_bytes;
@@ -45,9 +47,20 @@ pub(super) fn limits(env: &Env<'_>, own: Usage, spare_bytes: u64, has_space: boo
         limits.cached_bytes = limits.cached_bytes.min(4 * config.transaction_bytes as u64);
     }
     limits.retained_bytes = share(retained, total.retained_bytes - own.retained_bytes);
-    limits.sketch_bytes =
-        share(env.state.journals.sketch_bytes, total.sketch_bytes - own.sketch_bytes);
     limits
+}
+
+/// The memory in which one journal may note the uses of its keys. A journal that does not evict
+/// does so only in case it gets a limit, so it gives way to the caches.
+pub(super) fn sketch_bytes(env: &Env<'_>, own: Usage, capacity: Capacity) -> u64 {
+    let Journals { open, stats, sketch_bytes, .. } = &env.state.journals;
+    let others = stats.usage.sketch_bytes - own.sketch_bytes;
+    if capacity.max_bytes.is_some() && capacity.eviction != Eviction::None {
+        return sketch_bytes.saturating_sub(others).max(sketch_bytes / open.len() as u64);
+    }
+    let config = env.cx.config();
+    let divisor = UNLIMITED_SKETCH_DIVISOR.max(config.shards as u64);
+    (config.sketch_bytes / divisor).saturating_sub(others)
 }
 
 /// The extra memory for unflushed rows: the least that any replica of the partition has announced.

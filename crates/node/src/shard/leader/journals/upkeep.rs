@@ -139,8 +139,8 @@ fn close_unused(env: &mut Env<'_>) {
         .values()
         .filter(|opened| excess > 0 || is_unused(opened.used_at))
         .filter(|opened| opened.usage.retained_bytes <= MAX_CLOSED_BYTES)
-        // Keep a journal with a size limit open. Closing it would lose the record of which keys are
-        // in use, and its size would be missing from the statistics.
+        // Keep a journal with a size limit open. Its size would otherwise be missing from the
+        // statistics.
         .filter(|opened| !capacity::has_limit(env.cx, opened.handle.name.1))
         .filter_map(|opened| Some((opened.used_at, opened.handle.name, opened.sleep?)))
         .collect();
