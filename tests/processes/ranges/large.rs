@@ -29,6 +29,17 @@ fn call(client: &mut Raw, args: &[impl AsRef<[u8]>]) -> Value {
     wait_for("a command", || Some(client.call(args)).filter(|reply| !reply.is_retryable()))
 }
 
+/// Repeats a write until `is_stored` finds its effect. Megabytes of writes can stall a small node on
+/// a busy machine beyond the port's timeout, and the result is then indeterminate.
+fn store(client: &mut Raw, command: &[impl AsRef<[u8]>], is_stored: impl Fn(&mut Raw) -> bool) {
+    wait_for("a write is stored", || {
+        if let Value::Error(text) = call(client, command) {
+            assert!(text.starts_with("ERR indeterminate"), "{text}");
+        }
+        is_stored(client).then_some(())
+    });
+}
+
 fn element(number: usize) -> String {
     format!("{number:01000}")
 }
@@ -38,7 +49,8 @@ fn push(client: &mut Raw, key: &str, count: usize) {
     for first in (0..count).step_by(500) {
         let mut command = vec!["RPUSH".to_owned(), key.to_owned()];
         command.extend((first..first + 500).map(element));
-        assert_eq!(call(client, &command).integer(), first as i64 + 500);
+        let length = Value::Integer(first as i64 + 500);
+        store(client, &command, |client| call(client, &["LLEN", key]) == length);
     }
 }
 
@@ -114,7 +126,7 @@ fn scripts_and_sort_fetch_only_what_they_need_of_a_large_range() {
     for keys in pages.chunks(50) {
         let pairs = keys.iter().flat_map(|key| [key.as_str(), &value]);
         let command: Vec<_> = ["MSET"].into_iter().chain(pairs).collect();
-        assert_eq!(call(&mut client, &command), Value::ok());
+        store(&mut client, &command, |client| call(client, &["EXISTS", &keys[0]]).integer() == 1);
     }
     let tagged = pages.iter().step_by(20).map(String::as_str);
     let command: Vec<_> = ["SADD", "cache-tag"].into_iter().chain(tagged).collect();
