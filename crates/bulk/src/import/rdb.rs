@@ -1,6 +1,7 @@
 //! Loads an RDB file or a replica's snapshot: the options, events and result of such an import.
 //! `rdb/read.rs` decodes the input on a thread of its own, and `rdb/load.rs` stores the keys.
 
+mod batches;
 mod compare;
 mod load;
 mod read;

@@ -128,6 +128,27 @@ fn a_client_in_cluster_mode_moves_a_key_to_another_slot() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
+fn small_strings_share_transactions_and_an_odd_one_costs_only_itself() {
+    let real = RedisServer::start();
+    let cluster = start(1, &[]);
+    run(&cluster, "keyspace create db0 --mode strong --placement single --max-pair 1KiB");
+    run(&cluster, "keyspace alter db0 --ttl 1h");
+    let source = &mut database(&real.address, 0);
+    source.pipeline(&Vec::from_iter((0..600).map(|number| format!("SET key:{number} {number}"))));
+    source.run("SET session token PXAT 4000000000123");
+    write(source, "SET odd", ["x".repeat(2000)]);
+
+    let output = kvctl(&cluster, &format!("import {}", save(source)));
+    assert_fails(&output, 4, "skipped `odd` of database 0");
+    let mut copy = database(&cluster.node("n1").redis, 0);
+    assert_eq!(copy.run("DBSIZE"), Value::Integer(601));
+    assert_eq!(copy.run("MGET key:0 key:599"), Value::bulks(&["0", "599"]));
+    assert_eq!(copy.run("TTL key:7"), Value::Integer(-1));
+    assert_eq!(copy.run("PEXPIRETIME session"), Value::Integer(4_000_000_000_123));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
 fn odd_keys_are_named_and_a_file_that_cannot_be_loaded_stores_nothing() {
     let real = RedisServer::start();
     let cluster = start(1, &[]);

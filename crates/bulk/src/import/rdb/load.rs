@@ -5,6 +5,7 @@ use kvorum_dump::{Expiry, Record, Value};
 use kvorum_rdb::Item;
 use tokio::sync::mpsc;
 
+use super::batches::Batches;
 use super::read::Found;
 use super::{RdbChoice, RdbEvent, RdbImportError, RdbKey, RdbOptions, RdbSummary};
 use crate::import::builder::{Builder, Capacity};
@@ -28,6 +29,7 @@ pub(super) struct Loader<'a, C, F> {
 
 struct Target {
     writes: Writes<()>,
+    batches: Option<Batches>,
     capacity: Capacity,
 }
 
@@ -65,7 +67,7 @@ where
                 self.accept(found).await?;
             }
         }
-        while self.settle_one().await? {}
+        self.settle_all().await?;
         Ok(self.summary)
     }
 
@@ -100,7 +102,7 @@ where
     }
 
     async fn switch_to(&mut self, database: u32) -> Result<(), RdbImportError> {
-        while self.settle_one().await? {}
+        self.settle_all().await?;
         self.target = None;
         let previous = self.database.replace(database);
         let own = self.client.keyspace_name();
@@ -116,7 +118,8 @@ where
         let import = &self.options.import;
         let ttl = if import.ttl == Ttl::Auto { Ttl::Never } else { import.ttl };
         let writes = Writes::new(&client, &keyspace, import, ttl);
-        self.target = Some(Target { writes, capacity: Capacity::of(&keyspace) });
+        let batches = Batches::new(&writes.store, &keyspace);
+        self.target = Some(Target { writes, batches, capacity: Capacity::of(&keyspace) });
         if !self.summary.keyspaces.contains(&name) {
             self.summary.keyspaces.push(name);
         }
@@ -170,6 +173,12 @@ where
     }
 
     async fn write(&mut self, write: Write) -> Result<(), RdbImportError> {
+        if Batches::can_hold(&write)
+            && let Some(batches) = self.batches()
+        {
+            let results = batches.add(write.record).await;
+            return results.into_iter().try_for_each(|done| self.settle(done));
+        }
         while let Some(target) = &mut self.target {
             if target.writes.can_start(&write) {
                 target.writes.start((), write, unix_ms());
@@ -180,12 +189,29 @@ where
         Ok(())
     }
 
+    fn batches(&mut self) -> Option<&mut Batches> {
+        self.target.as_mut()?.batches.as_mut()
+    }
+
+    async fn settle_all(&mut self) -> Result<(), RdbImportError> {
+        while let Some(batches) = self.batches()
+            && let Some(results) = batches.next().await
+        {
+            results.into_iter().try_for_each(|done| self.settle(done))?;
+        }
+        while self.settle_one().await? {}
+        Ok(())
+    }
+
     /// Waits for one write. Returns false if none is in flight.
     async fn settle_one(&mut self) -> Result<bool, RdbImportError> {
         let Some(target) = &mut self.target else { return Ok(false) };
-        let Some(Done { key, size, result, .. }) = target.writes.next().await else {
-            return Ok(false);
-        };
+        let Some(done) = target.writes.next().await else { return Ok(false) };
+        self.settle(done)?;
+        Ok(true)
+    }
+
+    fn settle(&mut self, Done { key, size, result, .. }: Done<()>) -> Result<(), RdbImportError> {
         match result {
             Ok(Effect::Kept) => self.summary.existing += 1,
             Ok(Effect::Stored) => {
@@ -197,7 +223,7 @@ where
             }
             Err(error) => return Err(RdbImportError::Write { key, source: Box::new(error) }),
         }
-        Ok(true)
+        Ok(())
     }
 
     fn skip(&mut self, key: &[u8], reason: &SkipReason) {
