@@ -319,7 +319,9 @@ impl World {
         }
         self.violations.extend(missing.into_iter().map(|(node, what)| match what {
             Final::Read(key) => Violation::Unreadable { node, key },
-            Final::RedisLog | Final::Meeting(_) | Final::Access(_) => Violation::Unreadable { node, key: 0 },
+            Final::RedisLog | Final::Meeting(_) | Final::Access(_) => {
+                Violation::Unreadable { node, key: 0 }
+            }
             Final::Write(key) => Violation::Unwritable { node, key },
             Final::Scan(PartitionId(partition))
             | Final::Fill(PartitionId(partition))
