@@ -100,6 +100,7 @@ fn no_uses_are_saved_beside_older_peers_or_on_a_full_disk() {
         let mut stored = Stored::new(timed_config(None));
         stored.conditions.peers_are_current = peers_are_current;
         stored.conditions.may_save_uses = may_save_uses;
+        stored.set_time(0);
         stored.limit(100 * ROW_BYTES, Eviction::Lru);
         stored.fetch(0..10);
         stored.fetch(0..10);
