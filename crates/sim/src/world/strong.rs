@@ -293,7 +293,8 @@ impl World {
         if !self.grows() {
             (0..hosts).for_each(|host| self.env.messages.expect_settled(host));
         }
-        if self.is_in(StrongScenario::Cache) {
+        // With Redis clients, the nodes run no other procedures.
+        if self.is_in(StrongScenario::Cache) && !self.config.uses_redis() {
             self.expect_hot_keys_kept();
         }
     }
