@@ -95,6 +95,13 @@ impl Link {
         }
     }
 
+    /// Frees the memory that answered requests have left unused.
+    pub fn shrink(&self) {
+        let mut exchange = lock(&self.exchange);
+        exchange.queued.shrink_to_fit();
+        exchange.awaited.shrink_to_fit();
+    }
+
     /// Submits the queued requests, and returns whether there were any.
     pub fn submit(&self, session: &mut dyn Session) -> bool {
         let mut exchange = lock(&self.exchange);

@@ -4,8 +4,12 @@
 //! gone would deadlock. Instead they share a *pool*, and the rest is an *overdraft* that one
 //! connection at a time may use, in the order of asking. That is enough for any command that is not
 //! refused, so its holder can always finish. Small commands need neither.
+//!
+//! HTTP bodies take turns with the holder of the overdraft. Idle connections have a part of their
+//! own, because they cannot wait until it is their turn.
 
 mod account;
+mod charge;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +24,7 @@ use kvorum_cluster::CacheSettings;
 use crate::lock;
 
 pub use account::{Account, Cost, Grant, Permit, Reservation, Shortage, Ticket};
+pub use charge::{BodyCharge, ConnectionCharge};
 
 /// A value is copied into the call, the entry, the record, the log and the messages.
 pub const VALUE_COPIES: usize = 5;
@@ -46,6 +51,8 @@ pub struct Limits {
     pub cached_scripts: usize,
     /// The largest string that the node accepts or returns, since it holds that whole.
     pub value: usize,
+    /// What the open connections of all client ports take while they are idle.
+    pub connections: usize,
 }
 
 impl Limits {
@@ -57,7 +64,15 @@ impl Limits {
         let cached_scripts = (allowance / 24).min(16 << 20);
         let pool = allowance - buffers - command - cached_scripts;
         let value = (budget / 16).min(CacheSettings::MAX_VALUE_BYTES.into()) as usize;
-        Self { pool, buffers, command, cached_scripts, value }
+        let connections = (budget / 16 * 5) as usize;
+        Self { pool, buffers, command, cached_scripts, value, connections }
+    }
+
+    /// Whether accounts and HTTP bodies may use this much at the same time. Each has limits of its
+    /// own, and may reach them while the other needs no more than the pool.
+    fn fit_together(self, accounts: usize, bodies: usize) -> bool {
+        accounts.min(bodies) <= self.pool
+            || accounts + bodies <= self.pool + self.buffers + self.command
     }
 
     pub fn too_large(self, remedy: &'static str) -> TooLarge {
@@ -83,12 +98,19 @@ fn allowance(budget: u64) -> u64 {
 }
 
 /// What the accounts of a node share.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Allowance {
     pub limits: Limits,
     /// The use of the pool by accounts, and by pub/sub.
     used: AtomicUsize,
     pub subscribed: Arc<AtomicUsize>,
+    /// What the holder of the overdraft uses beyond the pool.
+    overdrawn: AtomicUsize,
+    /// The totals of the [`BodyCharge`]s and of the [`ConnectionCharge`]s.
+    bodies: AtomicUsize,
+    connected: AtomicUsize,
+    /// The number of accounts.
+    accounts: AtomicUsize,
     /// The connections that want the overdraft. The first holds it.
     queue: Mutex<VecDeque<(u64, Waker)>>,
 }
@@ -98,10 +120,9 @@ impl Allowance {
         Arc::new(Self { limits: Limits::of(budget), ..Self::default() })
     }
 
-    /// Every account holds one reference.
-    fn floor(self: &Arc<Self>) -> usize {
-        (self.limits.pool / FLOORS / Arc::strong_count(self))
-            .clamp(MIN_FLOOR_BYTES, MAX_FLOOR_BYTES)
+    fn floor(&self) -> usize {
+        let accounts = self.accounts.load(Ordering::Relaxed).max(1);
+        (self.limits.pool / FLOORS / accounts).clamp(MIN_FLOOR_BYTES, MAX_FLOOR_BYTES)
     }
 
     /// The part of the pool that the others leave to an account that has been charged `own`.

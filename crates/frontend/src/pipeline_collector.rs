@@ -2,11 +2,11 @@
 //! protocol encodes that call, and divides its result.
 //!
 //! The first pipeline spawns the task that sends it. That runs after all connections that are ready
-//! already, so no command waits for others to arrive.
+//! already, so no command waits for others to arrive. The calls of a group leave in order.
 
 pub mod stride;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
@@ -49,7 +49,8 @@ pub struct Size {
 /// One for each shard thread, so its lock is never contended.
 pub struct Combiner<C: Caller> {
     caller: C,
-    open: Mutex<BTreeMap<C::Group, OpenCall<C>>>,
+    /// The calls that have not left. Each has a task, and all but a group's last are full.
+    open: Mutex<BTreeMap<C::Group, VecDeque<OpenCall<C>>>>,
 }
 
 struct OpenCall<C: Caller> {
@@ -65,29 +66,44 @@ impl<C: Caller> Combiner<C> {
     /// Adds a pipeline to the next call of its group. Dropping the receiver withdraws it, unless
     /// that call has begun.
     pub fn join(self: &Arc<Self>, pipeline: C::Pipeline) -> oneshot::Receiver<C::Returned> {
-        let group = C::group(&pipeline);
-        let size = C::size(&pipeline);
         let (sender, receiver) = oneshot::channel();
-        let mut open = lock(&self.open);
-        let call = open
-            .entry(group)
-            .or_insert_with(|| OpenCall { members: Vec::new(), size: Size::default() });
-        call.size.arguments += size.arguments;
-        call.size.bytes += size.bytes;
-        call.members.push((pipeline, sender));
-        if call.size.arguments >= C::FULL.arguments || call.size.bytes >= C::FULL.bytes {
-            tokio::spawn(Arc::clone(self).send(group, open.remove(&group)));
-        } else if call.members.len() == 1 {
-            tokio::spawn(Arc::clone(self).send(group, None));
-        }
+        self.add((pipeline, sender));
         receiver
     }
 
-    /// Sends a full call, or else the open one.
-    async fn send(self: Arc<Self>, group: C::Group, full: Option<OpenCall<C>>) {
+    /// Like [`Self::join`], for a pipeline whose connection already has the receiver.
+    pub fn add(self: &Arc<Self>, member: Member<C>) {
+        let group = C::group(&member.0);
+        let size = C::size(&member.0);
+        let mut open = lock(&self.open);
+        let calls = open.entry(group).or_default();
+        let has_room = |call: &&mut OpenCall<C>| {
+            call.size.arguments < C::FULL.arguments && call.size.bytes < C::FULL.bytes
+        };
+        if let Some(call) = calls.back_mut().filter(has_room) {
+            call.size.arguments += size.arguments;
+            call.size.bytes += size.bytes;
+            call.members.push(member);
+        } else {
+            calls.push_back(OpenCall { members: vec![member], size });
+            tokio::spawn(Arc::clone(self).send(group));
+        }
+    }
+
+    fn take_oldest(&self, group: C::Group) -> Option<OpenCall<C>> {
+        let mut open = lock(&self.open);
+        let calls = open.get_mut(&group)?;
+        let oldest = calls.pop_front();
+        if calls.is_empty() {
+            open.remove(&group);
+        }
+        oldest
+    }
+
+    async fn send(self: Arc<Self>, group: C::Group) {
         // No pipeline joins once the request has begun. The quorum that confirms the leader's term
         // is thus asked after the last read has arrived.
-        let Some(mut call) = full.or_else(|| lock(&self.open).remove(&group)) else { return };
+        let mut call = self.take_oldest(group).expect("each call has one task");
         // The commands of a connection that has ended must not start.
         call.members.retain(|(_, sender)| !sender.is_closed());
         if !call.members.is_empty() {

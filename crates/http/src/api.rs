@@ -78,8 +78,10 @@ impl Caller {
 
 impl Api {
     pub(crate) fn new(host: Arc<dyn Host>, browsers: BrowserGuard) -> Self {
-        let budget = host.facts().memory_budget;
-        Self { host, browsers, uploads: Uploads::new(budget), downloads: Downloads::new(budget) }
+        let facts = host.facts();
+        let uploads = Uploads::new(facts.memory_budget, &facts.allowance);
+        let downloads = Downloads::new(facts.memory_budget, &facts.allowance);
+        Self { host, browsers, uploads, downloads }
     }
 
     pub(crate) async fn answer(

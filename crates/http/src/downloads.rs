@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_frontend::lock;
+use kvorum_frontend::memory::{Allowance, BodyCharge};
 use kvorum_frontend::remote::Remote;
 use tokio::time::Instant;
 
@@ -25,9 +26,8 @@ pub(crate) struct Downloads {
     state: Mutex<State>,
 }
 
-#[derive(Default)]
 struct State {
-    bytes: usize,
+    memory: BodyCharge,
     /// The complete responses, oldest first.
     unsent: BTreeMap<u64, Unsent>,
     numbered: u64,
@@ -47,9 +47,11 @@ pub(crate) struct Download<'a> {
 }
 
 impl Downloads {
-    pub(crate) fn new(memory_budget: u64) -> Arc<Self> {
+    pub(crate) fn new(memory_budget: u64, allowance: &Arc<Allowance>) -> Arc<Self> {
         let max_bytes = MIN_BYTES.max((memory_budget / MEMORY_SHARE) as usize);
-        Arc::new(Self { max_bytes, state: Mutex::default() })
+        let memory = BodyCharge::new(allowance);
+        let state = State { memory, unsent: BTreeMap::new(), numbered: 0 };
+        Arc::new(Self { max_bytes, state: Mutex::new(state) })
     }
 
     pub(crate) fn start(&self) -> Download<'_> {
@@ -64,7 +66,7 @@ impl Downloads {
         }
         let mut state = lock(&self.state);
         state.shrink_to(self.max_bytes);
-        state.bytes += body.len();
+        state.memory.add(body.len());
         state.numbered += 1;
         let number = state.numbered;
         let unsent = Unsent { bytes: body.len(), since: Instant::now(), remote: remote.clone() };
@@ -76,15 +78,15 @@ impl Downloads {
 impl State {
     /// Disconnects the clients that have been slow for longest, and returns whether that suffices.
     fn shrink_to(&mut self, max_bytes: usize) -> bool {
-        while self.bytes > max_bytes
+        while self.memory.bytes() > max_bytes
             && let Some(oldest) = self.unsent.first_entry()
             && oldest.get().since.elapsed() >= PATIENCE
         {
             let oldest = oldest.remove();
             oldest.remote.disconnect("it does not read its response, and others need the memory");
-            self.bytes -= oldest.bytes;
+            self.memory.release(oldest.bytes);
         }
-        self.bytes <= max_bytes
+        self.memory.bytes() <= max_bytes
     }
 }
 
@@ -99,7 +101,12 @@ impl Download<'_> {
                 let why = "too many large responses are unread; try again, or use another node";
                 return Err(ApiError::new(&Code::OVERLOADED, why));
             }
-            state.bytes += more;
+            if !state.memory.has_room_for(more) {
+                let why = "large commands on other ports use this node's memory; try again, or \
+                           use another node";
+                return Err(ApiError::new(&Code::OVERLOADED, why));
+            }
+            state.memory.add(more);
             self.counted = total;
         }
         self.bytes = total;
@@ -110,7 +117,7 @@ impl Download<'_> {
 impl Drop for Download<'_> {
     fn drop(&mut self) {
         if self.counted > 0 {
-            lock(&self.downloads.state).bytes -= self.counted;
+            lock(&self.downloads.state).memory.release(self.counted);
         }
     }
 }
@@ -131,7 +138,7 @@ impl Drop for HeldBody {
     fn drop(&mut self) {
         let mut state = lock(&self.downloads.state);
         if let Some(unsent) = state.unsent.remove(&self.number) {
-            state.bytes -= unsent.bytes;
+            state.memory.release(unsent.bytes);
         }
     }
 }
@@ -145,7 +152,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_unread_response_holds_up_only_large_ones_and_then_loses_its_connection() {
-        let downloads = Downloads::new(0);
+        let downloads = Downloads::new(0, &Allowance::new(0));
         let (remote, mut closed) = Remote::new(None, Transport::Plaintext);
         let unread = downloads.hold(vec![0; MIN_BYTES].into(), &remote);
         let mut download = downloads.start();
@@ -159,6 +166,6 @@ mod tests {
 
         let sent = downloads.hold(unread.clone(), &remote);
         drop((download, unread, sent));
-        assert_eq!(lock(&downloads.state).bytes, 0);
+        assert_eq!(lock(&downloads.state).memory.bytes(), 0);
     }
 }

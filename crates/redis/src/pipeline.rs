@@ -314,11 +314,15 @@ impl<C> Pipeline<C> {
         self.reply_bytes
     }
 
-    /// Frees the memory that a burst of commands has left unused.
+    /// Frees the memory that earlier commands have left unused. An empty pipeline then has none.
     pub fn shrink(&mut self) {
-        const KEPT: usize = 16;
-        self.batches.shrink_to(KEPT);
-        self.order.shrink_to(KEPT);
+        self.batches.shrink_to_fit();
+        self.order.shrink_to_fit();
+        // A tree that has been emptied keeps its last node.
+        if self.is_empty() {
+            self.latest.clear();
+            self.ready.clear();
+        }
     }
 
     /// Whether a command may join a batch. Only among plain commands may it overtake others.

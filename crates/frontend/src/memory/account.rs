@@ -30,6 +30,8 @@ struct State {
     in_flight: usize,
     /// What the pool has been charged.
     charged: usize,
+    /// What it uses beyond that with the overdraft.
+    overdrawn: usize,
     /// What the last request has needed, and a maximum of the recent ones.
     last_value: usize,
     recent_value: usize,
@@ -111,6 +113,7 @@ pub struct Ticket<'a> {
 
 impl Account {
     pub fn open(allowance: &Arc<Allowance>, connection: u64) -> Self {
+        allowance.accounts.fetch_add(1, Ordering::Relaxed);
         let mut state = State::default();
         state.allowance = Arc::clone(allowance);
         state.connection = connection;
@@ -272,18 +275,26 @@ impl State {
         matches!(self.overdraft, Overdraft::Held { is_used, .. } if !(is_used && self.can_repay()))
     }
 
+    /// Whether the connection may overdraw, and HTTP bodies leave room for this much more.
+    fn may_overdraw_by(&self, bytes: usize) -> bool {
+        let Allowance { limits, bodies, .. } = &*self.allowance;
+        self.may_overdraw()
+            && limits.fit_together(self.total() + bytes, bodies.load(Ordering::Relaxed))
+    }
+
     /// Whether there is memory that only adds concurrency. That leaves a quarter to other needs.
     fn can_spare(&self, bytes: usize) -> bool {
         let Limits { pool, command, .. } = self.allowance.limits;
         self.is_small(bytes)
             || self.held + self.in_flight + bytes <= command / 4 * 3
                 && (self.total() + bytes + pool / 4 <= self.pool_left()
-                    || self.has_one_job && self.may_overdraw())
+                    || self.has_one_job && self.may_overdraw_by(bytes))
     }
 
     /// Whether a request that waits for other connections can now start or fail.
     fn may_unblock(&self) -> bool {
-        self.permits == 0 && (self.is_ending || self.may_overdraw() || self.fits(self.awaited))
+        self.permits == 0
+            && (self.is_ending || self.may_overdraw_by(self.awaited) || self.fits(self.awaited))
     }
 
     fn fits(&self, bytes: usize) -> bool {
@@ -310,7 +321,7 @@ impl State {
             Ok(bytes)
         } else if job.is_some() && job != self.next_job {
             Err(Shortage::NotNext)
-        } else if self.may_overdraw() {
+        } else if self.may_overdraw_by(bytes) {
             Ok(bytes)
         } else if self.is_ending {
             Err(Shortage::GivenUp)
@@ -322,6 +333,10 @@ impl State {
 
     fn stop_waiting(&mut self, ticket: u64) {
         if self.waiting.remove(&ticket).is_some() {
+            if self.waiting.is_empty() {
+                // An emptied map keeps its last node.
+                self.waiting.clear();
+            }
             self.wake_first();
         }
     }
@@ -342,12 +357,20 @@ impl State {
             self.allowance.used.fetch_add(charged.wrapping_sub(self.charged), Ordering::Relaxed);
             self.charged = charged;
         }
+        let overdrawn = self.total() - bytes;
+        if overdrawn != self.overdrawn {
+            let change = overdrawn.wrapping_sub(self.overdrawn);
+            self.allowance.overdrawn.fetch_add(change, Ordering::Relaxed);
+            self.overdrawn = overdrawn;
+        }
     }
 }
 
 impl Drop for State {
     fn drop(&mut self) {
         self.allowance.used.fetch_sub(self.charged, Ordering::Relaxed);
+        self.allowance.overdrawn.fetch_sub(self.overdrawn, Ordering::Relaxed);
+        self.allowance.accounts.fetch_sub(1, Ordering::Relaxed);
         if self.overdraft != Overdraft::Unwanted {
             self.allowance.leave(self.connection);
         }

@@ -59,3 +59,28 @@ fn a_value_that_does_not_fit_is_dropped_and_only_the_next_job_waits_for_it() {
         |job| reader.ticket().acquire(Cost::Request(0), Some(job)).now_or_never().map(Result::err);
     assert_eq!([read(1), read(2)], [None, Some(Some(Shortage::NotNext))]);
 }
+
+#[test]
+fn large_commands_and_large_bodies_wait_for_each_other() {
+    let allowance = Allowance::new(128 << 20);
+    let account = Account::open(&allowance, 0);
+    let ticket = account.ticket();
+    let mut bodies = BodyCharge::new(&allowance);
+    assert!(bodies.has_room_for(40 * MIB));
+    bodies.add(40 * MIB);
+    assert!(poll(&account, &ticket, 20 * MIB).is_none());
+    bodies.release(20 * MIB);
+    let running = poll(&account, &ticket, 20 * MIB).unwrap();
+    assert!(bodies.has_room_for(MIB) && !bodies.has_room_for(10 * MIB));
+    drop(running);
+    assert!(bodies.has_room_for(20 * MIB));
+}
+
+#[test]
+fn connections_fit_until_their_part_is_used_up() {
+    let allowance = Allowance::new(128 << 20);
+    let first = ConnectionCharge::new(&allowance, allowance.limits.connections);
+    assert!(first.fits() && !ConnectionCharge::new(&allowance, 1).fits());
+    drop(first);
+    assert!(ConnectionCharge::new(&allowance, 1).fits());
+}

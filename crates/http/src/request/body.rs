@@ -1,14 +1,16 @@
 //! Reads a request's body, within limits on its size, its time and the memory of all bodies.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use kvorum_frontend::HttpBody;
+use kvorum_frontend::memory::{Allowance, BodyCharge};
 use kvorum_wire::MAX_REQUEST_BYTES;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::error::{ApiError, Code};
 
@@ -17,6 +19,8 @@ const SMALL_BYTES: usize = 16 << 10;
 /// The part of `--memory` for larger bodies. Their decoded form takes about as much again.
 const MEMORY_SHARE: u64 = 16;
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a body checks whether the commands of other ports have freed their memory.
+const MEMORY_TICK: Duration = Duration::from_millis(10);
 /// The longest pause within a body, and the time for all of it.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -57,20 +61,25 @@ impl BodyLimit {
     }
 }
 
-/// The memory for the bodies of all connections. A permit stands for a byte.
-pub(crate) struct Uploads(Semaphore);
+/// The memory for the bodies of all connections.
+pub(crate) struct Uploads {
+    /// A permit stands for a byte.
+    permits: Semaphore,
+    allowance: Arc<Allowance>,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Upload<'a> {
     pub(crate) bytes: Bytes,
     /// How long it has waited for memory.
     pub(crate) waited: Duration,
-    permit: Option<SemaphorePermit<'a>>,
+    permit: Option<(SemaphorePermit<'a>, BodyCharge)>,
 }
 
 impl Uploads {
-    pub(crate) fn new(memory_budget: u64) -> Self {
-        Self(Semaphore::new((2 * MAX_REQUEST_BYTES).max((memory_budget / MEMORY_SHARE) as usize)))
+    pub(crate) fn new(memory_budget: u64, allowance: &Arc<Allowance>) -> Self {
+        let bytes = (2 * MAX_REQUEST_BYTES).max((memory_budget / MEMORY_SHARE) as usize);
+        Self { permits: Semaphore::new(bytes), allowance: Arc::clone(allowance) }
     }
 
     pub(crate) async fn read(
@@ -105,9 +114,18 @@ impl Uploads {
         Ok(upload)
     }
 
-    async fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>, ApiError> {
-        match timeout(MEMORY_TIMEOUT, self.0.acquire_many(bytes as u32)).await {
-            Ok(permit) => Ok(permit.expect("the semaphore is never closed")),
+    async fn reserve(&self, bytes: usize) -> Result<(SemaphorePermit<'_>, BodyCharge), ApiError> {
+        let reserving = async {
+            let permit = self.permits.acquire_many(bytes as u32).await;
+            let mut charge = BodyCharge::new(&self.allowance);
+            while !charge.has_room_for(bytes) {
+                sleep(MEMORY_TICK).await;
+            }
+            charge.add(bytes);
+            (permit.expect("the semaphore is never closed"), charge)
+        };
+        match timeout(MEMORY_TIMEOUT, reserving).await {
+            Ok(reserved) => Ok(reserved),
             Err(_) => Err(ApiError::new(
                 &Code::OVERLOADED,
                 "too many large requests are arriving; try again, or use another node",
@@ -185,7 +203,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_body_is_refused_as_soon_as_it_passes_its_limit() {
-        let uploads = Uploads::new(0);
+        let uploads = Uploads::new(0, &Allowance::new(0));
         assert_eq!(read(&uploads, whole(MAX_REQUEST_BYTES)).await, Ok(MAX_REQUEST_BYTES));
         assert_eq!(read(&uploads, whole(MAX_REQUEST_BYTES + 1)).await, Err("too_large"));
         assert_eq!(read(&uploads, stalled(MAX_REQUEST_BYTES + 1)).await, Err("too_large"));
@@ -193,7 +211,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_bodies_hold_up_only_large_ones_and_only_for_a_while() {
-        let uploads = Uploads::new(0);
+        let uploads = Uploads::new(0, &Allowance::new(0));
         let large = SMALL_BYTES + 1;
         let bodies = [stalled(large), stalled(large), whole(large), whole(SMALL_BYTES)];
         let results = futures_util::future::join_all(bodies.map(|body| read(&uploads, body))).await;

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use kvorum_frontend::Sharing;
 use kvorum_frontend::arrival::StallWatch;
+use kvorum_frontend::memory::{Allowance, ConnectionCharge};
 use kvorum_frontend::socket::Socket;
 use kvorum_wire::plain::Preface;
 use tokio::io::AsyncWriteExt;
@@ -43,11 +44,18 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// A connection that needs no preface, and sends nothing for this long, does not start with a
 /// handshake, unless its port has TLS.
 const SILENCE: Duration = Duration::from_millis(250);
+/// The memory of an idle connection to a protocol's own port, and to the client port, where it has
+/// the buffers of HTTP or of a session. TLS adds the third.
+const OWN_PORT_BYTES: usize = 4 << 10;
+const CLIENT_PORT_BYTES: usize = 24 << 10;
+const TLS_BYTES: usize = 12 << 10;
+/// A port may always have this many connections, so that another port's cannot lock it out.
+const GUARANTEED_CONNECTIONS: usize = 256;
 
 /// A connection that is being handed to a shard thread.
 pub(crate) struct Accepted {
     opened: Opened,
-    permit: OwnedSemaphorePermit,
+    permit: Permit,
     /// The preface that the client sent, if its protocol has one.
     preface: Option<&'static Preface>,
     handed_over: Instant,
@@ -55,6 +63,12 @@ pub(crate) struct Accepted {
     pub(crate) listener: Option<usize>,
     /// The index of its protocol among the guests.
     guest: Option<usize>,
+}
+
+/// A connection's place within the limits, until this is dropped.
+struct Permit {
+    _place: OwnedSemaphorePermit,
+    _memory: Option<ConnectionCharge>,
 }
 
 /// The threads that serve a port's connections.
@@ -82,9 +96,11 @@ impl FromIterator<mpsc::Sender<Accepted>> for Threads {
 }
 
 /// Limits on the number and age of connections.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Limits {
     connections: usize,
+    /// The memory that the connections share with those of other ports.
+    allowance: Option<Arc<Allowance>>,
     descriptors: Bound,
     /// The time that a client has to finish its handshake and send its preface.
     preface_timeout: Duration,
@@ -97,11 +113,16 @@ impl Limits {
     pub(crate) fn new(connections: usize, descriptors: Bound) -> Self {
         Self {
             connections,
+            allowance: None,
             descriptors,
             preface_timeout: Duration::from_secs(10),
             unauthenticated: 1024,
             authentication_timeout: Duration::from_secs(30),
         }
+    }
+
+    pub(crate) fn drawing_on(self, allowance: &Arc<Allowance>) -> Self {
+        Self { allowance: Some(Arc::clone(allowance)), ..self }
     }
 }
 
@@ -121,8 +142,8 @@ pub(crate) async fn accept(
         speaks,
         threads,
         turns: Default::default(),
-        limits,
         permits: Arc::new(Semaphore::new(limits.connections)),
+        limits,
         unauthenticated: Mutex::default(),
         rejections,
         stalls,
@@ -184,8 +205,12 @@ impl Port {
         arriving: &mut Arriving,
     ) -> Result<TcpStream, TcpStream> {
         let Limits { connections, descriptors, .. } = self.limits;
-        if arriving.len() >= connections {
+        // A handle keeps its finished task in memory, which is more than an idle connection needs.
+        // Pruning only before the queue would grow takes amortised constant time.
+        if arriving.len() >= connections.min(arriving.capacity()) {
             arriving.retain(|(_, task)| !task.is_finished());
+            arriving.shrink_to(2 * arriving.len());
+            arriving.reserve(arriving.len());
         }
         if arriving.len() >= connections {
             abort_oldest(arriving).await;
@@ -287,7 +312,7 @@ impl Port {
                 }
             }
         }
-        let Some(permit) = self.permit().await else {
+        let Some(permit) = self.permit(opened.remote.is_encrypted()).await else {
             let usual = self.rejections.record();
             let notice = guest.map_or(usual, |index| self.threads.guests[index].rejection);
             say_last(&mut opened.socket, notice).await;
@@ -303,8 +328,25 @@ impl Port {
         })
     }
 
-    /// At the limit, takes the permit of the oldest connection that should have authenticated.
-    async fn permit(&self) -> Option<OwnedSemaphorePermit> {
+    /// Returns `None` if there is no place or no memory for another connection.
+    async fn permit(&self, is_encrypted: bool) -> Option<Permit> {
+        let place = self.place().await?;
+        let Some(allowance) = &self.limits.allowance else {
+            return Some(Permit { _place: place, _memory: None });
+        };
+        let plain = if self.speaks == Speaks::Only { OWN_PORT_BYTES } else { CLIENT_PORT_BYTES };
+        let bytes = if is_encrypted { plain + TLS_BYTES } else { plain };
+        let memory = ConnectionCharge::new(allowance, bytes);
+        let open = self.limits.connections - self.permits.available_permits();
+        // As at the limit on their number, a connection that should have authenticated gives way.
+        if open > GUARANTEED_CONNECTIONS && !memory.fits() && !self.evictable()?.close_oldest() {
+            return None;
+        }
+        Some(Permit { _place: place, _memory: Some(memory) })
+    }
+
+    /// At the limit, takes the place of the oldest connection that should have authenticated.
+    async fn place(&self) -> Option<OwnedSemaphorePermit> {
         if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
             return Some(permit);
         }

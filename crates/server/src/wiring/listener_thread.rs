@@ -6,6 +6,7 @@ use std::thread::JoinHandle as ThreadHandle;
 use std::time::Instant;
 
 use kvorum_frontend::arrival::StallWatch;
+use kvorum_frontend::memory::Allowance;
 use kvorum_wire::plain;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -39,6 +40,8 @@ pub(crate) struct Frontends {
     pub(crate) sources: Sources,
     pub(crate) console: Console,
     pub(crate) peer_service: Arc<PeerService>,
+    /// The memory of the client ports.
+    pub(crate) allowance: Arc<Allowance>,
 }
 
 pub(crate) struct ListenerThread {
@@ -55,7 +58,7 @@ impl ListenerThread {
         acceptors: Acceptors,
         opened: Instant,
         shards: &[ShardThread],
-        Frontends { sources, console, peer_service }: Frontends,
+        Frontends { sources, console, peer_service, allowance }: Frontends,
         stopped: watch::Receiver<bool>,
         wrong_port: WrongPort,
     ) -> Result<Self, ServerError> {
@@ -99,12 +102,13 @@ impl ListenerThread {
                 (sockets.map_err(no_thread)?, opener(Arc::clone(&acceptors.protocols))),
                 Speaks::Only,
                 threads.collect(),
-                Limits::new(settings.max_connections, descriptors.clients),
+                Limits::new(settings.max_connections, descriptors.clients).drawing_on(&allowance),
                 Arc::clone(rejections),
                 Arc::clone(&stalls),
             )));
         }
-        let limits = Limits::new(MAX_CLIENT_CONNECTIONS, descriptors.clients);
+        let limits =
+            Limits::new(MAX_CLIENT_CONNECTIONS, descriptors.clients).drawing_on(&allowance);
         let speaks = Speaks::Grpc(plain::SESSION);
         let clients =
             accept(clients, speaks, queues, limits, client_rejections, Arc::clone(&stalls));

@@ -5,6 +5,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvorum_frontend::arrival::StallWatch;
+use kvorum_frontend::memory::Allowance;
 use kvorum_node::Shard;
 use kvorum_record::ShardIndex;
 use tokio::runtime::Handle;
@@ -50,6 +51,8 @@ pub(crate) struct Services {
     pub(crate) node: Arc<NodeHandle>,
     pub(crate) peers: Arc<PeerService>,
     pub(crate) protocols: Vec<RunningProtocol>,
+    /// The memory of the client ports.
+    pub(crate) allowance: Arc<Allowance>,
     /// Each thread waits here after it has responded to all its clients.
     pub(crate) all_drained: Arc<Barrier>,
 }
@@ -118,7 +121,7 @@ struct Connections {
 
 /// Serves the connections of one shard thread until the node stops and has drained.
 async fn run_services(index: ShardIndex, services: Services, connections: Connections) {
-    let Services { node, peers: peer_service, protocols, all_drained } = services;
+    let Services { node, peers: peer_service, protocols, all_drained, .. } = services;
     let stalls = StallWatch::start();
     let mut stopped = node.stopped.clone();
     let process = peer_service.process;

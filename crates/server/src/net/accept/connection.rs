@@ -9,12 +9,12 @@ use kvorum_frontend::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
 use kvorum_frontend::remote::{Closed, Remote};
 use kvorum_frontend::socket::Socket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::transport::server::Connected;
 
-use super::{Accepted, PREFACE};
+use super::{Accepted, PREFACE, Permit};
 use crate::net::handshake::Opened;
 use crate::net::meter::Meter;
 
@@ -26,7 +26,7 @@ pub(crate) struct Connection {
     /// The rest of the already consumed preface, which is replayed before the stream is read.
     preface: &'static [u8],
     backlog: SharedBacklog,
-    _permit: OwnedSemaphorePermit,
+    _permit: Permit,
 }
 
 /// Connection details available to a gRPC call.

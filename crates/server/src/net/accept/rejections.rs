@@ -61,7 +61,7 @@ impl Rejections {
                 count,
                 files,
                 "connections to the {port} port are rejected: this node is at its connection \
-                 limit; close some, or raise the open-file limit (nofile)"
+                 limit; close some, or raise --memory or the open-file limit (nofile)"
             );
         }
         self.notice

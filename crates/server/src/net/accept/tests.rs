@@ -56,6 +56,28 @@ async fn wait_until_closed(mut client: impl AsyncRead + Unpin) {
 }
 
 #[tokio::test]
+async fn without_memory_a_port_takes_only_its_guaranteed_connections() {
+    let allowance = Allowance::new(64 << 20);
+    let other_ports = ConnectionCharge::new(&allowance, allowance.limits.connections);
+    let limits = Limits::new(1000, Bound::NONE).drawing_on(&allowance);
+    let (address, mut accepted, rejections) = listening_for(Speaks::Only, Plaintext, limits).await;
+    let connect = async || {
+        let mut client = TcpStream::connect(address).await.unwrap();
+        client.write_all(b"PING\r\n").await.unwrap();
+        client
+    };
+    let mut open = Vec::new();
+    for _ in 0..GUARANTEED_CONNECTIONS {
+        open.push((connect().await, eventually(accepted.recv()).await));
+    }
+    wait_until_closed(connect().await).await;
+    assert_eq!(rejections.count(), 1);
+    drop(other_ports);
+    let _client = connect().await;
+    assert!(eventually(accepted.recv()).await.is_some());
+}
+
+#[tokio::test]
 async fn only_http2_is_accepted_even_with_a_split_preface() {
     let (address, mut accepted, _) = listening().await;
     let mut browser = TcpStream::connect(address).await.unwrap();

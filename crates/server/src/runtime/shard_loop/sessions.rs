@@ -244,6 +244,10 @@ impl Sessions {
             return self.counting.on_orphan_reply(to, &response);
         };
         let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
+        if session.pending.is_empty() {
+            // Most sessions are idle at any time.
+            session.pending = Slab::new();
+        }
         session.reserved_bytes -= pending.reserved_bytes;
         self.counting.in_flight -= usize::from(pending.kind != RequestKind::Internal);
         let Pending { id, kind, refusal, observer, counted, sampled, placement, .. } = pending;

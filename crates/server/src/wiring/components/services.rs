@@ -42,8 +42,10 @@ pub(crate) fn prepare(parts: &Parts<'_>, monitor: Monitor) -> Services {
         traffic: Arc::clone(&parts.traffic),
         monitor,
     };
+    let allowance = Allowance::new(parts.settings.memory);
     Services {
-        protocols: start_protocols(parts, &node),
+        protocols: start_protocols(parts, &node, &allowance),
+        allowance,
         node,
         peers: Arc::new(peers),
         all_drained: Arc::new(Barrier::new(parts.settings.shards)),
@@ -91,7 +93,11 @@ fn node_handle(parts: &Parts<'_>, monitor: Monitor) -> Arc<NodeHandle> {
     })
 }
 
-fn start_protocols(parts: &Parts<'_>, node: &Arc<NodeHandle>) -> Vec<RunningProtocol> {
+fn start_protocols(
+    parts: &Parts<'_>,
+    node: &Arc<NodeHandle>,
+    allowance: &Arc<Allowance>,
+) -> Vec<RunningProtocol> {
     let config = parts.settings;
     let facts = NodeFacts {
         name: config.name.clone(),
@@ -100,7 +106,7 @@ fn start_protocols(parts: &Parts<'_>, node: &Arc<NodeHandle>) -> Vec<RunningProt
         release: kvorum_wire::RELEASE,
         shards: config.shards,
         memory_budget: config.memory,
-        allowance: Allowance::new(config.memory),
+        allowance: Arc::clone(allowance),
         slow_commands: Arc::clone(&parts.usage.slow_commands),
         durability: if config.engine == EngineKind::Memory {
             None
@@ -213,7 +219,8 @@ pub(crate) fn start_listener(
     };
     let runtimes = threads.iter().map(|thread| thread.handle.clone()).collect();
     let console = Console::new(services.node, config, console, runtimes);
-    let frontends = Frontends { sources, console, peer_service: services.peers };
+    let frontends =
+        Frontends { sources, console, peer_service: services.peers, allowance: services.allowance };
     let wrong_port = WrongPort { node: config.name.clone(), clients: parts.process.client.clone() };
     let stopped = parts.stopping.subscribe();
     ListenerThread::start(ports, acceptors, opened, threads, frontends, stopped, wrong_port)
